@@ -99,6 +99,15 @@ test-monitoring: deps
 	@promtool test rules tests/e2e/admin/alerts_test.yml
 	@tests/tools/run-tests build/test/log-monitoring build/test/tests/e2e/admin/test_prometheus
 
+# The Helm chart, without a cluster
+
+HELM_DIR ?= build/helm
+chart-tools: ; @tests/tools/install-deps chart $(abspath $(HELM_DIR))
+test-chart: deps chart-tools
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test all >&2
+	@ASSENT_BUILD=$(CURDIR)/build/test HELM=$(abspath $(HELM_DIR))/bin/helm PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
+	  tests/tools/in-temporary timeout 900 $(PYTHON) -B -m pytest -q -p no:cacheprovider tests/e2e/chart $(PYTEST_ARGS)
+
 # A lock's owner that sleeps beyond its lease, with etcd as the control
 
 LOCK_ROUNDS ?= 1000
@@ -120,4 +129,4 @@ test-image: deps
 	@tests/e2e/image/run build/image/assent.tar
 
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
-        python-newest test-python-newest test-page run-page test-monitoring test-paused-owner test-deb test-image
+        python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

@@ -7,6 +7,11 @@
   {{- fail (printf "The name %q must begin with a letter, and have at most 40 characters and no dot. Choose another release name, or set fullnameOverride." $fullname) -}}
 {{- end -}}
 
+{{- $address := include "assent.addresses" (list . 1) -}}
+{{- if gt (len $address) 127 -}}
+  {{- fail (printf "The address %s is longer than 127 bytes. Choose a shorter release name or namespace, or set fullnameOverride." $address) -}}
+{{- end -}}
+
 {{- if and .Values.restore.existingSecret .Values.restore.existingClaim -}}
   {{- fail "restore: set existingSecret or existingClaim, not both." -}}
 {{- end -}}

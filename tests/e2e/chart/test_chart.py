@@ -1,0 +1,367 @@
+"""What the Helm chart renders and refuses. `make test-chart` runs this; it needs no cluster."""
+
+import base64
+import functools
+import json
+import os
+import re
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+import yaml
+
+from fake_api import cluster
+
+ROOT = Path(__file__).parents[3]
+CHART = ROOT / "examples/kubernetes/assent"
+BUILD = Path(os.environ["ASSENT_BUILD"])
+HELM = os.environ["HELM"]
+
+BANK = {"kind": "postgresql", "settings": "host=/nowhere dbname=bank",
+        "passwordSecret": {"name": "bank", "key": "password"}}
+BASIC = {"databases": {"bank_a": BANK}}
+FULL = {
+    "databases": {"bank_a": BANK, "b": {**BANK, "kind": "mariadb", "settings": "unix_socket=/nowhere user=a"}},
+    "coordinators": {"replicas": 5, "spread": {"nodes": "required", "zones": "required"},
+                     "settings": {"max_transactions": 2000000, "restore_partial": False}},
+    "agents": {"settings": {"stop_timeout": "1min"}, "files": [{"configMap": {"name": "ca"}}]},
+    "http": {"tlsSecret": "tls"},
+    "monitoring": {"labels": {"release": "prometheus"}, "rules": {"enabled": True},
+                   "serviceMonitor": {"enabled": True, "tlsConfig": {"serverName": "assent"}}},
+    "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
+    "imagePullSecrets": [{"name": "registry"}], "nodeSelector": {"pool": "db"}, "podAnnotations": {"a": "b"},
+    "tolerations": [{"operator": "Exists"}],
+}
+RESTORE = {**BASIC, "restore": {"existingSecret": "backup"}}
+VALUE_SETS = pytest.mark.parametrize("values", [{}, FULL, RESTORE], ids=["defaults", "full", "restore"])
+
+
+@functools.cache
+def helm(values, *arguments):
+    # Without a kubeconfig, nothing can reach the user's cluster.
+    with tempfile.TemporaryDirectory() as home:
+        return subprocess.run([HELM, *arguments, CHART, "--values=-"], input=values, text=True,
+                              capture_output=True, env={"HOME": home, "KUBECONFIG": os.devnull})
+
+
+def template(values, *flags, release="assent"):
+    return helm(json.dumps(values), "template", release, "--namespace=shop", *flags)
+
+
+def objects(result):
+    assert result.returncode == 0, result.stderr
+    return [o for o in yaml.load_all(result.stdout, yaml.CSafeLoader) if o]
+
+
+def render(values, *flags, **options):
+    return objects(template(values, *flags, **options))
+
+
+def refusal(result):
+    assert result.returncode != 0
+    return result.stdout + result.stderr
+
+
+def one(rendered, kind):
+    (found,) = [o for o in rendered if o["kind"] == kind]
+    return found
+
+
+def pod_of(o):
+    return o if o["kind"] == "Pod" else o.get("spec", {}).get("template")
+
+
+def container(rendered, kind):
+    (found,) = pod_of(one(rendered, kind))["spec"]["containers"]
+    return found
+
+
+def expand(argument, variables):
+    """Does to an argument what the kubelet does."""
+    return re.sub(r"\$\$|\$\((\w+)\)", lambda m: variables.get(m[1], m[0]) if m[1] else "$", argument)
+
+
+def creates_group(rendered):
+    return "--create" in container(rendered, "Job")["args"]
+
+
+@functools.cache
+def secrets():
+    """The files in each Secret of `txadmin keygen`."""
+    output = subprocess.check_output([BUILD / "txadmin", "keygen", "--kubernetes", "assent"])
+    found = {}
+    for document in yaml.load_all(output, yaml.CSafeLoader):
+        for secret in document.get("items", [document]):
+            files = {key: base64.b64decode(data).decode() for key, data in secret.get("data", {}).items()}
+            found[secret["metadata"]["name"]] = {**files, **secret.get("stringData", {})}
+    return found
+
+
+# Conventions and security
+
+
+@VALUE_SETS
+def test_lint(values):
+    result = helm(json.dumps(values), "lint", "--strict")
+    assert result.returncode == 0, result.stdout
+
+
+def test_version_is_the_products():
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    version = subprocess.check_output([BUILD / "txadmin", "--version"], text=True).split()[-1]
+    assert chart["version"] == chart["appVersion"] == version
+
+
+@VALUE_SETS
+def test_pods_are_restricted(values):
+    pods = [pod_of(o)["spec"] for o in render(values) if pod_of(o)]
+    assert len(pods) >= 3
+    for pod in pods:
+        assert pod["automountServiceAccountToken"] is False
+        assert pod["securityContext"]["runAsNonRoot"]
+        assert pod["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
+        for c in pod["containers"]:
+            assert c["securityContext"] == {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True,
+                                            "capabilities": {"drop": ["ALL"]}}
+            assert {m["name"] for m in c["volumeMounts"]} - {"data"} == {v["name"] for v in pod["volumes"]}
+
+
+def test_chart_makes_no_secret_and_nothing_random():
+    result = template(FULL)
+    assert "Secret" not in {o["kind"] for o in objects(result)}
+    assert "httpHeaders" not in result.stdout and "secretKeyRef" not in result.stdout
+    helm.cache_clear()
+    assert template(FULL).stdout == result.stdout
+
+
+def test_agents_do_not_get_the_stronger_keys():
+    volumes = json.dumps(pod_of(one(render(FULL), "Deployment"))["spec"]["volumes"])
+    assert set(re.findall(r"assent-\w+", volumes)) == {"assent-agent", "assent-http"}
+
+
+def test_selectors_find_only_their_own_pods():
+    rendered = render(FULL, release="pay")
+    pods = [pod_of(o)["metadata"]["labels"] for o in rendered if pod_of(o)]
+    for o in rendered:
+        assert o["metadata"]["name"].startswith("pay-assent-") and o["metadata"]["namespace"] == "shop"
+        assert o["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "Helm"
+        if o["kind"] in ("Service", "StatefulSet", "Deployment", "PodDisruptionBudget", "NetworkPolicy"):
+            selector = o["spec"].get("selector") or o["spec"]["podSelector"]
+            wanted = selector.get("matchLabels", selector).items()
+            selected = [p["app.kubernetes.io/component"] for p in pods if wanted <= p.items()]
+            assert selected == [o["metadata"]["name"].removeprefix("pay-assent-")]
+
+
+def test_empty_lists_of_peers_admit_nobody():
+    rendered = render({**BASIC, "networkPolicy": {"enabled": True, "clients": []}})
+    rules = [rule for o in rendered if o["kind"] == "NetworkPolicy" for rule in o["spec"]["ingress"]]
+    assert sorted(rule["ports"][0]["port"] for rule in rules) == ["assent", "assent", "peer"]
+    for rule in rules:
+        (peer,) = rule["from"]
+        assert peer["podSelector"]["matchLabels"]["app.kubernetes.io/instance"] == "assent"
+
+
+@pytest.mark.parametrize("values, rule, zones", [
+    (BASIC, "preferredDuringSchedulingIgnoredDuringExecution", "ScheduleAnyway"),
+    (FULL, "requiredDuringSchedulingIgnoredDuringExecution", "DoNotSchedule"),
+])
+def test_spreading(values, rule, zones):
+    pod = pod_of(one(render(values), "StatefulSet"))["spec"]
+    assert list(pod["affinity"]["podAntiAffinity"]) == [rule]
+    assert pod["topologySpreadConstraints"][0]["whenUnsatisfiable"] == zones
+
+
+# Monitoring
+
+
+def test_alert_rules_are_those_of_the_example():
+    example = yaml.safe_load((ROOT / "examples/monitoring/alerts.yml").read_text())
+    rules = one(render(FULL), "PrometheusRule")
+    assert rules["spec"] == example, "copy examples/monitoring/alerts.yml into the chart's directory files"
+    assert rules["metadata"]["labels"]["release"] == "prometheus"
+
+
+def test_https_reaches_probes_and_prometheus():
+    rendered = render(FULL)
+    for kind in "StatefulSet", "Deployment":
+        c = container(rendered, kind)
+        assert {c[p + "Probe"]["httpGet"]["scheme"] for p in ("startup", "liveness", "readiness")} == {"HTTPS"}
+    (endpoint,) = one(rendered, "ServiceMonitor")["spec"]["endpoints"]
+    assert (endpoint["scheme"], endpoint["tlsConfig"]) == ("https", {"serverName": "assent"})
+    assert endpoint["authorization"]["credentials"] == {"name": "assent-http", "key": "token"}
+    assert endpoint["relabelings"][0]["replacement"].startswith("assent")
+
+
+# Bad and unusual values
+
+
+@pytest.mark.parametrize("values, message", [
+    ({"coordinators": {"replicas": 2}}, "replicas"),
+    ({"coordinator": {"replicas": 3}}, "'coordinator' not allowed"),
+    ({"image": {"tag": 1.10}}, "tag"),
+    ({"databases": {"a b": BANK}}, "a b"),
+    ({"databases": {"a": {**BANK, "kind": "oracle"}}}, "kind"),
+    ({"databases": {"a": {**BANK, "passwordSecret": {"name": "bank"}}}}, "key"),
+    ({"agents": {"settings": {"insecure": True}}}, "the chart controls"),
+    ({"coordinators": {"settings": {"peer-listen": ""}}}, "peer-listen"),
+    ({"restore": {"existingSecret": "a", "existingClaim": "b"}}, "not both"),
+    ({"fullnameOverride": "a" * 41}, "at most 40"),
+    ({"fullnameOverride": "a" * 40}, "longer than 127"),
+    ({"http": {"tlsSecret": "tls"}, "monitoring": {"serviceMonitor": {"enabled": True}}}, "serverName"),
+])
+def test_refusals(values, message):
+    assert message in refusal(template(values))
+
+
+@pytest.mark.parametrize("values, message", [
+    ({"databases": {"a": {**BANK, "settings": "host=db password=hunter2"}}}, "passwordSecret"),
+    ({"databases": {"a": {**BANK, "settings": "host='db'sslpassword\n= hunter2"}}}, "passwordSecret"),
+    ({"databases": {"a": {**BANK, "settings": "postgresql://app:hunter2@db/bank"}}}, "passwordSecret"),
+    ({"databases": {"a": {**BANK, "password": "hunter2"}}}, "'password' not allowed"),
+    ({"agents": {"settings": {"password": "hunter2"}}}, "passwordSecret"),
+    ({"agents": {"settings": {"resource.a": "postgresql password=hunter2"}}}, "resource.a"),
+])
+def test_a_password_is_refused_and_not_shown(values, message):
+    output = refusal(template(values))
+    assert message in output and "hunter2" not in output
+
+
+def test_values_stay_text():
+    text = "a $(POD_IP) $$(NODE_ID) $ # b: \"c\" 'd' \\ {{ .Release.Name }}\n---\n- --insecure\t\x85\x7f é"
+    rendered = render({
+        "databases": {"007": {"kind": "mysql", "settings": text, "passwordSecret": {"name": "1", "key": "no"}}},
+        "coordinators": {"settings": {"http_hosts": text}, "storage": {"className": "true"}},
+        "restore": {"existingClaim": "1e3", "file": text}, "podAnnotations": {"note": text[:-4]},
+        "image": {"tag": text},
+    })
+    variables = {"POD_IP": "replaced", "NODE_ID": "replaced"}
+    coordinator, agent = ([expand(a, variables) for a in container(rendered, kind)["args"]]
+                          for kind in ("StatefulSet", "Deployment"))
+    assert f"--http_hosts={text}" in coordinator and f"--restore=/restore/{text}" in coordinator
+    assert f"--resource.007=mysql password_file=/etc/assent/007.password {text}" in agent
+    assert container(rendered, "Job")["image"].endswith(text)
+    coordinators = one(rendered, "StatefulSet")
+    assert pod_of(coordinators)["metadata"]["annotations"] == {"note": text[:-4]}
+    assert pod_of(coordinators)["spec"]["volumes"][-1]["persistentVolumeClaim"] == {"claimName": "1e3"}
+    assert coordinators["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] == "true"
+    assert pod_of(one(rendered, "Deployment"))["spec"]["volumes"][0]["projected"]["sources"][-1] == {
+        "secret": {"name": "1", "items": [{"key": "no", "path": "007.password"}]}}
+
+
+# Creating, growing and restoring the group
+
+
+def test_an_installation_creates_the_group_in_a_kept_job():
+    rendered = render(BASIC)
+    assert creates_group(rendered)
+    assert one(rendered, "Job")["metadata"]["annotations"] == {"helm.sh/resource-policy": "keep"}
+    assert one(render(FULL), "Job")["metadata"]["name"] == one(rendered, "Job")["metadata"]["name"]
+
+
+@pytest.mark.parametrize("values, flags", [
+    (BASIC, ["--is-upgrade"]), ({"group": {"create": False}}, []), (RESTORE, []),
+])
+def test_nothing_else_creates_a_group(values, flags):
+    rendered = render(values, *flags)
+    assert not creates_group(rendered)
+    assert "annotations" not in one(rendered, "Job")["metadata"]
+
+
+def test_a_changed_job_has_a_new_name():
+    first, second = (one(render(values, "--is-upgrade"), "Job")["metadata"]["name"] for values in (BASIC, FULL))
+    assert first != second
+
+
+@pytest.mark.parametrize("replicas", [1, 5])
+def test_growing_restarts_no_coordinator(replicas):
+    rendered = render({**BASIC, "coordinators": {"replicas": replicas}})
+    three = one(render(BASIC), "StatefulSet")["spec"]
+    assert one(rendered, "StatefulSet")["spec"] == {**three, "replicas": replicas}
+    assert container(rendered, "Job")["args"][-1].split(",") == [
+        f"tcp://assent-coordinator-{n + 1}.assent-coordinator.shop.svc.cluster.local:7401"
+        for n in range(replicas)]
+
+
+def test_a_restore_runs_one_coordinator_and_restarts_no_agent():
+    rendered = render(RESTORE)
+    assert one(rendered, "StatefulSet")["spec"]["replicas"] == 1
+    assert "," not in container(rendered, "Job")["args"][-1]
+    assert one(rendered, "Deployment") == one(render(BASIC), "Deployment")
+
+
+# Checks that look at the cluster
+
+CREATED = {"jobs/assent-create": {"status": {"succeeded": 1}}}
+VOLUME = {"persistentvolumeclaims/data-assent-coordinator-2": {}}
+
+
+def node(number, is_ready):
+    conditions = [{"type": "Ready", "status": str(is_ready)}]
+    return {f"pods/assent-coordinator-{number}": {"status": {"conditions": conditions}}}
+
+
+def template_in_cluster(values, changes):
+    content = {"configmaps/kube-root-ca.crt": {}, "secrets/bank": {"data": {"password": "aHVudGVyMg=="}},
+               "secrets/backup": {"data": {"assent.backup": ""}}}
+    content.update({f"secrets/{name}": {} for name in secrets()})
+    with cluster({**content, **changes}) as url:
+        helm.cache_clear()  # an earlier server may have had this port
+        return template(values, "--dry-run=server", "--disable-openapi-validation", f"--kube-apiserver={url}")
+
+
+@pytest.mark.parametrize("values, changes, message", [
+    (BASIC, {"secrets/assent-agent": None}, "txadmin keygen --kubernetes assent"),
+    (BASIC, {"secrets/bank": {"data": {"other": ""}}}, "databases.bank_a.passwordSecret"),
+    (RESTORE, {"secrets/backup": None}, "restore.existingSecret"),
+    (BASIC, CREATED, "its volumes are gone"),
+    (BASIC, {"jobs/assent-create": {}, **VOLUME}, "did not finish"),
+    (BASIC, node(4, True), "txadmin node remove 4"),
+    (RESTORE, node(2, True), "member of a working group"),
+])
+def test_refusals_in_a_cluster(values, changes, message):
+    assert message in refusal(template_in_cluster(values, changes))
+
+
+@pytest.mark.parametrize("changes, creates", [({}, True), ({**CREATED, **VOLUME, **node(4, False)}, False)])
+def test_only_the_first_installation_in_a_cluster_creates_a_group(changes, creates):
+    result = template_in_cluster(BASIC, changes)
+    assert creates_group(objects(result)) == creates
+    assert "aHVudGVyMg" not in result.stdout and "hunter2" not in result.stdout
+
+
+# The daemons
+
+
+def mount_keys(pod, directory):
+    """Writes the files of the pod's volume `keys`."""
+    pem = subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a "
+                         "-keyout -".split(), check=True, text=True, capture_output=True).stdout
+    key, end, certificate = pem.partition("-----END PRIVATE KEY-----\n")
+    tls = {"tls.crt": certificate, "tls.key": key + end}
+    known = {**secrets(), "bank": {"password": "hunter2"}, "tls": tls}
+    for source in pod["volumes"][0]["projected"]["sources"]:
+        files = known[source["secret"]["name"]]
+        for item in source["secret"].get("items") or [{"key": n, "path": n} for n in files]:
+            (directory / item["path"]).write_text(files[item["key"]])
+            (directory / item["path"]).chmod(0o400)
+
+
+@pytest.mark.parametrize("kind, event", [("StatefulSet", "event=waiting"), ("Deployment", "event=resource")])
+def test_the_daemon_starts_with_its_arguments_and_files(kind, event, tmp_path):
+    rendered = render(FULL)
+    mount_keys(pod_of(one(rendered, kind))["spec"], tmp_path)
+    variables = {"NODE_ID": "5", "POD_NAME": "assent-agent-59b68f947b-9xb2v", "POD_IP": "10.244.0.9"}
+    arguments = [re.sub("/etc/assent|/var/lib/assent", str(tmp_path), expand(a, variables))
+                 for a in container(rendered, kind)["args"]]
+    # A network of its own frees the ports, and keeps the lookups of the cluster's names on this machine.
+    command = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh",
+               BUILD / container(rendered, kind)["command"][0], f"--config={os.devnull}", *arguments]
+    log = ""
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as daemon:
+        for line in daemon.stderr:
+            log += line
+            if event in line:
+                daemon.terminate()
+    assert event in log and daemon.returncode == 0, log
