@@ -211,12 +211,30 @@ static void test_two_addresses(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "leader");
 }
 
+static void test_form_waits_for_a_name(void **state)
+{
+    char address[WORLD_LINE_SIZE], program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    struct world_process *form;
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set(known);
+    snprintf(address, sizeof address, "tcp://late.test%s", strrchr(world_node_address(kit.world, 1), ':'));
+    form = world_process_new(kit.world, "form",
+                             WORLD_ARGS(world_program(kit.world, "txadmin", program), "--identity",
+                                        world_identity(kit.world, "operator", key), "node", "form", address));
+    world_process_start(form, NULL);
+    world_process_await(form, "waiting: tcp://late.test", KIT_SETTLE_MS);
+    names_set("127.0.0.2 assent.test late.test\n");
+    assert_int_equal(world_process_wait(form, 4 * KIT_SETTLE_MS), 0);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_applications),
-        cmocka_unit_test(test_coordinators),
-        cmocka_unit_test(test_two_addresses),
+        cmocka_unit_test(test_applications),  cmocka_unit_test(test_coordinators),
+        cmocka_unit_test(test_two_addresses), cmocka_unit_test(test_form_waits_for_a_name),
         cmocka_unit_test(test_resources),
     };
     int failed;
