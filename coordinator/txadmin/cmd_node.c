@@ -313,7 +313,7 @@ enum exit_status cmd_node(const struct arguments *a)
 {
     static const struct action actions[] = {
         {"list", "", 1, 1, run_node_list},
-        {"form", " [--create] ADDRESS...", 2, OPERAND_LIMIT - 1, node_form},
+        {"form", " [--create] ADDRESS...", 2, 7, node_form},
         {"init", "", 1, 1, run_node_init},
         {"add", " ID PEER_ADDRESS", 3, 3, run_node_add},
         {"remove", " ID", 2, 2, run_node_remove},
