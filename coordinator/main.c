@@ -26,6 +26,7 @@
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
 #include "libtx/shared/daemon/conn_limit.h"
+#include "libtx/shared/daemon/own_name.h"
 #include "libtx/shared/daemon/process.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/log.h"
@@ -567,9 +568,23 @@ no_log:
     return rc;
 }
 
+/* An insecure node waits for nothing, because it refuses every name that needs a look-up. */
+static int await_own_names(bool *is_stopped, struct tx_error *e)
+{
+    int rc;
+
+    if (settings->insecure)
+        return TX_OK;
+    rc = own_name_await("listen", settings->listen, &settings->http, is_stopped, e);
+    if (rc != TX_OK || *is_stopped)
+        return rc;
+    return own_name_await("peer_listen", settings->peer_listen, &settings->http, is_stopped, e);
+}
+
 int main(int argc, char **argv)
 {
     struct tx_error e;
+    bool is_stopped = false;
     int rc;
 
     settings = settings_load(argc, argv, &e);
@@ -586,6 +601,10 @@ int main(int argc, char **argv)
         rc = data_dir_prepare(settings->data_dir, &e);
     if (rc == TX_OK)
         rc = restore_check(settings->data_dir, &e);
+    if (rc == TX_OK)
+        rc = await_own_names(&is_stopped, &e);
+    if (is_stopped)
+        goto out;
     if (rc == TX_OK && settings->restore != NULL)
         rc = restore_open(&node.restore, settings->restore, settings->restore_point, settings->restore_partial,
                           settings->data_dir, &e);

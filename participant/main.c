@@ -7,6 +7,7 @@
 
 #include "libtx/shared/daemon/conn_limit.h"
 #include "libtx/shared/daemon/http.h"
+#include "libtx/shared/daemon/own_name.h"
 #include "libtx/shared/daemon/process.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/conf.h"
@@ -394,12 +395,32 @@ static void reserve_threads(size_t n_resources)
     setenv("UV_THREADPOOL_SIZE", size, 0);
 }
 
+static int run_loop(struct run *run, const struct agent_options *options, struct tx_error *e)
+{
+    uv_loop_t loop;
+    int rc;
+
+    reserve_threads(options->n_resources);
+    uv_loop_init(&loop);
+    rc = agent_open(&run->agent, &loop, options, e);
+    if (rc == TX_OK)
+        rc = http_open(&run->http, &loop, &conf.http, e);
+    if (rc == TX_OK)
+        run_begin(run, &loop);
+    else
+        agent_stop(&run->agent, run_stopped, run);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    agent_release(&run->agent);
+    uv_loop_close(&loop);
+    return rc;
+}
+
 static int run_agent(struct tx_error *e)
 {
     static struct run run; /* too large for the stack */
     char name[NAME_LIMIT + 1];
     struct agent_options options = {0};
-    uv_loop_t loop;
+    bool is_stopped = false;
     int rc = run_options(&options, name, e);
 
     if (rc == TX_OK)
@@ -410,18 +431,10 @@ static int run_agent(struct tx_error *e)
         rc = run_load(&run, &options, e);
     if (rc != TX_OK)
         return rc;
-    reserve_threads(options.n_resources);
-    uv_loop_init(&loop);
-    rc = agent_open(&run.agent, &loop, &options, e);
-    if (rc == TX_OK)
-        rc = http_open(&run.http, &loop, &conf.http, e);
-    if (rc == TX_OK)
-        run_begin(&run, &loop);
-    else
-        agent_stop(&run.agent, run_stopped, &run);
-    uv_run(&loop, UV_RUN_DEFAULT);
-    agent_release(&run.agent);
-    uv_loop_close(&loop);
+    if (!conf.insecure)
+        rc = own_name_await("listen", options.listen, &conf.http, &is_stopped, e);
+    if (rc == TX_OK && !is_stopped)
+        rc = run_loop(&run, &options, e);
     allowlist_release(&run.allowlist);
     security_release(&run.security);
     if (rc == TX_OK)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
+#include "libtx/shared/net/address.h"
 #include "libtx/shared/net/keys.h"
 
 enum { NODE_ID_LIMIT = 65535 };
@@ -177,7 +178,11 @@ static void on_node_added(void *arg, int rc, const char *why)
     const char *refusal = rc == TX_ETIMEOUT ? group_refusal(rq->with->group, id) : "";
     struct tx_error e;
 
-    if (*refusal != '\0') {
+    if (strncmp(refusal, UNRESOLVED, strlen(UNRESOLVED)) == 0) {
+        err_set(&e, rc, "node %" PRIu64 " did not join: %s on the leader's machine. Check the address", id,
+                refusal);
+        why = e.msg;
+    } else if (*refusal != '\0') {
         err_set(&e, rc,
                 "node %" PRIu64
                 " did not join: %s. Each needs the other's key: txadmin key add NAME coordinator "

@@ -53,6 +53,7 @@ struct peer_message;
 struct peer_node {
     uint64_t id; /* 0: this entry is free */
     uint64_t heard_ms, dialled_ms;
+    unsigned dials;                    /* number of channels that were opened to the node */
     struct channel channel;            /* closed while there is no connection */
     uv_poll_t *poll;                   /* watches `channel`; NULL: no connection */
     struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
@@ -81,6 +82,8 @@ struct transport {
     struct channel listener; /* closed if this node runs alone */
     struct peer_node nodes[PEER_NODES];
     struct peer_refusal refusals[PEER_NODES]; /* indexed by node id modulo the size */
+    uint64_t sender;                          /* the node whose message is being handled; 0: none */
+    const uint8_t *sender_key;                /* that message's key */
     struct buf out;
     struct peer_traffic traffic;
 };
@@ -192,6 +195,7 @@ static void node_dial(struct transport *p, struct peer_node *n, uint64_t now)
         return;
     if (channel_dial(&n->channel, n->address, PEER_MESSAGE_LIMIT, p->options.security, NULL) != TX_OK)
         return;
+    channel_skip_addresses(&n->channel, n->dials++);
     n->poll = malloc(sizeof *n->poll);
     if (n->poll == NULL || uv_poll_init(p->loop, n->poll, channel_fd(&n->channel)) != 0) {
         free(n->poll);
@@ -257,11 +261,38 @@ static void peer_node_reconnect(struct transport *p, uint64_t id)
 
 /* Queues */
 
+static bool is_trusted_node_key(const struct transport *p, const uint8_t *key)
+{
+    return p->options.security->accept(p->options.security->ctx, key);
+}
+
+/* Returns whether the connection is known to lead to the node. While a name is out of date, it may lead to
+ * another member. Messages do not name their receiver, so that member would count a vote that is not its own.
+ */
+static bool leads_to_node(struct transport *p, struct peer_node *n)
+{
+    const uint8_t *key = p->sender == n->id ? p->sender_key : n->has_key ? n->key : NULL;
+    struct channel_state state;
+
+    if (key == NULL)
+        return true; /* without encryption, or nothing was heard that this could answer */
+    if (!channel_get_state(&n->channel).open)
+        channel_keep(&n->channel);
+    state = channel_get_state(&n->channel);
+    if (!state.open)
+        return false;
+    if (state.key == NULL || key_equal(state.key, key) || !is_trusted_node_key(p, key) ||
+        (p->options.one_node != NULL && p->options.one_node(p->options.ctx, key, state.key)))
+        return true;
+    channel_check_name(&n->channel);
+    return false;
+}
+
 /* Sends without queueing. This often fails during a burst, because the channel accepts a message only when the
  * previous one is in the kernel's buffer. */
 static bool send_now(struct transport *p, struct peer_node *n, const void *data, size_t len)
 {
-    if (channel_send(&n->channel, PEER_REQUEST, data, len) != TX_OK)
+    if (!leads_to_node(p, n) || channel_send(&n->channel, PEER_REQUEST, data, len) != TX_OK)
         return false;
     p->traffic.sent_messages++;
     p->traffic.sent += len;
@@ -433,11 +464,6 @@ static bool take_greeting(struct transport *p, struct cur *c, const struct head 
     return true;
 }
 
-static bool is_trusted_node_key(const struct transport *p, const uint8_t *key)
-{
-    return p->options.security->accept(p->options.security->ctx, key);
-}
-
 static bool key_belongs_to(const struct transport *p, const struct peer_node *n, const uint8_t *key)
 {
     if (!n->has_key || key_equal(n->key, key) || !is_trusted_node_key(p, n->key))
@@ -521,12 +547,15 @@ static void message_take(struct transport *p, const struct channel_message *m)
         refuse_version(p, &h);
         return;
     }
+    p->sender = h.from;
+    p->sender_key = m->key;
     if (h.kind == PEER_KIND_RAFT)
         taken = p->options.receive(p->options.ctx, h.from, c.p, (size_t)(c.end - c.p));
     else if (h.kind == PEER_KIND_GREETING)
         taken = take_greeting(p, &c, &h);
     else if (h.kind == PEER_KIND_NOTE && p->options.noted != NULL)
         taken = p->options.noted(p->options.ctx, h.from, m->key, c.p, (size_t)(c.end - c.p));
+    p->sender = 0;
     /* Record the sender only if its message was accepted, so that another group cannot replace an address. */
     if (taken)
         node_heard(p, &h, m->key);
@@ -562,8 +591,15 @@ static void on_keep(uv_timer_t *timer)
     struct transport *p = timer->data;
 
     for (size_t i = 0; i < PEER_NODES; i++) {
-        channel_keep(&p->nodes[i].channel);
-        peer_node_refused(p, p->nodes[i].id, channel_why(&p->nodes[i].channel));
+        struct peer_node *n = &p->nodes[i];
+        const char *unresolved;
+
+        channel_keep(&n->channel);
+        unresolved = channel_get_state(&n->channel).unresolved;
+        if (unresolved != NULL && strcmp(transport_refusal(p, n->id), unresolved) != 0)
+            log_line(LOG_WARN, "unresolved", "node=%" PRIu64 " address=%s error=\"%s\"", n->id, n->address,
+                     unresolved);
+        peer_node_refused(p, n->id, unresolved != NULL ? unresolved : channel_why(&n->channel));
     }
 }
 

@@ -97,6 +97,9 @@ static void describe_silence(const struct arguments *a, const struct rpc_attempt
     if (attempts->has_reached)
         complain_quietly("no leader answered within %s%s: %s", age_text(a->timeout_ms),
                          attempts->is_leaderless ? " (no majority)" : "", attempts->text);
+    else if (attempts->has_unresolved)
+        complain_quietly("no coordinator can be reached within %s: %s", age_text(a->timeout_ms),
+                         attempts->text);
     else
         complain_quietly("no coordinator can be reached at %s within %s; is txcoordd running?", a->coordinators,
                          age_text(a->timeout_ms));

@@ -76,8 +76,12 @@ int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *
 
 bool rpcs_skip_outsider(struct rpcs *cs, const char *why)
 {
-    cs->leader->is_outside = true;
-    server_note_answer(cs->leader, "belongs to no group", why);
+    struct rpc_server *server = cs->leader;
+
+    /* The name's other addresses may belong to members. */
+    server->is_outside = server->known.dials >= channel_get_state(&server->channel).addresses;
+    server->redial = server->redial || !server->is_outside;
+    server_note_answer(server, "belongs to no group", why);
     cs->leader = server_choose_next(cs, cs->leader, clock_now_ms());
     for (size_t i = 0; i < cs->n_servers; i++) {
         if (!cs->servers[i]->is_outside)
@@ -88,6 +92,10 @@ bool rpcs_skip_outsider(struct rpcs *cs, const char *why)
 
 static const char *last_attempt(struct rpc_server *server)
 {
+    const char *unresolved = channel_get_state(&server->channel).unresolved;
+
+    if (unresolved != NULL)
+        return unresolved;
     if (*channel_why(&server->channel) != '\0')
         return channel_why(&server->channel);
     if (server->answers)
@@ -105,6 +113,7 @@ void rpcs_list_attempts(struct rpcs *cs, struct rpc_attempts *out)
         size_t at = strlen(out->text);
 
         out->has_reached = out->has_reached || server->was_asked || *channel_why(&server->channel) != '\0';
+        out->has_unresolved = out->has_unresolved || channel_get_state(&server->channel).unresolved != NULL;
         out->is_leaderless = out->is_leaderless || server->leaderless;
         snprintf(out->text + at, sizeof out->text - at, "%s%s: %s", i > 0 ? "; " : "", server->known.address,
                  last_attempt(server));

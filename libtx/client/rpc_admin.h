@@ -24,6 +24,7 @@ bool rpcs_skip_outsider(struct rpcs *cs, const char *why);
 /* What went wrong at each coordinator so far, for an error message. */
 struct rpc_attempts {
     bool has_reached;          /* a coordinator was sent a question, or a handshake was refused */
+    bool has_unresolved;       /* a host name has no address */
     bool is_leaderless;        /* a coordinator has reported that the group has no leader */
     char text[4 * TEXT_LIMIT]; /* "tcp://a:7401: cannot be reached; tcp://b:7401: node 2 has no leader: …" */
 };

@@ -76,6 +76,8 @@ static void rpc_redirect(struct rpc *c, struct rpc_server *from, const struct wi
     if (err->leader != NULL && server_find_or_add(cs, err->leader, SERVER_COORDINATOR, &server, &e) != TX_OK)
         server_note_answer(from, "names a leader at an unusable address", e.msg);
     if (server == NULL) {
+        if (cs->n_coordinators == 1 && channel_get_state(&from->channel).addresses > 1)
+            server_seek_leader(cs, from, now);
         if (cs->leader == from || !rpc_may_ask(cs->leader, now))
             cs->leader = server_choose_next(cs, from, now);
         rpc_pause(c, now);
@@ -125,6 +127,10 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
 {
     const struct wire_error *err = &reply->error;
 
+    /* The connection may lead to a server that has taken over the address of the one that is meant. */
+    if (reply->type == WIRE_ERROR &&
+        (err->code == TX_ENOTLEADER || (c->agent != NULL && err->code != TX_ESTATEMENT)))
+        channel_check_name(&from->channel);
     if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || error_is_temporary(c, err->code))) {
         if (from != c->at)
             return; /* a late answer: the RPC was sent to another server since */

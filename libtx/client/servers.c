@@ -71,6 +71,8 @@ static int server_dial(struct rpcs *cs, struct rpc_server *server, struct tx_err
     size_t limit = server->kind == SERVER_AGENT ? ROWS_LIMIT : MESSAGE_LIMIT;
     int rc = channel_dial(&server->channel, server->known.address, limit, server_security(cs, server), e);
 
+    if (rc == TX_OK)
+        channel_skip_addresses(&server->channel, server->known.dials);
     server->fd = rc == TX_OK ? channel_fd(&server->channel) : -1;
     known_server_dialled(&server->known,
                          rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
@@ -235,9 +237,12 @@ void server_note_answer(struct rpc_server *server, const char *why, const char *
 
 const char *server_why(const struct rpc_server *server)
 {
+    struct channel_state state = channel_get_state(&server->channel);
     const char *why = channel_why(&server->channel);
 
-    return channel_get_state(&server->channel).open || *why == '\0' ? server->why : why;
+    if (state.unresolved != NULL)
+        return state.unresolved;
+    return state.open || *why == '\0' ? server->why : why;
 }
 
 /* choosing a coordinator */
@@ -285,6 +290,7 @@ void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 
     if (server->unheard_ms == 0)
         server->unheard_ms = now;
+    channel_check_name(&server->channel);
     if (server->kind == SERVER_FORGOTTEN ||
         !known_server_redial_due(&server->known, state, server->unheard_ms, timeout_ms, now))
         return;

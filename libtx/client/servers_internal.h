@@ -159,8 +159,9 @@ struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *
 struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now);
 /* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now);
-/* Call this if the follower `server` names a leader that has never answered at its own address. If `server` is
- * a configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
+/* Call this if the follower `server` names a leader that has never answered at its own address. Also call it
+ * if the only known address, which stands for several nodes, knows no leader. If `server` is a configured
+ * address, the client reconnects from time to time, and may then reach another node. */
 void server_seek_leader(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Reconnects to the servers whose `redial` is set. No thread may be polling. */
 void rpcs_redial(struct rpcs *cs);

@@ -59,6 +59,7 @@ static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
 
     if (rc != TX_OK)
         return rc;
+    channel_skip_addresses(&conn->channel, conn->known.dials);
     known_server_dialled(&conn->known, channel_get_state(&conn->channel), coord_now(conn->client));
     conn->poll = malloc(sizeof *conn->poll);
     if (conn->poll == NULL ||
@@ -180,11 +181,12 @@ static void coord_redial_silent(struct coordinator_client *p)
 
     for (size_t i = 0; i < p->n_conns; i++) {
         struct coordinator_conn *conn = p->conns[i];
-        /* If a follower keeps naming a leader that the agent cannot reach, its answers don't count. The address
-         * may be a load balancer's, which may choose the leader for a new connection. */
-        uint64_t heard_ms = conn->known.is_configured && conn->names_leader ? p->heard_ms : conn->heard_ms;
+        struct channel_state state = channel_get_state(&conn->channel);
+        /* Answers that do not lead to the leader don't count if a new connection may reach another node: the
+         * address may be a load balancer's, or a name for several nodes. */
+        bool may_vary = conn->known.is_configured && (conn->names_leader || state.addresses > 1);
 
-        if (known_server_redial_due(&conn->known, channel_get_state(&conn->channel), heard_ms,
+        if (known_server_redial_due(&conn->known, state, may_vary ? p->heard_ms : conn->heard_ms,
                                     COORDINATOR_REDIAL_MS, now))
             conn_redial(conn);
     }
@@ -249,9 +251,11 @@ static void coord_ask(struct coordinator_client *p, struct coordinator_conn *con
     (void)coord_send_message(p, conn, &m);
 }
 
+/* The leader is missing or slow, so any of the names may have moved. */
 static void coord_ask_others(struct coordinator_client *p)
 {
     for (size_t i = 0; i < p->n_conns; i++) {
+        channel_check_name(&p->conns[i]->channel);
         if (p->conns[i] != p->leader)
             coord_ask(p, p->conns[i]);
     }
@@ -301,7 +305,9 @@ static void coord_log_none(struct coordinator_client *p)
         return;
     for (size_t i = 0; i < p->n_conns; i++) {
         struct coordinator_conn *conn = p->conns[i];
-        const char *why = *channel_why(&conn->channel) != '\0'        ? channel_why(&conn->channel)
+        const char *unresolved = channel_get_state(&conn->channel).unresolved;
+        const char *why = unresolved != NULL                          ? unresolved
+                          : *channel_why(&conn->channel) != '\0'      ? channel_why(&conn->channel)
                           : !channel_ready(&conn->channel)            ? "the connection is lost"
                           : now - conn->heard_ms >= COORD_NONE_MS / 2 ? "no answer"
                                                                       : conn->said;

@@ -62,6 +62,7 @@ struct kit_options {
     const char *const *settings;           /* extra settings for bank_b's server, or NULL */
     bool stock;                            /* adds the service "stock" as a third participant */
     bool network;                          /* see world_net.h */
+    bool named;                            /* see world.h */
     bool disorder;                         /* see world.h */
     bool proxies;                          /* see world.h */
     size_t disk_bytes;                     /* size of each node's disk; 0 for an ordinary directory */

@@ -40,6 +40,9 @@ struct world_options {
     /* The host that daemons listen on, such as "[::1]". NULL means 127.0.0.1. Cannot be combined with
      * `network`. */
     const char *host;
+    /* With `network`: daemons advertise the names host1.test and up, in the order of their creation, and all
+     * use the same ports, as pods do. The test must define the names; see names.h. */
+    bool named;
 };
 
 /* Makes the directory, ${TMPDIR:-/tmp}/assent-<name>-XXXXXX. */

@@ -19,11 +19,14 @@ static struct world_host *new_host(struct world *w)
     return w->options.network ? world_host_new(w) : NULL;
 }
 
-static void new_address(struct world *w, const struct world_host *h, char out[WORLD_NAME_SIZE])
+static void new_address(struct world *w, struct world_host *h, char out[WORLD_NAME_SIZE])
 {
     const char *host = h != NULL ? h->address : w->options.host != NULL ? w->options.host : w->address;
 
-    snprintf(out, WORLD_NAME_SIZE, "tcp://%.40s:%u", host, world_port(w));
+    if (h != NULL && w->options.named)
+        snprintf(out, WORLD_NAME_SIZE, "tcp://host%u.test:%u", h->number, 7401 + h->ports++);
+    else
+        snprintf(out, WORLD_NAME_SIZE, "tcp://%.40s:%u", host, world_port(w));
 }
 
 static struct world_process *make_on(struct world_host *h, struct world *w, const char *name,
@@ -54,7 +57,7 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
 
 /* Puts a proxy in front of a node's `listen` address if the options ask for one. Sets `reported` to
  * the address that its callers, or its peers, must use. */
-static void put_between(struct world *w, unsigned id, int peers, const struct world_host *h, char *reported,
+static void put_between(struct world *w, unsigned id, int peers, struct world_host *h, char *reported,
                         const char *listen)
 {
     static const struct message_faults disorder = {.late = 400, .twice = 100, .lose = 30};
@@ -114,6 +117,10 @@ struct world_process *world_node_new(struct world *w, unsigned id, bool listed, 
     put_between(w, id, 1, h, peer, peer_listen);
     if (listed)
         snprintf(w->coordinators + n, sizeof w->coordinators - n, "%s%s", n > 0 ? "," : "", reported);
+    if (w->options.named) {
+        argv[4] = "tcp://*:7401";
+        argv[8] = "tcp://*:7402";
+    }
     world_keys_flags(w, name, argv, 13);
     return make_on(h, w, name, argv, flags);
 }

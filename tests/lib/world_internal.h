@@ -22,7 +22,8 @@ enum {
 
 struct world_host {
     struct world *world;
-    int namespace; /* descriptor of the network namespace */
+    int namespace;          /* descriptor of the network namespace */
+    unsigned number, ports; /* for the option `named`: the number in its name, and how many ports are taken */
     char address[WORLD_NAME_SIZE];
 };
 

@@ -146,6 +146,7 @@ struct world_host *world_host_new(struct world *w)
     if (w->n_hosts == WORLD_HOST_LIMIT)
         world_fail(w, "more than %d hosts", WORLD_HOST_LIMIT);
     h->world = w;
+    h->number = n;
     snprintf(h->address, sizeof h->address, "10.77.0.%u", n);
     if (unshare(CLONE_NEWNET) != 0)
         world_fail(w, "cannot make a network namespace: %s", strerror(errno));
@@ -159,6 +160,22 @@ struct world_host *world_host_new(struct world *w)
     run(w, h, "ip", "link set eth0 up");
     run(w, NULL, "ip", "link set host%u master hub up", n);
     return h;
+}
+
+void world_host_unplug(struct world_host *h)
+{
+    run(h->world, h, "ip", "addr del %s/24 dev eth0", h->address);
+}
+
+void world_host_plug(struct world_host *h, unsigned n)
+{
+    struct world *w = h->world;
+
+    snprintf(h->address, sizeof h->address, "10.77.0.%u", n);
+    run(w, h, "ip", "addr add %s/24 dev eth0", h->address);
+    run(w, NULL, "ip", "neigh flush to %s", h->address);
+    for (size_t i = 0; i < w->n_hosts; i++)
+        run(w, w->hosts[i], "ip", "neigh flush to %s", h->address);
 }
 
 void world_host_enter(const struct world_host *h)

@@ -338,6 +338,17 @@ struct channel_state channel_get_state(const struct channel *c)
     return (struct channel_state){.open = c->socket >= 0};
 }
 
+void channel_check_name(struct channel *c)
+{
+    (void)c;
+}
+
+void channel_skip_addresses(struct channel *c, unsigned n)
+{
+    (void)c;
+    (void)n;
+}
+
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE])
 {
     (void)c;

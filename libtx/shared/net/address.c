@@ -128,7 +128,7 @@ struct look_up {
     int fd;
 };
 
-static bool endpoint_has_address(const struct endpoint *p, const union socket_address *a)
+bool endpoint_has_address(const struct endpoint *p, const union socket_address *a)
 {
     for (size_t i = 0; i < p->n; i++) {
         if (memcmp(&p->found[i], a, socket_address_size(a)) == 0)

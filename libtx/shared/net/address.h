@@ -27,6 +27,9 @@ int address_check(const struct address *a, struct tx_error *e);
 
 enum { ENDPOINT_LIMIT = 8 /* maximum number of socket addresses per host name */ };
 
+/* Begins every text that explains why a server's name has no address. */
+#define UNRESOLVED "its host name"
+
 union socket_address {
     struct sockaddr any;
     struct sockaddr_in in;
@@ -53,6 +56,7 @@ int endpoint_look_up(const struct endpoint *p);
 /* Reads the result of endpoint_look_up() from `fd` into `found`, IPv4 addresses first. Returns false if the
  * lookup is still running. */
 bool endpoint_take(struct endpoint *p, int fd);
+bool endpoint_has_address(const struct endpoint *p, const union socket_address *a);
 
 /* Binds the socket to the endpoint's interface, if it has one. Returns false if there is no such interface. */
 bool endpoint_bind(const struct endpoint *p, int socket, sa_family_t family);

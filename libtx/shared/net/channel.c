@@ -123,13 +123,28 @@ struct channel_state channel_get_state(const struct channel *c)
     if (c->stream != NULL) {
         state.looking_up = stream_is_looking_up(c->stream);
         state.moving = stream_is_moving(c->stream);
+        state.unresolved = stream_why_unresolved(c->stream);
+        state.addresses = stream_count_addresses(c->stream);
     }
     if (k == NULL)
         return state;
     state.open = k->secure.open;
     state.refused = c->mismatch || (k->refused && !k->secure.greeting && !k->secure.authenticating);
     state.lost = k->lost;
+    state.key = k->secure.open ? k->secure.peer : NULL;
     return state;
+}
+
+void channel_check_name(struct channel *c)
+{
+    if (c->stream != NULL)
+        stream_check_name(c->stream);
+}
+
+void channel_skip_addresses(struct channel *c, unsigned n)
+{
+    if (c->stream != NULL)
+        stream_skip_addresses(c->stream, n);
 }
 
 /* Receiving */
@@ -264,6 +279,8 @@ void channel_keep(struct channel *c)
     if (!c->caller->secure.open)
         take_handshake(c);
     now = clock_now_ms();
+    if (!c->caller->secure.open && c->caller->begun_ms != 0)
+        channel_check_name(c); /* a server that refuses or ignores the handshake may be the wrong one */
     if (!handshake_due(c->caller, now))
         return;
     len = secure_caller_hello(&c->caller->secure, hello);

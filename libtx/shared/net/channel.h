@@ -105,8 +105,17 @@ struct channel_state {
     unsigned lost;   /* counts the encrypted sessions that were lost; requests sent in them get no answer */
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
     bool moving;     /* a message is partly transferred and making progress; reconnecting would restart it */
+    const char *unresolved; /* a string literal that says why the host's name has no address; NULL: it has */
+    size_t addresses;       /* how many addresses the host's name has */
+    const uint8_t *key;     /* the server's key, until the next call on this channel; NULL: no open session */
 };
 struct channel_state channel_get_state(const struct channel *c);
+/* Caller's end: call it if the server is silent, or seems to be the wrong one. Looks up the host's name again
+ * in the background, at most four times a second, and reconnects only if the name has moved. */
+void channel_check_name(struct channel *c);
+/* Caller's end, directly after channel_dial(): tries the first n addresses of the host's name last. A caller
+ * passes the number of its earlier channels to this name, so that each address gets its turn. */
+void channel_skip_addresses(struct channel *c, unsigned n);
 /* Server's end: ends all encrypted sessions of this key. */
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
 

@@ -17,6 +17,7 @@
 enum {
     LISTENER_BUFFER = 4 << 20,
     LISTENER_LOOK_UP_MS = 5000, /* time limit for looking up a name to listen on */
+    LISTENER_PIN_LIMIT = 2,     /* a daemon listens on at most two names */
 };
 
 /* Space for the one control message that contains the header. */
@@ -92,13 +93,32 @@ static int bind_to_found(int socket, const union socket_address *a, uint16_t por
     return bind_to(socket, address, ipv6);
 }
 
-/* Looks up the addresses of a name. Skips a name of only digits and dots, which is a mistyped IP address. */
+static struct endpoint pinned[LISTENER_PIN_LIMIT];
+static size_t n_pinned;
+
+void listener_pin(const struct endpoint *p)
+{
+    if (n_pinned < LISTENER_PIN_LIMIT)
+        pinned[n_pinned++] = *p;
+}
+
+bool listener_needs_look_up(const struct endpoint *p)
+{
+    return p->interface[0] == '\0' && p->host[strspn(p->host, "0123456789.")] != '\0';
+}
+
 static void listener_look_up(struct endpoint *p)
 {
     struct pollfd answer = {.events = POLLIN};
 
-    if (p->host[0] == '\0' || p->host[strspn(p->host, "0123456789.")] == '\0')
+    if (!listener_needs_look_up(p))
         return;
+    for (size_t i = 0; i < n_pinned; i++) {
+        if (strcmp(pinned[i].host, p->host) == 0 && pinned[i].port == p->port) {
+            *p = pinned[i];
+            return;
+        }
+    }
     answer.fd = endpoint_look_up(p);
     if (answer.fd < 0)
         return;

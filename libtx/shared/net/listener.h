@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "libtx/shared/net/address.h"
 #include "libtx/shared/util/err.h"
 
 /* Listens on "tcp://host:port" or "ipc:///path". The host is an IPv4 address, an IPv6 address in brackets, *
@@ -16,6 +17,11 @@
  * TX_EIO: the address is in use or not this machine's, or this process was forked from one that has listened.
  */
 int listener_open(int *out, const char *address, size_t max_bytes, struct tx_error *e);
+/* Returns whether the host is a name. One of only digits and dots is not: it is a mistyped IP address. */
+bool listener_needs_look_up(const struct endpoint *p);
+/* Makes listener_open() use these addresses for the endpoint's name and port. A second look-up could reach a
+ * name server whose cache is older. Only for a daemon's main thread. */
+void listener_pin(const struct endpoint *p);
 void listener_close(int listener);
 /* Returns a descriptor that is readable while a message waits. */
 int listener_fd(int listener);

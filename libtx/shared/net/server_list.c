@@ -60,6 +60,7 @@ static void known_server_next_generation(struct known_server *c)
 void known_server_dialled(struct known_server *c, struct channel_state state, uint64_t now_ms)
 {
     known_server_next_generation(c);
+    c->dials++;
     c->seen = state;
     c->progress_ms = now_ms;
 }

@@ -39,6 +39,7 @@ struct known_server {
     uint8_t version;           /* the older protocol version that the server asked for; 0: this program's own */
     uint64_t progress_ms;      /* when the connection was dialled, or was last seen making progress */
     struct channel_state seen; /* the connection's state when it was last observed */
+    unsigned dials;            /* number of channels that were opened to this address */
     unsigned generation;       /* goes up whenever the requests sent so far can no longer be answered */
 };
 

@@ -20,6 +20,7 @@ enum {
     STREAM_PAUSE_MS = 20,      /* first pause after a failed connect; doubles each time */
     STREAM_PAUSE_MAX_MS = 200, /* longest pause between two attempts to connect */
     STREAM_NEXT_MS = 1000,     /* connect timeout if the host has another address to try */
+    STREAM_CHECK_MS = 250,     /* shortest time between two checks that the host name has not moved */
     STREAM_MOVING_MS = 2000,   /* longest pause between two parts of a message on a slow connection */
     /* The lowest rate, in bytes per millisecond, at which an incoming message counts as progressing. If its
      * length field is corrupt, the arriving bytes may belong to later messages. */
@@ -48,9 +49,13 @@ enum stream_state {
 struct stream {
     struct endpoint endpoint;
     enum stream_state state;
-    size_t at; /* index of the endpoint's address in use */
+    size_t at;     /* index of the endpoint's address in use */
+    unsigned skip; /* how many of the name's addresses are tried last */
     int epoll, timer, socket;
-    uint64_t due_ms; /* when the current state times out; UINT64_MAX: never */
+    int check;             /* delivers the result of a look-up that runs beside the connection; -1: none */
+    uint64_t looked_up_ms; /* when the last look-up of either kind began */
+    bool has_no_address;   /* the last look-up found nothing */
+    uint64_t due_ms;       /* when the current state times out; UINT64_MAX: never */
     uint64_t connected_ms;
     unsigned connections; /* number of connections so far */
     uint64_t sent_ms;     /* when bytes were last sent */
@@ -81,12 +86,34 @@ static size_t frame_size(const struct stream *s)
 /* States */
 
 /* Makes the stream's descriptor readable after `ms`. 0 cancels the timer. */
-static void stream_set_timer(struct stream *s, unsigned ms)
+static void stream_wake_after(struct stream *s, unsigned ms)
 {
     struct itimerspec t = {.it_value = {ms / 1000, (long)(ms % 1000) * 1000000}};
 
-    s->due_ms = ms > 0 ? clock_now_ms() + ms : UINT64_MAX;
     (void)timerfd_settime(s->timer, 0, &t, NULL);
+}
+
+/* Lets the current state time out after `ms`; 0: never. */
+static void stream_set_timer(struct stream *s, unsigned ms)
+{
+    s->due_ms = ms > 0 ? clock_now_ms() + ms : UINT64_MAX;
+    stream_wake_after(s, ms);
+}
+
+/* Wakes a stream whose connect() hangs in time for the next check of its name. */
+static void stream_plan_check(struct stream *s, uint64_t now)
+{
+    if (s->endpoint.host[0] != '\0')
+        stream_wake_after(s, (unsigned)MIN(STREAM_CHECK_MS, s->due_ms > now ? s->due_ms - now : 1));
+}
+
+static void stream_end_check(struct stream *s)
+{
+    if (s->check < 0)
+        return;
+    (void)epoll_ctl(s->epoll, EPOLL_CTL_DEL, s->check, NULL);
+    close(s->check);
+    s->check = -1;
 }
 
 static bool stream_watch(struct stream *s, int operation, uint32_t events)
@@ -106,6 +133,7 @@ static void stream_hang_up(struct stream *s)
         close(s->socket);
     }
     s->socket = -1;
+    stream_end_check(s);
     free(s->data);
     s->data = NULL;
     s->received = 0;
@@ -145,6 +173,7 @@ static void stream_dial(struct stream *s)
         if (stream_connect(s)) {
             s->state = STREAM_CONNECTING;
             stream_set_timer(s, s->at + 1 < s->endpoint.n ? STREAM_NEXT_MS : 0);
+            stream_plan_check(s, clock_now_ms());
             return;
         }
         stream_hang_up(s);
@@ -160,6 +189,7 @@ static void stream_begin(struct stream *s)
         stream_dial(s);
         return;
     }
+    s->looked_up_ms = clock_now_ms();
     s->socket = endpoint_look_up(&s->endpoint);
     if (s->socket < 0 || !stream_watch(s, EPOLL_CTL_ADD, EPOLLIN)) {
         stream_pause(s);
@@ -193,12 +223,51 @@ static void stream_lost(struct stream *s)
 
 /* Connecting */
 
+/* Connects to the addresses that a look-up has found. */
+static void stream_use_addresses(struct stream *s, const struct endpoint *answer)
+{
+    stream_hang_up(s);
+    s->has_no_address = answer->n == 0;
+    s->endpoint.n = answer->n;
+    for (size_t i = 0; i < answer->n; i++)
+        s->endpoint.found[i] = answer->found[(i + s->skip) % answer->n];
+    s->at = 0;
+    stream_dial(s);
+}
+
 static void stream_take_addresses(struct stream *s)
 {
-    if (!endpoint_take(&s->endpoint, s->socket))
+    struct endpoint answer;
+
+    if (endpoint_take(&answer, s->socket))
+        stream_use_addresses(s, &answer);
+}
+
+void stream_check_name(struct stream *s)
+{
+    struct epoll_event event = {.events = EPOLLIN};
+
+    if (s->endpoint.host[0] == '\0' || s->check >= 0 || s->state == STREAM_PAUSED ||
+        s->state == STREAM_LOOKING_UP || clock_now_ms() - s->looked_up_ms < STREAM_CHECK_MS ||
+        stream_is_moving(s))
         return;
-    stream_hang_up(s);
-    stream_dial(s);
+    s->looked_up_ms = clock_now_ms();
+    s->check = endpoint_look_up(&s->endpoint);
+    if (s->check >= 0 && epoll_ctl(s->epoll, EPOLL_CTL_ADD, s->check, &event) != 0)
+        stream_end_check(s);
+}
+
+/* Leaves the address in use if the name now has only others. A look-up that finds nothing changes nothing,
+ * because the name server may be down. */
+static void stream_take_check(struct stream *s)
+{
+    struct endpoint answer;
+
+    if (!endpoint_take(&answer, s->check))
+        return;
+    stream_end_check(s);
+    if (answer.n > 0 && !endpoint_has_address(&answer, &s->endpoint.found[s->at]))
+        stream_use_addresses(s, &answer);
 }
 
 static void stream_greet(struct stream *s)
@@ -275,10 +344,16 @@ static void stream_flush(struct stream *s)
 
 void stream_keep(struct stream *s)
 {
+    if (s->check >= 0)
+        stream_take_check(s);
     if (s->state == STREAM_LOOKING_UP)
         stream_take_addresses(s);
     if (s->state == STREAM_CONNECTING)
         stream_greet(s);
+    if (s->state == STREAM_CONNECTING) {
+        stream_check_name(s);
+        stream_plan_check(s, clock_now_ms());
+    }
     if (s->state == STREAM_GREETING)
         stream_take_greeting(s);
     if (s->state == STREAM_CONNECTED && s->rest.len > 0)
@@ -295,6 +370,8 @@ void stream_keep(struct stream *s)
 
 static void stream_free(struct stream *s)
 {
+    if (s->check >= 0)
+        close(s->check);
     if (s->timer >= 0)
         close(s->timer);
     if (s->epoll >= 0)
@@ -319,7 +396,7 @@ int stream_open(struct stream **out, const char *address, size_t max_bytes, stru
 
     if (s == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    s->epoll = s->timer = s->socket = -1;
+    s->epoll = s->timer = s->socket = s->check = -1;
     s->max_bytes = max_bytes;
     s->pause_ms = STREAM_PAUSE_MS;
     buf_init(&s->rest);
@@ -366,7 +443,26 @@ unsigned stream_connections(const struct stream *s)
 
 bool stream_is_looking_up(const struct stream *s)
 {
-    return s->state == STREAM_LOOKING_UP;
+    return s->state == STREAM_LOOKING_UP || s->has_no_address;
+}
+
+const char *stream_why_unresolved(const struct stream *s)
+{
+    if (s->has_no_address)
+        return UNRESOLVED " does not resolve";
+    if (s->state == STREAM_LOOKING_UP && clock_now_ms() - s->looked_up_ms >= STREAM_CHECK_MS)
+        return UNRESOLVED " gets no answer from the name server";
+    return NULL;
+}
+
+size_t stream_count_addresses(const struct stream *s)
+{
+    return s->endpoint.host[0] != '\0' ? s->endpoint.n : 1;
+}
+
+void stream_skip_addresses(struct stream *s, unsigned n)
+{
+    s->skip = n;
 }
 
 /* Checks the kernel's send queue to see whether a large message is making progress. On a slow connection the

@@ -14,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/util/err.h"
 #include "libtx/shared/util/clock.h"
+#include "libtx/shared/util/err.h"
 
 enum { STREAM_HEADER = 4 /* size of a request's header, which the reply repeats */ };
 
@@ -35,8 +35,16 @@ void stream_keep(struct stream *s);
 bool stream_connected(const struct stream *s);
 /* Returns how many connections the stream has had, including this one. */
 unsigned stream_connections(const struct stream *s);
-/* Returns true while the host name is being resolved. Reopening the stream would restart the lookup. */
+/* Returns true while the host name is being resolved, or has no address. The stream then keeps trying, and
+ * reopening it would only restart the lookup. */
 bool stream_is_looking_up(const struct stream *s);
+/* Returns a string literal that says why the host name has no address; NULL if that is not the problem. */
+const char *stream_why_unresolved(const struct stream *s);
+/* Returns how many addresses the last lookup found; 1 if there is nothing to look up. */
+size_t stream_count_addresses(const struct stream *s);
+/* These two are described at channel_skip_addresses() and channel_check_name(). */
+void stream_skip_addresses(struct stream *s, unsigned n);
+void stream_check_name(struct stream *s);
 /* Returns true if a message is partly sent or received, and has made progress recently. */
 bool stream_is_moving(struct stream *s);
 /* Returns true if the stream is connected and the other end has not closed the connection. */

@@ -150,6 +150,8 @@ static int tear_down(void **state)
     (void)state;
     node_end(&a);
     node_end(&b);
+    if (c.peers != NULL)
+        node_end(&c);
     uv_run(&loop, UV_RUN_DEFAULT);
     secured = false;
     return uv_loop_close(&loop);
@@ -519,6 +521,22 @@ static void test_a_number_belongs_to_a_key(void **state)
     node_end(&c);
 }
 
+/* Another member would count a vote that was meant for the address's previous owner. */
+static void test_a_member_takes_over_an_address(void **state)
+{
+    (void)state;
+    send_until_heard(&b, &a, a.address, "here");
+    node_end(&b);
+    turn();
+    ports--;
+    node_listen(&c, 3);
+    assert_string_equal(c.address, b.address);
+    (void)say(&a, &b, 400);
+    assert_int_equal(c.received, 0);
+    send_until_heard(&a, &c, c.address, "for you");
+    node_end(&c);
+}
+
 /* The old key may be revoked much later. */
 static void test_a_node_has_a_new_key(void **state)
 {
@@ -588,6 +606,7 @@ int main(void)
         SECURED(test_an_untrusted_key),
         SECURED(test_a_key_is_revoked),
         SECURED(test_a_number_belongs_to_a_key),
+        SECURED(test_a_member_takes_over_an_address),
         SECURED(test_a_node_has_a_new_key),
         BOTH(test_the_other_end_is_restarted),
     };
