@@ -260,13 +260,17 @@ def test_an_installation_creates_the_group_in_a_kept_job():
     assert one(render(FULL), "Job")["metadata"]["name"] == one(rendered, "Job")["metadata"]["name"]
 
 
-@pytest.mark.parametrize("values, flags", [
-    (BASIC, ["--is-upgrade"]), ({"group": {"create": False}}, []), (RESTORE, []),
-])
+@pytest.mark.parametrize("values, flags", [(BASIC, ["--is-upgrade"]), ({"group": {"create": False}}, [])])
 def test_nothing_else_creates_a_group(values, flags):
     rendered = render(values, *flags)
     assert not creates_group(rendered)
     assert "annotations" not in one(rendered, "Job")["metadata"]
+
+
+def test_a_restored_group_leaves_the_kept_job_too():
+    rendered = render(RESTORE)
+    assert not creates_group(rendered)
+    assert one(rendered, "Job")["metadata"] == one(render(BASIC), "Job")["metadata"]
 
 
 def test_a_changed_job_has_a_new_name():
@@ -329,6 +333,12 @@ def test_only_the_first_installation_in_a_cluster_creates_a_group(changes, creat
     result = template_in_cluster(BASIC, changes)
     assert creates_group(objects(result)) == creates
     assert "aHVudGVyMg" not in result.stdout and "hunter2" not in result.stdout
+
+
+def test_a_restore_is_allowed_after_all_volumes_are_lost():
+    rendered = objects(template_in_cluster(RESTORE, CREATED))
+    assert not creates_group(rendered)
+    assert one(rendered, "Job")["metadata"]["name"] != "assent-create"
 
 
 # The daemons

@@ -4,12 +4,14 @@ seen ready pods, and no pod is ready before the Job has run.
 
 Only the Job FULLNAME-create may create a group. Helm keeps it, like the volumes, and a finished Job never runs again.
 So a rollback, a second installation or a tool that renders every change as an installation creates no second group.
+An installation from a backup leaves that Job too, but runs it without --create.
 */ -}}
 {{- $fullname := include "assent.fullname" . -}}
-{{- $creates := and .Release.IsInstall .Values.group.create (not (include "assent.isRestoring" .)) -}}
-{{- if $creates -}}
+{{- $isRestoring := include "assent.isRestoring" . -}}
+{{- $isFirst := and .Release.IsInstall .Values.group.create -}}
+{{- if $isFirst -}}
   {{- with lookup "batch/v1" "Job" .Release.Namespace (print $fullname "-create") -}}
-    {{- $creates = false -}}
+    {{- $isFirst = false -}}
     {{- $remedy := printf "If no application uses an earlier group, run \"kubectl --namespace %s delete job %s-create\" and install again." $.Release.Namespace $fullname -}}
     {{- $hasVolume := false -}}
     {{- range $id := list 1 2 3 4 5 -}}
@@ -17,13 +19,14 @@ So a rollback, a second installation or a tool that renders every change as an i
         {{- $hasVolume = true -}}
       {{- end -}}
     {{- end -}}
-    {{- if not (.status).succeeded -}}
+    {{- if and (not $isRestoring) (not (.status).succeeded) -}}
       {{- fail (print "An earlier installation did not finish creating its group. " $remedy " Otherwise set group.create=false.") -}}
-    {{- else if not $hasVolume -}}
+    {{- else if not (or $isRestoring $hasVolume) -}}
       {{- fail (print "An earlier installation created a group, and its volumes are gone. Restore a backup; see docs/kubernetes.md. " $remedy) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- $creates := and $isFirst (not $isRestoring) -}}
 {{- $addresses := include "assent.addresses" (list . (include "assent.nodeCount" .)) -}}
 {{- $arguments := concat (list "node" "form" "--timeout=10min") ($creates | ternary (list "--create") list) (list $addresses) -}}
 {{- $metadata := include "assent.podMetadata" (list . "form") -}}
@@ -31,7 +34,7 @@ So a rollback, a second installation or a tool that renders every change as an i
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- if $creates }}
+  {{- if $isFirst }}
   name: {{ $fullname }}-create
   annotations:
     helm.sh/resource-policy: keep
