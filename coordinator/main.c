@@ -587,6 +587,11 @@ int main(int argc, char **argv)
     bool is_stopped = false;
     int rc;
 
+    /* Ignore these signals, so that a broken connection or a file beyond the size limit makes send() or write()
+     * fail instead of ending the process. */
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN);
+    signal(SIGHUP, SIG_IGN); /* until node_start() handles it; the wait for a name can be long */
     settings = settings_load(argc, argv, &e);
     rc = settings != NULL ? TX_OK : e.code;
 
@@ -612,10 +617,6 @@ int main(int argc, char **argv)
         goto out;
     buf_init(&node.snapshot);
     uv_loop_init(&node.loop);
-    /* Ignore these signals, so that a broken connection or a file beyond the size limit makes send() or write()
-     * fail instead of ending the process. */
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGXFSZ, SIG_IGN);
     rc = node_start(&e);
     if (rc == TX_OK)
         process_warn_if_root("txcoordd");

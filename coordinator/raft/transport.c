@@ -266,8 +266,23 @@ static bool is_trusted_node_key(const struct transport *p, const uint8_t *key)
     return p->options.security->accept(p->options.security->ctx, key);
 }
 
+/* A node that is not a member yet only answers. If it has a new key, this is the only sign of the cause. */
+static void report_other_key(struct transport *p, const struct peer_node *n)
+{
+    static const char why[] = "its address leads to a node with another key";
+
+    if (strcmp(transport_refusal(p, n->id), why) != 0)
+        log_line(LOG_WARN, "wrong_node",
+                 "node=%" PRIu64
+                 " address=%s error=\"%s\" text=\"expected while a host name is out of date; if "
+                 "the node has a new key, revoke the old one: txadmin key revoke\"",
+                 n->id, n->address, why);
+    peer_node_refused(p, n->id, why);
+}
+
 /* Returns whether the connection is known to lead to the node. While a name is out of date, it may lead to
- * another member. Messages do not name their receiver, so that member would count a vote that is not its own.
+ * another member. That member rejects Raft's messages, which name their receiver, but accepts the greetings. So
+ * if two members have swapped addresses, nobody seems silent, and nothing else would replace the connections.
  */
 static bool leads_to_node(struct transport *p, struct peer_node *n)
 {
@@ -275,7 +290,7 @@ static bool leads_to_node(struct transport *p, struct peer_node *n)
     struct channel_state state;
 
     if (key == NULL)
-        return true; /* without encryption, or nothing was heard that this could answer */
+        return true; /* without encryption, or the node has not been heard yet */
     if (!channel_get_state(&n->channel).open)
         channel_keep(&n->channel);
     state = channel_get_state(&n->channel);
@@ -284,6 +299,8 @@ static bool leads_to_node(struct transport *p, struct peer_node *n)
     if (state.key == NULL || key_equal(state.key, key) || !is_trusted_node_key(p, key) ||
         (p->options.one_node != NULL && p->options.one_node(p->options.ctx, key, state.key)))
         return true;
+    if (channel_connected(&n->channel)) /* otherwise the key is that of a lost connection */
+        report_other_key(p, n);
     channel_check_name(&n->channel);
     return false;
 }

@@ -97,9 +97,16 @@ const char *names_open(void)
     return hosts >= 0 ? NULL : cannot("replace /etc/hosts");
 }
 
+/* Overwrites the file in one step, padded with empty lines. A look-up that met an empty file would hang. */
 void names_set(const char *lines)
 {
-    if (ftruncate(hosts, 0) != 0 || pwrite(hosts, lines, strlen(lines), 0) != (ssize_t)strlen(lines))
+    char page[2048];
+
+    if (strlen(lines) >= sizeof page)
+        abort();
+    memset(page, '\n', sizeof page);
+    memcpy(page, lines, strlen(lines));
+    if (pwrite(hosts, page, sizeof page, 0) != (ssize_t)sizeof page)
         abort();
 }
 

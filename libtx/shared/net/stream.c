@@ -257,8 +257,19 @@ void stream_check_name(struct stream *s)
         stream_end_check(s);
 }
 
+/* Returns whether the answer would include the address in use if the name still had it. A full answer may be
+ * cut off. IPv4 and IPv6 take separate queries, and the resolver does not report that one of them failed. */
+static bool stream_is_answer_conclusive(const struct stream *s, const struct endpoint *answer)
+{
+    for (size_t i = 0; i < answer->n; i++) {
+        if (answer->found[i].any.sa_family == s->endpoint.found[s->at].any.sa_family)
+            return answer->n < ENDPOINT_LIMIT;
+    }
+    return false;
+}
+
 /* Leaves the address in use if the name now has only others. A look-up that finds nothing changes nothing,
- * because the name server may be down. */
+ * because the name server may be down. Only a conclusive answer ends an established connection. */
 static void stream_take_check(struct stream *s)
 {
     struct endpoint answer;
@@ -266,7 +277,9 @@ static void stream_take_check(struct stream *s)
     if (!endpoint_take(&answer, s->check))
         return;
     stream_end_check(s);
-    if (answer.n > 0 && !endpoint_has_address(&answer, &s->endpoint.found[s->at]))
+    if (answer.n == 0 || endpoint_has_address(&answer, &s->endpoint.found[s->at]))
+        return;
+    if (s->state == STREAM_CONNECTING || stream_is_answer_conclusive(s, &answer))
         stream_use_addresses(s, &answer);
 }
 

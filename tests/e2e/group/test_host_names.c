@@ -6,13 +6,17 @@
 #include <cjson/cJSON.h>
 #include <dirent.h>
 #include <netinet/in.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "libtx/shared/net/stream.h"
 #include "tests/lib/kit.h"
+#include "tests/lib/monitored.h"
 #include "tests/lib/names.h"
 
 enum { NODES = 3, CLIENTS = 5, CONNECT_MS = 300 };
@@ -230,11 +234,106 @@ static void test_form_waits_for_a_name(void **state)
     assert_int_equal(world_process_wait(form, 4 * KIT_SETTLE_MS), 0);
 }
 
+/* A check of the name beside a healthy connection */
+
+static bool stream_has_connected(void *stream)
+{
+    return stream_is_up(stream);
+}
+
+/* An idle connection's descriptor becomes readable only when the check has its answer. */
+static bool check_has_answer(void *stream)
+{
+    stream_check_name(stream);
+    return poll(&(struct pollfd){.fd = stream_fd(stream), .events = POLLIN}, 1, 0) == 1;
+}
+
+/* Returns whether a connection to node 1 survives a check that finds `hosts`. */
+static bool survives(const char *hosts)
+{
+    char address[64];
+    struct stream *s;
+    bool is_kept;
+
+    names_set(known);
+    snprintf(address, sizeof address, "tcp://assent.test%s", strrchr(world_node_address(kit.world, 1), ':'));
+    assert_int_equal(stream_open(&s, address, 1024, NULL), TX_OK);
+    assert_true(world_wait(KIT_SETTLE_MS, stream_has_connected, s));
+    names_set(hosts);
+    assert_true(world_wait(KIT_SETTLE_MS, check_has_answer, s));
+    is_kept = stream_is_up(s);
+    stream_close(s);
+    names_set(known);
+    return is_kept;
+}
+
+static void test_only_a_move_ends_a_connection(void **state)
+{
+    char many[512] = "";
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    assert_false(survives("127.0.0.3 assent.test\n"));
+    assert_true(survives("127.0.0.1 assent.test\n127.0.0.2 assent.test\n"));
+    /* More addresses than a look-up keeps. The one in use may be among those that are cut off. */
+    for (int i = 3; i <= 11; i++)
+        sprintf(many + strlen(many), "127.0.0.%d assent.test\n", i);
+    assert_true(survives(many));
+    /* Of the two queries, only the one for IPv6 was answered. */
+    assert_true(survives("::1 assent.test\n"));
+}
+
+/* A daemon's own name */
+
+static void test_a_node_waits_for_its_names(void **state)
+{
+    char listen[64], peer_listen[64];
+    struct monitored m;
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set("127.0.0.2 assent.test\n192.0.2.1 own.test peer.test\n");
+    monitored_init(&m, kit.world);
+    snprintf(listen, sizeof listen, "tcp://own.test:%u", world_port(kit.world));
+    snprintf(peer_listen, sizeof peer_listen, "tcp://peer.test:%u", world_port(kit.world));
+    m.process = world_node_new(
+        kit.world, 4, false, WORLD_ARGS(MONITORED_FLAGS(&m), "--listen", listen, "--peer_listen", peer_listen));
+    world_process_start(m.process, NULL);
+    world_process_await(m.process, "event=unresolved setting=listen", KIT_SETTLE_MS);
+    monitored_await(&m, "/healthz", " 200 ");
+    monitored_await(&m, "/readyz", " 503 ");
+    world_process_signal(m.process, SIGHUP); /* as from logrotate */
+    names_set("127.0.0.2 assent.test own.test\n192.0.2.1 peer.test\n");
+    world_process_await(m.process, "event=unresolved setting=peer_listen", KIT_SETTLE_MS);
+    monitored_await(&m, "/healthz", " 200 ");
+    names_set("127.0.0.2 assent.test own.test peer.test\n");
+    world_process_await(m.process, "event=waiting", KIT_SETTLE_MS);
+    monitored_await(&m, "/metrics", "assent_is_leader");
+    assert_int_equal(world_process_stop(m.process), 0);
+}
+
+static void test_node_add_names_the_cause(void **state)
+{
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set(known);
+    kit_await_admin(&kit, WORLD_ARGS("node", "add", "5", "tcp://typo.test:7402"), 1,
+                    "node 5 did not join: its host name");
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_applications),  cmocka_unit_test(test_coordinators),
-        cmocka_unit_test(test_two_addresses), cmocka_unit_test(test_form_waits_for_a_name),
+        cmocka_unit_test(test_applications),
+        cmocka_unit_test(test_coordinators),
+        cmocka_unit_test(test_two_addresses),
+        cmocka_unit_test(test_form_waits_for_a_name),
+        cmocka_unit_test(test_only_a_move_ends_a_connection),
+        cmocka_unit_test(test_a_node_waits_for_its_names),
+        cmocka_unit_test(test_node_add_names_the_cause),
         cmocka_unit_test(test_resources),
     };
     int failed;

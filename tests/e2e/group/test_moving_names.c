@@ -112,17 +112,20 @@ static void await_commits(void)
         fail_msg("%s branches do not commit", applications[0].first_ms == 0 ? "direct" : "remote");
 }
 
-static int load_begin(void **state)
+static bool has_opened(void *client)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
-    struct tx_error e;
 
+    return tx_client_open(client, &options, NULL) == TX_OK;
+}
+
+static int load_begin(void **state)
+{
     (void)state;
     memset(applications, 0, sizeof applications);
     kit_connect_both(&kit, applications[0].conn);
     for (struct application *a = applications; a < applications + 2; a++) {
-        if (tx_client_open(&a->client, &options, &e) != TX_OK)
-            fail_msg("%s", e.msg);
+        assert_true(world_wait(PATIENCE_MS, has_opened, &a->client));
         assert_int_equal(pthread_create(&a->thread, NULL, application_run, a), 0);
     }
     await_commits();
@@ -243,23 +246,37 @@ static void test_daemons_wait_for_their_own_names(void **state)
     }
 }
 
-static void test_errors_name_the_cause(void **state)
+/* On a busy machine, the timeout may pass before the look-up has failed or counts as slow. */
+static bool client_names_the_cause(void *options)
 {
-    const struct tx_client_options options = {.coordinators = "tcp://typo.test:7401",
-                                              .connect_timeout_ms = 1000};
-    struct world_process *agent = world_agent_new(
-        kit.world, "typo", kit.bank, 1, WORLD_ARGS("--listen", "none", "--coordinators", options.coordinators));
-    struct world_output o;
     struct tx_error e;
     tx_client *client;
 
+    assert_int_equal(tx_client_open(&client, options, &e), TX_EUNREACHABLE);
+    return strstr(e.msg, "tcp://typo.test:7401 (its host name") != NULL;
+}
+
+static bool txadmin_names_the_cause(void *address)
+{
+    struct world_output o =
+        world_admin(kit.world, WORLD_ARGS("--coordinators", address, "--timeout", "1s", "status"));
+    bool is_named = strstr(o.error, "tcp://typo.test:7401: its host name") != NULL;
+
+    world_output_release(&o);
+    return is_named;
+}
+
+static void test_errors_name_the_cause(void **state)
+{
+    char address[] = "tcp://typo.test:7401";
+    struct tx_client_options options = {.coordinators = address, .connect_timeout_ms = 1000};
+    struct world_process *agent = world_agent_new(
+        kit.world, "typo", kit.bank, 1, WORLD_ARGS("--listen", "none", "--coordinators", options.coordinators));
+
     (void)state;
     world_process_start(agent, NULL);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_EUNREACHABLE);
-    assert_non_null(strstr(e.msg, "tcp://typo.test:7401 (its host name"));
-    o = world_admin(kit.world, WORLD_ARGS("--coordinators", options.coordinators, "--timeout", "1s", "status"));
-    assert_non_null(strstr(o.error, "tcp://typo.test:7401: its host name"));
-    world_output_release(&o);
+    assert_true(world_wait(KIT_SETTLE_MS, client_names_the_cause, &options));
+    assert_true(world_wait(KIT_SETTLE_MS, txadmin_names_the_cause, address));
     world_process_await(agent, "tcp://typo.test:7401 (its host name", KIT_SETTLE_MS);
     world_process_kill(agent);
 }
@@ -291,7 +308,7 @@ static void test_one_name_for_the_group(void **state)
     if (tx_client_open(&client, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
     tx_client_close(client);
-    kit_assert_admin(&kit, WORLD_ARGS("--coordinators", options.coordinators, "resources"), 0, "bank_a");
+    kit_await_admin(&kit, WORLD_ARGS("--coordinators", options.coordinators, "resources"), 0, "bank_a");
     world_process_await(agent, "event=ready", KIT_SETTLE_MS);
     world_process_kill(agent);
     world_process_kill(kit.node[4]);

@@ -521,7 +521,7 @@ static void test_a_number_belongs_to_a_key(void **state)
     node_end(&c);
 }
 
-/* Another member would count a vote that was meant for the address's previous owner. */
+/* The sender notices by the key that its connection leads to the wrong member. */
 static void test_a_member_takes_over_an_address(void **state)
 {
     (void)state;
@@ -531,7 +531,11 @@ static void test_a_member_takes_over_an_address(void **state)
     ports--;
     node_listen(&c, 3);
     assert_string_equal(c.address, b.address);
-    (void)say(&a, &b, 400);
+    for (int i = 0; strstr(transport_refusal(a.peers, b.id), "another key") == NULL; i++) {
+        assert_true(i < PATIENCE_MS);
+        (void)say(&a, &b, 1);
+    }
+    (void)say(&a, &b, 100);
     assert_int_equal(c.received, 0);
     send_until_heard(&a, &c, c.address, "for you");
     node_end(&c);
