@@ -154,6 +154,9 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
         c->rpcs->leader = from;
         from->leaderless = false;
     }
+    /* It may lead another group, while the client's own group runs at the other addresses. */
+    if (c->want == WIRE_SESSION && c->error.code == TX_EDENIED && c->rpcs->trusted.group != 0)
+        c->rpcs->leader = server_choose_next(c->rpcs, from, now);
     c->message = *m;
     c->reply = *reply;
     rpc_learn(c->rpcs, &c->reply);

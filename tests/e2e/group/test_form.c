@@ -311,6 +311,23 @@ static void test_an_application_refuses_a_second_group(void **state)
     tx_client_close(open_client());
 }
 
+/* A node that leads a group of its own by mistake must not hold on to a client that met it in a failover. */
+static void test_an_application_returns_to_its_group(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    tx_client *client;
+
+    (void)state;
+    world_node_begin(kit.world, kit.node[1], 1);
+    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    world_process_kill(kit.node[1]);
+    world_node_begin(kit.world, kit.node[2], 2);
+    assert_true(world_wait(KIT_SETTLE_MS, is_refused_by_another_group, client));
+    world_process_start_ready(kit.node[1], NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, begins, client));
+    tx_client_close(client);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, open_world, close_world)
 
 int main(int argc, char **argv)
@@ -325,6 +342,7 @@ int main(int argc, char **argv)
         TEST(test_an_application_prevents_a_second_group_but_no_restore),
         TEST(test_an_agent_refuses_a_second_group),
         TEST(test_an_application_refuses_a_second_group),
+        TEST(test_an_application_returns_to_its_group),
     };
 
     kit_main(argc, argv);
