@@ -67,15 +67,29 @@ int admin_nodes(struct admin_request *rq, struct tx_error *e)
     return TX_OK;
 }
 
-/* node_init: {} -> node, group */
+/* node_init: {min_uptime_ms} -> node, group */
+
+/* A request is resent until the node answers. If the node has restarted since the caller checked it, that check
+ * is stale, and the node has forgotten who called it. */
+static int check_creation(const struct admin_request *rq, struct tx_error *e)
+{
+    const char *earlier = group_earlier_warning(rq->with->group);
+
+    if (earlier != NULL)
+        return err_set(e, TX_EREFUSED, "%s", earlier);
+    if (rq->now - rq->with->started < admin_request_number(rq, "min_uptime_ms", 0))
+        return err_set(e, TX_ETIMEOUT, "this node has restarted since it was checked");
+    return TX_OK;
+}
 
 int admin_node_init(struct admin_request *rq, struct tx_error *e)
 {
     struct replog_status log;
     char group[17];
-    const char *earlier = group_earlier_warning(rq->with->group);
-    int rc = earlier != NULL ? err_set(e, TX_EREFUSED, "%s", earlier) : replog_bootstrap(rq->with->replog, e);
+    int rc = check_creation(rq, e);
 
+    if (rc == TX_OK)
+        rc = replog_bootstrap(rq->with->replog, e);
     if (rc != TX_OK)
         return rc;
     replog_get_status(rq->with->replog, &log);

@@ -2,7 +2,8 @@
  *
  * It keeps no state that matters. Each round asks every node for its status and takes at most one step, which
  * the coordinator checks again. So a run may be interrupted or repeated, and several may run at once. Only the
- * node with the lowest number is ever asked to create the group, so two runs cannot create two. */
+ * node with the lowest number is ever asked to create the group, so two runs with the same nodes cannot create
+ * two. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
@@ -227,6 +228,7 @@ static enum progress form_create(struct form *f)
 {
     const struct listed_node *founder = &f->nodes[0];
     enum progress progress;
+    cJSON *question;
 
     for (size_t i = 0; i < f->n; i++) {
         if (f->nodes[i].status == NULL)
@@ -252,7 +254,9 @@ static enum progress form_create(struct form *f)
                 f, FORM_WAITING,
                 "the nodes have just started, and programs of an earlier group may still call them");
     }
-    progress = form_step(f, founder, founder->address, request_question("node_init"));
+    question = request_question("node_init");
+    json_add_number(question, "min_uptime_ms", number_of(founder->status, "uptime_ms"));
+    progress = form_step(f, founder, founder->address, question);
     if (progress == FORM_STEPPED) {
         f->has_created = true;
         complain("created a group on node %" PRIu64, founder->id);
