@@ -155,7 +155,7 @@ static void list_refresh(struct directory *d, struct agent_list *l, uint64_t now
     }
     if (l->is_refreshing || now < l->asked_ms + REFRESH_MS)
         return;
-    m = (struct wire_message){.type = WIRE_LOCATE, .locate = {l->resource}};
+    m = (struct wire_message){.type = WIRE_LOCATE, .locate = {.resource = l->resource}};
     l->asked_ms = now;
     l->is_refreshing =
         rpc_start(&l->refresh, d->rpcs, NULL, &m, NULL, WIRE_LOCATED, now + REFRESH_LIMIT_MS, NULL) == TX_OK;
@@ -261,7 +261,7 @@ void directory_close(struct directory *d)
 static int directory_ask(struct directory *d, const char *resource, struct placement *p, uint64_t deadline_ms,
                          struct tx_error *e)
 {
-    const struct wire_message m = {.type = WIRE_LOCATE, .locate = {resource}};
+    const struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = resource}};
     const struct wire_message *reply;
     struct wire_message answer;
     struct agent_list *l;

@@ -473,7 +473,7 @@ void rpcs_leave(struct rpcs *cs, struct rpc_server *connection)
  * RPC has its number, so the answer only counts as a message from the agent. */
 static void agent_probe(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
-    static const struct wire_message probe = {.type = WIRE_LOCATE, .locate = {"probe"}};
+    static const struct wire_message probe = {.type = WIRE_LOCATE, .locate = {.resource = "probe"}};
     struct buf out;
 
     if (now < server->probed_ms + SERVER_PROBE_MS || now < server->heard_ms + SERVER_PROBE_MS / 2)

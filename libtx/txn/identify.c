@@ -93,7 +93,7 @@ static void identify_extend(struct tx_client *client, const char *resource, uint
 
 bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource)
 {
-    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
+    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = resource}};
     uint64_t deadline_ms = clock_now_ms() + IDENTIFY_WAIT_MS;
 
     identify_extend(client, resource, deadline_ms);

@@ -354,7 +354,7 @@ static bool abort_is_intact(const struct txn_branch *b, const char *evidence)
  * PostgreSQL's identifier has a slash (identity.h). */
 static bool abort_is_postgresql(const struct txn_branch *b)
 {
-    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {b->resource}};
+    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = b->resource}};
     struct tx_client *client = b->txn->client;
     const struct wire_message *reply;
     const char *identity = NULL;

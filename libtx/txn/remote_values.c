@@ -108,7 +108,7 @@ static enum harm untyped_harm(const struct txn_value *v)
 static bool untyped_may_reach_mariadb(struct tx_client *client, struct rpc_server *agent,
                                       const struct txn_typed_statement *s, uint64_t deadline_ms)
 {
-    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {s->resource}};
+    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = s->resource}};
     const struct wire_message *reply;
     struct rpc rpc;
     unsigned generation;

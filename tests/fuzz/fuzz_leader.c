@@ -387,7 +387,7 @@ static void put_begin(struct buf *to)
     static const struct wire_resource resources[] = {
         {.name = "a", .kind = "postgresql", .up = 1},
         {.name = "b", .by_registry = 1, .kind = "postgresql", .up = 1}};
-    const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {5, 3000, 6000, "shop"}};
+    const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {5, 3000, 6000, "shop", 0}};
     struct wire_message pull = {WIRE_PULL, .pull = {1, 1, "bank", "tcp://h:1", 2, resources, 0, NULL, 0}};
     struct buf list = {0};
 
@@ -537,8 +537,8 @@ static void seed_jobs(struct buf *b)
 
 static void seed_stranger(struct buf *b)
 {
-    const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {6, 3000, 6000, "till"}};
-    const struct wire_message locate = {WIRE_LOCATE, .locate = {"b"}};
+    const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {6, 3000, 6000, "till", 0}};
+    const struct wire_message locate = {WIRE_LOCATE, .locate = {.resource = "b"}};
 
     put_begin(b);
     put_request(b, TILL, &open);

@@ -140,7 +140,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const struct wire_client_key client = {key, "shop"};
     static const struct wire_label label = {2, "order 1"};
     const struct wire_message samples[] = {
-        {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop"}},
+        {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop", 0}},
         {WIRE_SESSION, .session = {7, 1, nodes, {1000, 200, {NULL, 0}}}},
         {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, acks, "order 1"}},
         {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused", 1}},
@@ -150,7 +150,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {.type = WIRE_CLOSED},
         {WIRE_OUTCOME, .outcome = {id}},
         {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_COMMITTED}},
-        {WIRE_LOCATE, .locate = {"a"}},
+        {WIRE_LOCATE, .locate = {.resource = "a"}},
         {WIRE_LOCATED, .located = {"tcp://h:1", key, NULL}},
         {WIRE_PULL, .pull = {1, 2, "agent", "tcp://h:1", 2, resources, 2, reports, 3}},
         {WIRE_WORK, .work = {7, 2, 1, 2, items, 1, &definition, nodes, 4, 1, &client}},

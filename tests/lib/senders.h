@@ -19,7 +19,7 @@ static const struct sender {
     struct wire_message message;
     unsigned to_coordinator, to_agent;
 } senders[] = {
-    {{WIRE_OPEN_SESSION, .open_session = {99, 5000, 5000, "test"}}, ROLE_CLIENT, 0},
+    {{WIRE_OPEN_SESSION, .open_session = {99, 5000, 5000, "test", 0}}, ROLE_CLIENT, 0},
     {{WIRE_SESSION, .session = {.group = 1, .session = 4711}}, 0, 0},
     {{WIRE_DECIDE, .decide = {.id = SENDERS_ID, .verdict = VERDICT_ABORT, .wait = WAIT_DECIDED}},
      ROLE_CLIENT,
@@ -31,7 +31,7 @@ static const struct sender {
     {{.type = WIRE_CLOSED}, 0, 0},
     {{WIRE_OUTCOME, .outcome = {SENDERS_ID}}, ROLE_CLIENT, 0},
     {{WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_FORGOTTEN}}, 0, 0},
-    {{WIRE_LOCATE, .locate = {"bank_a"}}, ROLE_CLIENT | ROLE_AGENT, 0},
+    {{WIRE_LOCATE, .locate = {.resource = "bank_a"}}, ROLE_CLIENT | ROLE_AGENT, 0},
     {{WIRE_LOCATED, .located = {.address = "tcp://127.0.0.1:1"}}, 0, 0},
     {{WIRE_PULL, .pull = {.instance = 5, .number = 1, .name = "agent"}}, ROLE_AGENT, 0},
     {{WIRE_WORK, .work = {.group = 1}}, 0, 0},
@@ -44,7 +44,7 @@ static const struct sender {
      ROLE_CLIENT},
     {{.type = WIRE_FINISHED}, 0, 0},
     {{WIRE_ERROR, .error = {.code = TX_EBUSY, .text = "no"}}, 0, 0},
-    {{WIRE_IDENTIFY, .locate = {"bank_a"}}, ROLE_CLIENT, 0},
+    {{WIRE_IDENTIFY, .locate = {.resource = "bank_a"}}, ROLE_CLIENT, 0},
     {{.type = WIRE_IDENTITY}, 0, 0},
     {{WIRE_EXEC_BINARY, .exec = SENDERS_EXEC}, 0, ROLE_CLIENT},
     {{WIRE_PAUSE, .pause = {77, 88, 1, (const char *const[]){"bank_a"}}}, ROLE_CLIENT, 0},

@@ -121,7 +121,7 @@ static void test_a_removal_between_pages_hides_no_resource(void **state)
 static struct wire_report old_branch(uint64_t age_ms, bool is_closed)
 {
     struct wire_report r = {.kind = REPORT_FOUND, .branch = 1, .resource = "r0_0", .age_ms = age_ms};
-    struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {age_ms, 60000, 3600000, "test"}};
+    struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {age_ms, 60000, 3600000, "test", 0}};
 
     assert_true(line_open(&line, "client"));
     assert_non_null(line_ask(&line, &m, LINE_MS));

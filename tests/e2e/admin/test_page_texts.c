@@ -182,7 +182,7 @@ static void test_bad_names_are_rejected(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {1, 5000, 5000, names[i]}};
+        struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {1, 5000, 5000, names[i], 0}};
         const struct wire_resource resources[] = {{.name = names[i], .kind = "postgresql"},
                                                   {.name = "bank", .kind = names[i]},
                                                   {.name = "bank", .kind = "postgresql"}};

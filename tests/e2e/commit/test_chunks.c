@@ -111,7 +111,7 @@ struct fetch {
 
 static void fetch_connect(struct fetch *f, uint64_t deadline_ms)
 {
-    const struct wire_message locate = {.type = WIRE_LOCATE, .locate = {"bank_a"}};
+    const struct wire_message locate = {.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}};
     const struct wire_message *m;
 
     assert_int_equal(rpcs_new(&f->calls, world_coordinators(kit.world), &client->security, NULL), TX_OK);

@@ -377,7 +377,7 @@ static void test_the_holder_is_gone(void **state)
 
 static uint32_t locate(struct kit *k, const char *resource)
 {
-    struct wire_message m = {.type = WIRE_LOCATE, .locate = {resource}};
+    struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = resource}};
 
     return kit_ask(k, &m);
 }

@@ -6,7 +6,7 @@
 
 static uint32_t ask_identity(struct kit *k, const char *resource)
 {
-    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
+    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = resource}};
     uint32_t number = kit_ask(k, &m);
 
     kit_turn(k);

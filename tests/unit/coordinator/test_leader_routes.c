@@ -179,7 +179,7 @@ static void commit_remote(uint64_t sequence, int holder)
 
 static uint32_t ask_locate(void)
 {
-    return kit_ask(k, &(struct wire_message){.type = WIRE_LOCATE, .locate = {"bank"}});
+    return kit_ask(k, &(struct wire_message){.type = WIRE_LOCATE, .locate = {.resource = "bank"}});
 }
 
 /* `expected` has each listed agent's letter and weight, in order. */

@@ -156,7 +156,7 @@ static void test_who_has_not_heard_of_a_node(void **state)
 
 static uint8_t located_key(struct kit *k)
 {
-    struct wire_message m = {.type = WIRE_LOCATE, .locate = {"bank_a"}};
+    struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}};
 
     assert_true(kit_answer(k, kit_ask(k, &m), &m));
     assert_int_equal(m.type, WIRE_LOCATED);

@@ -49,7 +49,7 @@ static const struct wire_client_key some_clients[] = {{some_keys, "shop"}, {some
 /* One message of each type, no field zero, and then variants. `values` and `cells` are filled in by
  * blocks_init(). */
 static struct wire_message samples[] = {
-    {WIRE_OPEN_SESSION, .open_session = {0xABCDEF0123456789, 30000, 60000, "transfer"}},
+    {WIRE_OPEN_SESSION, .open_session = {0xABCDEF0123456789, 30000, 60000, "transfer", 0}},
     {WIRE_SESSION, .session = {0x8899AABBCCDDEEFF, 42, NODES}},
     {WIRE_DECIDE,
      .decide = {SAMPLE_ID, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, SAMPLE_ACKS, "order 1"}},
@@ -60,7 +60,7 @@ static struct wire_message samples[] = {
     {.type = WIRE_CLOSED},
     {WIRE_OUTCOME, .outcome = {SAMPLE_ID}},
     {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_FORGOTTEN}},
-    {WIRE_LOCATE, .locate = {"bank_a"}},
+    {WIRE_LOCATE, .locate = {.resource = "bank_a"}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", some_keys, NULL}},
     {WIRE_PULL, .pull = {77, 88, "agent_1", "tcp://10.0.0.1:7501", 3, some_resources, 3, some_reports, 99}},
     {WIRE_WORK,
@@ -72,7 +72,7 @@ static struct wire_message samples[] = {
     {WIRE_FINISH, .finish = {FINISH_STATUS, SAMPLE_ID, 3, "bank_a", "xid=5"}},
     {WIRE_FINISHED, .finished = {TX_EINDOUBT, "connection lost", "xid=5"}},
     {WIRE_ERROR, .error = {TX_ENOTLEADER, "node 2 leads", "tcp://10.0.0.2:7401"}},
-    {WIRE_IDENTIFY, .locate = {"bank_a"}},
+    {WIRE_IDENTIFY, .locate = {.resource = "bank_a"}},
     {WIRE_IDENTITY, .identity = {"7391/16384 bank"}},
     {WIRE_IDENTITY, .identity = {NULL}},
     {WIRE_EXEC_BINARY,
@@ -637,7 +637,7 @@ static void names_are_checked(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
-        struct wire_message m = {WIRE_LOCATE, .locate = {bad[i]}};
+        struct wire_message m = {WIRE_LOCATE, .locate = {.resource = bad[i]}};
         struct buf b = encoded(&m);
 
         assert_false(wire_name_valid(bad[i]));

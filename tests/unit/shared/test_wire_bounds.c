@@ -126,7 +126,7 @@ static void encoder_keeps_the_lengths(void **state)
     struct wire_message exec = {WIRE_EXEC,
                                 .exec = {.id = id, .branch = 1, .number = 1, .resource = "a", .statement = s}};
     struct wire_message admin = {WIRE_ADMIN, .admin = {s + ROWS_LIMIT - MESSAGE_LIMIT / 2 - 1}};
-    struct wire_message locate = {WIRE_LOCATE, .locate = {s + ROWS_LIMIT - NAME_LIMIT - 1}};
+    struct wire_message locate = {WIRE_LOCATE, .locate = {.resource = s + ROWS_LIMIT - NAME_LIMIT - 1}};
     struct wire_message located = {WIRE_LOCATED, .located = {s + ROWS_LIMIT - ADDRESS_LIMIT - 1, NULL, NULL}};
     struct wire_message finish = {WIRE_FINISH,
                                   .finish = {FINISH_STATUS, id, 1, "a", s + ROWS_LIMIT - EVIDENCE_LIMIT - 1}};
