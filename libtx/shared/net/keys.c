@@ -145,7 +145,7 @@ int identity_load(struct identity *i, const char *path, struct tx_error *e)
     FILE *f;
 
     if (fd < 0)
-        return err_set(e, errno == EACCES ? TX_EREFUSED : TX_EIO, "%s: %s", path, strerror(errno));
+        return secret_file_explain(path, errno, errno == EACCES ? TX_EREFUSED : TX_EIO, e);
     rc = open_checked(&f, fd, path, true, e);
     if (rc != TX_OK)
         return rc;

@@ -29,13 +29,31 @@ int secret_file_check(int fd, struct tx_error *e)
                    (unsigned)st.st_mode & 0777, remedy_for(&st));
 }
 
+int secret_file_explain(const char *path, int failure, int code, struct tx_error *e)
+{
+    struct stat st;
+
+    if (failure != EACCES)
+        return err_set(e, code, "%.150s: %s", path, strerror(failure));
+    if (stat(path, &st) != 0)
+        return err_set(e, code, "%.150s: %s; let user %u enter the directories of this path", path,
+                       strerror(failure), (unsigned)geteuid());
+    return err_set(e, code, "%.150s: %s (owner %u:%u, mode %03o; the program runs as %u:%u); %s", path,
+                   strerror(failure), (unsigned)st.st_uid, (unsigned)st.st_gid, (unsigned)st.st_mode & 0777,
+                   (unsigned)geteuid(), (unsigned)getegid(), remedy_for(&st));
+}
+
 int secret_file_each_line(const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
 {
     FILE *f = fopen(path, "re");
     int rc;
 
-    if (f == NULL)
-        return err_set(e, TX_EIO, "cannot read %.150s: %s", path, strerror(errno));
+    if (f == NULL) {
+        struct tx_error why;
+
+        rc = secret_file_explain(path, errno, TX_EIO, &why);
+        return err_set(e, rc, "cannot read %s", why.msg);
+    }
     rc = secret_file_check(fileno(f), e);
     rc = rc == TX_OK ? textfile_each_line(f, path, take, arg, e) : err_wrap(e, rc, "%.100s", path);
     fclose(f);

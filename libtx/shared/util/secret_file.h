@@ -13,6 +13,10 @@
 /* Checks an open file. TX_EREFUSED: other users have access, and the message has the remedy; TX_EIO. */
 int secret_file_check(int fd, struct tx_error *e);
 
+/* Explains why opening `path` failed with the errno `failure`, and returns `code`. The message names the path.
+ * If access was denied, it adds the owner, the mode and the remedy. */
+int secret_file_explain(const char *path, int failure, int code, struct tx_error *e);
+
 /* Opens and checks the file, and then works like textfile_each_line(). Messages name the path. */
 int secret_file_each_line(const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 
