@@ -375,10 +375,15 @@ struct doctor_names {
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
 {
-    char start[192];
+    char start[192 + NAME_LIMIT], declare[64 + NAME_LIMIT], test[192 + NAME_LIMIT];
 
-    snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove NAME",
-             leader_server_of(r->kind));
+    snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove %s",
+             leader_server_of(r->kind), r->name);
+    snprintf(declare, sizeof declare, "txadmin resource add %s KIND SETTINGS", r->name);
+    snprintf(test, sizeof test,
+             "txadmin resource test %s says what to do, such as correcting a setting or the password file "
+             "(password_file or passfile). The agent keeps retrying",
+             r->name);
     if (r->denied != NULL)
         add_finding(findings, r->up ? "warning" : "error", "key",
                     "add it to the agent's key (txadmin key add NAME agent KEY RESOURCE, with NAME and "
@@ -387,7 +392,7 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
     if (r->denied != NULL && r->agent == NULL)
         return;
     if (!r->listed)
-        add_finding(findings, "error", "registry", "txadmin resource add NAME KIND SETTINGS",
+        add_finding(findings, "error", "registry", declare,
                     "agent %s should serve it, but nobody has declared it", r->agent);
     else if (r->agent == NULL)
         add_finding(findings, "error", "agent", start,
@@ -396,21 +401,19 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
         add_finding(findings, "error", "agent", start, "its agent %s has been silent for %" PRIu64 " s",
                     r->agent, r->heard_ms / 1000);
     else if (!r->up)
-        add_finding(findings, "error", "agent",
-                    "txadmin resource test NAME says what to do, such as correcting a setting or the password "
-                    "file (password_file or passfile). The agent keeps retrying",
-                    "its agent %s cannot reach it: %s", r->agent,
+        add_finding(findings, "error", "agent", test, "its agent %s cannot reach it: %s", r->agent,
                     r->error != NULL ? r->error : "no reason given");
     else
         add_finding(findings, "ok", "agent", NULL, "served by %s", r->agent);
 }
 
 /* Warns of the first agent in this state and only counts the others, so that a page stays small. */
-static void check_agents_in(enum agent_state state, const struct agent_view *agents, size_t n, cJSON *findings)
+static void check_agents_in(enum agent_state state, const char *resource, const struct agent_view *agents,
+                            size_t n, cJSON *findings)
 {
     const struct agent_view *first = NULL;
     size_t count = 0;
-    char more[64] = "";
+    char more[64] = "", test[96 + NAME_LIMIT];
 
     for (size_t i = 0; i < n; i++) {
         if (agents[i].state == state && count++ == 0)
@@ -420,10 +423,9 @@ static void check_agents_in(enum agent_state state, const struct agent_view *age
         return;
     if (count > 1)
         snprintf(more, sizeof more, " (and %zu more; see txadmin resources)", count - 1);
+    snprintf(test, sizeof test, "another agent reaches it. txadmin resource test %s says what to do", resource);
     if (state == AGENT_DOWN)
-        add_finding(findings, "warning", "agents",
-                    "another agent reaches it. txadmin resource test NAME says what to do",
-                    "agent %s%s cannot reach it: %s", first->name, more,
+        add_finding(findings, "warning", "agents", test, "agent %s%s cannot reach it: %s", first->name, more,
                     first->error != NULL ? first->error : "no reason given");
     else
         add_finding(findings, "warning", "agents",
@@ -445,8 +447,8 @@ static void check_balance(const struct admin_request *rq, const char *resource, 
     }
     if (best >= AGENT_SILENT)
         return;
-    check_agents_in(AGENT_DOWN, agents, n, findings);
-    check_agents_in(AGENT_SILENT, agents, n, findings);
+    check_agents_in(AGENT_DOWN, resource, agents, n, findings);
+    check_agents_in(AGENT_SILENT, resource, agents, n, findings);
     if (best == AGENT_SPARE)
         add_finding(findings, "warning", "weight",
                     "start another agent, or give one a weight of 1 or more and restart it",

@@ -537,7 +537,9 @@ static struct rm_conn *resolve_first_waiter(const struct rm_name_query *q)
 static void resolve_answer(const struct rm_name_query *q, const struct addrinfo *found)
 {
     struct rm_addresses a = {.host = q->host};
+    char why[256];
 
+    snprintf(why, sizeof why, "its host name \"%.200s\" cannot be resolved", q->host);
     for (; found != NULL && a.n < RM_ADDRESS_LIMIT; found = found->ai_next) {
         if (getnameinfo(found->ai_addr, found->ai_addrlen, a.numeric[a.n], sizeof *a.numeric, NULL, 0,
                         NI_NUMERICHOST) == 0)
@@ -547,7 +549,7 @@ static void resolve_answer(const struct rm_name_query *q, const struct addrinfo 
     for (struct rm_conn *c; (c = resolve_first_waiter(q)) != NULL;) {
         c->query = NULL;
         if (a.n == 0)
-            rm_conn_lost(c, "its host name cannot be resolved");
+            rm_conn_lost(c, why);
         else
             q->done(c, &a);
     }

@@ -114,6 +114,7 @@ static void test_an_agent_that_cannot_log_in(void **state)
              world_server_conninfo(kit.bank[0], "nobody", conninfo));
     world_process_start_ready(world_agent_new(kit.world, "locked", NULL, 0, WORLD_ARGS(flag)), NULL);
     await_output("doctor", "agent locked cannot reach it");
+    await_output("doctor", "another agent reaches it. txadmin resource test bank_a says");
     await_output("resources", "\"nobody\"");
     monitored_await(&leader, "/metrics", AGENT("state", "locked") ",state=\"down\"} 1");
     monitored_await_value(&leader, "assent_resource_up{resource=\"bank_a\"}", 1, 1);

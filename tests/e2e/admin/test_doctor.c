@@ -73,6 +73,7 @@ static void test_every_resource_is_examined(void **state)
     assert_int_equal(cJSON_GetObjectItem(answer, "errors")->valueint, n);
     cJSON_Delete(answer);
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "\nr0_0\n|\nr1_35\n|\nr1_36\n|\nr15_63\n|1024 errors");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "txadmin resource test r0_0 says");
     /* The previous release's txadmin asks for no further pages. */
     assert_true(line_open(&line, "operator"));
     assert_non_null(line_ask(&line, &unpaged, LINE_MS));
@@ -102,6 +103,7 @@ static void test_a_removal_between_pages_hides_no_resource(void **state)
 
     (void)state;
     assert_admin(WORLD_ARGS("resource", "add", "idle", "postgresql", "dbname=idle"), DONE, "idle");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "txadmin resource remove idle");
     introduce_agent(0, NULL, 0);
     introduce_agent(1, NULL, 0);
     assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));

@@ -92,7 +92,7 @@ static void test_a_name_is_asked_for_until_it_is_known(void **state)
         begin(kinds[i], "host=localhost");
         answer_look_up(0, 0);
         assert_false(is_up(1));
-        assert_string_equal(k.error, "its host name cannot be resolved");
+        assert_string_equal(k.error, "its host name \"localhost\" cannot be resolved");
         kit_pass(&k, 250);
         assert_int_equal(db_mock_connections(k.server), 0);
         answer_look_up(1, 0);
