@@ -3,6 +3,7 @@
 image:
   repository: localhost/assent # from "make image"; push it to your registry
   tag: "" # default: the chart's appVersion
+  digest: "" # sha256:...; if it is set, the tag is ignored
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -77,6 +78,8 @@ networkPolicy:
 # These apply to all pods.
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
+podLabels: {} # the chart's own labels win
 podAnnotations: {}
 podSecurityContext: # on OpenShift, set the three numbers to null
   runAsUser: 10001
@@ -87,4 +90,6 @@ podSecurityContext: # on OpenShift, set the three numbers to null
   seccompProfile: {type: RuntimeDefault}
 
 clusterDomain: cluster.local
+# Don't change these after the installation: the volumes and the nodes' addresses depend on the names.
+nameOverride: "" # replaces "assent" in RELEASE-assent and in the label app.kubernetes.io/name
 fullnameOverride: ""

@@ -5,7 +5,9 @@ import functools
 import json
 import os
 import re
+import shutil
 import subprocess
+import tarfile
 import tempfile
 from pathlib import Path
 
@@ -32,7 +34,9 @@ FULL = {
                    "serviceMonitor": {"enabled": True, "tlsConfig": {"serverName": "assent"}}},
     "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
     "imagePullSecrets": [{"name": "registry"}], "nodeSelector": {"pool": "db"}, "podAnnotations": {"a": "b"},
-    "tolerations": [{"operator": "Exists"}],
+    "tolerations": [{"operator": "Exists"}], "priorityClassName": "1",
+    "podLabels": {"team": "007", "app.kubernetes.io/component": "mine"},
+    "image": {"tag": "ignored", "digest": "sha256:" + "a" * 64},
 }
 RESTORE = {**BASIC, "restore": {"existingSecret": "backup"}}
 VALUE_SETS = pytest.mark.parametrize("values", [{}, FULL, RESTORE], ids=["defaults", "full", "restore"])
@@ -154,6 +158,38 @@ def test_selectors_find_only_their_own_pods():
             assert selected == [o["metadata"]["name"].removeprefix("pay-assent-")]
 
 
+def test_common_values_reach_every_pod():
+    pods = [pod_of(o) for o in render(FULL) if pod_of(o)]
+    assert len(pods) == 4
+    for pod in pods:
+        assert pod["metadata"]["labels"]["team"] == "007"
+        assert pod["spec"]["priorityClassName"] == "1"
+        assert pod["spec"]["containers"][0]["image"] == "localhost/assent@" + FULL["image"]["digest"]
+
+
+@pytest.mark.parametrize("release", ["pay", "pay-on"])
+def test_name_override(release):
+    for o in render({**BASIC, "nameOverride": "on"}, release=release):
+        assert o["metadata"]["name"].rpartition("-")[0] == "pay-on"
+        assert o["metadata"]["labels"]["app.kubernetes.io/name"] == "on"
+
+
+def test_the_test_pod_keeps_its_log_until_the_next_test():
+    assert one(render(FULL), "Pod")["metadata"]["annotations"] == {
+        "helm.sh/hook": "test", "helm.sh/hook-delete-policy": "before-hook-creation", "a": "b"}
+
+
+def test_the_package_has_the_chart_and_no_stray_file(tmp_path):
+    copy = shutil.copytree(CHART, tmp_path / "assent")
+    for name in "values.yaml~", "client.key", "assent.backup", "assent-0.1.0.tgz":
+        (copy / name).touch()
+    subprocess.run([HELM, "package", copy], cwd=tmp_path, env={"HOME": tmp_path}, check=True)
+    with tarfile.open(next(tmp_path.glob("*.tgz"))) as package:
+        assert set(package.getnames()) == {str(f.relative_to(CHART.parent))
+                                           for f in CHART.rglob("*") if f.is_file()}
+        assert b"docs/kubernetes.md" in package.extractfile("assent/README.md").read()
+
+
 def test_empty_lists_of_peers_admit_nobody():
     rendered = render({**BASIC, "networkPolicy": {"enabled": True, "clients": []}})
     rules = [rule for o in rendered if o["kind"] == "NetworkPolicy" for rule in o["spec"]["ingress"]]
@@ -201,6 +237,7 @@ def test_https_reaches_probes_and_prometheus():
     ({"coordinators": {"replicas": 2}}, "replicas"),
     ({"coordinator": {"replicas": 3}}, "'coordinator' not allowed"),
     ({"image": {"tag": 1.10}}, "tag"),
+    ({"image": {"digest": "latest"}}, "digest"),
     ({"databases": {"a b": BANK}}, "a b"),
     ({"databases": {"a": {**BANK, "kind": "oracle"}}}, "kind"),
     ({"databases": {"a": {**BANK, "passwordSecret": {"name": "bank"}}}}, "key"),
@@ -301,9 +338,14 @@ CREATED = {"jobs/assent-create": {"status": {"succeeded": 1}}}
 VOLUME = {"persistentvolumeclaims/data-assent-coordinator-2": {}}
 
 
-def node(number, is_ready):
+def claim(number, **metadata):
+    return {f"persistentvolumeclaims/data-assent-coordinator-{number}": {"metadata": metadata}}
+
+
+def node(number, is_ready, removed=None):
     conditions = [{"type": "Ready", "status": str(is_ready)}]
-    return {f"pods/assent-coordinator-{number}": {"status": {"conditions": conditions}}}
+    metadata = {"annotations": {"assent/removed": removed}} if removed else {}
+    return {f"pods/assent-coordinator-{number}": {"metadata": metadata, "status": {"conditions": conditions}}}
 
 
 def template_in_cluster(values, changes):
@@ -322,21 +364,30 @@ def template_in_cluster(values, changes):
     (BASIC, CREATED, "its volumes are gone"),
     (BASIC, {"jobs/assent-create": {}, **VOLUME}, "did not finish"),
     (BASIC, node(4, True), "txadmin node remove 4"),
+    (BASIC, node(4, True, "true"), "still a member"),
+    (BASIC, {**node(4, False), **node(5, False)}, "annotate pod assent-coordinator-4 assent/removed=true"),
+    (BASIC, {**node(4, False, "true"), **node(5, False, "false")}, "txadmin node remove 5"),
+    (BASIC, {**CREATED, **VOLUME, **claim(5)}, "delete pvc data-assent-coordinator-5"),
     (RESTORE, node(2, True), "member of a working group"),
 ])
 def test_refusals_in_a_cluster(values, changes, message):
     assert message in refusal(template_in_cluster(values, changes))
 
 
-@pytest.mark.parametrize("changes, creates", [({}, True), ({**CREATED, **VOLUME, **node(4, False)}, False)])
+@pytest.mark.parametrize("changes, creates", [({}, True), ({**CREATED, **VOLUME}, False)])
 def test_only_the_first_installation_in_a_cluster_creates_a_group(changes, creates):
     result = template_in_cluster(BASIC, changes)
     assert creates_group(objects(result)) == creates
     assert "aHVudGVyMg" not in result.stdout and "hunter2" not in result.stdout
 
 
+def test_removed_nodes_can_be_dropped():
+    changes = {**node(4, False, "true"), **claim(4), **claim(5, deletionTimestamp="2026-01-01T00:00:00Z")}
+    assert one(objects(template_in_cluster(BASIC, changes)), "StatefulSet")["spec"]["replicas"] == 3
+
+
 def test_a_restore_is_allowed_after_all_volumes_are_lost():
-    rendered = objects(template_in_cluster(RESTORE, CREATED))
+    rendered = objects(template_in_cluster(RESTORE, {**CREATED, **VOLUME, **node(2, False)}))
     assert not creates_group(rendered)
     assert one(rendered, "Job")["metadata"]["name"] != "assent-create"
 

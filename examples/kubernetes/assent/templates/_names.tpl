@@ -1,7 +1,12 @@
 {{/* Names, labels and addresses. A template that takes a list gets the root context first. */}}
 
+{{- define "assent.name" -}}
+{{- .Values.nameOverride | default "assent" -}}
+{{- end }}
+
 {{- define "assent.fullname" -}}
-{{- .Values.fullnameOverride | default (contains "assent" .Release.Name | ternary .Release.Name (print .Release.Name "-assent")) -}}
+{{- $name := include "assent.name" . -}}
+{{- .Values.fullnameOverride | default (contains $name .Release.Name | ternary .Release.Name (print .Release.Name "-" $name)) -}}
 {{- end }}
 
 {{- define "assent.secretPrefix" -}}
@@ -9,7 +14,7 @@
 {{- end }}
 
 {{- define "assent.releaseLabels" -}}
-app.kubernetes.io/name: assent
+app.kubernetes.io/name: {{ include "assent.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 

@@ -12,10 +12,15 @@
 {{- end }}
 {{- end }}
 
+{{/* (list $ COMPONENT). The chart's labels win, because the selectors need them. */}}
+{{- define "assent.podLabels" -}}
+{{- merge (include "assent.labels" . | fromYaml) ((first .).Values.podLabels | default dict) | toYaml -}}
+{{- end }}
+
 {{/* (list $ COMPONENT) */}}
 {{- define "assent.podMetadata" -}}
 labels:
-  {{- include "assent.labels" . | nindent 2 }}
+  {{- include "assent.podLabels" . | nindent 2 }}
 {{- with (first .).Values.podAnnotations }}
 annotations:
   {{- toYaml . | nindent 2 }}
@@ -25,6 +30,9 @@ annotations:
 {{- define "assent.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{- with .Values.podSecurityContext }}
 securityContext:
   {{- toYaml . | nindent 2 }}
@@ -38,7 +46,9 @@ securityContext:
 {{- end }}
 
 {{- define "assent.container" -}}
-image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $image := .Values.image -}}
+{{- $version := empty $image.digest | ternary (print ":" ($image.tag | default .Chart.AppVersion)) (print "@" $image.digest) -}}
+image: {{ print $image.repository $version | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:

@@ -61,16 +61,31 @@
     {{- end -}}
   {{- end -}}
 
-  {{- /* A ready pod is a member, and the group would still count it after it is gone. */ -}}
+  {{- /*
+  The group still counts a member after its pod is gone. Helm cannot ask the group, and an unready pod may be a member
+  that is down, so the operator must mark it as removed. The mark is on the pod, where it ends with the shrinking.
+  */ -}}
   {{- range $id := untilStep (int (add1 (include "assent.nodeCount" .))) 6 1 -}}
-    {{- $pod := printf "%s-coordinator-%d" $fullname $id -}}
-    {{- range ((lookup "v1" "Pod" $namespace $pod).status).conditions -}}
-      {{- if and (eq .type "Ready") (eq .status "True") -}}
-        {{- if include "assent.isRestoring" $ -}}
-          {{- fail (printf "restore: %s is a member of a working group, which the restore would stop. See docs/kubernetes.md." $pod) -}}
-        {{- end -}}
-        {{- fail (printf "coordinators.replicas: %s is still a member, and stopping it could cost the group its majority. Keep the number, or first run \"txadmin node remove %d\" and wait until the pod is not ready." $pod $id) -}}
+    {{- $name := printf "%s-coordinator-%d" $fullname $id -}}
+    {{- $pod := lookup "v1" "Pod" $namespace $name -}}
+    {{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (print "data-" $name) -}}
+    {{- $isReady := false -}}
+    {{- range ($pod.status).conditions -}}
+      {{- $isReady = or $isReady (and (eq .type "Ready") (eq .status "True")) -}}
+    {{- end -}}
+    {{- $remedy := printf "Keep the number, or run \"txadmin node remove %d\", wait until the pod is not ready, and run \"kubectl --namespace %s annotate pod %s assent/removed=true\"." $id $namespace $name -}}
+    {{- if include "assent.isRestoring" $ -}}
+      {{- if $isReady -}}
+        {{- fail (printf "restore: %s is a member of a working group, which the restore would stop. See docs/kubernetes.md." $name) -}}
       {{- end -}}
+    {{- else if $isReady -}}
+      {{- fail (printf "coordinators.replicas: %s is still a member, and stopping it could cost the group its majority. %s" $name $remedy) -}}
+    {{- else if $pod -}}
+      {{- if ne (dig "metadata" "annotations" "assent/removed" "" $pod) "true" -}}
+        {{- fail (printf "coordinators.replicas: %s is not ready, but may still be a member, and dropping it could cost the group its majority. %s" $name $remedy) -}}
+      {{- end -}}
+    {{- else if and $claim (not ($claim.metadata).deletionTimestamp) -}}
+      {{- fail (printf "coordinators.replicas: node %d has a volume, so it may still be a member, and leaving it out could cost the group its majority. Raise the number. Or, if \"txadmin node list\" no longer shows the node, run \"kubectl --namespace %s delete pvc data-%s\"." $id $namespace $name) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
