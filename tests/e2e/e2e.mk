@@ -128,5 +128,10 @@ test-image: deps
 	@base=$(or $(BASE),$$(libtx/packaging/image/base)) && $(MAKE) --no-print-directory image BASE="$$base"
 	@tests/e2e/image/run build/image/assent.tar
 
+# The chart on a real Kubernetes: see kubernetes/README.md
+
+test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
+
+.PHONY: test-kubernetes
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image
