@@ -163,17 +163,16 @@ static void turn(void)
     usleep(1000);
 }
 
-/* Resends the text until it arrives, as Raft does. */
+/* Resends the text until it arrives, as Raft does. Earlier messages may still be on their way. */
 static void send_until_heard(struct node *from, struct node *to, const char *address, const char *text)
 {
     unsigned before = to->received;
 
-    for (int i = 0; to->received == before; i++) {
+    for (int i = 0; to->received == before || strcmp(to->last, text) != 0; i++) {
         assert_true(i < PATIENCE_MS);
         transport_send(from->peers, to->id, address, text, strlen(text));
         turn();
     }
-    assert_string_equal(to->last, text);
     assert_int_equal(to->from, from->id);
 }
 

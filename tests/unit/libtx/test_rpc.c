@@ -212,7 +212,8 @@ static void cut_off_stop(struct cut_off *c)
     close(c->listener);
 }
 
-static atomic_uint looked_up;
+static atomic_uint looked_up; /* before the first answer; a silent server's name is looked up again later */
+static atomic_bool has_resolved;
 
 /* Overrides the C library's function with a slow look-up, as when the first name server does not answer. */
 int getaddrinfo(const char *restrict name, const char *restrict service, const struct addrinfo *restrict hints,
@@ -223,8 +224,11 @@ int getaddrinfo(const char *restrict name, const char *restrict service, const s
     (void)service;
     (void)hints;
     assert_string_equal(name, "coordinator.example");
-    looked_up++;
-    usleep(SLOW_LOOK_UP_MS * 1000);
+    if (!has_resolved) {
+        looked_up++;
+        usleep(SLOW_LOOK_UP_MS * 1000);
+        has_resolved = true;
+    }
     in->sin_family = AF_INET;
     in->sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     *out = calloc(1, sizeof **out);
