@@ -381,8 +381,8 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
              leader_server_of(r->kind), r->name);
     snprintf(declare, sizeof declare, "txadmin resource add %s KIND SETTINGS", r->name);
     snprintf(test, sizeof test,
-             "txadmin resource test %s says what to do, such as correcting a setting or the password file "
-             "(password_file or passfile). The agent keeps retrying",
+             "txadmin resource test %s says what to do, such as correcting a setting, the password file "
+             "(password_file or passfile) or TLS certificates. The agent keeps retrying",
              r->name);
     if (r->denied != NULL)
         add_finding(findings, r->up ? "warning" : "error", "key",
