@@ -210,19 +210,26 @@ static void test_privileges_may_come_from_a_role(void **state)
     world_output_release(&o);
 }
 
+static void assert_no_advice_to_start(void)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("doctor", "--json"));
+
+    assert_null(strstr(o.text, "start the server"));
+    assert_null(strstr(o.text, "the server runs"));
+    world_output_release(&o);
+}
+
+/* Open sessions keep the old setting, so the resource goes down only when the last one is gone. */
 static void test_detaching_must_be_on(void **state)
 {
-    struct world_output o;
-
     (void)state;
     world_sql(banks[MARIA_B], "SET GLOBAL xa_detach_on_prepare = OFF");
     kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 3, "xa_detach_on_prepare");
     await_test(3, "SET PERSIST xa_detach_on_prepare = ON");
+    assert_no_advice_to_start();
+    restart_agent();
     kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 3, "cannot reach it: xa_detach_on_prepare");
-    o = world_admin(kit.world, WORLD_ARGS("doctor", "--json"));
-    assert_null(strstr(o.text, "start the server"));
-    assert_null(strstr(o.text, "the server runs"));
-    world_output_release(&o);
+    assert_no_advice_to_start();
     world_sql(banks[MARIA_B], "SET GLOBAL xa_detach_on_prepare = ON");
     await_test(0, "done with an empty branch");
 }

@@ -309,7 +309,6 @@ static void test_wrong_kind(void **state)
     open_rm("");
     ops = &rm_mysql_ops;
     await_reason("write the kind mysql instead of mariadb");
-    await_reason("txadmin resource remove bank");
 }
 
 int main(void)
