@@ -44,6 +44,15 @@ static bool drain_awaits_branch(const struct agent *a, const struct agent_branch
            (a->drain.epoch != 0 && branch_table_had_at_epoch(&a->branches, branch, a->drain.epoch));
 }
 
+bool drain_awaits_transaction(const struct agent *a, const struct txid *id)
+{
+    for (const struct agent_branch *b = a->branches.lists[BRANCHES_OPEN]; b != NULL; b = b->next) {
+        if (b->statements != NULL && txid_equal(&b->key.id, id))
+            return true;
+    }
+    return false;
+}
+
 /* Counts the branches to wait for. Another agent may finish a prepared one, and only a scan shows that. */
 static size_t drain_check_branches(struct agent *a)
 {

@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 struct agent;
+struct txid;
 
 struct drain {
     uint64_t began_ms;
@@ -27,6 +28,8 @@ struct drain {
 
 /* Call this for every WORK from the leader, after its tasks have been taken. */
 void drain_received(struct agent *a, uint64_t pull_number);
+/* Returns whether an application has worked here in a branch of this transaction that has not ended. */
+bool drain_awaits_transaction(const struct agent *a, const struct txid *id);
 /* Call this often after agent_drain(). Returns true when it is time for agent_stop(): nothing is left to wait
  * for, or `timeout_ms` has passed since agent_drain(). Logs the progress. */
 bool drain_turn(struct agent *a, unsigned timeout_ms);

@@ -412,6 +412,13 @@ static bool exec_is_down(const struct resource *r)
     return !r->up && strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
 }
 
+/* A stopping agent waits for the transactions that have a branch here. So if no other agent can take a further
+ * branch of theirs, it must, or both would wait for each other. */
+static bool exec_is_draining(const struct agent *a, const struct wire_exec *x)
+{
+    return a->stopping && !(x->insists && drain_awaits_transaction(a, &x->id));
+}
+
 /* Returns whether the client should begin this branch at another agent. Clients before version 9 cannot do
  * that, so they are served as long as possible. An earlier process may have prepared the branch of a statement
  * that has its epoch, so that branch must not begin elsewhere either. */
@@ -424,7 +431,7 @@ static bool exec_should_decline(const struct agent_server *s, const struct wire_
     if (x->number != 1 || from->version < 9)
         return false;
     r = agent_resource(a, x->resource);
-    return r != NULL && (a->stopping || (exec_is_down(r) && !x->insists)) &&
+    return r != NULL && (exec_is_draining(a, x) || (exec_is_down(r) && !x->insists)) &&
            exec_admit(s, &x->id, NULL) == TX_OK && branch_table_find(&a->branches, &x->id, x->branch) == NULL &&
            (x->epoch == 0 || branch_table_issued_epoch(&a->branches, x->epoch));
 }

@@ -397,6 +397,23 @@ static void transactions_wait_for_the_successor_of_a_lone_agent(void **state)
     restart_under_load(0, 0);
 }
 
+/* Otherwise the agent would wait for the first branch, and the second one for the agent's successor. */
+static void a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction(void **state)
+{
+    txn *t;
+
+    (void)state;
+    for (int i = 1; i < AGENTS; i++)
+        assert_int_equal(world_process_stop(agents[i]), 0);
+    t = begin_at(0);
+    world_process_signal(agents[0], SIGTERM);
+    world_process_await(agents[0], "state=waiting for=branches", KIT_SETTLE_MS);
+    assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_OK);
+    txn_free(t);
+    assert_int_equal(world_process_wait(agents[0], KIT_SETTLE_MS), 0);
+}
+
 static void define_agent(int i)
 {
     char name[16], weight[16], conninfo[WORLD_PATH_SIZE], resource[2 * WORLD_PATH_SIZE];
@@ -425,6 +442,7 @@ int main(int argc, char **argv)
         TEST(an_agent_without_its_database_declines_and_prepares_no_late_copy),
         TEST(a_rolling_restart_loses_no_transaction),
         TEST(transactions_wait_for_the_successor_of_a_lone_agent),
+        TEST(a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction),
     };
 
     kit_main(argc, argv);
