@@ -143,7 +143,7 @@ build/wheel/libtx-core.so: CORE_LIBS := -l:libsodium.a -Wl,--exclude-libs,ALL,-z
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
 MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
-AGENT_LIBS := -lmicrohttpd -lgnutls $(MARIADB_LIBS) $(TX_LIBS)
+AGENT_LIBS := -lmicrohttpd -lgnutls -lhiredis $(MARIADB_LIBS) $(TX_LIBS)
 
 # Prints one line per file; VERBOSE=1 shows the commands.
 Q    := $(if $(VERBOSE),,@)

@@ -193,9 +193,11 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
     static const char *const eager[] = {"--scan_interval", "500ms", NULL};
     static const char *const names[2] = {"agent_a", "agent_b"};
     struct world_options world = {.name = name, .fail = kit_fail};
+    const char *const *agent_flags;
 
     if (options == NULL)
         options = &defaults;
+    agent_flags = options->agent_flags != NULL ? options->agent_flags : eager;
     memset(k, 0, sizeof *k);
     world.network = options->network;
     world.named = options->named;
@@ -217,9 +219,14 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
         open_bank(k, i, options);
         if (options->no_agents)
             continue;
-        k->agent[i] = world_agent_new(k->world, names[i], &k->bank[i], 1,
-                                      options->agent_flags != NULL ? options->agent_flags : eager);
+        k->agent[i] = world_agent_new(k->world, names[i], &k->bank[i], 1, agent_flags);
         world_process_start_ready(k->agent[i], NULL);
+    }
+    if (options->redis)
+        k->redis = world_redis_new(k->world, "jobs", options->redis_settings);
+    if (options->redis && !options->no_agents) {
+        k->redis_agent = world_agent_new(k->world, "agent_jobs", &k->redis, 1, agent_flags);
+        world_process_start_ready(k->redis_agent, NULL);
     }
     if (options->stock)
         stock_open(&k->stock, k->world);
@@ -236,7 +243,8 @@ static bool agents_are_up(void *arg)
 {
     struct kit *k = arg;
 
-    return world_resources_up(k->world, WORLD_ARGS("bank_a", "bank_b")) == 2;
+    return world_resources_up(k->world, WORLD_ARGS("bank_a", "bank_b")) == 2 &&
+           (k->redis_agent == NULL || world_resources_up(k->world, WORLD_ARGS("jobs")) >= 1);
 }
 
 void kit_await_agents(struct kit *k)
@@ -253,8 +261,19 @@ static void settle_process(struct world_process *p)
     world_process_start_ready(p, NULL);
 }
 
+static void settle_redis(struct kit *k)
+{
+    if (!world_process_running(k->redis->process))
+        world_server_start(k->redis);
+    world_redis_do(k->redis, "EVAL %s 0",
+                   "for _, key in ipairs(redis.call('KEYS', '*')) do"
+                   " if key:sub(1, 7) ~= 'assent:' then redis.call('DEL', key) end end");
+}
+
 void kit_settle(struct kit *k)
 {
+    if (k->redis != NULL)
+        settle_redis(k);
     for (int i = 0; i < 2; i++) {
         if (!world_process_running(k->bank[i]->process))
             world_server_start(k->bank[i]);
@@ -266,6 +285,7 @@ void kit_settle(struct kit *k)
         (void)kit_await_group(k);
     settle_process(k->agent[0]);
     settle_process(k->agent[1]);
+    settle_process(k->redis_agent);
     if (k->agent[0] != NULL)
         kit_await_agents(k);
     for (int i = 0; i < 2; i++)
@@ -454,8 +474,9 @@ void kit_assert_sound(struct kit *k)
     char *receipts[2];
 
     if (!world_wait_nothing_prepared(k->world, KIT_SETTLE_MS))
-        fail_msg("branches stay prepared: %lld in bank_a, %lld in bank_b", world_prepared_count(k->bank[0]),
-                 world_prepared_count(k->bank[1]));
+        fail_msg("branches stay prepared: %lld in bank_a, %lld in bank_b, %lld in Redis",
+                 world_prepared_count(k->bank[0]), world_prepared_count(k->bank[1]),
+                 k->redis != NULL ? world_prepared_count(k->redis) : 0);
     for (int i = 0; i < 2; i++)
         receipts[i] = kit_all_receipts(k, i);
     if (strcmp(receipts[0], receipts[1]) != 0)

@@ -10,6 +10,7 @@
 #include "tests/lib/assertions.h"
 #include "tests/lib/stock.h"
 #include "tests/lib/world.h"
+#include "tests/lib/world_redis.h"
 
 enum {
     KIT_ACCOUNTS = 100,
@@ -41,6 +42,8 @@ struct kit {
     struct world *world;
     struct world_server *bank[2];                 /* bank_a, bank_b */
     struct world_process *coordinator, *agent[2]; /* `coordinator` is NULL in a group */
+    struct world_server *redis;                   /* jobs; NULL without the option `redis` */
+    struct world_process *redis_agent;            /* agent_jobs */
     struct world_process *node[KIT_NODES + 1];    /* the nodes of a group, by id */
     unsigned n_nodes;
     unsigned n_clients;
@@ -60,6 +63,8 @@ struct kit_options {
     bool mariadb;
     const struct mariadb_dialect *dialect; /* like `mariadb`, but exactly this server; see world.h */
     const char *const *settings;           /* extra settings for bank_b's server, or NULL */
+    bool redis;                            /* adds the Redis server "jobs", with an agent of its own */
+    const char *const *redis_settings;     /* see world_redis_new() */
     bool stock;                            /* adds the service "stock" as a third participant */
     bool network;                          /* see world_net.h */
     bool named;                            /* see world.h */
@@ -89,10 +94,10 @@ void kit_add_node(struct kit *k, unsigned id);
 /* Waits until every member is up and has caught up. Returns the leader's id. */
 unsigned kit_await_group(struct kit *k);
 /* Resets the kit before a test: restarts every process that is down or has a crash point armed, and deletes the
- * receipts. */
+ * receipts. In Redis it deletes every key but Assent's own. */
 void kit_settle(struct kit *k);
 
-/* Waits until the coordinator has heard of both agents, and both can reach their banks. */
+/* Waits until the coordinator has heard of all agents, and each can reach its server. */
 void kit_await_agents(struct kit *k);
 
 /* Opens a client in this process; the test closes it. The session timeout is 2 s, the transaction timeout 4

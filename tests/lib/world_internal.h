@@ -50,10 +50,10 @@ struct world_process {
 struct world_security;
 struct world_server;
 
-/* The operations that differ between PostgreSQL, MariaDB and MySQL servers. */
+/* The operations that differ between the kinds of servers. Redis has no template and no SQL. */
 struct world_engine {
     const char *kind;                                     /* the name in the agent's settings */
-    const struct mariadb_dialect *dialect;                /* NULL for PostgreSQL */
+    const struct mariadb_dialect *dialect;                /* only for MariaDB and MySQL */
     int stop_signal;                                      /* for a fast shutdown */
     void (*make_data)(struct world *w, const char *path); /* creates a fresh data directory */
     void (*renew)(struct world *w, const char *data);     /* gives a copy its own identity; may be NULL */
@@ -70,7 +70,7 @@ struct world_engine {
     const char *series_sql; /* SQL that yields the rows i = 1 to %d */
 };
 
-extern const struct world_engine world_postgresql, world_mariadb, world_mysql;
+extern const struct world_engine world_postgresql, world_mariadb, world_mysql, world_redis;
 
 /* Gives a PostgreSQL data directory a new system identifier. The server must be shut down. */
 void world_identity_renew(struct world *w, const char *data);
@@ -81,6 +81,7 @@ struct world_server {
     char name[WORLD_NAME_SIZE];
     char data[WORLD_PATH_SIZE];
     unsigned port;
+    char resource[WORLD_PATH_SIZE]; /* from world_redis_resource(), or "" */
     struct world_process *process;
 };
 
@@ -136,6 +137,9 @@ void world_template(struct world *w, const struct world_engine *engine, char pat
 /* Defines a server without a data directory. The caller must create s->data before starting it. */
 struct world_server *world_server_make(struct world *w, const char *name,
                                        const struct world_server_options *options);
+/* Like world_server_make(), with this engine. */
+struct world_server *world_server_define(struct world *w, const char *name, const struct world_engine *engine,
+                                         const struct world_server_options *options);
 /* Like world_run(), on host `h`. */
 struct world_output world_run_at(struct world *w, struct world_host *h, const char *const *argv);
 /* Starts intercepting the child's system calls, between fork and exec. Exits on failure. */

@@ -83,26 +83,33 @@ static const struct world_engine *choose_engine(const struct world_server_option
                                                                                  : &world_mariadb;
 }
 
-struct world_server *world_server_make(struct world *w, const char *name,
-                                       const struct world_server_options *options)
+struct world_server *world_server_define(struct world *w, const char *name, const struct world_engine *engine,
+                                         const struct world_server_options *options)
 {
-    static const struct world_server_options defaults;
     struct world_server *s = calloc(1, sizeof *s);
 
     assert(s != NULL);
     if (w->n_servers == WORLD_SERVER_LIMIT)
         world_fail(w, "more than %d servers", WORLD_SERVER_LIMIT);
-    if (options == NULL)
-        options = &defaults;
     find_user(w);
     s->world = w;
-    s->engine = choose_engine(options);
+    s->engine = engine;
     snprintf(s->name, sizeof s->name, "%s", name);
     snprintf(s->data, sizeof s->data, "%.*s/%s.db", WORLD_PATH_SIZE - WORLD_NAME_SIZE - 8, w->dir, s->name);
     s->port = world_port(w);
     s->engine->define_process(s, options);
     w->servers[w->n_servers++] = s;
     return s;
+}
+
+struct world_server *world_server_make(struct world *w, const char *name,
+                                       const struct world_server_options *options)
+{
+    static const struct world_server_options defaults;
+
+    if (options == NULL)
+        options = &defaults;
+    return world_server_define(w, name, choose_engine(options), options);
 }
 
 struct world_server *world_server_new(struct world *w, const char *name,
@@ -296,8 +303,10 @@ long long world_sum_balances(struct world *w)
 {
     long long sum = 0;
 
-    for (size_t i = 0; i < w->n_servers; i++)
-        sum += world_sql_number(w->servers[i], "SELECT coalesce(sum(balance), 0) FROM accounts");
+    for (size_t i = 0; i < w->n_servers; i++) {
+        if (w->servers[i]->engine != &world_redis)
+            sum += world_sql_number(w->servers[i], "SELECT coalesce(sum(balance), 0) FROM accounts");
+    }
     return sum;
 }
 

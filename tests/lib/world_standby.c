@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/lib/world_internal.h"
+#include "tests/lib/world_redis.h"
 
 enum { CATCH_UP_MS = 60000 };
 
@@ -130,20 +131,28 @@ void world_standby_promote(struct world_server *standby)
         world_fail(standby->world, "%s cannot be promoted", standby->name);
 }
 
-void world_server_take_over(struct world_server *heir, struct world_server *dead)
+static void replace_port_argument(struct world_server *heir)
 {
     const char *key = world_server_is_mariadb(heir) ? "--port=" : "port=";
     char **arg = heir->process->argv, port[32];
 
-    if (world_process_running(heir->process))
-        world_server_stop(heir);
     while (*arg != NULL && strncmp(*arg, key, strlen(key)) != 0)
         arg++;
     if (*arg == NULL)
         world_fail(heir->world, "%s has no port", heir->name);
-    heir->port = dead->port;
     snprintf(port, sizeof port, "%s%u", key, heir->port);
     free(*arg);
     *arg = strdup(port);
+}
+
+void world_server_take_over(struct world_server *heir, struct world_server *dead)
+{
+    if (world_process_running(heir->process))
+        world_server_stop(heir);
+    heir->port = dead->port;
+    if (heir->engine == &world_redis)
+        world_redis_configure(heir, "port %u", heir->port);
+    else
+        replace_port_argument(heir);
     world_server_start(heir);
 }
