@@ -247,8 +247,9 @@ typedef struct txn_rows txn_rows;
 
 /* Executes one statement on a resource, in this transaction's branch there. The first statement begins the
  * branch. Write parameters as $1…$n for PostgreSQL, and as ? for MariaDB. `values` holds them as text, NULL for
- * an SQL null. A value ends at its first zero byte, so pass binary data as hexadecimal digits: UNHEX(?) in
- * MariaDB, decode($1, 'hex') in PostgreSQL. `rows` may be NULL; otherwise the caller frees *rows.
+ * an SQL null. A value ends at its first zero byte, so pass binary data with txn_exec_typed().
+ * For Redis, `statement` is a command's name, and `values` holds its arguments. `rows` may be NULL; otherwise
+ * the caller frees *rows.
  *
  * MariaDB gets each value as a string, and computes `balance + ?` with a string in floating point, which
  * rounds. Pass numbers with txn_exec_typed().
@@ -307,16 +308,19 @@ enum txn_type {
      * warning, as it does when it drops an offset. MariaDB takes it only in a query or a plain write, because
      * CALL and the like can hide warnings. */
     TXN_ZONED_TIME,
+    /* Binary data, not text: exactly `length` bytes, which may be zeros. It is for a bytea, a binary string or
+     * an argument of Redis. A service gets \x and hexadecimal digits. */
+    TXN_BYTES,
 };
 
 struct txn_value {
     enum txn_type type;
     const char *data; /* NULL for an SQL null */
-    size_t length;    /* bytes of `data`, none of them zero; 0: `data` ends at its first zero byte */
+    size_t length;    /* bytes of `data`. For text: none of them is zero; 0: it ends at its first zero byte */
 };
 
 /* Like txn_exec(), with typed values. Further errors:
- * TX_EINVAL      a value has an unknown type or contains a zero byte
+ * TX_EINVAL      a value has an unknown type, or is text with a zero byte
  * TX_ESTATEMENT  the database cannot take a value unchanged
  * TX_EREFUSED    the agent is older than 0.3.0, and a value could change without its type. The agent did not
  *                execute the statement */

@@ -11,7 +11,7 @@ enum { SHORT_VALUE_SIZE = 128 }; /* holds every float and time, with its termina
 
 static size_t typed_length(const struct txn_value *v)
 {
-    return v->data == NULL ? 0 : v->length != 0 ? v->length : strlen(v->data);
+    return v->data == NULL ? 0 : v->length != 0 || v->type == TXN_BYTES ? v->length : strlen(v->data);
 }
 
 static enum txn_type typed_type(const struct txn_value *v)
@@ -52,15 +52,23 @@ int remote_check_values(const struct txn_typed_statement *s, struct tx_error *e)
     for (int i = 0; i < s->n_values; i++) {
         const struct txn_value *v = &s->values[i];
 
-        if ((unsigned)v->type > TXN_ZONED_TIME)
+        if ((unsigned)v->type > TXN_BYTES)
             return err_set(e, TX_EINVAL, "%s: parameter %d has the unknown type %d; use one of enum txn_type",
                            s->resource, i + 1, (int)v->type);
-        if (v->data != NULL && memchr(v->data, 0, v->length) != NULL)
-            return err_set(e, TX_EINVAL,
-                           "%s: parameter %d contains a zero byte; pass binary data as hexadecimal digits",
+        if (v->data != NULL && v->type != TXN_BYTES && memchr(v->data, 0, v->length) != NULL)
+            return err_set(e, TX_EINVAL, "%s: parameter %d contains a zero byte; pass binary data as TXN_BYTES",
                            s->resource, i + 1);
     }
     return TX_OK;
+}
+
+static void put_bytes(struct buf *cells, const struct txn_value *v)
+{
+    char *text = value_encode_bytes(v->data, v->length);
+
+    cells->failed = cells->failed || text == NULL;
+    buf_put_str(cells, text);
+    free(text);
 }
 
 void remote_encode_values(const struct txn_typed_statement *s, struct buf *cells, struct wire_exec *out)
@@ -68,7 +76,10 @@ void remote_encode_values(const struct txn_typed_statement *s, struct buf *cells
     bool is_typed = false;
 
     for (int i = 0; i < s->n_values; i++) {
-        buf_put_value(cells, s->values[i].data, typed_length(&s->values[i]));
+        if (typed_type(&s->values[i]) == TXN_BYTES)
+            put_bytes(cells, &s->values[i]);
+        else
+            buf_put_value(cells, s->values[i].data, typed_length(&s->values[i]));
         is_typed = is_typed || typed_type(&s->values[i]) != TXN_TEXT;
     }
     out->values_len = cells->len;
@@ -95,6 +106,7 @@ static enum harm untyped_harm(const struct txn_value *v)
     case TXN_TEXT:
         return HARM_NOWHERE;
     case TXN_NUMBER:
+    case TXN_BYTES:
         return HARM_IN_MARIADB;
     case TXN_FLOAT: /* MariaDB computes with a string as a double anyway, but reads "nan" as 0 */
         return value_is_finite(text) ? HARM_NOWHERE : HARM_IN_MARIADB;

@@ -99,6 +99,31 @@ static bool bind_float(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
     return end != text && *end == '\0' && isfinite(number);
 }
 
+/* `*room` is big enough for the bytes, and moves behind them. */
+static bool bind_bytes(MYSQL_BIND *bind, const char *text, char **room)
+{
+    size_t n;
+
+    if (!value_decode_bytes(text, *room, &n))
+        return false;
+    bind->buffer_type = MYSQL_TYPE_BLOB;
+    bind->buffer = *room;
+    bind->buffer_length = *bind->length = n;
+    *room += n;
+    return true;
+}
+
+/* Allocates BIND_ROOM for each parameter. Returns the room behind that, for the bytes of all TXN_BYTES. */
+static char *bind_make_room(struct maria_bind *b, const struct rm_statement *s)
+{
+    size_t fixed = (size_t)b->n * BIND_ROOM, size = fixed;
+
+    for (int i = 0; i < s->n_values; i++)
+        size += rm_value_type(s, i) == TXN_BYTES ? strlen(s->values[i]) / 2 : 0;
+    b->memory = bind_alloc(size, 1);
+    return b->memory + fixed;
+}
+
 static bool is_time_of_day(const char *text)
 {
     return text[strspn(text, "0123456789")] == ':';
@@ -110,10 +135,11 @@ static int bind_values(struct maria_bind *b, const struct rm_statement *s, const
                        struct tx_error *e)
 {
     const char *server = d->shared->name;
+    char *room = NULL;
 
     bind_make(b, (unsigned)s->n_values);
     if (s->types != NULL)
-        b->memory = bind_alloc(b->n, BIND_ROOM);
+        room = bind_make_room(b, s);
     for (int i = 0; i < s->n_values; i++) {
         enum txn_type type = rm_value_type(s, i);
         const char *text = s->values[i] == NULL ? "" : s->values[i];
@@ -130,6 +156,8 @@ static int bind_values(struct maria_bind *b, const struct rm_statement *s, const
                            "parameter %d is not a finite float. %s has no NaN and no infinity; pass a null "
                            "or another value",
                            i + 1, server);
+        if (type == TXN_BYTES && !bind_bytes(&b->binds[i], text, &room))
+            return err_set(e, TX_ESTATEMENT, "parameter %d is malformed binary data", i + 1);
         if (type == TXN_ZONED_TIME && d->reads_offsets && is_time_of_day(text))
             return err_set(e, TX_ESTATEMENT,
                            "parameter %d is a time of day, which %s misreads because of its offset from UTC. "

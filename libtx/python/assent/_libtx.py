@@ -11,7 +11,7 @@ from . import errors
 SONAME = "libtx.so.0"
 BUNDLED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libtx-core.so.0")  # only in a wheel
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
-TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME = range(4)
+TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME, TXN_BYTES = range(5)
 TXN_CONTEXT_SIZE = 256
 TX_POSTGRESQL, TX_MARIADB, TX_MYSQL = 1, 2, 3
 TX_SCRIPT_VALUE, TX_WARNINGS, TX_RAISES_ERRORS = 1, 2, 4

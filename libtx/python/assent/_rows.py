@@ -7,10 +7,12 @@ import enum
 import uuid
 from collections.abc import Sequence
 
-from ._libtx import TXN_FLOAT, TXN_NUMBER, TXN_TEXT, TXN_ZONED_TIME, TxnStatement, TxnValue, encode, libtx
+from ._libtx import (TXN_BYTES, TXN_FLOAT, TXN_NUMBER, TXN_TEXT, TXN_ZONED_TIME, TxnStatement, TxnValue, encode,
+                     libtx)
 from .errors import UsageError
 
-Parameter = str | int | float | decimal.Decimal | uuid.UUID | datetime.date | datetime.time | None
+Parameter = (str | bytes | bytearray | memoryview | int | float | decimal.Decimal | uuid.UUID | datetime.date
+             | datetime.time | None)
 
 
 class Rows(list[tuple[str | None, ...]]):
@@ -40,8 +42,7 @@ def _choose_type(number: int, value: object) -> int:
         return TXN_ZONED_TIME
     if isinstance(value, (str, uuid.UUID, datetime.date, datetime.time)):
         return TXN_TEXT
-    raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text. Pass bytes "
-                    "as value.hex(), with decode($1, 'hex') in PostgreSQL or UNHEX(?) in MariaDB and MySQL")
+    raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text or bytes")
 
 
 def _encode_parameter(number: int, value: object) -> TxnValue:
@@ -49,6 +50,9 @@ def _encode_parameter(number: int, value: object) -> TxnValue:
         value = value.value
     if value is None:
         return TxnValue()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        data = bytes(value)
+        return TxnValue(TXN_BYTES, data, len(data))
     if isinstance(value, bool):
         value = int(value)  # the one spelling that all databases accept
     return TxnValue(_choose_type(number, value), encode(f"parameter {number}", str(value)))

@@ -1,6 +1,7 @@
 /* values: see values.h. */
 #include "libtx/shared/db/values.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -99,4 +100,24 @@ bool value_is_utc(const char *text)
     const char *offset = strrchr(text, '+');
 
     return offset != NULL && strcmp(offset, "+00:00") == 0;
+}
+
+char *value_encode_bytes(const void *bytes, size_t n)
+{
+    char *text = n < SIZE_MAX / 4 ? malloc(2 * n + 3) : NULL;
+
+    if (text == NULL)
+        return NULL;
+    text[0] = '\\';
+    text[1] = 'x';
+    sodium_bin2hex(text + 2, 2 * n + 1, bytes, n);
+    return text;
+}
+
+bool value_decode_bytes(const char *text, void *out, size_t *n)
+{
+    size_t length = strlen(text);
+
+    return strncmp(text, "\\x", 2) == 0 &&
+           sodium_hex2bin(out, length / 2, text + 2, length - 2, NULL, n, NULL) == 0;
 }

@@ -396,7 +396,7 @@ const uint8_t *wire_get_types(struct wire_reader *r, size_t n)
     if (r->version < WIRE_TYPES_VERSION || n == 0 || (size_t)(r->from.end - r->from.p) != n)
         return NULL;
     for (size_t i = 0; i < n && !r->from.bad; i++)
-        (void)wire_get_enum(r, "types", TXN_TEXT, TXN_ZONED_TIME);
+        (void)wire_get_enum(r, "types", TXN_TEXT, TXN_BYTES);
     return r->from.bad ? NULL : types;
 }
 

@@ -308,7 +308,7 @@ static void test_typed_values_of_a_cached_statement(void **state)
 
 static void test_invalid_typed_values(void **state)
 {
-    const struct txn_value invalid[] = {{TXN_TEXT, "a\0b", 3}, {TXN_ZONED_TIME + 1, "1", 0}};
+    const struct txn_value invalid[] = {{TXN_TEXT, "a\0b", 3}, {TXN_BYTES + 1, "1", 0}};
 
     (void)state;
     for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {

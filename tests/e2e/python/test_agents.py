@@ -23,11 +23,12 @@ def test_types_of_parameters(client):
     assert rows == [("t", str(2**70), "0.10", "Infinity", "2024-02-29 01:02:03")]
 
 
-def test_binary_values_of_mariadb(client):
-    data = bytes(range(256))
+@pytest.mark.parametrize("data", [bytes(range(256)) * 9, b"", bytearray(b"\0")], ids=len)
+def test_binary_values(client, data):
     with client.transaction() as t:
-        [(value,)] = t.execute("bank_m", "SELECT UNHEX(?)", [data.hex()])
-    assert value.encode(errors="surrogateescape") == data
+        [row] = t.execute("bank_m", "SELECT ?, ?, ?", [data, 1, b"\xff" + data])
+        assert [value.encode(errors="surrogateescape") for value in row] == [data, b"1", b"\xff" + data]
+        assert t.execute("bank_a", "SELECT encode($1, 'hex')", [data]) == [(data.hex(),)]
 
 
 @pytest.mark.parametrize("resource, statement, parameters, error", [
@@ -35,7 +36,7 @@ def test_binary_values_of_mariadb(client):
     ("bank_a", "DELETE FROM accounts\0 WHERE false", [], assent.UsageError),
     ("bank_a", "SELECT $1", "a", TypeError),
     ("bank_a", "SELECT $1", {"a": 1}, TypeError),
-    ("bank_a", "SELECT $1", [b"a"], TypeError),
+    ("bank_a", "SELECT $1", [{"a"}], TypeError),
     (None, "SELECT 1", [], TypeError),
     ("bank_a", "COMMIT", [], assent.Refused),
     ("nowhere", "SELECT 1", [], assent.NotFound),

@@ -458,7 +458,7 @@ static void required_strings_may_not_be_null(void **state)
 static void types_are_checked_and_never_dropped(void **state)
 {
     static struct wire_scratch memory;
-    uint8_t types[] = {TXN_NUMBER, TXN_ZONED_TIME};
+    uint8_t types[] = {TXN_NUMBER, TXN_BYTES};
     const uint8_t nulls[8] = {0};
     struct wire_message m = {WIRE_EXEC,
                              .exec = {id, 1, 1, 0, 0, "a", "x", 2, nulls, sizeof nulls, NULL, types}},
