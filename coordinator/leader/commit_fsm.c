@@ -30,7 +30,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum guard { ALWAYS, VOTES_MISSING, VOTES_IN, BRANCHES_LEFT, BRANCHES_DONE };
+enum guard { ALWAYS, VOTES_MISSING, VOTES_IN, BRANCHES_LEFT, BRANCHES_DONE, LATER_TURN_IS_DUE };
 
 static const struct transition {
     enum commit_state state;
@@ -140,6 +140,8 @@ static const struct transition {
     {COMMIT_RESOLVING, COMMIT_OVERDUE, ALWAYS, COMMIT_RESOLVING, 0, "the votes do not matter any more"},
     {COMMIT_RESOLVING, COMMIT_DECISION_LOGGED, ALWAYS, COMMIT_RESOLVING, 0,
      "a later proposal got the same answer"},
+    {COMMIT_RESOLVING, COMMIT_REPORTED, LATER_TURN_IS_DUE, COMMIT_RESOLVING,
+     COMMIT_DO_HAND_OUT | COMMIT_DO_COMPLETE, "the branches that waited may commit now"},
     {COMMIT_RESOLVING, COMMIT_REPORTED, BRANCHES_LEFT, COMMIT_RESOLVING, COMMIT_DO_COMPLETE,
      "other branches are still being finished"},
     {COMMIT_RESOLVING, COMMIT_REPORTED, BRANCHES_DONE, COMMIT_ENDING, COMMIT_DO_COMPLETE | COMMIT_DO_END,
@@ -167,6 +169,47 @@ static bool in_state(const struct commit_fsm *c, enum commit_branch_state s)
     return false;
 }
 
+const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_turn turn)
+{
+    if (turn == TURN_FIRST || c->verdict != VERDICT_COMMIT)
+        return NULL;
+    for (size_t i = 0; i < c->n; i++)
+        if (c->branches[i].state == BRANCH_FINISHING && c->branches[i].turn < turn)
+            return &c->branches[i];
+    return NULL;
+}
+
+bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branch *b)
+{
+    return b->state == BRANCH_FINISHING && commit_fsm_awaited(c, (enum commit_turn)b->turn) != NULL;
+}
+
+bool commit_fsm_awaits_client(const struct commit_fsm *c)
+{
+    bool has_waiting = false, has_direct = false;
+
+    for (size_t i = 0; i < c->n; i++) {
+        const struct commit_branch *b = &c->branches[i];
+
+        if (commit_fsm_is_waiting(c, b))
+            has_waiting = true;
+        else if (b->state == BRANCH_FINISHING && b->kind == BRANCH_DIRECT)
+            has_direct = true;
+    }
+    return has_waiting && has_direct;
+}
+
+static bool is_later_turn_due(const struct commit_fsm *c)
+{
+    for (size_t i = 0; i < c->n; i++) {
+        const struct commit_branch *b = &c->branches[i];
+
+        if (b->state == BRANCH_FINISHING && b->turn != TURN_FIRST && !commit_fsm_is_waiting(c, b))
+            return true;
+    }
+    return false;
+}
+
 static bool guard_holds(const struct commit_fsm *c, enum guard guard)
 {
     switch (guard) {
@@ -178,6 +221,8 @@ static bool guard_holds(const struct commit_fsm *c, enum guard guard)
         return in_state(c, BRANCH_FINISHING);
     case BRANCHES_DONE:
         return !in_state(c, BRANCH_FINISHING);
+    case LATER_TURN_IS_DUE:
+        return is_later_turn_due(c);
     case ALWAYS:
         break;
     }
@@ -209,6 +254,7 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
     b->number = ref->number;
     b->kind = ref->kind;
     b->state = (uint8_t)state;
+    b->turn = TURN_FIRST;
     b->resource = ref->resource;
     b->evidence = ref->evidence;
 }

@@ -70,11 +70,20 @@ enum commit_branch_state {
     BRANCH_DONE,            /* the branch is finished, as decided or heuristically */
 };
 
+/* A branch commits only when all branches of an earlier turn are finished (docs/architecture.md, "Redis commits
+ * last"). Rollbacks do not wait. */
+enum commit_turn {
+    TURN_FIRST,   /* databases and services */
+    TURN_UNKNOWN, /* the resource is not registered, so it may be of either kind */
+    TURN_LAST,    /* Redis */
+};
+
 /* The strings are borrowed from the caller as long as the branch exists. */
 struct commit_branch {
     uint16_t number;
     uint8_t kind;  /* enum branch_kind */
     uint8_t state; /* enum commit_branch_state */
+    uint8_t turn;  /* enum commit_turn; the caller sets it before COMMIT_DECISION_LOGGED */
     const char *resource;
     const char *evidence; /* may be NULL */
 };
@@ -113,6 +122,14 @@ bool commit_fsm_get_row(size_t i, struct commit_row *out);
 struct commit_branch *commit_fsm_find(const struct commit_fsm *c, uint16_t number, const char *resource);
 /* Returns whether the transaction is staged and no verdict is proposed yet. */
 bool commit_fsm_staged(const struct commit_fsm *c);
+
+/* Returns an unfinished branch that a commit in this turn must wait for, or NULL. A branch with a heuristic
+ * outcome is finished. */
+const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_turn turn);
+/* Returns whether the branch is unfinished, and must wait for another one. */
+bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branch *b);
+/* Returns whether a branch waits for a direct one, which its client may finish. */
+bool commit_fsm_awaits_client(const struct commit_fsm *c);
 
 /* Takes a branch's vote: BRANCH_VOTED_YES (with its evidence, which may be NULL), BRANCH_VOTED_READ_ONLY or
  * BRANCH_VOTED_NO. Returns the actions. If ABORT is logged already, a "no" also means that the branch is

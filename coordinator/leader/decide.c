@@ -148,7 +148,8 @@ static bool agents_known(const struct leader *ld)
 /* Agents of these kinds never end an application's database session, so they cannot resolve a staged branch. */
 static bool cannot_resolve_staged(const char *kind)
 {
-    return mariadb_dialect_of_kind(kind) != NULL || strcmp(kind, KIND_SERVICE) == 0;
+    return mariadb_dialect_of_kind(kind) != NULL || strcmp(kind, KIND_SERVICE) == 0 ||
+           strcmp(kind, KIND_REDIS) == 0;
 }
 
 /* Sets t->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */

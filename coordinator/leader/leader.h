@@ -219,7 +219,7 @@ struct leader_denial {
 bool leader_take_denial(struct leader *ld, struct leader_denial *out);
 void leader_each_resource(struct leader *ld, uint64_t now,
                           bool (*f)(void *arg, const struct leader_resource *r), void *arg);
-/* Like leader_each_resource(), but only for the resources in the ledger. It looks at no transaction, so
+/* Like leader_each_resource(), but only for the resources in the ledger. It does not walk the transactions, so
  * `unfinished` is not valid. */
 void leader_each_listed_resource(struct leader *ld, uint64_t now,
                                  bool (*f)(void *arg, const struct leader_resource *r), void *arg);

@@ -111,9 +111,12 @@ static void quota_release(struct quota_client *client, struct quota *s)
 
 /* Counting a transaction in the quotas */
 
-static bool quota_is_unfinished(const struct commit_branch *b)
+/* A branch that waits for its turn does not count. Otherwise one database's outage would use up the quota of a
+ * Redis that other databases' transactions need too. */
+static bool quota_is_unfinished(const struct leader_txn *t, const struct commit_branch *b)
 {
-    return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO;
+    return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO &&
+           !commit_fsm_is_waiting(&t->commit, b);
 }
 
 /* Returns whether the transaction is counted in this resource. It counts once, however many branches it has
@@ -130,7 +133,7 @@ static void quota_count_branch(struct leader *ld, struct leader_txn *t, size_t i
 {
     const struct commit_branch *b = &t->commit.branches[i];
     struct quota *s =
-        quota_is_unfinished(b) && !is_counted(t, b->resource) ? quota_get(ld, t->client, b->resource) : NULL;
+        quota_is_unfinished(t, b) && !is_counted(t, b->resource) ? quota_get(ld, t->client, b->resource) : NULL;
 
     if (s == NULL)
         return;
@@ -168,9 +171,11 @@ void quota_update(struct leader *ld, struct leader_txn *t)
     for (size_t i = 0; i < t->commit.n; i++) {
         if (begins) {
             quota_count_branch(ld, t, i);
-        } else if ((t->counted & (1ULL << i)) != 0 && !quota_is_unfinished(&t->commit.branches[i])) {
+        } else if ((t->counted & (1ULL << i)) != 0 && !quota_is_unfinished(t, &t->commit.branches[i])) {
             quota_uncount_branch(t, i);
             count_another(ld, t, t->commit.branches[i].resource);
+        } else if (t->commit.branches[i].turn != TURN_FIRST) {
+            quota_count_branch(ld, t, i);
         }
     }
 }

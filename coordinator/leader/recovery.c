@@ -157,6 +157,17 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
     return n;
 }
 
+const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
+                             enum commit_turn turn)
+{
+    for (const struct discovered_branch *b = recovery_branches_of(ld, id); b != NULL; b = b->next) {
+        if (resources_commit_turn(ld, b->key.resource) < turn &&
+            (listed == NULL || commit_fsm_find(listed, (uint16_t)b->key.branch, b->key.resource) == NULL))
+            return b->key.resource;
+    }
+    return NULL;
+}
+
 static struct wire_task discovered_item(const struct leader *ld, const struct task *task)
 {
     const struct discovered_branch *discovered =
@@ -325,6 +336,17 @@ static void release_checked(struct leader *ld)
     }
 }
 
+/* Commits a branch that the decision does not list, or that is prepared again. If it must wait for another
+ * branch, a later scan reports it again. `t` may be NULL. */
+static void take_committed(struct leader *ld, const struct leader_txn *t, struct discovered_branch *discovered)
+{
+    enum commit_turn turn = resources_commit_turn(ld, discovered->key.resource);
+
+    if ((t != NULL ? transactions_awaited(ld, t, turn)
+                   : recovery_awaited(ld, &discovered->key.id, NULL, turn)) == NULL)
+        recovery_hand_out(ld, discovered, TASK_COMMIT, FOR_REPORTER_OR_ANY);
+}
+
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
@@ -347,11 +369,11 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
         transactions_seen(ld, t, b);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
         take_forgotten(ld, discovered, r);
+    } else if (status == STATUS_COMMIT) {
+        lineage_note_prepared_again(ld, r);
+        take_committed(ld, t, discovered);
     } else {
-        if (status == STATUS_COMMIT)
-            lineage_note_prepared_again(ld, r);
-        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? TASK_COMMIT : TASK_ROLLBACK,
-                          FOR_REPORTER_OR_ANY);
+        recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
     }
 }
 

@@ -49,6 +49,10 @@ struct discovered_branch *recovery_branches_of(const struct leader *ld, const st
 /* Lists the branches of the transaction that scans saw, as direct ones, at most BRANCH_LIMIT. Returns how
  * many there are. Their strings are borrowed until one of the branches is finished. */
 size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out);
+/* Returns the resource of a discovered branch that commits before this turn, or NULL. Skips the branches of
+ * `listed`, which may be NULL. */
+const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
+                             enum commit_turn turn);
 
 /* Returns whether the branch waits for an operator, because its server lacks commits. */
 bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered);

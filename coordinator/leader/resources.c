@@ -131,6 +131,17 @@ bool resources_is_service(const struct binding *binding)
     return strcmp(binding->kind, KIND_SERVICE) == 0;
 }
 
+/* A resource with an unfinished branch cannot be removed. But a commit may be requested while the removal is on
+ * its way to the log, and an operator may commit a branch that a scan has discovered anywhere. */
+enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource)
+{
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
+
+    if (r == NULL)
+        return TURN_UNKNOWN;
+    return strcmp(r->kind, KIND_REDIS) == 0 ? TURN_LAST : TURN_FIRST;
+}
+
 bool resources_is_checked(const struct binding *binding)
 {
     return binding->check.passed != 0 && binding->check.changes == binding->served->changes && binding->up &&

@@ -19,6 +19,8 @@ struct binding *resources_first_agent_of(const struct leader *ld, const struct s
 /* Returns NULL if the agent does not serve the resource. */
 struct binding *resources_find_binding(const struct known_agent *a, const char *resource);
 bool resources_is_service(const struct binding *binding);
+/* Returns when the resource's branches commit, by its kind in the registry. */
+enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource);
 /* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
 bool resources_is_checked(const struct binding *binding);
 

@@ -11,6 +11,8 @@
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/quota.h"
+#include "coordinator/leader/recovery.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/restore_xid.h"
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/txn_name.h"
@@ -319,18 +321,35 @@ static enum verdict transactions_final_verdict(const struct decision *decision, 
     return VERDICT_ABORT;
 }
 
+/* Returns what the agent has reported about the worst heuristic outcome, or NULL. */
+static const char *explain_heuristic(const struct decision *decision, char text[TEXT_LIMIT + 1])
+{
+    for (size_t i = 0; decision->heuristic != HEURISTIC_NONE && i < decision->n_branches; i++) {
+        const struct decision_branch *b = &decision->branches[i];
+
+        if (b->heuristic == decision->heuristic && b->heuristic_text != NULL) {
+            snprintf(text, TEXT_LIMIT + 1, "%s: %s", b->resource, b->heuristic_text);
+            return text;
+        }
+    }
+    return NULL;
+}
+
 void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
                          const struct reply_to *to)
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     struct wire_message m = {.type = WIRE_DECIDED};
+    char text[TEXT_LIMIT + 1];
 
     m.decided.verdict = (uint8_t)transactions_final_verdict(decision, t);
     m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
-    m.decided.report_at_once = ld->now < ld->pauses.hurry_until_ms;
+    m.decided.report_at_once =
+        ld->now < ld->pauses.hurry_until_ms || (t != NULL && commit_fsm_awaits_client(&t->commit));
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
-        m.decided.reason = txn_name_reason(decision);
+        m.decided.reason =
+            decision->verdict == VERDICT_COMMIT ? explain_heuristic(decision, text) : txn_name_reason(decision);
     } else if (m.decided.verdict == VERDICT_ABORT) {
         m.decided.reason = over_reason(ld, id->session);
     }
@@ -400,10 +419,23 @@ void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_b
     tasks_add(ld, task);
 }
 
+const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_turn turn)
+{
+    const struct commit_branch *b = commit_fsm_awaited(&t->commit, turn);
+
+    if (b != NULL)
+        return b->resource;
+    if (turn == TURN_FIRST || t->origin != ORIGIN_OPERATOR || t->commit.verdict != VERDICT_COMMIT)
+        return NULL;
+    return recovery_awaited(ld, &t->id, &t->commit, turn);
+}
+
 /* Returns whether agents may finish the branch. A direct branch is left to its client for a while, which is
  * faster because it has the connection. */
 static bool for_agents(const struct leader *ld, const struct leader_txn *t, const struct commit_branch *b)
 {
+    if (transactions_awaited(ld, t, (enum commit_turn)b->turn) != NULL)
+        return false;
     return b->kind == BRANCH_REMOTE || t->commit.agents_finish || t->client_session == NULL ||
            ld->now - t->since_ms >= ld->options.grace_ms;
 }
@@ -586,9 +618,13 @@ static void transactions_load_decision(struct leader *ld, struct leader_txn *t, 
                                 .agent = known != NULL ? transactions_get_owning_agent(t, known) : NULL};
     }
     transactions_set_branches(t, branches, decision->n_branches);
-    for (size_t i = 0; i < decision->n_branches; i++)
-        t->commit.branches[i].state =
-            decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
+    for (size_t i = 0; i < decision->n_branches; i++) {
+        struct commit_branch *b = &t->commit.branches[i];
+
+        b->state = decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
+        if (decision->verdict == VERDICT_COMMIT)
+            b->turn = (uint8_t)resources_commit_turn(ld, b->resource);
+    }
     t->commit.verdict = decision->verdict;
     t->commit.agents_finish = t->commit.agents_finish || decision->agents_finish;
     t->origin = decision->origin;

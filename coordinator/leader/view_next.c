@@ -3,10 +3,12 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/suspects.h"
+#include "coordinator/leader/transactions.h"
 
 static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void say(struct view *v, const char *format, ...)
@@ -72,16 +74,37 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
         say(v, "%s %s %s's branch", binding->agent->name, commit ? "commits" : "rolls back", b->resource);
 }
 
-/* Describes the first branch that is being committed or rolled back. Returns false if there is none. */
-static bool next_unfinished_branch(struct view *v)
+static bool waits_for_turn(const struct view *v, const struct leader_branch *b)
+{
+    return v->txn != NULL &&
+           transactions_awaited(v->ld, v->txn, resources_commit_turn(v->ld, b->resource)) != NULL;
+}
+
+/* Returns the first branch that is being committed or rolled back, and that waits for its turn or does not. */
+static const struct leader_branch *find_finishing(const struct view *v, bool is_waiting)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
-        if (view_branch_is_finishing(v->branches[i].state)) {
-            next_in_branch(v, &v->branches[i]);
-            return true;
-        }
+        const struct leader_branch *b = &v->branches[i];
+
+        if (view_branch_is_finishing(b->state) && waits_for_turn(v, b) == is_waiting)
+            return b;
     }
-    return false;
+    return NULL;
+}
+
+/* Describes the branch that holds the transaction up. Returns false if there is none. */
+static bool next_unfinished_branch(struct view *v)
+{
+    const struct leader_branch *b = find_finishing(v, false), *waiting = find_finishing(v, true);
+    size_t n;
+
+    if (b == NULL)
+        return false;
+    next_in_branch(v, b);
+    n = strlen(v->next);
+    if (waiting != NULL)
+        snprintf(v->next + n, sizeof v->next - n, "; %s's branch commits only after that", waiting->resource);
+    return true;
 }
 
 static void next_in_doubt(struct view *v)

@@ -5,7 +5,9 @@
 #include "coordinator/leader/agents.h"
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/lineage.h"
+#include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
+#include "coordinator/leader/transactions.h"
 
 static void count_unfinished(struct leader *ld)
 {
@@ -68,6 +70,31 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
     return n;
 }
 
+/* Returns the age of the oldest prepared branch, apart from those that wait for their turn. Operators alert on
+ * this age, and such a branch is no fault of its resource. */
+static uint64_t view_oldest_ms(const struct leader *ld, const struct binding *binding)
+{
+    const struct served_resource *s = binding->served;
+    enum commit_turn turn = resources_commit_turn(ld, s->name);
+    uint64_t oldest_ms = 0;
+    bool has_waiting = false;
+
+    if (turn != TURN_LAST || s->n_discovered == 0)
+        return binding->oldest_ms;
+    for (const struct discovered_branch *b = ld->recovery.branches; b != NULL; b = b->hh.next) {
+        const struct leader_txn *t;
+
+        if (strcmp(b->key.resource, s->name) != 0)
+            continue;
+        t = transactions_find(ld, b->key.id.session, b->key.id.sequence);
+        if (t != NULL && transactions_awaited(ld, t, turn) != NULL)
+            has_waiting = true;
+        else if (b->age_ms > oldest_ms)
+            oldest_ms = b->age_ms;
+    }
+    return has_waiting ? oldest_ms : binding->oldest_ms;
+}
+
 static bool view_emit_resource(const struct resource_walk *w, struct leader_resource *r)
 {
     const struct binding *binding;
@@ -97,7 +124,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
         r->alive = r->heard_ms <= w->ld->options.agent_timeout_ms;
         r->up = r->alive && binding->up && binding->kind_matches;
         r->in_doubt = binding->in_doubt;
-        r->oldest_ms = binding->oldest_ms;
+        r->oldest_ms = view_oldest_ms(w->ld, binding);
         r->found = binding->found;
         r->resolved = binding->resolved;
         r->rate = binding->rate;

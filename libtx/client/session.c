@@ -229,6 +229,14 @@ static void session_has_acks(struct app_session *s)
 }
 
 /* If memory runs out, the transaction stays unacknowledged, and in the ledger, until the session ends. */
+void session_resolved(struct app_session *s, const struct txid *id)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (id->session == s->id && !s->lost)
+        (void)ranges_add(&s->resolved, id->sequence, id->sequence); /* otherwise agents take over */
+    pthread_mutex_unlock(&s->mutex);
+}
+
 void session_over(struct app_session *s, const struct txid *id, bool resolved)
 {
     pthread_mutex_lock(&s->mutex);

@@ -81,6 +81,9 @@ enum { SESSION_OPENING = 1 };
 int session_try_begin(struct app_session *s, struct session_want *want, struct waiter *w, struct txid *id,
                       struct tx_error *e);
 void session_stop_wanting(struct app_session *s, struct session_want *want);
+/* Notes that this client has finished all direct branches of a transaction that is not over yet. The next
+ * request carries that. */
+void session_resolved(struct app_session *s, const struct txid *id);
 /* Acknowledges a transaction that is over and whose outcome the caller knows. Set `resolved` if the coordinator
  * knows its direct branches, and this client has finished all of them. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved);

@@ -209,18 +209,19 @@ static bool commit_step_hand_over(struct commit *c)
 static void commit_enter_over(struct commit *c)
 {
     bool commit = c->verdict == VERDICT_COMMIT;
+    const char *colon = *c->heuristic_text != '\0' ? ": " : "";
 
     if (c->code != TX_OK && c->code != TX_EROLLBACK && c->code != TX_ETIMEOUT)
         return;
     if (c->heuristic == HEURISTIC_HAZARD)
-        c->code =
-            err_set(&c->error, TX_EHAZARD,
-                    "decided: %s; a branch may have been finished against the decision, see txadmin show %s",
-                    commit ? "commit" : "rollback", c->txn->text);
+        c->code = err_set(
+            &c->error, TX_EHAZARD,
+            "decided: %s; a branch may have been finished against the decision, see txadmin show %s%s%s",
+            commit ? "commit" : "rollback", c->txn->text, colon, c->heuristic_text);
     else if (c->heuristic == (commit ? HEURISTIC_ROLLBACK : HEURISTIC_COMMIT))
         c->code = err_set(&c->error, TX_EHEURISTIC,
-                          "decided: %s; a branch was finished against the decision, see txadmin show %s",
-                          commit ? "commit" : "rollback", c->txn->text);
+                          "decided: %s; a branch was finished against the decision, see txadmin show %s%s%s",
+                          commit ? "commit" : "rollback", c->txn->text, colon, c->heuristic_text);
     else if (c->ended.code != TX_OK)
         c->code = err_set(&c->error, c->ended.code, "rolled back, but %snot all of it: %s",
                           c->ended.code == TX_EHAZARD ? "perhaps " : "", c->ended.msg);
@@ -347,8 +348,8 @@ static void commit_let_go(struct commit *c)
     }
 }
 
-/* Reports to the leader at once that the direct branches are finished, because a snapshot may hold up all
- * commits until then. */
+/* Reports to the leader at once that the direct branches are finished, because a snapshot or a Redis
+ * branch may wait for that. */
 static void commit_report_resolved(struct commit *c)
 {
     const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {c->txn->id}};

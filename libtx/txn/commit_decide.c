@@ -116,6 +116,8 @@ int commit_answer(struct commit *c, char *reason, struct tx_error *e)
         c->report_at_once = reply->decided.report_at_once;
         if (reply->decided.heuristic > c->heuristic)
             c->heuristic = (enum heuristic)reply->decided.heuristic;
+        if (c->verdict == VERDICT_COMMIT && reply->decided.reason != NULL)
+            snprintf(c->heuristic_text, sizeof c->heuristic_text, "%s", reply->decided.reason);
         snprintf(reason, TEXT_LIMIT + 1, "%s",
                  reply->decided.reason != NULL ? reply->decided.reason : "the coordinator's decision");
     }
@@ -279,6 +281,8 @@ static void commit_carry_out(struct commit *c, struct txn_branch *b)
         commit_start(c, b, OP_COMMIT_PREPARED);
 }
 
+/* If the leader waits for the direct branches, the request for completion is left to PHASE_AWAIT, so that it
+ * can report them. Unlike WIRE_RESOLVED it is resent, also to a new leader. */
 void commit_enter_carry_out(struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
@@ -287,7 +291,7 @@ void commit_enter_carry_out(struct commit *c)
     }
     if (c->when == TXN_DECISION_LOGGED)
         return;
-    if (commit_remote(c) > 0 && !c->completed)
+    if (commit_remote(c) > 0 && !c->completed && !c->report_at_once)
         (void)commit_ask(c, VERDICT_COMMIT, WAIT_COMPLETED, false, c->deadline_ms, NULL);
 }
 
@@ -319,6 +323,8 @@ void commit_enter_await(struct commit *c)
         return;
     if (c->calling)
         commit_asked(c, TX_ETIMEOUT);
+    if (!left && c->n_committed > 0)
+        session_resolved(&c->txn->client->session, &c->txn->id);
     (void)commit_ask(c, VERDICT_COMMIT, WAIT_COMPLETED, left, c->deadline_ms, NULL);
 }
 
@@ -327,11 +333,12 @@ void commit_enter_await(struct commit *c)
 static void commit_unfinished(struct commit *c, int rc)
 {
     const char *resource = "another resource";
+    bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
 
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         const struct txn_branch *b = commit_get_branch(c, i);
 
-        if (b->state == BRANCH_LEFT || b->kind == BRANCH_REMOTE)
+        if (left ? b->state == BRANCH_LEFT : b->kind == BRANCH_REMOTE)
             resource = b->resource;
     }
     c->code =

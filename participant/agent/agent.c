@@ -125,6 +125,27 @@ static void agent_note_verdict(struct agent_branch *branch, enum task_kind kind)
     decision_cache_note(&branch->agent->decisions, &branch->key.id, verdict);
 }
 
+/* Refuses to prepare or commit a Redis branch for a leader that does not know the order. A prepared branch
+ * stays as it is, until a rollback or a newer leader finishes it. Returns whether the task was refused. */
+static bool agent_refuse_unordered(struct agent_branch *branch, enum task_kind kind)
+{
+    const struct wire_report report = {.kind = kind == TASK_PREPARE ? REPORT_REFUSED : REPORT_STUCK,
+                                       .id = branch->key.id,
+                                       .branch = (uint16_t)branch->key.number,
+                                       .resource = branch->resource->name,
+                                       .text = agent_why_unordered(branch->resource)};
+
+    if (report.text == NULL || (kind != TASK_PREPARE && kind != TASK_COMMIT) || branch->state == AT_COMMITTED)
+        return false;
+    agent_log(branch, LOG_WARN, "refused", report.text);
+    agent_report(branch->agent, &report);
+    if (branch->state == AT_NONE)
+        branch_table_remove(&branch->agent->branches, branch);
+    else if (branch->state == AT_ACTIVE && kind == TASK_PREPARE)
+        agent_event(branch, ON_TIMEOUT);
+    return true;
+}
+
 static void agent_take_task(struct agent *a, const struct wire_task *task)
 {
     static const enum branch_event task_events[] = {[TASK_PREPARE] = ON_TASK_PREPARE,
@@ -138,7 +159,7 @@ static void agent_take_task(struct agent *a, const struct wire_task *task)
         return;
     }
     branch = agent_branch_for(a, task);
-    if (branch == NULL)
+    if (branch == NULL || agent_refuse_unordered(branch, (enum task_kind)task->kind))
         return;
     branch->asked = true;
     if (task->label != NULL)

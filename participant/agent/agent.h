@@ -104,6 +104,8 @@ uint64_t agent_now(const struct agent *a);
 struct resource *agent_resource(struct agent *a, const char *name);
 /* Like agent_resource(), but also returns a resource that is not open. */
 struct resource *agent_resource_named(struct agent *a, const char *name);
+/* Returns why the present leader cannot commit the branches of this open resource in order, or NULL. */
+const char *agent_why_unordered(const struct resource *r);
 
 /* Adds a branch of this resource in state NONE. Returns NULL if the table is full, or memory runs out. */
 struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number);

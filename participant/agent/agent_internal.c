@@ -24,6 +24,14 @@ struct resource *agent_resource(struct agent *a, const char *name)
     return r == NULL || r->rm == NULL ? NULL : r;
 }
 
+const char *agent_why_unordered(const struct resource *r)
+{
+    if (!coordinator_client_ignores_order(&r->agent->coordinator) || strcmp(r->ops->kind, KIND_REDIS) != 0)
+        return NULL;
+    return "the leading coordinator is older than 0.3.0, and would commit a Redis branch before the databases; "
+           "upgrade all coordinators";
+}
+
 struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number)
 {
     struct agent_branch *branch = branch_table_add(&r->agent->branches, &r->quota, id, number);

@@ -284,6 +284,11 @@ bool coordinator_client_reports_availability(const struct coordinator_client *p)
     return p->leader != NULL && (p->leader->known.version == 0 || p->leader->known.version >= 9);
 }
 
+bool coordinator_client_ignores_order(const struct coordinator_client *p)
+{
+    return p->leader != NULL && p->leader->known.version != 0 && p->leader->known.version < WIRE_ORDER_VERSION;
+}
+
 /* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but before
  * version 9 every PULL postpones it. */
 bool coordinator_client_is_served(const struct coordinator_client *p)

@@ -153,8 +153,9 @@ struct wire_decided {
     uint8_t verdict;    /* the decision in the log; never NONE. STAGED only if the request was STAGED */
     uint8_t completed;  /* 1: every remote branch is finished */
     uint8_t heuristic;  /* enum heuristic: the worst of all branches so far */
-    const char *reason; /* why the verdict is ABORT; may be NULL */
-    /* 1 asks the client to send WIRE_RESOLVED, because a snapshot may be waiting for it. Since version 8. */
+    const char *reason; /* why the verdict is ABORT; for COMMIT, what explains `heuristic`; may be NULL */
+    /* 1 asks the client to report its finished direct branches at once, because a snapshot or a Redis branch
+     * may be waiting for them. Since version 8. */
     uint8_t report_at_once;
 };
 

@@ -23,6 +23,7 @@
 
 enum { WIRE_OLDEST = 7, WIRE_VERSION = 9 };
 enum { WIRE_TYPES_VERSION = 9 /* the first version with typed values */ };
+enum { WIRE_ORDER_VERSION = 9 /* the first version whose leaders commit a Redis branch last */ };
 
 struct wire_scratch;
 

@@ -15,6 +15,7 @@ enum mix {
     MISSING, /* a vote is missing */
     IN,      /* all votes are in */
     LEFT,    /* a branch is being finished */
+    LAST,    /* only a branch of the last turn is left */
     DONE,    /* all are finished */
 };
 
@@ -22,11 +23,9 @@ static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum 
                    enum mix mix)
 {
     static const uint8_t states[][2] = {
-        [ANY] = {BRANCH_VOTED_YES, BRANCH_VOTED_YES},
-        [MISSING] = {BRANCH_VOTED_YES, BRANCH_VOTING},
-        [IN] = {BRANCH_VOTED_YES, BRANCH_VOTED_READ_ONLY},
-        [LEFT] = {BRANCH_DONE, BRANCH_FINISHING},
-        [DONE] = {BRANCH_DONE, BRANCH_DONE},
+        [ANY] = {BRANCH_VOTED_YES, BRANCH_VOTED_YES},      [MISSING] = {BRANCH_VOTED_YES, BRANCH_VOTING},
+        [IN] = {BRANCH_VOTED_YES, BRANCH_VOTED_READ_ONLY}, [LEFT] = {BRANCH_DONE, BRANCH_FINISHING},
+        [LAST] = {BRANCH_DONE, BRANCH_FINISHING},          [DONE] = {BRANCH_DONE, BRANCH_DONE},
     };
 
     for (int i = 0; i < 2; i++) {
@@ -35,6 +34,7 @@ static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum 
 
         commit_branch_init(&branches[i], &ref, (enum commit_branch_state)states[mix][i]);
     }
+    branches[1].turn = mix == LAST ? TURN_LAST : TURN_FIRST;
     commit_fsm_init(c, VERDICT_COMMIT, false, branches, 2);
     c->state = state;
 }
@@ -55,7 +55,7 @@ static bool listed(enum commit_state state, enum commit_event event)
 static struct step {
     enum commit_state from, to;
     enum commit_event event;
-    bool votes_missing, branches_left;
+    bool votes_missing, branches_left, ends_a_turn;
     enum verdict verdict_before, verdict;
     unsigned actions;
     const char *why;
@@ -103,7 +103,8 @@ static void take_step(enum commit_state from, enum commit_event event, enum mix 
     *s = (struct step){.from = from,
                        .event = event,
                        .votes_missing = mix == MISSING,
-                       .branches_left = mix == LEFT,
+                       .branches_left = mix == LEFT || mix == LAST,
+                       .ends_a_turn = mix == LAST && from == COMMIT_RESOLVING && event == COMMIT_REPORTED,
                        .verdict_before = c.verdict};
     s->actions = commit_fsm_step(&c, event);
     s->to = c.state;
@@ -194,7 +195,7 @@ static void test_a_step_starts_what_the_next_state_waits_for(void **state)
         assert_rule(s, does(s, COMMIT_DO_PREPARE) == enters(s, COMMIT_PREPARING));
         assert_rule(s, does(s, COMMIT_DO_PROPOSE) == (enters(s, COMMIT_STAGING) || enters(s, COMMIT_DECIDING)));
         assert_rule(s, does(s, COMMIT_DO_RESOLVE_STAGED) == enters(s, COMMIT_INSPECTING));
-        assert_rule(s, does(s, COMMIT_DO_HAND_OUT) == enters(s, COMMIT_RESOLVING));
+        assert_rule(s, does(s, COMMIT_DO_HAND_OUT) == (enters(s, COMMIT_RESOLVING) || s->ends_a_turn));
         assert_rule(s, does(s, COMMIT_DO_END) == (enters(s, COMMIT_ENDING) || end_is_lost));
         assert_rule(s, does(s, COMMIT_DO_DROP) == enters(s, COMMIT_OVER));
         if (enters(s, COMMIT_PREPARING))
@@ -412,6 +413,32 @@ static void test_completion(void **state)
 }
 
 /* A duplicate report changes nothing, and the client's report does not cover branches that agents finish. */
+static void test_branches_commit_turn_by_turn(void **state)
+{
+    struct commit_branch b[] = {{.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_LAST},
+                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_LAST},
+                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_UNKNOWN},
+                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE},
+                                {.state = BRANCH_FINISHING, .kind = BRANCH_DIRECT}};
+    struct commit_fsm c;
+
+    (void)state;
+    commit_fsm_init(&c, VERDICT_ABORT, false, b, 5);
+    (void)commit_fsm_step(&c, COMMIT_DECISION_LOGGED);
+    assert_false(commit_fsm_is_waiting(&c, &b[0]) || commit_fsm_awaits_client(&c));
+    c.verdict = VERDICT_COMMIT;
+    assert_true(commit_fsm_awaits_client(&c));
+    assert_int_equal(commit_fsm_report_direct(&c), COMMIT_DO_COMPLETE);
+    assert_false(commit_fsm_awaits_client(&c));
+    assert_ptr_equal(commit_fsm_awaited(&c, TURN_UNKNOWN), &b[3]);
+    assert_int_equal(commit_fsm_report(&c, &b[3]), COMMIT_DO_HAND_OUT | COMMIT_DO_COMPLETE);
+    assert_false(commit_fsm_is_waiting(&c, &b[2]));
+    assert_true(commit_fsm_is_waiting(&c, &b[0]));
+    assert_int_equal(commit_fsm_report(&c, &b[2]), COMMIT_DO_HAND_OUT | COMMIT_DO_COMPLETE);
+    assert_false(commit_fsm_is_waiting(&c, &b[0]) || commit_fsm_is_waiting(&c, &b[1]));
+    assert_false(commit_fsm_completed(&c));
+}
+
 static void test_reported_twice(void **state)
 {
     struct commit_branch branches[2];
@@ -444,6 +471,7 @@ int main(void)
         cmocka_unit_test(test_how_staged_ones_are_decided),
         cmocka_unit_test(test_votes),
         cmocka_unit_test(test_completion),
+        cmocka_unit_test(test_branches_commit_turn_by_turn),
         cmocka_unit_test(test_reported_twice),
     };
 
