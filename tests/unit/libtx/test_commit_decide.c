@@ -19,6 +19,9 @@ static struct {
     char asked[8];          /* what each request waited for: c for completion, d for the decision */
     unsigned acks[COMMITS]; /* how many transactions each request acknowledged */
     unsigned n;
+    bool
+        is_last_waiting; /* a remote branch waits until a request reports the direct ones, or hands them over */
+    bool was_resolved, was_handed_over;
 } play;
 
 /* the coordinator */
@@ -54,6 +57,12 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     if (in->type != WIRE_DECIDE)
         return 1;
     out->decided.report_at_once = in->decide.id.sequence == play.hurried;
+    if (play.is_last_waiting) {
+        play.was_resolved |= in->decide.acks.n_resolved > 0;
+        play.was_handed_over |= in->decide.agents_finish != 0;
+        out->decided.completed = play.was_resolved || play.was_handed_over;
+        out->decided.report_at_once = !out->decided.completed;
+    }
     note_request(in->decide.wait == WAIT_COMPLETED ? 'c' : 'd');
     if (play.n < COMMITS)
         play.acks[play.n++] = count_acknowledged(&in->decide.acks);
@@ -139,7 +148,9 @@ static int commit(struct tx_client *client, enum branch_kind kind, const char *f
 
     assert_int_equal(txn_begin(client, &t, e), TX_OK);
     assert_int_equal(txn_add_branch(t, kind, first, &driver, NULL, &b, e), TX_OK);
-    assert_int_equal(txn_add_branch(t, kind, second, &driver, NULL, &b, e), TX_OK);
+    assert_int_equal(
+        txn_add_branch(t, strcmp(second, "jobs") == 0 ? BRANCH_REMOTE : kind, second, &driver, NULL, &b, e),
+        TX_OK);
     rc = txn_commit(t, TXN_COMPLETED, e);
     txn_free(t);
     return rc;
@@ -273,6 +284,39 @@ static void test_the_unfinished_branch_is_named(void **state)
     tx_client_close(client);
 }
 
+static void commit_before_jobs(const char *database, bool is_committed)
+{
+    struct tx_client *client = open_client(60000);
+    struct tx_error e;
+    bool was_resolved, was_handed_over;
+    unsigned reports;
+
+    play.is_last_waiting = true;
+    assert_int_equal(commit(client, BRANCH_DIRECT, database, "jobs", &e), TX_OK);
+    assert_asked("dc");
+    tx_client_close(client);
+    pthread_mutex_lock(&kit->mutex);
+    was_resolved = play.was_resolved;
+    was_handed_over = play.was_handed_over;
+    reports = kit->asked[WIRE_RESOLVED];
+    pthread_mutex_unlock(&kit->mutex);
+    assert_int_equal(was_resolved, is_committed);
+    assert_int_equal(was_handed_over, !is_committed);
+    assert_int_equal(reports, 0);
+}
+
+static void test_the_request_for_completion_reports_committed_branches(void **state)
+{
+    (void)state;
+    commit_before_jobs("a", true);
+}
+
+static void test_a_branch_that_is_left_to_agents_is_not_reported(void **state)
+{
+    (void)state;
+    commit_before_jobs("dies", false);
+}
+
 static void test_a_branch_that_may_be_prepared_is_handed_over(void **state)
 {
     struct tx_client *client = open_client(LONG_MS);
@@ -327,6 +371,8 @@ int main(void)
         TEST(test_an_agent_is_silent),
         TEST(test_the_unfinished_branch_is_named),
         TEST(test_a_branch_that_may_be_prepared_is_handed_over),
+        TEST(test_the_request_for_completion_reports_committed_branches),
+        TEST(test_a_branch_that_is_left_to_agents_is_not_reported),
         TEST(test_nobody_can_roll_back),
         TEST(test_one_branch_is_rolled_back),
         TEST(test_branches_are_reported_at_once_only_on_request),
