@@ -4,6 +4,7 @@
  *   -DN=2|3       branches
  *   -DREMOTE=n    the last n branches run through an agent; the others are direct
  *   -DEARLY       the last statement of a remote branch may prepare it, and the client passes its vote on
+ *   -DREDIS       the last branch is in Redis, so it commits after the others (REMOTE >= 1)
  *   -DPARALLEL    parallel commit: stage while preparing
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
@@ -129,6 +130,17 @@ bool by_hand;
 bool calm; /* no more crashes */
 
 #define DIRECT(i) ((i) < N - REMOTE)
+
+#ifdef REDIS
+byte redis = N - 1; /* a variable, so that `check` recognizes the assertion of property 7 */
+#endif
+/* Whether the leader has the transaction from the log. Only these two switches treat that case differently. */
+#if defined(BREAK_REDIS_AT_ONCE) || defined(BREAK_REDIS_ADOPTED)
+bool adopted;
+#define ADOPT adopted = true
+#else
+#define ADOPT skip
+#endif
 
 /* ledger_branch_status(), ledger_outcome() */
 #define presumed(l) (!l##_known || l##_session != OPEN || l##_acknowledged)
@@ -402,7 +414,8 @@ end:
 #endif
     /* transactions_adopt() */
 #ifndef BREAK_NO_ADOPTION
-    :: d_step { flight == NONE && (log_record == COMMIT || log_record == ABORT) && !log_ended -> flight = RESOLVING }
+    :: d_step { flight == NONE && (log_record == COMMIT || log_record == ABORT) && !log_ended ->
+            flight = RESOLVING; ADOPT }
 #endif
     :: d_step { flight == RESOLVING && ALL(RESOLVED) && !propose_end -> propose_end = true }
     /* An ABORT record may list only the branches that scans discovered. */
@@ -439,6 +452,9 @@ end:
 inline commit_prepared(i)
 {
     db[i] = COMMITTED;
+#ifdef REDIS
+    assert(i != redis || ALL(IS_COMMITTED) || by_hand); /* property 7 */
+#endif
     properties()
 }
 
@@ -529,13 +545,41 @@ inline note_heuristic()
 #define SCANS(i) true
 #endif
 
+/*
+ * A Redis branch gets its order to commit only after all other branches are reported as finished. That holds for
+ * the leader's own orders (MAY_ORDER), and for its answers to a scan (MAY_RECOVER).
+ */
+#ifdef BREAK_REDIS_HANDED_OVER
+#define IS_AHEAD(j) (j == redis || RESOLVED(j) || DIRECT(j) && tell_acknowledged)
+#else
+#define IS_AHEAD(j) (j == redis || RESOLVED(j))
+#endif
+#ifdef REDIS
+#define HAS_TURN(i) (i != redis || ALL(IS_AHEAD))
+#else
+#define HAS_TURN(i) true
+#endif
+#if defined(BREAK_REDIS_AT_ONCE)
+#define MAY_ORDER(i) (HAS_TURN(i) || !adopted)
+#elif defined(BREAK_REDIS_ADOPTED)
+#define MAY_ORDER(i) (HAS_TURN(i) || adopted)
+#else
+#define MAY_ORDER(i) HAS_TURN(i)
+#endif
+#ifdef BREAK_REDIS_SCANNED
+#define MAY_RECOVER(i) true
+#else
+#define MAY_RECOVER(i) (HAS_TURN(i) || log_ended)
+#endif
+
 /* do_commit and do_rollback are the orders that an agent has received from the leader or from a deposed one. */
 proctype Agent(byte i)
 {
 end:
     do
     :: d_step { db[i] == PREPARED && !seen[i] && SCANS(i) -> seen[i] = true }
-    :: d_step { (seen[i] || flight == RESOLVING && !reported[i]) && ledger_status(log) == COMMIT && !do_commit[i] ->
+    :: d_step { (seen[i] && MAY_RECOVER(i) || flight == RESOLVING && !reported[i] && MAY_ORDER(i)) &&
+                ledger_status(log) == COMMIT && !do_commit[i] ->
             do_commit[i] = true }
     :: d_step { (seen[i] || flight == RESOLVING && !reported[i]) && ledger_status(log) == ABORT && !do_rollback[i] ->
             do_rollback[i] = true }
@@ -543,7 +587,7 @@ end:
     :: d_step { seen[i] && log_record == NONE && !do_rollback[i] -> do_rollback[i] = true }
 #endif
 #ifdef STALE
-    :: d_step { seen[i] && ledger_status(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
+    :: d_step { seen[i] && MAY_RECOVER(i) && ledger_status(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
     :: d_step { seen[i] && ledger_status(stale) == ABORT && !do_rollback[i] -> do_rollback[i] = true }
 #endif
     /* COMMIT PREPARED. If the branch is not found, pg_xact_status() gives its outcome (commit_prepared.c). */
