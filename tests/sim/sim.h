@@ -12,6 +12,7 @@
  *   sim_fleet   the agents of a resource              sim_rolling  losing agents under load
  *   sim_rows    the resources' row locks              sim_deadlock  the rules of deadlock detection
  *   sim_steps   the step-wise interface's loop        sim_caller  its driver for the resources
+ *   sim_redis   Redis branches commit last
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -83,7 +84,11 @@ enum {
     X(EXPIRED_UNSEEN, "the detector overlooks transactions whose session has expired", 200)      \
     X(PAIRS_ONLY, "the leader overlooks cycles of more than two transactions", 150)              \
     X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)              \
-    X(NO_CANCEL, "a victim's statement is not cancelled", 60)
+    X(NO_CANCEL, "a victim's statement is not cancelled", 60)                                    \
+    X(REDIS_AT_ONCE, "a Redis branch commits together with the others", 60)                      \
+    X(REDIS_SCANNED, "a Redis branch commits as soon as a scan reports it", 60)                  \
+    X(REDIS_ADOPTED, "a new leader commits a Redis branch together with the others", 60)         \
+    X(REDIS_HANDED_OVER, "a Redis branch does not wait for direct branches that are left to agents", 60)
 
 enum sabotage {
 #define SABOTAGE_ENUM(name, text, seeds) SABOTAGE_##name,
@@ -171,7 +176,12 @@ enum sabotage {
     X(freed_early)           \
     X(freed_late)            \
     X(looked_up)             \
-    X(cancel_by_agent)
+    X(cancel_by_agent)       \
+    X(redis_after_direct)    \
+    X(redis_after_remote)    \
+    X(redis_waits_logged)    \
+    X(redis_waits_adopted)   \
+    X(redis_waits_scanned)
 
 enum fault {
 #define FAULT_ENUM(name) FAULT_##name,

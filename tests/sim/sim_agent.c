@@ -8,6 +8,7 @@
 #include "participant/rm/report.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_lineage.h"
+#include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"
 
@@ -587,6 +588,22 @@ static const struct rm_ops sim_ops = {
     .waits = sim_waits,
 };
 
+/* Redis has no direct branches and no locks, and its driver cannot check a server's lineage. */
+static const struct rm_ops *ops_of(unsigned server)
+{
+    static struct rm_ops redis_ops;
+
+    if (!sim_is_redis(server))
+        return &sim_ops;
+    redis_ops = sim_ops;
+    redis_ops.kind = KIND_REDIS;
+    redis_ops.look_up = NULL;
+    redis_ops.cancel = NULL;
+    redis_ops.waits = NULL;
+    redis_ops.lineage = NULL;
+    return &redis_ops;
+}
+
 static void on_stopped(void *arg)
 {
     struct proc *p = arg;
@@ -620,7 +637,7 @@ void agent_main(void *arg)
     uv_loop_t *loop = calloc(1, sizeof *loop);
     struct agent *a = calloc(1, sizeof *a);
     char settings[8], listen[ADDRESS_LIMIT];
-    struct resource_config resource = {.ops = &sim_ops, .settings = settings};
+    struct resource_config resource = {.ops = ops_of(fleet_server(p)), .settings = settings};
     const struct security security = {.insecure = true};
     struct agent_options options = {.name = p->name,
                                     .coordinators = world_coordinators(),

@@ -17,6 +17,7 @@
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lock.h"
+#include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_steps.h"
 #include "tests/sim/sim_world.h"
@@ -318,8 +319,12 @@ static bool work_on(struct worker *w, struct txn *t, unsigned server, const stru
 {
     bool direct = m->direct || sim_chance(5000), writes = sim_chance(m->direct ? 9800 : 8500), good = true;
 
-    if (writes)
+    if (sim_is_redis(server)) {
+        direct = false;
+        writes = true;
+    } else if (writes) {
         deadlock_statement_begins(&t->id, server);
+    }
     if (direct) {
         good = sim_steps_are_used() ? sim_steps_enlist(t, &w->stepwise[server], server, writes)
                                     : direct_enlist(w, t, server, writes);
@@ -428,6 +433,8 @@ static void commit(struct app *a, struct txn *t, enum txn_return when, bool want
         sim_fail("victim: its commit returned \"%s\"", tx_strerror(rc));
     if (rc == TX_OK || rc == TX_ETIMEOUT)
         check_committed(&t->id, rc == TX_OK && when == TXN_COMPLETED);
+    if (rc == TX_OK && when == TXN_DECISION_LOGGED)
+        sim_redis_note_logged(&t->id);
     if (rc == TX_EINDOUBT || wants_outcome)
         remember_doubt(a, t);
 }

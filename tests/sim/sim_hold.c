@@ -7,6 +7,7 @@
 #include "coordinator/leader/commit_pause.h"
 #include "libtx/txn/snapshot_pause.h"
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
@@ -101,8 +102,11 @@ static void check_cut(const struct sim_cut *c)
             check_branch_at_cut(c, w);
 }
 
+/* Restore points and snapshots leave Redis out. */
 static void mark_server(struct sim_cut *c, unsigned server)
 {
+    if (sim_is_redis(server))
+        return;
     sim_log(sim_self()->name, "marks %s", server_name(server));
     c->marks[server] = sim_tally->steps;
 }
@@ -114,11 +118,14 @@ static void read_some_servers(tx_client *client)
     unsigned first = (unsigned)sim_random(SIM_SERVERS), n = 2 + (unsigned)sim_random(SIM_SERVERS - 1);
     struct sim_cut c = {.begun = sim_tally->steps};
     const char *resources[SIM_SERVERS];
+    unsigned n_resources = 0;
     struct snapshot_pause hold;
 
-    for (unsigned i = 0; i < SIM_SERVERS; i++)
-        resources[i] = server_name((first + i) % SIM_SERVERS);
-    if (snapshot_pause_begin(&hold, client, resources, n, NULL) != TX_OK)
+    for (unsigned i = 0; i < n; i++) {
+        if (!sim_is_redis((first + i) % SIM_SERVERS))
+            resources[n_resources++] = server_name((first + i) % SIM_SERVERS);
+    }
+    if (n_resources == 0 || snapshot_pause_begin(&hold, client, resources, n_resources, NULL) != TX_OK)
         return;
     for (unsigned i = 0; i < n; i++) {
         fiber_sleep(draw_mark_us());

@@ -7,9 +7,10 @@
 #include <string.h>
 
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 
-enum { SERVICE = 0 }; /* this server is a custom service; the others are databases */
+enum { SERVICE = 0 }; /* this server is a custom service; the others are databases or Redis */
 
 static struct {
     bool down;
@@ -24,8 +25,9 @@ static const char *const state_names[] = {"active", "prepared", "committed", "ro
 const char *server_name(unsigned server)
 {
     static const char *const names[SIM_SERVERS] = {"bank_a", "bank_b", "bank_c"};
+    static const char *const redis_names[SIM_SERVERS] = {"jobs_a", "jobs_b", "jobs_c"};
 
-    return names[server];
+    return sim_is_redis(server) ? redis_names[server] : names[server];
 }
 
 bool server_up(unsigned server)
@@ -77,6 +79,8 @@ static void move(struct work_item *w, enum work_state to, const char *why)
         servers[w->server].forced_xid = w->xid;
     w->prepared_us = sim_now_us;
     check_work(w);
+    if (to == WORK_COMMITTED)
+        sim_redis_check_commit(w);
     if (to >= WORK_COMMITTED)
         rows_release(w);
 }
@@ -637,14 +641,20 @@ static bool is_kept(const struct work_item *of, bool prepared)
     return false;
 }
 
+bool server_lacks_in(unsigned server, const struct txid *id, bool prepared)
+{
+    for (const struct work_item *w = servers[server].works; w != NULL; w = w->next) {
+        if (w->id.session == id->session && w->id.sequence == id->sequence && w->wrote && !is_kept(w, prepared))
+            return true;
+    }
+    return false;
+}
+
 bool server_lacks(const struct txid *id, bool prepared)
 {
     for (unsigned s = 0; s < SIM_SERVERS; s++) {
-        for (const struct work_item *w = servers[s].works; w != NULL; w = w->next) {
-            if (w->id.session == id->session && w->id.sequence == id->sequence && w->wrote &&
-                !is_kept(w, prepared))
-                return true;
-        }
+        if (server_lacks_in(s, id, prepared))
+            return true;
     }
     return false;
 }

@@ -109,6 +109,8 @@ bool server_set_back(void);
 size_t server_prepared(unsigned server);
 /* Returns whether a writing branch of the transaction is not committed. With `prepared`, prepared is enough. */
 bool server_lacks(const struct txid *id, bool prepared);
+/* The same for one server. */
+bool server_lacks_in(unsigned server, const struct txid *id, bool prepared);
 /* Returns a random prepared branch of any server, or NULL. */
 const struct work_item *server_pick_prepared(void);
 /* Returns the next prepared branch after `after`, in gid order, whose gid starts with `prefix`. */
