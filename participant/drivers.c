@@ -5,11 +5,13 @@
 
 #include "participant/mariadb/driver.h"
 #include "participant/postgresql/driver.h"
+#include "participant/redis/driver.h"
 
 static const struct rm_ops *const rm_table[] = {
     &rm_pg_ops,
     &rm_mariadb_ops,
     &rm_mysql_ops,
+    &rm_redis_ops,
 };
 
 const struct rm_ops *rm_find(const char *kind)

@@ -1,0 +1,260 @@
+/* branch: running branches, which exist only in the agent's memory; see driver.h. So they survive a reconnect.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "participant/redis/driver.h"
+
+struct redis_branch {
+    LIST_ENTRY(redis_branch) link;
+    struct redis_rm *rm; /* NULL once the resource is closing */
+    char gid[GID_SIZE];
+    struct redis_words commands;
+    unsigned n_commands;
+    uint64_t began_ms;             /* in the server's time, and rather too early; 0: not known yet */
+    char server[REDIS_TOKEN_SIZE]; /* the server that its evidence names; "": it has no evidence */
+    void (*lost)(void *arg, const char *why);
+    void *lost_arg;
+    /* The calls under way. abandon() can overlap each of the first two. */
+    struct {
+        rm_rows_cb done;
+        void *arg;
+    } exec;
+    struct {
+        rm_answer_cb done;
+        void *arg;
+    } evidence, ending;
+    unsigned references; /* the agent's, and one for each request */
+};
+
+static struct redis_branch *redis_branch_hold(struct rm_branch *handle)
+{
+    struct redis_branch *b = (struct redis_branch *)handle;
+
+    b->references++;
+    return b;
+}
+
+static void redis_branch_release(struct redis_branch *b)
+{
+    if (--b->references > 0)
+        return;
+    if (b->rm != NULL) {
+        b->rm->branch_bytes -= b->commands.bytes.len;
+        LIST_REMOVE(b, link);
+    }
+    buf_release(&b->commands.bytes);
+    free(b);
+}
+
+struct rm_branch *redis_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+                                     void *arg)
+{
+    struct redis_branch *b = malloc(sizeof *b);
+
+    if (b != NULL) {
+        *b = (struct redis_branch){.rm = redis_rm_of(rm), .lost = lost, .lost_arg = arg, .references = 1};
+        snprintf(b->gid, sizeof b->gid, "%s", gid);
+        LIST_INSERT_HEAD(&b->rm->branches, b, link);
+    }
+    return (struct rm_branch *)b;
+}
+
+void redis_branch_end(struct rm_branch *branch)
+{
+    struct redis_branch *b = (struct redis_branch *)branch;
+
+    b->lost = NULL;
+    redis_branch_release(b);
+}
+
+void redis_branches_orphan(struct redis_rm *rm)
+{
+    struct redis_branch *b;
+
+    while ((b = LIST_FIRST(&rm->branches)) != NULL) {
+        LIST_REMOVE(b, link);
+        b->rm = NULL;
+        if (b->lost != NULL && b->references == 1)
+            b->lost(b->lost_arg, "the resource was closed; the branch was rolled back");
+    }
+}
+
+/* Collecting commands */
+
+static void redis_collected(void *arg, const redisReply *none, const char *error)
+{
+    struct redis_branch *b = arg;
+    const struct wire_rows rows = {.code = error == NULL ? TX_OK : TX_EUNREACHABLE, .text = error};
+
+    (void)none;
+    if (error == NULL && b->began_ms == 0)
+        b->began_ms = b->rm->server_time_ms;
+    b->exec.done(b->exec.arg, &rows, error != NULL);
+    redis_branch_release(b);
+}
+
+static int redis_check_size(const struct redis_branch *b, size_t added_bytes, struct tx_error *e)
+{
+    if (b->n_commands == REDIS_COMMAND_LIMIT || b->commands.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
+        return err_set(e, TX_EREFUSED,
+                       "a branch in Redis holds at most %d commands and %d MiB; split the transaction, or keep "
+                       "large data in the database",
+                       REDIS_COMMAND_LIMIT, REDIS_BRANCH_BYTES_LIMIT >> 20);
+    if (b->rm->branch_bytes + added_bytes > REDIS_RESOURCE_BYTES_LIMIT)
+        return err_set(e, TX_EBUSY,
+                       "open transactions already hold %d MiB of commands; retry the transaction later",
+                       REDIS_RESOURCE_BYTES_LIMIT >> 20);
+    return TX_OK;
+}
+
+int redis_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
+                      struct tx_error *e)
+{
+    struct redis_branch *b = (struct redis_branch *)branch;
+    size_t n = b->commands.n, size = b->commands.bytes.len;
+    int rc = redis_put_command(&b->commands, s, e);
+
+    if (rc == TX_OK)
+        rc = redis_check_size(b, b->commands.bytes.len - size, e);
+    if (rc != TX_OK) {
+        b->commands.n = n;
+        b->commands.bytes.len = size;
+        b->commands.bytes.failed = false;
+        return rc;
+    }
+    b->n_commands++;
+    b->rm->branch_bytes += b->commands.bytes.len - size;
+    b->exec.done = done;
+    b->exec.arg = arg;
+    redis_await_up(b->rm, redis_collected, redis_branch_hold(branch));
+    return TX_OK;
+}
+
+/* Ending a branch */
+
+static void redis_branch_answer(struct redis_branch *b, enum rm_outcome outcome, const char *text)
+{
+    const struct rm_answer a = {.outcome = outcome, .text = text};
+
+    b->ending.done(b->ending.arg, &a);
+    redis_branch_release(b);
+}
+
+/* Whether the server refused a script before it began. An error inside a script ends with its place there. */
+static bool redis_is_refusal(const redisReply *reply, const char *error)
+{
+    return reply != NULL && error != NULL && strstr(error, "script:") == NULL;
+}
+
+/* Answers for every reply of prepare.lua that is not a success. */
+static void redis_branch_failed(struct redis_branch *b, const redisReply *reply, const char *error)
+{
+    const char *state = redis_text_at(reply, 0);
+
+    if (strcmp(state, "refused") == 0)
+        redis_branch_answer(b, RM_REFUSED, redis_text_at(reply, 1));
+    else if (strcmp(state, "aborted") == 0 || strcmp(state, "fenced") == 0)
+        redis_branch_answer(b, RM_REFUSED, "the branch was rolled back before");
+    else if (redis_is_refusal(reply, error))
+        redis_branch_answer(b, RM_REFUSED, error);
+    else
+        redis_branch_answer(b, RM_UNKNOWN, error != NULL ? error : redis_text_at(reply, 1));
+}
+
+static void redis_branch_send(struct redis_branch *b, const char *action, redis_reply_cb replied,
+                              rm_answer_cb done, void *arg)
+{
+    struct redis_words w = redis_script(b->rm, redis_prepare_lua);
+
+    b->ending.done = done;
+    b->ending.arg = arg;
+    redis_put_text(&w, action);
+    redis_put_text(&w, b->gid);
+    redis_put_number(&w, b->began_ms);
+    redis_put_text(&w, b->server);
+    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands, replied, b);
+}
+
+/* A duplicate repeats the vote of the original. */
+static void redis_prepared(void *arg, const redisReply *reply, const char *error)
+{
+    const char *state = redis_text_at(reply, 0);
+
+    if (strcmp(state, "prepared") == 0 || redis_is_applied(state))
+        redis_branch_answer(arg, RM_DONE, NULL);
+    else
+        redis_branch_failed(arg, reply, error);
+}
+
+void redis_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
+{
+    (void)gid;
+    redis_branch_send(redis_branch_hold(branch), "prepare", redis_prepared, done, arg);
+}
+
+/* The evidence is "GID TIME SERVER TOKEN". The token distinguishes a branch from its duplicates. */
+static void redis_evidence_ready(void *arg, const redisReply *none, const char *error)
+{
+    struct redis_branch *b = arg;
+    char evidence[GID_SIZE + 64], token[REDIS_TOKEN_SIZE];
+    struct rm_answer a = {.outcome = RM_REFUSED, .text = error};
+
+    (void)none;
+    if (error == NULL) {
+        memcpy(b->server, b->rm->server, sizeof b->server);
+        redis_make_token(token);
+        snprintf(evidence, sizeof evidence, "%s %" PRIu64 " %s %s", b->gid, b->began_ms, b->server, token);
+        a = (struct rm_answer){.outcome = RM_DONE, .evidence = evidence};
+    }
+    b->evidence.done(b->evidence.arg, &a);
+    redis_branch_release(b);
+}
+
+void redis_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg)
+{
+    struct redis_branch *b = redis_branch_hold(branch);
+
+    b->evidence.done = done;
+    b->evidence.arg = arg;
+    redis_await_up(b->rm, redis_evidence_ready, b);
+}
+
+static void redis_committed_in_one_phase(void *arg, const redisReply *reply, const char *error)
+{
+    if (strcmp(redis_text_at(reply, 0), "committed") == 0)
+        redis_branch_answer(arg, RM_DONE, NULL);
+    else
+        redis_branch_failed(arg, reply, error);
+}
+
+void redis_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg)
+{
+    redis_branch_send(redis_branch_hold(branch), "commit", redis_committed_in_one_phase, done, arg);
+}
+
+/* The server has nothing of this branch, but it may have an original of which this one is a duplicate. */
+static void redis_abandoned(void *arg, const redisReply *reply, const char *error)
+{
+    const char *state = redis_text_at(reply, 2);
+
+    (void)error;
+    if (strcmp(state, "prepared") == 0)
+        redis_branch_answer(arg, RM_UNKNOWN, "this request is a duplicate of a prepared branch");
+    else if (redis_is_applied(state))
+        redis_branch_answer(arg, RM_HEURISTIC_COMMIT, "this request is a duplicate of a committed branch");
+    else
+        redis_branch_answer(arg, RM_DONE, NULL);
+}
+
+void redis_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg)
+{
+    struct redis_branch *b = redis_branch_hold(branch);
+
+    b->ending.done = done;
+    b->ending.arg = arg;
+    redis_run(b->rm, REDIS_ANY_SERVER, redis_read_lua, (const char *[]){"states", b->gid, NULL},
+              redis_abandoned, b);
+}

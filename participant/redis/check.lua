@@ -1,0 +1,31 @@
+-- check: names the server, and deletes old receipts. It runs on each new connection, and then every second.
+-- Arguments: how long receipts stay, an unused id, and INFO's master_replid2.
+-- Reply: the server's id, its time, and 'more' if further receipts are due.
+local BATCH = 1000
+local keep, new_id, predecessor = tonumber(ARGV[1]), ARGV[2], ARGV[3]
+
+-- The id must survive a restart, but not a failover. No id of Redis does that. So the id is stored, and only
+-- the replicas are told to delete it. A replica that was promoted before it got that has a new predecessor.
+local is_promoted = string.find(predecessor, '[^0]') and predecessor ~= redis.call('HGET', META, 'predecessor')
+if server == '' or is_promoted then
+  server = new_id
+  redis.call('HSET', META, 'format', FORMAT, 'server', server, 'predecessor', predecessor)
+end
+redis.set_repl(redis.REPL_REPLICA)
+redis.call('HDEL', META, 'server')
+redis.set_repl(redis.REPL_NONE)
+redis.call('HSET', META, 'server', server)
+redis.set_repl(redis.REPL_ALL)
+
+for _ = 1, BATCH do
+  local gid = redis.call('LINDEX', EXPIRY, 0)
+  local time = gid and tonumber((select(3, look_up(gid))))
+  if not gid or time > now - keep then
+    return {server, digits(now), ''}
+  end
+  cutoff = math.max(cutoff, time)
+  redis.call('HSET', META, 'cutoff', digits(cutoff))
+  redis.call('HDEL', RECEIPTS, gid)
+  redis.call('LPOP', EXPIRY)
+end
+return {server, digits(now), 'more'}

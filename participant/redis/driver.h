@@ -1,0 +1,192 @@
+/* driver: Redis and Valkey as a resource manager. This header is shared by the driver's files.
+ *
+ *   driver.c       the table of operations, opening and closing
+ *   connection.c   the one connection, and its requests
+ *   tls.c          TLS, if hiredis has it
+ *   fitness.c      whether the server can keep a promise
+ *   commands.c     the commands that a branch may contain
+ *   branch.c       running branches, which exist only in the agent's memory
+ *   prepared.c     finishing and listing prepared branches
+ *   lineage.c      whether the server has the resource's commits
+ *   scripts.c      sends the Lua scripts; common.lua describes the keys
+ *
+ * Redis cannot prepare, so a branch is a list of commands that is stored first and applied later. Each change
+ * of its state is one script, which Redis runs and logs atomically. A branch goes from unknown to prepared to
+ * having a receipt, and never back. So scripts may be repeated, by any agent and in any order.
+ */
+#ifndef ASSENT_PARTICIPANT_REDIS_DRIVER_H
+#define ASSENT_PARTICIPANT_REDIS_DRIVER_H
+
+#include <hiredis/async.h>
+#include <sys/queue.h>
+
+#include "libtx/shared/util/buf.h"
+#include "participant/redis/settings.h"
+#include "participant/rm/rm.h"
+
+#define REDIS_KEY_PREFIX "assent:"
+
+enum {
+    REDIS_TICK_MS = 100,      /* also the shortest pause between two attempts to connect */
+    REDIS_RECONNECT_MS = 500, /* that pause while no request waits */
+    REDIS_CHECK_MS = 1000,    /* time between two checks of the server */
+    REDIS_SILENCE_MS = 10000, /* the agent gives up a connection that owes a reply for this long */
+    /* The server serves nobody else while it applies a branch, so a branch must be small. */
+    REDIS_COMMAND_LIMIT = 10000,
+    REDIS_BRANCH_BYTES_LIMIT = 8 << 20,
+    REDIS_ARGUMENT_LIMIT = 4000,            /* of one command; Lua can pass fewer than 8000 to a function */
+    REDIS_RESOURCE_BYTES_LIMIT = 256 << 20, /* all running branches of a resource */
+    REDIS_TOKEN_SIZE = 11,                  /* a random id as text */
+};
+
+extern const struct rm_ops rm_redis_ops;
+
+/* Receives a reply, borrowed for the call. If the server answered with an error, `error` is its text. If it did
+ * not answer, `reply` is NULL and `error` says why. Otherwise `error` is NULL. */
+typedef void (*redis_reply_cb)(void *arg, const redisReply *reply, const char *error);
+
+/* Words in the server's protocol: a command, or a part of one. Initialize it with zeros. */
+struct redis_words {
+    struct buf bytes;
+    size_t n;
+};
+
+STAILQ_HEAD(redis_requests, redis_request);
+
+enum redis_state {
+    REDIS_DISCONNECTED,
+    REDIS_RESOLVING,  /* the host's name is being looked up */
+    REDIS_CONNECTING, /* lasts until the first check has ended */
+    REDIS_UNFIT,      /* connected, but no branch may begin or end */
+    REDIS_UP,
+};
+
+struct redis_rm {
+    struct rm_options options; /* without `settings` */
+    char name[NAME_LIMIT + 1];
+    struct redis_settings settings;
+
+    enum redis_state state;
+    char error[TEXT_LIMIT + 1]; /* why the resource is down */
+    struct redis_link *link;    /* NULL without a socket */
+    struct redis_requests waiting, sent;
+    uv_timer_t tick, soon;
+    uv_getaddrinfo_t lookup;
+    struct addrinfo *addresses, *untried; /* the host's addresses, and the rest of that list */
+    uint64_t attempted_ms, heard_ms, checked_ms;
+    bool is_checking;
+
+    /* Results of the last check */
+    char server[REDIS_TOKEN_SIZE]; /* names this copy of the data; see check.lua */
+    uint64_t server_time_ms;
+    char predecessor[41]; /* the replication id of the primary that the server once followed */
+    bool lacks_log; /* the append-only file is switched off, or its first version is still being written */
+
+    LIST_HEAD(, redis_branch) branches;
+    size_t branch_bytes; /* memory of the running branches */
+    unsigned n_closing;  /* handles and look-ups that must end before `closed` is called */
+    void (*closed)(void *arg);
+    void *closed_arg;
+};
+
+static inline struct redis_rm *redis_rm_of(struct rm *rm)
+{
+    return (struct redis_rm *)rm;
+}
+
+/* Requests: connection.c
+ *
+ * Each request gets one callback, never from inside the call. Requests are answered in order. Without a
+ * connection they wait for one attempt to connect. */
+
+void redis_put(struct redis_words *w, const void *word, size_t size);
+void redis_put_text(struct redis_words *w, const char *word);
+void redis_put_number(struct redis_words *w, uint64_t number);
+
+enum redis_need {
+    REDIS_ANY_SERVER, /* the request also goes to an unfit server */
+    REDIS_FIT_SERVER, /* the request fails while the resource is down */
+    REDIS_CHECKING,   /* the request belongs to the check, so it does not wait for it */
+};
+
+/* Sends the words of `head` and then those of `tail`, which may be NULL. Releases `head`. */
+void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *head,
+                const struct redis_words *tail, redis_reply_cb done, void *arg);
+/* Sends a command whose words end with NULL, also to an unfit server. */
+void redis_ask(struct redis_rm *rm, const char *const *words, redis_reply_cb done, void *arg);
+/* Sends nothing, but calls `done` without a reply. Its `error` is NULL if the resource is up. */
+void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg);
+
+/* Return element `i` of an array. If the reply has no such element, they return "" and 0. */
+const char *redis_text_at(const redisReply *reply, size_t i);
+uint64_t redis_number_at(const redisReply *reply, size_t i);
+
+void redis_connection_open(struct redis_rm *rm);
+/* Fails all requests. Later it releases the settings, frees `rm` and calls `rm->closed`. */
+void redis_connection_close(struct redis_rm *rm);
+/* Closes the connection, and fails all requests with this reason. A new connection follows. */
+void redis_disconnect(struct redis_rm *rm, const char *why);
+/* Ends a check. `problem` is NULL if the server is fit. */
+void redis_set_fitness(struct redis_rm *rm, const char *problem);
+
+/* TLS: tls.c */
+
+/* Makes a new connection use TLS. With a NULL `context`, it only checks that the settings can be used.
+ * TX_EINVAL: a file is unusable, or this build has no TLS. */
+int redis_tls_start(const struct redis_settings *s, redisContext *context, struct tx_error *e);
+
+/* Fitness: fitness.c */
+
+/* Begins a check, which ends with redis_set_fitness() or redis_disconnect(). */
+void redis_check_fitness(struct redis_rm *rm);
+/* Copies a field of INFO's text to `out`, and returns `out`; "": there is no such field. */
+const char *redis_info_field(const char *info, const char *name, char *out, size_t size);
+
+/* Scripts: scripts.c. Each file describes its arguments and its reply. */
+
+extern const char redis_check_lua[], redis_prepare_lua[], redis_finish_lua[], redis_read_lua[];
+
+/* Returns the words that run a script on this resource's keys. The caller adds the arguments. */
+struct redis_words redis_script(const struct redis_rm *rm, const char *script);
+/* Runs a script with arguments that end with NULL. */
+void redis_run(struct redis_rm *rm, enum redis_need need, const char *script, const char *const *arguments,
+               redis_reply_cb done, void *arg);
+void redis_make_token(char out[REDIS_TOKEN_SIZE]);
+
+/* Commands: commands.c */
+
+/* Appends the statement to a branch's words, as the number of its words and then the words. TX_EREFUSED: a
+ * branch cannot contain it; TX_ENOMEM. After an error the caller must remove what was appended. */
+int redis_put_command(struct redis_words *w, const struct rm_statement *s, struct tx_error *e);
+
+/* The operations of rm.h: branch.c */
+
+struct rm_branch *redis_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+                                     void *arg);
+int redis_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
+                      struct tx_error *e);
+void redis_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg);
+void redis_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void redis_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void redis_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void redis_branch_end(struct rm_branch *branch);
+/* Lets the branches outlive the resource, which is closing. */
+void redis_branches_orphan(struct redis_rm *rm);
+
+/* prepared.c */
+
+void redis_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done, void *arg);
+void redis_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
+void redis_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
+void redis_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
+void redis_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                void *arg);
+void redis_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg);
+/* Whether a branch in this state, as a script names it, was committed, perhaps with failed commands. */
+bool redis_is_applied(const char *state);
+
+/* lineage.c */
+
+void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+
+#endif

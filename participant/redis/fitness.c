@@ -1,0 +1,248 @@
+/* fitness: whether the server can keep a promise; see driver.h.
+ *
+ *   AUTH ──▶ SELECT ──▶ INFO ──▶ CONFIG GET ──▶ check.lua
+ *
+ * Only a connection's first check has the first two steps. A step without a reply ends the check, because the
+ * connection is gone. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "participant/redis/driver.h"
+
+enum { REDIS_OLDEST_VERSION = 7, REDIS_FIELD_SIZE = 48 };
+
+const char *redis_info_field(const char *info, const char *name, char *out, size_t size)
+{
+    char start[REDIS_FIELD_SIZE];
+    size_t n = (size_t)snprintf(start, sizeof start, "\n%s:", name);
+    const char *line = strstr(info, start), *value = line != NULL ? line + n : "";
+
+    snprintf(out, size, "%.*s", (int)strcspn(value, "\r\n"), value);
+    return out;
+}
+
+static bool redis_info_is(const char *info, const char *name, const char *value)
+{
+    char field[REDIS_FIELD_SIZE];
+
+    return strcmp(redis_info_field(info, name, field, sizeof field), value) == 0;
+}
+
+/* Ends a check in which the server refused a request. */
+static void redis_check_refused(struct redis_rm *rm, const char *request, const char *error)
+{
+    struct tx_error e;
+    const char *remedy = "";
+
+    if (strncmp(error, "NOAUTH", strlen("NOAUTH")) == 0)
+        remedy = " Add password_file to the resource's settings";
+    else if (strncmp(error, "NOPERM", strlen("NOPERM")) == 0 || strstr(error, "ACL") != NULL ||
+             strstr(error, "The user executing") != NULL)
+        remedy = ". Give the user the ACL rules in docs/redis.md";
+    (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error, remedy);
+    if (strncmp(error, "NOAUTH", strlen("NOAUTH")) == 0)
+        redis_disconnect(rm, e.msg);
+    else
+        redis_set_fitness(rm, e.msg);
+}
+
+static void redis_script_checked(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    const char *server = redis_text_at(reply, 0);
+
+    if (reply == NULL)
+        return;
+    if (error != NULL) {
+        redis_check_refused(rm, "the agent's script", error);
+    } else if (rm->state == REDIS_UP && strcmp(server, rm->server) != 0) {
+        /* The leader checks a server's lineage after a reconnect. */
+        redis_disconnect(rm, "the server's data was replaced or deleted");
+    } else {
+        snprintf(rm->server, sizeof rm->server, "%s", server);
+        rm->server_time_ms = redis_number_at(reply, 1);
+        redis_set_fitness(rm, NULL);
+        if (*redis_text_at(reply, 2) != '\0')
+            rm->checked_ms -= REDIS_CHECK_MS; /* more receipts are due, so the next tick goes on */
+    }
+}
+
+/* Returns the value of a setting in the reply to CONFIG GET; "": the server hides it. */
+static const char *redis_config_value(const redisReply *reply, const char *name)
+{
+    for (size_t i = 0; *redis_text_at(reply, i) != '\0'; i += 2) {
+        if (strcmp(redis_text_at(reply, i), name) == 0)
+            return redis_text_at(reply, i + 1);
+    }
+    return "";
+}
+
+/* Returns whether one setting is acceptable. Otherwise the check has ended. */
+static bool redis_check_setting(struct redis_rm *rm, const char *name, const char *value, const char *wanted,
+                                const char *danger)
+{
+    struct tx_error e;
+
+    if (*value == '\0' ? rm->settings.assume_durable : strcmp(value, wanted) == 0)
+        return true;
+    if (*value == '\0')
+        (void)err_set(&e, TX_EREFUSED,
+                      "the server hides its setting %s, which must be %s. Allow the user CONFIG GET, or check "
+                      "it yourself and add assume_durable=yes to the resource's settings",
+                      name, wanted);
+    else
+        (void)err_set(&e, TX_EREFUSED,
+                      "the server has %s %s, so %s. Run CONFIG SET %s %s, and put that into its configuration "
+                      "file",
+                      name, value, danger, name, wanted);
+    redis_set_fitness(rm, e.msg);
+    return false;
+}
+
+#define REDIS_CRASH_DANGER "a crash can lose prepared and committed branches"
+
+static void redis_config_checked(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    char id[REDIS_TOKEN_SIZE];
+    struct redis_words w;
+
+    if (reply == NULL)
+        return;
+    /* Other errors are temporary, and do not mean that the server hides its settings. */
+    if (error != NULL && strncmp(error, "ERR", strlen("ERR")) != 0 &&
+        strncmp(error, "NOPERM", strlen("NOPERM")) != 0) {
+        redis_check_refused(rm, "CONFIG GET", error);
+        return;
+    }
+    if (!redis_check_setting(rm, "appendfsync", redis_config_value(reply, "appendfsync"), "always",
+                             REDIS_CRASH_DANGER) ||
+        !redis_check_setting(rm, "no-appendfsync-on-rewrite",
+                             redis_config_value(reply, "no-appendfsync-on-rewrite"), "no", REDIS_CRASH_DANGER))
+        return;
+    w = redis_script(rm, redis_check_lua);
+    redis_put_number(&w, rm->settings.receipts_ms);
+    redis_make_token(id);
+    redis_put_text(&w, id);
+    redis_put_text(&w, rm->predecessor);
+    redis_send(rm, REDIS_CHECKING, &w, NULL, redis_script_checked, rm);
+}
+
+/* Returns why the agent must look for another server, or NULL. */
+static const char *redis_wrong_server(const char *info)
+{
+    char version[REDIS_FIELD_SIZE];
+
+    if (strtol(redis_info_field(info, "redis_version", version, sizeof version), NULL, 10) <
+        REDIS_OLDEST_VERSION)
+        return "the server is older than Redis 7.0; upgrade it";
+    if (redis_info_is(info, "cluster_enabled", "1"))
+        return "the server is part of a Redis Cluster, in which a script cannot write to all keys; use a "
+               "server with cluster-enabled no";
+    if (redis_info_is(info, "redis_mode", "sentinel") || redis_info_is(info, "server_mode", "sentinel"))
+        return "the server is a Sentinel; name the primary in the resource's settings";
+    if (!redis_info_is(info, "role", "master"))
+        return "the server is a replica; name the primary in the resource's settings";
+    return NULL;
+}
+
+static void redis_info_checked(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    const char *info = reply != NULL && reply->str != NULL ? reply->str : "", *wrong = redis_wrong_server(info);
+    bool is_off = redis_info_is(info, "aof_enabled", "0");
+    const char *appendonly = is_off ? "no" : redis_info_is(info, "aof_enabled", "1") ? "yes" : "";
+    char policy[REDIS_FIELD_SIZE];
+    struct redis_words w = {0};
+
+    if (reply == NULL)
+        return;
+    if (error != NULL) {
+        redis_check_refused(rm, "INFO", error);
+        return;
+    }
+    if (wrong != NULL) {
+        redis_disconnect(rm, wrong); /* after a failover, the host's name may lead elsewhere */
+        return;
+    }
+    rm->lacks_log = is_off || (rm->lacks_log && (redis_info_is(info, "aof_rewrite_in_progress", "1") ||
+                                                 redis_info_is(info, "aof_rewrite_scheduled", "1")));
+    redis_info_field(info, "master_replid2", rm->predecessor, sizeof rm->predecessor);
+    if (!redis_check_setting(rm, "appendonly", appendonly, "yes", REDIS_CRASH_DANGER) ||
+        !redis_check_setting(rm, "maxmemory-policy",
+                             redis_info_field(info, "maxmemory_policy", policy, sizeof policy), "noeviction",
+                             "it can evict prepared branches and jobs"))
+        return;
+    if (rm->lacks_log) {
+        redis_set_fitness(rm, "the server is still writing its first append-only file; wait for that");
+        return;
+    }
+    redis_put_text(&w, "CONFIG");
+    redis_put_text(&w, "GET");
+    redis_put_text(&w, "*appendfsync*");
+    redis_send(rm, REDIS_CHECKING, &w, NULL, redis_config_checked, rm);
+}
+
+static void redis_check_info(struct redis_rm *rm)
+{
+    struct redis_words w = {0};
+
+    redis_put_text(&w, "INFO");
+    redis_send(rm, REDIS_CHECKING, &w, NULL, redis_info_checked, rm);
+}
+
+static void redis_selected(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    struct tx_error e;
+
+    if (error == NULL) {
+        redis_check_info(rm);
+    } else if (reply != NULL) {
+        (void)err_set(&e, TX_EREFUSED, "the server refuses db=%u: %.160s", rm->settings.db, error);
+        redis_disconnect(rm, e.msg);
+    }
+}
+
+static void redis_authenticated(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    struct redis_words w = {0};
+
+    if (error == NULL && rm->settings.db == 0) {
+        redis_check_info(rm);
+    } else if (error == NULL) {
+        redis_put_text(&w, "SELECT");
+        redis_put_number(&w, rm->settings.db);
+        redis_send(rm, REDIS_CHECKING, &w, NULL, redis_selected, rm);
+    } else if (reply != NULL) {
+        /* A server that does not know AUTH quotes its arguments, so its own text is not shown. */
+        redis_disconnect(rm, strstr(error, "max number of clients") != NULL
+                                 ? "the server has too many clients; raise its maxclients"
+                                 : "the server refuses the user or the password; correct user, password or "
+                                   "password_file in the resource's settings");
+    }
+}
+
+void redis_check_fitness(struct redis_rm *rm)
+{
+    char password[REDIS_PASSWORD_SIZE];
+    struct redis_words w = {0};
+    struct tx_error e;
+
+    rm->is_checking = true;
+    if (rm->state != REDIS_CONNECTING) {
+        redis_check_info(rm);
+    } else if (redis_settings_password(&rm->settings, password, &e) != TX_OK) {
+        redis_disconnect(rm, e.msg);
+    } else if (rm->settings.user == NULL && *password == '\0') {
+        redis_authenticated(rm, NULL, NULL);
+    } else {
+        redis_put_text(&w, "AUTH");
+        if (rm->settings.user != NULL)
+            redis_put_text(&w, rm->settings.user);
+        redis_put_text(&w, password);
+        redis_send(rm, REDIS_CHECKING, &w, NULL, redis_authenticated, rm);
+    }
+}

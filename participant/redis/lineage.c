@@ -1,0 +1,57 @@
+/* lineage: whether the server has the commits that were finished in the resource; see driver.h.
+ *
+ * A position is "SERVER TIME GID": the id from check.lua, and the receipt of a committed branch. A missing
+ * receipt counts as present if the server has deleted receipts of that age. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/redis/driver.h"
+
+/* Places in the reply of read.lua */
+enum {
+    AT_SERVER,
+    AT_CUTOFF,
+    AT_OLD_STATE,
+    AT_WITNESS_STATE = AT_OLD_STATE + 3,
+    AT_WITNESS_TIME = AT_WITNESS_STATE + 2
+};
+
+struct redis_lineage {
+    char server[REDIS_TOKEN_SIZE], time[24], gid[GID_SIZE]; /* the old position; "": it lacks that part */
+    char witness[GID_SIZE];
+    rm_lineage_cb done;
+    void *arg;
+};
+
+static void redis_lineage_read(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_lineage *l = arg;
+    const char *server = redis_text_at(reply, AT_SERVER);
+    bool has_witness = redis_is_applied(redis_text_at(reply, AT_WITNESS_STATE));
+    bool has_old = l->gid[0] == '\0' || redis_is_applied(redis_text_at(reply, AT_OLD_STATE)) ||
+                   strtoull(l->time, NULL, 10) <= redis_number_at(reply, AT_CUTOFF);
+    struct rm_lineage_answer a = {.is_successor = l->server[0] != '\0' && strcmp(l->server, server) != 0,
+                                  .lacks_witness = l->witness[0] != '\0' && !has_witness};
+
+    if (!has_old)
+        snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed before", l->gid);
+    snprintf(a.position, sizeof a.position, "%.10s %.20s %s", server,
+             has_witness ? redis_text_at(reply, AT_WITNESS_TIME) : l->time, has_witness ? l->witness : l->gid);
+    if (error == NULL && *server == '\0')
+        error = "the server's data was replaced or deleted, and the agent has not checked it yet";
+    l->done(l->arg, error == NULL ? &a : NULL, error);
+    free(l);
+}
+
+void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
+{
+    struct redis_lineage *l = memory_require(1, sizeof *l, "a check of the server");
+
+    *l = (struct redis_lineage){.done = done, .arg = arg};
+    (void)sscanf(question->position, "%10s %23s %99s", l->server, l->time, l->gid);
+    snprintf(l->witness, sizeof l->witness, "%s", question->gid);
+    redis_run(redis_rm_of(rm), REDIS_FIT_SERVER, redis_read_lua,
+              (const char *[]){"states", l->gid, l->witness, NULL}, redis_lineage_read, l);
+}

@@ -1,0 +1,129 @@
+-- prepare: votes on a branch, and then stores or applies it.
+-- Arguments: 'prepare' or 'commit', the gid, when the branch began, the id of the only server that may take it
+-- or '', and for each command the number of its words and the words.
+-- Reply: the branch's state or 'refused', and a text.
+local action, gid, began, only_server = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4]
+local KEY_STEP = {DEL = 1, UNLINK = 1, MSET = 2}
+local SHRINKS = {LREM = 1, LTRIM = 1, SREM = 1, HDEL = 1, ZREM = 1, ZREMRANGEBYSCORE = 1, ZREMRANGEBYRANK = 1,
+                 ZREMRANGEBYLEX = 1}
+local NUMBER_SIZE = 5120 -- Redis reads no longer text as a number
+local FILLER = 'assent:filler'
+local FILL = {list = {'RPUSH', FILLER}, set = {'SADD', FILLER}, hash = {'HSET', FILLER, ''},
+              zset = {'ZADD', 0, FILLER}}
+
+-- The rehearsal runs the commands on stand-ins, so that Redis itself judges them. A stand-in has its key's
+-- type, and only those parts of its value on which an error can depend. No log or replica sees it.
+local stand_ins, n_stand_ins = {}, 0
+
+local function scratch(...)
+  redis.set_repl(redis.REPL_NONE)
+  local reply = redis.call(...)
+  redis.set_repl(redis.REPL_ALL)
+  return reply
+end
+
+local function fill(name, kind)
+  scratch(FILL[kind][1], name, unpack(FILL[kind], 2))
+end
+
+local function get_stand_in(key)
+  if stand_ins[key] then
+    return stand_ins[key]
+  end
+  n_stand_ins = n_stand_ins + 1
+  local name, kind = META .. ':' .. n_stand_ins, redis.call('TYPE', key).ok
+  stand_ins[key] = {name = name, kind = kind}
+  if FILL[kind] then
+    fill(name, kind)
+  elseif kind == 'string' then
+    scratch('SET', name, redis.call('STRLEN', key) <= NUMBER_SIZE and redis.call('GET', key) or FILLER)
+  elseif kind == 'stream' then
+    local info = redis.call('XINFO', 'STREAM', key)
+    scratch('XADD', name, 'MAXLEN', 0, '0-1', FILLER, '')
+    for i = 1, #info, 2 do
+      if info[i] == 'last-generated-id' then
+        scratch('XSETID', name, info[i + 1])
+      end
+    end
+  elseif kind ~= 'none' then
+    error('the key has the type ' .. kind .. ' of a module; use another key', 0)
+  end
+  return stand_ins[key]
+end
+
+-- Copies the fields and scores that the command adds to.
+local function copy_operands(command)
+  local name, key = command[1], command[2]
+  if name == 'HINCRBY' or name == 'HINCRBYFLOAT' then
+    local s, field = get_stand_in(key), command[3]
+    if s.kind == 'hash' and redis.call('HEXISTS', key, field) == 1 then
+      local is_short = redis.call('HSTRLEN', key, field) <= NUMBER_SIZE
+      scratch('HSET', s.name, field, is_short and redis.call('HGET', key, field) or FILLER)
+    end
+  elseif name == 'ZINCRBY' or name == 'ZADD' then
+    local s, member = get_stand_in(key), command[#command]
+    local score = s.kind == 'zset' and redis.call('ZSCORE', key, member)
+    if score then
+      scratch('ZADD', s.name, score, member)
+    end
+  end
+end
+
+local function rehearse(command)
+  local name, words = command[1], {unpack(command)}
+  if name == 'PUBLISH' then
+    return
+  end
+  for i = 2, KEY_STEP[name] and #words or 2, KEY_STEP[name] or 1 do
+    words[i] = get_stand_in(command[i]).name
+  end
+  local kind = SHRINKS[name] and scratch('TYPE', words[2]).ok
+  scratch(unpack(words))
+  -- The real key may have elements left, and then it keeps its type.
+  if FILL[kind] then
+    fill(words[2], kind)
+  end
+end
+
+local function find_failure(commands)
+  local at
+  local ok, problem = pcall(function()
+    for _, step in ipairs({copy_operands, rehearse}) do
+      for i, command in ipairs(commands) do
+        at = i
+        step(command)
+      end
+    end
+  end)
+  for _, s in pairs(stand_ins) do
+    scratch('DEL', s.name)
+  end
+  redis.set_repl(redis.REPL_ALL)
+  return not ok and describe(at, commands[at], error_of(problem) or tostring(problem))
+end
+
+local state, text = look_up(gid)
+if state ~= 'unknown' then
+  return {state, text}
+elseif began <= cutoff then
+  return {'refused', 'the branch is older than the receipts, so it may have been finished before'}
+elseif only_server ~= '' and only_server ~= server then
+  return {'refused', 'another server has taken over; retry the transaction'}
+end
+
+local commands, i = {}, 5
+while i <= #ARGV do
+  local n = tonumber(ARGV[i])
+  commands[#commands + 1] = {unpack(ARGV, i + 1, i + n)}
+  i = i + n + 1
+end
+local problem = find_forbidden(commands) or find_failure(commands)
+if problem then
+  return {'refused', problem}
+elseif action == 'commit' then
+  now = math.max(now, began)
+  return apply(gid, commands)
+end
+redis.call('HSET', COMMANDS, gid, cmsgpack.pack(commands))
+redis.call('HSET', PREPARED, gid, digits(now))
+return {'prepared', ''}

@@ -1,0 +1,60 @@
+/* scripts: sends the Lua scripts; see driver.h.
+ *
+ * Each request carries its script's whole text. So nothing depends on the server's script cache, which a
+ * restart, a failover or SCRIPT FLUSH empties. */
+#include <sodium.h>
+#include <stdio.h>
+
+#include "participant/redis/driver.h"
+
+/* A script is a line of flags, common.lua and its own file. The server checks the flags before it begins, so a
+ * full server refuses a script either as a whole or not at all. */
+#define REDIS_SCRIPT(name, flags)                          \
+    __asm__(".pushsection .rodata\n"                       \
+            ".globl redis_" name "_lua\n"                  \
+            ".hidden redis_" name "_lua\n"                 \
+            "redis_" name "_lua:\n"                        \
+            ".ascii \"#!lua flags=" flags "\\n\"\n"        \
+            ".incbin \"participant/redis/common.lua\"\n"   \
+            ".incbin \"participant/redis/" name ".lua\"\n" \
+            ".byte 0\n"                                    \
+            ".popsection")
+
+REDIS_SCRIPT("check", "no-cluster,allow-oom");
+REDIS_SCRIPT("prepare", "no-cluster");
+REDIS_SCRIPT("finish", "no-cluster,allow-oom");
+REDIS_SCRIPT("read", "no-cluster,no-writes");
+
+struct redis_words redis_script(const struct redis_rm *rm, const char *script)
+{
+    static const char *const keys[] = {"meta", "prepared", "commands", "receipts", "expiry"};
+    struct redis_words w = {0};
+    char key[NAME_LIMIT + 32];
+
+    redis_put_text(&w, "EVAL");
+    redis_put_text(&w, script);
+    redis_put_number(&w, sizeof keys / sizeof *keys);
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        snprintf(key, sizeof key, REDIS_KEY_PREFIX "%s:%s", rm->name, keys[i]);
+        redis_put_text(&w, key);
+    }
+    return w;
+}
+
+void redis_run(struct redis_rm *rm, enum redis_need need, const char *script, const char *const *arguments,
+               redis_reply_cb done, void *arg)
+{
+    struct redis_words w = redis_script(rm, script);
+
+    for (; *arguments != NULL; arguments++)
+        redis_put_text(&w, *arguments);
+    redis_send(rm, need, &w, NULL, done, arg);
+}
+
+void redis_make_token(char out[REDIS_TOKEN_SIZE])
+{
+    unsigned char bytes[REDIS_TOKEN_SIZE / 2];
+
+    randombytes_buf(bytes, sizeof bytes);
+    sodium_bin2hex(out, REDIS_TOKEN_SIZE, bytes, sizeof bytes);
+}

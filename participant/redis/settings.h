@@ -1,0 +1,29 @@
+/* settings: the connection settings of a Redis resource. */
+#ifndef ASSENT_PARTICIPANT_REDIS_SETTINGS_H
+#define ASSENT_PARTICIPANT_REDIS_SETTINGS_H
+
+#include <stdbool.h>
+
+#include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/err.h"
+
+enum { REDIS_PASSWORD_SIZE = PAIR_VALUE_SIZE };
+
+struct redis_settings {
+    char *host, *unix_socket, *user, *password, *password_file; /* each is NULL if the settings omit it */
+    char *ssl_ca, *ssl_cert, *ssl_key;
+    unsigned port, db;
+    bool tls, ssl_verify; /* TLS is required if any setting is about it */
+    bool assume_durable;  /* the operator vouches for the settings that the server hides */
+    unsigned receipts_ms; /* receipts older than this are deleted */
+};
+
+/* Reads keyword=value, as in libpq's settings. Release `s` also after an error. TX_EINVAL: the message names
+ * the keyword, and never a password; TX_EREFUSED: others may read the password file; TX_ENOMEM. */
+int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_error *e);
+void redis_settings_release(struct redis_settings *s);
+/* Finds the password, in the settings or in the first line of the password file; "": there is none. TX_EINVAL:
+ * the file cannot be read; TX_EREFUSED: others may read it. */
+int redis_settings_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE], struct tx_error *e);
+
+#endif
