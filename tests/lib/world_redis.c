@@ -218,9 +218,12 @@ static void conninfo(const struct world_server *s, const char *user, char out[WO
         snprintf(out, WORLD_PATH_SIZE, "host=127.0.0.1 port=%u", s->port);
 }
 
+/* Counts those of all resources in database 0. */
 static long long prepared(struct world_server *s)
 {
-    return world_redis_number(s, "HLEN assent:prepared");
+    return world_redis_number(s, "EVAL %s 0",
+                              "local n = 0 for _, key in ipairs(redis.call('KEYS', 'assent:*:prepared')) do"
+                              " n = n + redis.call('HLEN', key) end return n");
 }
 
 const struct world_engine world_redis = {
