@@ -96,9 +96,10 @@ static void redis_collected(void *arg, const redisReply *none, const char *error
     redis_branch_release(b);
 }
 
-static int redis_check_size(const struct redis_branch *b, size_t added_bytes, struct tx_error *e)
+static int redis_check_size(const struct redis_branch *b, unsigned n_commands, size_t added_bytes,
+                            struct tx_error *e)
 {
-    if (b->n_commands == REDIS_COMMAND_LIMIT || b->commands.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
+    if (n_commands > REDIS_COMMAND_LIMIT || b->commands.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
         return err_set(e, TX_EREFUSED,
                        "a branch in Redis holds at most %d commands and %d MiB; split the transaction, or keep "
                        "large data in the database",
@@ -115,17 +116,18 @@ int redis_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
 {
     struct redis_branch *b = (struct redis_branch *)branch;
     size_t n = b->commands.n, size = b->commands.bytes.len;
-    int rc = redis_put_command(&b->commands, s, e);
+    unsigned n_commands = b->n_commands;
+    int rc = redis_put_statement(&b->commands, b->rm->settings.db, s, &n_commands, e);
 
     if (rc == TX_OK)
-        rc = redis_check_size(b, b->commands.bytes.len - size, e);
+        rc = redis_check_size(b, n_commands, b->commands.bytes.len - size, e);
     if (rc != TX_OK) {
         b->commands.n = n;
         b->commands.bytes.len = size;
         b->commands.bytes.failed = false;
         return rc;
     }
-    b->n_commands++;
+    b->n_commands = n_commands;
     b->rm->branch_bytes += b->commands.bytes.len - size;
     b->exec.done = done;
     b->exec.arg = arg;

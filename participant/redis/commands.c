@@ -2,6 +2,7 @@
  *
  * None of them needs an existing key, or moves data between keys. So a key that expires or is consumed after
  * the vote cannot make one fail, and prepare.lua can rehearse it without the key's data. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -123,7 +124,7 @@ static int redis_put_argument(struct redis_words *w, const struct redis_command 
     return rc;
 }
 
-int redis_put_command(struct redis_words *w, const struct rm_statement *s, struct tx_error *e)
+static int redis_put_command(struct redis_words *w, const struct rm_statement *s, struct tx_error *e)
 {
     const struct redis_command *c = redis_find_command(s->text);
     int rc;
@@ -145,4 +146,58 @@ int redis_put_command(struct redis_words *w, const struct rm_statement *s, struc
     for (int i = 0; rc == TX_OK && i < s->n_values; i++)
         rc = redis_put_argument(w, c, s, i, e);
     return rc == TX_OK && w->bytes.failed ? err_set(e, TX_ENOMEM, "out of memory") : rc;
+}
+
+/* A client names the database that it expects, because a job in another one would never reach its worker. */
+static int redis_check_select(const struct rm_statement *s, unsigned db, struct tx_error *e)
+{
+    char digits[16];
+    const char *value = s->n_values == 1 && s->values[0] != NULL ? s->values[0] : "";
+
+    snprintf(digits, sizeof digits, "%u", db);
+    if (strcmp(value, digits) == 0)
+        return TX_OK;
+    return err_set(
+        e, TX_EREFUSED,
+        "the program uses Redis's database \"%.16s\", but the resource has db=%u; change one of them", value,
+        db);
+}
+
+static int redis_put_pipeline(struct redis_words *w, unsigned db, const struct rm_statement *s,
+                              unsigned *n_commands, struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    for (int i = 0; rc == TX_OK && i < s->n_values;) {
+        char *end = NULL;
+        long n_words = s->values[i] != NULL ? strtol(s->values[i], &end, 10) : 0;
+        struct rm_statement one;
+
+        if (n_words < 1 || n_words >= s->n_values - i || *end != '\0' || s->values[i + 1] == NULL)
+            return err_set(e, TX_EREFUSED,
+                           "value %d of PIPELINE begins no command; pass the number of a command's words, and "
+                           "then its name and arguments",
+                           i + 1);
+        one = (struct rm_statement){.text = s->values[i + 1],
+                                    .n_values = (int)n_words - 1,
+                                    .values = s->values + i + 2,
+                                    .types = s->types != NULL ? s->types + i + 2 : NULL};
+        if (strcasecmp(one.text, "SELECT") == 0) {
+            rc = redis_check_select(&one, db, e);
+        } else {
+            rc = redis_put_command(w, &one, e);
+            ++*n_commands;
+        }
+        i += (int)n_words + 1;
+    }
+    return rc;
+}
+
+int redis_put_statement(struct redis_words *w, unsigned db, const struct rm_statement *s, unsigned *n_commands,
+                        struct tx_error *e)
+{
+    if (strcasecmp(s->text, "PIPELINE") == 0)
+        return redis_put_pipeline(w, db, s, n_commands, e);
+    ++*n_commands;
+    return redis_put_command(w, s, e);
 }

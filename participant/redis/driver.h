@@ -155,9 +155,14 @@ void redis_make_token(char out[REDIS_TOKEN_SIZE]);
 
 /* Commands: commands.c */
 
-/* Appends the statement to a branch's words, as the number of its words and then the words. TX_EREFUSED: a
- * branch cannot contain it; TX_ENOMEM. After an error the caller must remove what was appended. */
-int redis_put_command(struct redis_words *w, const struct rm_statement *s, struct tx_error *e);
+/* Appends the statement's commands to a branch's words, each as the number of its words and then the words, and
+ * counts them in `n_commands`. The statement PIPELINE has any number of commands in that form as its values.
+ * Among them, SELECT only checks that it names `db`.
+ *
+ * TX_EREFUSED: a branch cannot contain it; TX_ENOMEM. After an error the caller must remove what was appended.
+ */
+int redis_put_statement(struct redis_words *w, unsigned db, const struct rm_statement *s, unsigned *n_commands,
+                        struct tx_error *e);
 
 /* The operations of rm.h: branch.c */
 
