@@ -97,7 +97,10 @@ class AsyncTransaction(BaseTransaction):
 
     @_must_be_awaited
     async def enlist(self, resource: str, connection: object) -> None:
-        """Make a connection of asyncpg, or an `AsyncConnection` of psycopg, the branch on `resource`."""
+        """Make a connection of asyncpg, or an `AsyncConnection` of psycopg, the branch on `resource`.
+
+        For Redis, see `Transaction.enlist()`. The pipeline may be synchronous, or one of redis.asyncio.
+        """
         async with self._mutex:
             await self._core.enlist(resource, connection)
 

@@ -80,6 +80,9 @@ class Transaction(BaseTransaction):
         ...     conn_a.commit()  # doctest: +ELLIPSIS
         Traceback (most recent call last):
         assent.errors.UsageError: bank_a: the connection's commit() and rollback() cannot be used during ...
+
+        For Redis, pass a pipeline of redis-py, and leave out its execute(): the commit sends its commands.
+        Or pass a Celery application: the tasks that this thread then sends are queued by the commit.
         """
         with self._turn():
             run_now(self._core.enlist(resource, connection))
@@ -91,7 +94,7 @@ class Transaction(BaseTransaction):
         `UsageError`, `TypeError` or `ValueError`, nothing is sent and the transaction stays as it was.
 
         Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB and MySQL.
-        They travel apart from the statement.
+        They travel apart from the statement. For Redis, pass a command's name and its arguments.
 
         >>> with client.transaction() as t:
         ...     t.execute("bank_a", "SELECT balance, $1::text FROM accounts WHERE id = $2", ["it's", 1])

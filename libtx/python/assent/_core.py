@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ._arguments import lock_arguments
 from ._libtx import TxnStatement, encode
+from ._outbox import Command, Outbox, make_command
+from ._redis import find_sender
 from ._rows import Parameter, Rows, make_statement
 from ._runs import note_begin, note_exception
 from ._runtime import Runtime
@@ -35,8 +37,10 @@ class Core(abc.ABC):
         self.is_open = False
         self.is_committed = False
         self.is_completed = False
+        self.has_left_block = False  # The transaction can end earlier than its block.
         self.verdict: Error | None = None  # the exception that reports the outcome
         self.refusal: str | None = None  # why the program may not call commit() or rollback()
+        self.outbox = Outbox()
         self._name = name
         self._pid: int | None = None  # None until it begins
         self._id: str | None = None  # None until somebody needs it
@@ -87,6 +91,19 @@ class Core(abc.ABC):
     async def _free(self) -> None:
         """Leave every connection idle or closed. It follows even a failed `_begin()`, and may run twice."""
 
+    async def _send_commands(self, commands: list[Command]) -> None:
+        try:
+            for statements, is_last in self.outbox.make_rounds(commands):
+                await self._execute(statements, is_last)
+        except UsageError as cause:
+            self.veto(f"rolled back: {cause}")
+        except Error:  # The transaction can only roll back now, and its commit reports why.
+            pass
+
+    def _must_queue(self, resource: str, statement: str) -> bool:
+        """A command must not overtake those of a pipeline."""
+        return resource in self.outbox.resources
+
     def interrupt(self) -> None:
         """Make a call that waits for a lock or a statement end soon."""
 
@@ -108,6 +125,7 @@ class Core(abc.ABC):
             raise
 
     async def leave(self, exception: BaseException | None) -> None:
+        self.has_left_block = True
         if exception is not None:
             note_exception(exception)
         if self.is_open:
@@ -128,6 +146,8 @@ class Core(abc.ABC):
         self._check_idle()
         self._is_busy = True
         try:
+            if commit and not self._veto:
+                await self._empty_outbox()
             await self._conclude(commit)
             if commit and self._veto and self.verdict is None:
                 self.verdict = RolledBack(self._veto, self._read_id())
@@ -139,8 +159,18 @@ class Core(abc.ABC):
         if self.verdict:
             raise self.verdict
 
+    async def _empty_outbox(self) -> None:
+        try:
+            await self._send_commands(self.outbox.close())
+        except GeneratorExit:
+            raise
+        except BaseException:  # Without this rollback, the enlisted connections would be closed.
+            await self._conclude(commit=False)
+            raise
+
     async def recover(self, mishap: BaseException) -> None:
         """Finish a block whose start or end a signal's handler has interrupted, however far that had got."""
+        self.has_left_block = True
         if self.is_open and self._pid is not None:
             await self.end(commit=False)
         self._keep_outcome_visible(mishap)
@@ -158,11 +188,13 @@ class Core(abc.ABC):
 
     async def abandon(self) -> None:
         """End a transaction whose `leave()` was cancelled before it began."""
+        self.has_left_block = True
         if self.is_open and not self._is_busy:
             await self._close()
 
     async def _close(self) -> None:
         self.is_open, self._is_ended = False, True
+        self.outbox.close()
         if self._id is None:
             self._id = self._read_id()
         await self._free()
@@ -215,12 +247,21 @@ class Core(abc.ABC):
         `is_begun`: the framework has just sent BEGIN to PostgreSQL, so there is no work to adopt.
         """
         encode("the resource", resource)
-        await self._alone(self._enlist, resource, connection, is_managed, is_begun)
+        if enlist_sender := find_sender(connection):
+            self._check_idle()
+            enlist_sender(self, resource, connection)
+            self.outbox.resources.add(resource)
+        else:
+            await self._alone(self._enlist, resource, connection, is_managed, is_begun)
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
                       last: bool) -> dict[str, Rows]:
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
-        return await self._alone(self._execute, made, bool(last))
+        queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
+        results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
+        for command in queued.values():
+            self.outbox.add(command)
+        return {name: results.get(name, Rows()) for name in made}
 
     async def lock(self, name: str, shared: bool, wait_ms: int | None) -> None:
         self._check_idle()

@@ -45,24 +45,28 @@ def _choose_type(number: int, value: object) -> int:
     raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text or bytes")
 
 
-def _encode_parameter(number: int, value: object) -> TxnValue:
+def _encode_parameter(number: int, value: object) -> tuple[int, bytes | None]:
     if isinstance(value, enum.Enum):
         value = value.value
     if value is None:
-        return TxnValue()
+        return TXN_TEXT, None
     if isinstance(value, (bytes, bytearray, memoryview)):
-        data = bytes(value)
-        return TxnValue(TXN_BYTES, data, len(data))
+        return TXN_BYTES, bytes(value)
     if isinstance(value, bool):
         value = int(value)  # the one spelling that all databases accept
-    return TxnValue(_choose_type(number, value), encode(f"parameter {number}", str(value)))
+    return _choose_type(number, value), encode(f"parameter {number}", str(value))
+
+
+def encode_parameters(parameters: Sequence[Parameter]) -> list[tuple[int, bytes | None]]:
+    """Return the type and data of each."""
+    if isinstance(parameters, (str, bytes, bytearray)) or not isinstance(parameters, Sequence):
+        raise TypeError(f"parameters must be a list or tuple, not {type(parameters).__name__}")
+    return [_encode_parameter(number, value) for number, value in enumerate(parameters, 1)]
 
 
 def make_statement(resource: str, text: str, parameters: Sequence[Parameter]) -> TxnStatement:
     """Return a statement with room for its result. The caller frees `rows[0]`."""
-    if isinstance(parameters, (str, bytes, bytearray)) or not isinstance(parameters, Sequence):
-        raise TypeError(f"parameters must be a list or tuple, not {type(parameters).__name__}")
-    values = [_encode_parameter(number, value) for number, value in enumerate(parameters, 1)]
+    values = [TxnValue(kind, data, len(data or b"")) for kind, data in encode_parameters(parameters)]
     return TxnStatement(encode("the resource", resource), encode("the statement", text), len(values),
                         (TxnValue * len(values))(*values), ctypes.pointer(ctypes.c_void_p()))
 

@@ -9,6 +9,7 @@ import psycopg2
 import pytest
 import sqlalchemy
 from banks import BANK_A, BANK_B, BANK_M, BANKS, admin, ask_stock, count_prepared, sql, txadmin, wait_until
+from jobs_site import connect_redis, list_keys
 from meddler import Meddler
 from scenario_runs import start_scenarios
 from sqlalchemy.orm import declarative_base
@@ -45,7 +46,7 @@ def client():
     for bank in BANKS:  # A duplicate in this table makes PREPARE TRANSACTION fail.
         sql(admin(bank), "CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED); ALTER TABLE once OWNER TO app")
     sql(admin(BANK_B), GATE)
-    wait_until(lambda: txadmin("resources").split().count("up") == 4)
+    wait_until(lambda: txadmin("resources").split().count("up") == 5)
     ask_stock("put bolt 1000")
     with assent.Client() as client:
         yield client
@@ -57,6 +58,16 @@ def books(client):
     for bank in *BANKS, BANK_M:
         wait_until(lambda: count_prepared(bank) == 0)
         sql(admin(bank), "UPDATE accounts SET balance = 1000 WHERE balance <> 1000")
+
+
+@pytest.fixture
+def r():
+    """A client of Redis. The test starts without any keys but Assent's."""
+    client = connect_redis()
+    for key in list_keys(client):
+        client.delete(key)
+    yield client
+    client.connection_pool.disconnect()
 
 
 @pytest.fixture

@@ -1,5 +1,5 @@
 /* stage test|bench COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a coordinator and an agent.
- * Tests also get a standby of bank_b and the example service, and the benchmark a second MariaDB. The
+ * Tests also get a standby of bank_b, the example service and Redis, and the benchmark a second MariaDB. The
  * variables STAGE_* say where they are.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/lib/world.h"
+#include "tests/lib/world_redis.h"
 
 enum { ACCOUNTS = 100, BALANCE = 1000 };
 
@@ -61,6 +61,14 @@ static void start_stock(struct world *w)
     world_process_start_ready(world_process_new(w, "stock", WORLD_ARGS(program, journal, port)), NULL);
 }
 
+static void start_jobs(struct world *w, const char *const *agent_flags)
+{
+    struct world_server *redis = world_redis_new(w, "jobs", NULL);
+
+    export_number("STAGE_JOBS_PORT", world_server_port(redis));
+    world_process_start_ready(world_agent_new(w, "agent_jobs", &redis, 1, agent_flags), NULL);
+}
+
 static void open_stage(struct world *w, bool is_test)
 {
     /* Many tests wait for the deadlock detector or for an agent's scan. */
@@ -80,6 +88,7 @@ static void open_stage(struct world *w, bool is_test)
 
         setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
         start_stock(w);
+        start_jobs(w, agent_test_flags);
     } else {
         banks[n_banks++] = open_mariadb_bank(w, "bank_n", "STAGE_BANK_N_PORT");
     }

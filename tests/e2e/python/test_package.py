@@ -15,7 +15,8 @@ from banks import BUILD, MOVED, ROOT, ask_stock, balances, python, run
 MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
 BLOCKS = {f"{page}-{number}": block for page in ("README.md", "docs/python.md") for number, block
-          in enumerate(re.findall(r"^```python run\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S), 1)}
+          in enumerate(re.findall(r"^```python run\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S), 1)
+          if '"jobs"' not in block}  # test_redis_queues.py runs those
 
 
 @pytest.mark.debian_only

@@ -35,6 +35,7 @@ def find_link_class(resource: str, connection: object, is_async: bool) -> type[L
                         f"{resource}: expected a synchronous connection, not {given}. Use assent.AsyncClient")
     raise TypeError(f"{resource}: cannot enlist {given}. Client takes a synchronous connection of psycopg 3, "
                     "psycopg2, PyMySQL or mysqlclient, and AsyncClient one of psycopg 3, asyncpg or aiomysql. "
+                    "For Redis, pass client.pipeline() of redis-py, or a Celery application. "
                     "For Django use assent.django.atomic(), and for SQLAlchemy assent.sqlalchemy.atomic()")
 
 

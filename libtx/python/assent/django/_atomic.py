@@ -78,10 +78,11 @@ class _Work:
     """The outermost block and all that is inside. Each inner block covers every database of the transaction."""
 
     def __init__(self, name: str | None) -> None:
-        self.transaction = LazyTransaction(get_client(), name)
+        self.transaction = LazyTransaction(get_client(), name, self.watch_savepoints)
         self.databases: dict[str, Database] = {}
         self.inner: list[_InnerBlock] = []
         self.witnesses: list[_Witness] = []
+        self.has_commands = False
 
     def add(self, aliases: Sequence[str]) -> None:
         """An alias that an inner block adds stays until the end, because a branch cannot end earlier."""
@@ -140,6 +141,15 @@ class _Work:
             for database in used:
                 database.wrapper.on_commit(self.witnesses[-1])
 
+    def watch_savepoints(self) -> Callable[[], bool]:
+        """A Redis command is dropped with any block around it, even one of Django's on a single database."""
+        nested = [each.wrapper for each in self.databases.values() if each.wrapper.savepoint_ids]
+        witness = _Witness(parts=len(nested), left=0)
+        for wrapper in nested:
+            wrapper.on_commit(witness)
+        self.has_commands = True
+        return lambda: witness.left >= witness.parts
+
     def hear_witnesses(self) -> None:
         for database in self.databases.values():
             hooks = database.wrapper.run_on_commit
@@ -166,7 +176,7 @@ class _Work:
     def end(self, commit: bool) -> None:
         with contextlib.ExitStack() as afterwards:
             try:
-                if self.witnesses:
+                if self.witnesses or self.has_commands:
                     self.hear_witnesses()
                 if commit:
                     self.check_databases()

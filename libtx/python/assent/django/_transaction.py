@@ -1,10 +1,11 @@
 """The `Transaction` of a block. It begins at its first use, so a block without work needs no coordinator."""
 
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from .. import Client, Parameter, Rows, Transaction
+from .._redis import find_sender
 from .._runtime import run_now
 
 _NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to commit. To roll back, raise an "
@@ -12,8 +13,9 @@ _NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to 
 
 
 class LazyTransaction(Transaction):
-    def __init__(self, client: Client, name: str | None) -> None:
-        self._client, self._name = client, name
+    def __init__(self, client: Client, name: str | None,
+                 watch_savepoints: Callable[[], Callable[[], bool]]) -> None:
+        self._client, self._name, self._watch_savepoints = client, name, watch_savepoints
         self._is_waiting = True
         self.remote_calls = 0  # work that no savepoint covers
         self._renew()
@@ -22,6 +24,7 @@ class LazyTransaction(Transaction):
         plain = self._client.transaction(self._name)
         super().__init__(plain._core, plain._mutex)
         self._core.refusal = _NO_END
+        self._core.outbox.watch_savepoints = self._watch_savepoints
         self._core.announce()
 
     def _turn(self) -> contextlib.AbstractContextManager[Any]:
@@ -38,12 +41,12 @@ class LazyTransaction(Transaction):
         return self._mutex
 
     def enlist(self, resource: str, connection: object) -> None:
-        self.remote_calls += 1
+        self.remote_calls += find_sender(connection) is None
         super().enlist(resource, connection)
 
     def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
                     last: bool = False) -> dict[str, Rows]:
-        self.remote_calls += 1
+        self.remote_calls += not self._core.outbox.resources.issuperset(statements)
         return super().execute_all(statements, last=last)
 
     def export(self, resource: str) -> str:

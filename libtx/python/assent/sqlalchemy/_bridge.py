@@ -42,6 +42,8 @@ class Bridge:
         self.connections: list[Connection] = []  # without guests, which borrow one of these
         self.branches: dict[str, Connection] = {}  # by resource
         self.has_autocommit = False
+        self.undone: set[object] = set()  # the session's inner transactions that were rolled back
+        transaction._core.outbox.watch_savepoints = self.watch_savepoints
         self.stage = _Stage.WORKING
         self.failure: BaseException | None = None  # why the session rolls back
         self.held: BaseException | None = None  # has interrupted a commit that succeeded all the same
@@ -135,6 +137,18 @@ class Bridge:
             return None
         return resource, self.branches[resource]
 
+    # Redis commands
+
+    def watch_savepoints(self) -> Callable[[], bool]:
+        around, each = [], self.session.get_nested_transaction()
+        while each is not None:
+            around.append(each)
+            each = each.parent
+        return lambda: self.undone.isdisjoint(around)
+
+    def after_soft_rollback(self, session: Session, undone: object) -> None:
+        self.undone.add(undone)
+
     # The end
 
     def before_commit(self, session: Session) -> None:
@@ -206,6 +220,7 @@ class Bridge:
         try:
             with self.listeners, self.watch.installed():
                 self.listen(self.session, "before_commit", self.before_commit)
+                self.listen(self.session, "after_soft_rollback", self.after_soft_rollback)
                 with self.session.begin() as outermost:
                     try:
                         yield

@@ -57,6 +57,11 @@ class _TestingClient(BaseClient):
         self._stand_in = StandIn(options, self._join)
         return self._stand_in
 
+    @property
+    def redis_commands(self) -> list[tuple[str, str, list[bytes]]]:
+        """The resource, name and arguments of each committed Redis command. A test may clear the list."""
+        return self._stand_in.ledger.redis_commands
+
     def fail_next_commit(self, error: type[Error], *, times: int = 1, retryable: bool = False,
                          committed: bool = False) -> None:
         """Make the next commits raise `RolledBack`, `Deadlock` or `InDoubt`. Further calls queue up.

@@ -1,6 +1,7 @@
 """A transaction without a coordinator, and the record of what has happened."""
 
 import collections
+import inspect
 import math
 import re
 import threading
@@ -14,6 +15,7 @@ from .._backend import Holder, Outcome
 from .._core import Core
 from .._drivers.link import Purpose
 from .._libtx import TxnStatement, encode
+from .._outbox import Command
 from .._rows import Rows
 from .._runtime import Runtime
 from .._stats import Stats
@@ -49,6 +51,7 @@ class Ledger:
 
     def __init__(self) -> None:
         self.is_closed = False
+        self.redis_commands: list[tuple[str, str, list[bytes]]] = []
         self._mutex = threading.RLock()
         self._counters = dict.fromkeys(Stats._fields[:-1], 0)
         self._latency = dict.fromkeys(LATENCY_BOUNDS_US, 0)
@@ -113,6 +116,7 @@ class StandInCore(Core):
         self._managed: list[str] = []
         self._is_left_to_framework = False
         self._owners = [Owner(runtime)]  # its own, then those of required locks
+        self._commands: list[Command] = []  # from the start of the commit until Redis has them
         self._contexts = 0
         self._failure: Error | None = None  # after it the transaction can only roll back
 
@@ -170,6 +174,27 @@ class StandInCore(Core):
         raise self._fail(Refused(f"{', '.join(statements)}: assent.testing has no agent that could execute the "
                                  "statement. Test this code with assent.Client and real daemons, or enlist a "
                                  "connection and execute the statement on that"))
+
+    def _must_queue(self, resource: str, statement: str) -> bool:
+        """A single word counts as a command of Redis."""
+        is_command = statement.isalpha() and resource not in self._resources
+        return is_command or super()._must_queue(resource, statement)
+
+    async def _send_commands(self, commands: list[Command]) -> None:
+        try:
+            for resource in dict.fromkeys(command.resource for command in commands):
+                self._resources[self._check_new(encode("the resource", resource))] = None
+        except Error as cause:
+            self.veto(f"rolled back: {cause}")
+        self._commands = commands
+
+    async def _run_commands(self) -> None:
+        """Like the real ones, they follow the databases' commits."""
+        commands, self._commands = self._commands, []
+        self._ledger.redis_commands += [(c.resource, c.name, c.arguments) for c in commands if c.name]
+        for command in commands:
+            if command.run_directly and inspect.isawaitable(result := command.run_directly()):
+                await result
 
     def _export(self, resource: bytes) -> str:
         self._check_failure()
@@ -233,6 +258,8 @@ class StandInCore(Core):
         self._is_left_to_framework = self.is_committed and bool(self._managed)
         took_us = round((time.monotonic() - start) * 1e6)
         self._ledger.count(_COUNTERS.get(type(self.verdict), "aborted"), took_us)
+        if _outcomes[self._key] is Outcome.COMMITTED and not self._managed:
+            await self._run_commands()
 
     async def _collect_votes(self) -> Error | None:
         if self._failure:
@@ -283,6 +310,11 @@ class StandInCore(Core):
     async def leave(self, exception: BaseException | None) -> None:
         if self._is_left_to_framework and not self.is_committed:  # Its own commit has failed.
             _outcomes[self._key] = Outcome.ABORTED if self.is_undone else Outcome.FORGOTTEN
+        if self._is_left_to_framework and self.is_committed:
+            try:
+                await self._run_commands()
+            except Exception as mishap:
+                exception = exception or mishap
         await super().leave(exception)
 
     async def _free(self) -> None:

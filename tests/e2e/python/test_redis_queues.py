@@ -1,0 +1,205 @@
+"""Jobs of RQ and Celery that are queued in Django's atomic(), and run by unchanged workers."""
+
+import contextlib
+import datetime
+import pathlib
+import re
+import signal
+import threading
+
+import assent
+import assent.testing
+import celery
+import django_site
+import jobs_celery
+import kombu
+import psycopg
+import pytest
+import rq
+from assent.django import atomic
+from banks import BANK_A, ROOT, balances, python, wait_until
+from django.db import transaction
+from django.test import override_settings
+from django_site import Account, add, once
+from jobs_celery import app
+from jobs_site import URL, list_keys, send_mail
+from test_redis import enlisted, failing
+from web import running
+
+site = django_site.site
+HERE = pathlib.Path(__file__).parent
+BLOCKS = {f"{page.name}-{number}": block for page in sorted(ROOT.glob("docs/*.md")) for number, block
+          in enumerate(re.findall(r"^```python run\n(.*?)^```", page.read_text(), re.M | re.S), 1)
+          if '"jobs"' in block}
+KILLED = """
+import django_site, jobs_celery, jobs_site, rq
+from assent.django import atomic
+
+with atomic("default") as t:
+    django_site.add("default", 1, account=2)
+    queue = rq.Queue(connection=jobs_site.connect_redis())
+    t.enlist("jobs", pipe := queue.connection.pipeline())
+    queue.enqueue(jobs_site.send_mail, "rq after the kill", 2, pipeline=pipe)
+    t.enlist("jobs", jobs_celery.app)
+    jobs_celery.send_mail.delay("celery after the kill", 2)
+"""
+
+
+def run_rq_worker(*flags):
+    """It ends when the queue is empty."""
+    with running("rq.cli", "worker", "--burst", f"--url={URL}", *flags, directory=HERE) as worker:
+        assert worker.wait() == 0
+
+
+def sent(r):
+    return sorted(each.decode() for each in r.lrange("sent", 0, -1))
+
+
+def schedule(queue, pipe, when, *arguments):
+    job = queue.create_job(send_mail, arguments, status="scheduled")
+    rq.Queue(queue.name, connection=pipe).schedule_job(job, when, pipeline=pipe)
+
+
+@once
+def test_rq(site, r):
+    queue, now = rq.Queue(connection=r), datetime.datetime.now(datetime.UTC)
+    with failing(atomic("default")) as t:
+        add("default", 10)
+        queue.enqueue(send_mail, "rolled back", pipeline=(pipe := enlisted(t, r)))
+        schedule(queue, pipe, now, "rolled back")
+    assert list_keys(r) == []
+    with atomic("default") as t:
+        first = queue.enqueue(send_mail, "first", pipeline=(pipe := enlisted(t, r)))
+        with failing(atomic("default")):
+            queue.enqueue(send_mail, "savepoint", pipeline=pipe)
+            queue.enqueue_in(datetime.timedelta(0), send_mail, "savepoint", pipeline=pipe)
+        queue.enqueue(send_mail, "options", pipeline=pipe, ttl=3600, at_front=True, retry=rq.Retry(2))
+        queue.enqueue_many([queue.prepare_data(send_mail, ["many"])] * 2, pipeline=pipe)
+        queue.enqueue_in(datetime.timedelta(0), send_mail, "enqueue_in", pipeline=pipe)
+        schedule(queue, pipe, now, "scheduled")
+        with pytest.raises(assent.UsageError, match="depends_on"):
+            queue.enqueue(send_mail, "dependent", depends_on=first, pipeline=pipe)
+        add("default", 1)
+        assert list_keys(r) == [b"rq:scheduled:default"]  # enqueue_in() writes that past the pipeline
+    run_rq_worker("--with-scheduler")
+    assert sent(r) == [f"{label} 1001" for label in "enqueue_in first many many options scheduled".split()]
+    assert first.get_status() == "finished"
+
+
+@once
+@pytest.mark.debian_only  # conda-forge has no django-rq.
+@override_settings(RQ_QUEUES={"default": {"URL": URL}})
+def test_django_rq(site, r):
+    import django_rq
+
+    for label in "rolled back", "kept":
+        with contextlib.suppress(LookupError), atomic("default") as t:
+            add("default", 1)
+            queue = django_rq.get_queue()
+            queue.enqueue(send_mail, label, pipeline=enlisted(t, queue.connection))
+            if label != "kept":
+                raise LookupError
+    with atomic("default") as t:
+        django_rq.get_queue(autocommit=False).enqueue(send_mail, "put off", pipeline=enlisted(t, r))
+    with pytest.raises(assent.UsageError, match="autocommit=True"):
+        django_rq.thread_queue.commit()
+    run_rq_worker()
+    assert sent(r) == ["kept 1001"]
+
+
+@once
+def test_celery_and_a_killed_application(site, r):
+    task = jobs_celery.send_mail
+    python("-c", KILLED, cwd=HERE, status=-signal.SIGKILL, ASSENT_CRASH="client.decided=kill")
+    wait_until(lambda: r.llen("celery"))
+    with failing(atomic("default")) as t:
+        t.enlist("jobs", app)
+        add("default", 10)
+        task.delay("rolled back")
+    with atomic("default") as t:
+        t.enlist("jobs", app)
+        result = task.delay("delay")
+        with failing(atomic("default")):
+            task.delay("savepoint")
+        task.apply_async(["countdown"], countdown=0.01)
+        task.apply_async(["priority"], priority=9)
+        app.send_task("send_mail", ["by name"])
+        (task.si("chain") | task.si("chain")).delay()
+        celery.chord([task.si("chord"), task.si("chord")], task.si("chord"), app=app).delay()
+        add("default", 1)
+        assert sum(map(r.llen, ["celery", "celery\x06\x169"])) == 1  # the second is for priority 9
+    labels = ["by name", *"chain chain chord chord chord countdown delay priority".split()]
+    expected = sorted(f"{label} 1001" for label in [*labels, "celery after the kill", "rq after the kill"])
+    with running("celery", "--app=jobs_celery", "worker", "--pool=solo", "--without-mingle", "--without-gossip",
+                 "--without-heartbeat", directory=HERE):
+        run_rq_worker()
+        wait_until(lambda: len(sent(r)) >= len(expected))
+        assert result.get(timeout=120) is None
+    assert sent(r) == expected
+
+
+def test_celerys_routing_and_other_senders(client, r):
+    queues = [kombu.Queue(name, kombu.Exchange("orders", "topic"), "order.#") for name in ("one", "two")]
+    settings = {"broker_transport_options": {"global_keyprefix": "shop:"}, "task_queues": queues}
+    with celery.Celery(broker=URL, changes=settings, set_as_current=False) as own:
+        def send():
+            own.send_task("send_mail", exchange="orders", exchange_type="topic", routing_key="order.paid",
+                          queue="one", declare=queues)
+
+        def count():
+            return [r.llen("shop:one"), r.llen("shop:two")]
+
+        with failing(client.transaction()) as t:  # kombu will not write the bindings again.
+            t.enlist("jobs", own)
+            send()
+        with client.transaction() as t:
+            t.enlist("jobs", own)
+            send()
+            assert count() == [0, 0]
+            (thread := threading.Thread(target=send)).start()
+            thread.join()
+            jobs_celery.send_mail.delay("of another application")
+            assert (count(), r.llen("celery")) == ([1, 1], 1)
+        assert count() == [2, 2]
+        send()
+        assert count() == [3, 3]
+
+
+@once
+def test_celery_after_the_transactions_end(site, client, r):
+    with client.transaction() as t:
+        t.enlist("jobs", app)
+        t.rollback()  # as SQLAlchemy does after a failed flush
+        with pytest.raises(assent.UsageError, match="not sent"):
+            jobs_celery.send_mail.delay("refused")
+    jobs_celery.send_mail.delay("after the block")
+    with atomic("default") as t:
+        t.enlist("jobs", app)
+        transaction.on_commit(lambda: jobs_celery.send_mail.delay("from a hook"))
+    assert r.llen("celery") == 2
+
+
+def test_another_broker_serves_only_in_tests(client):
+    with celery.Celery(broker="memory://", set_as_current=False) as own, own.connection() as broker:
+        with pytest.raises(assent.UsageError, match="broker is memory"), client.transaction() as t:
+            t.enlist("jobs", own)
+            own.send_task("refused")
+        for name in "dropped", "kept":
+            with assent.testing.Client().transaction() as t:
+                t.enlist("jobs", own)
+                own.send_task(name)
+                if name == "dropped":
+                    t.rollback()
+        with broker.SimpleQueue("celery", no_ack=True) as queue:
+            assert (queue.get_nowait().headers["task"], queue.qsize()) == ("kept", 0)
+
+
+@once
+@pytest.mark.parametrize("block", BLOCKS)
+def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block):
+    task = jobs_celery.send_mail if '"jobs", app' in BLOCKS[block] else send_mail
+    with psycopg.connect(BANK_A) as conn:
+        exec(BLOCKS[block], dict(assent=assent, client=client, conn_a=conn, r=r, app=app, send_mail=task, rq=rq,
+                                 atomic=atomic, account=Account(1, 990), queue=rq.Queue(connection=r),
+                                 when=datetime.datetime.now(datetime.UTC)))
+    assert balances()[0] == 990 and [key for key in list_keys(r) if not key.startswith(b"_kombu")]
