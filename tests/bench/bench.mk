@@ -19,12 +19,13 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
-                    bench_locks round_trips scrape_cost bench_mysql)
+                    bench_locks round_trips scrape_cost bench_mysql bench_redis)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
 $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
 $(B)/tests/bench/bench_mysql: $(call obj,tests/bench/mysql_transfer.c $(patsubst %,libtx/txbench/bench_%.c,cpu journal peer table))
+$(B)/tests/bench/bench_redis: $(call obj,$(patsubst %,libtx/txbench/bench_%.c,cpu table))
 
 # Measurements with txbench
 
@@ -58,6 +59,8 @@ bench-python: deps ## each Python driver beside hand-written two-phase commit in
 bench-mysql: deps ## a transfer between PostgreSQL and MySQL, beside hand-written XA and Bitronix
 	@tests/tools/install-deps peers && tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) >&2
 	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/bench_mysql) $(BENCH_ARGS)
+bench-redis: deps ## a row and a job, beside "commit, then push" and an outbox table
+	@$(call released,bench/bench_redis) $(BENCH_ARGS)
 bench-locks: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
 bench-locks: deps ## named locks beside etcd's
 	@tests/bench/etcd --fetch && $(call released,bench/bench_locks) $(BENCH_ARGS)
