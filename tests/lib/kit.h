@@ -162,6 +162,8 @@ struct world_process *kit_start_patient(struct kit *k, const char *env);
 void kit_await_crash(struct world_process *p, const char *point);
 /* Reads the client's reports into `account` until the client exits or the timeout passes. */
 void kit_hear(struct world_process *client, struct kit_account *account, unsigned timeout_ms);
+/* Waits for the outcome. An unprepared transaction stays pending while its client could still commit it. */
+enum tx_outcome kit_await_outcome(tx_client *client, const char *id);
 /* Runs kit_assert_sound(), then asserts that the client's results, the databases and the coordinator's current
  * answers all agree. */
 void kit_assert_results(struct kit *k, const struct kit_account *account);

@@ -340,8 +340,7 @@ static bool is_decided(void *arg)
     return q->outcome != TX_OUTCOME_PENDING;
 }
 
-/* Waits for the outcome. An unprepared transaction stays pending while its client could still commit it. */
-static enum tx_outcome ask_outcome(tx_client *client, const char *id)
+enum tx_outcome kit_await_outcome(tx_client *client, const char *id)
 {
     struct question q = {.client = client, .id = id};
 
@@ -381,11 +380,11 @@ void kit_assert_results(struct kit *k, const struct kit_account *account)
 
         if (strcmp(t->id, "-") == 0)
             continue;
-        first = ask_outcome(client, t->id);
+        first = kit_await_outcome(client, t->id);
         check_reported(t, strstr(receipts, t->id) != NULL, first);
         if (journal != NULL && stock_committed(journal, t->id) != (strstr(receipts, t->id) != NULL))
             fail_msg("%s is in the service's journal or in the banks, not in both", t->id);
-        again = ask_outcome(client, t->id);
+        again = kit_await_outcome(client, t->id);
         /* The nodes do not all forget an outcome at the same time. */
         if (again != first && again != TX_OUTCOME_FORGOTTEN && first != TX_OUTCOME_FORGOTTEN)
             fail_msg("%s has two outcomes: %d and %d", t->id, first, again);
