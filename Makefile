@@ -275,7 +275,7 @@ make clean            remove build/
 
 docs/contributing.md describes the longer checks:
   test-python test-python-newest test-upgrade test-postgresql test-mysql
-  test-page test-monitoring test-chart test-deb test-image
+  test-valkey test-page test-monitoring test-chart test-deb test-image
   test-kubernetes test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score

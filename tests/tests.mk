@@ -118,9 +118,10 @@ $(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/all.a ; 
 $(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c)) $(B)/tests/all.a ; $(link_harness)
 
 # The demonstration lets an application die between its PREPAREs, so it runs the build that has crash points.
-demo: deps
+demo:
+	@tests/tools/install-deps demo
 	@$(call build,test,demo/demo) && tests/tools/in-temporary build/test/tests/demo/demo
-run: deps ; @$(call released,demo/demo) --run
+run: ; @tests/tools/install-deps demo && $(call released,demo/demo) --run
 
 # Random faults under load: make soak MINUTES=10 SEED=1. More options: build/test/tests/soak/soak --help.
 # WITH_MYSQL=1 makes one of the three servers MySQL, as `make test-mysql` installs it.

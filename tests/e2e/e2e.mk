@@ -43,6 +43,19 @@ test-mysql: build-mysql
 	  $(abspath $(NEWEST))/bin/python "$(MYSQL_PYTEST_ARGS)" "$(MYSQL_DEBIAN_PYTEST_ARGS)" \
 	  $(MYSQL_TESTS:%='build/test/tests/e2e/test_%')
 
+# Valkey
+
+# Runs the programs in tests/e2e/redis with Valkey in Redis's place. The server comes from conda-forge, and is installed in
+# VALKEY_PREFIX once.
+VALKEY ?= 9
+VALKEY_PREFIX ?= build/valkey-$(VALKEY)
+VALKEY_PROGRAMS := $(patsubst tests/e2e/redis/%.c,build/test/tests/e2e/%,$(wildcard tests/e2e/redis/test_*.c))
+build-valkey: deps
+	@tests/tools/install-deps valkey $(VALKEY) $(abspath $(VALKEY_PREFIX))
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(VALKEY_PROGRAMS)
+test-valkey: build-valkey
+	@tests/tools/in-temporary tests/tools/run-valkey build/test/log-valkey $(VALKEY_PREFIX) $(VALKEY_PROGRAMS)
+
 # Upgrades
 
 # Tests this version against each release: a rolling upgrade and downgrade, and the state that each leaves
@@ -132,6 +145,6 @@ test-image: deps
 
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
-.PHONY: test-kubernetes
+.PHONY: test-kubernetes build-valkey test-valkey
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image
