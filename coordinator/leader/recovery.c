@@ -203,9 +203,14 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     tasks_add(ld, &discovered->task);
 }
 
-/* The operator chose for the server that has the branch. Other agents may reach the right server. */
+/* The operator chose for the server that has the branch. Other agents may reach the right server. A commit that
+ * must wait for another branch follows a later scan. */
 static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
 {
+    enum commit_turn turn = resources_commit_turn(ld, discovered->key.resource);
+
+    if (discovered->choice == VERDICT_COMMIT && recovery_awaited(ld, &discovered->key.id, NULL, turn) != NULL)
+        return;
     recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK,
                       FOR_NAMED);
 }
