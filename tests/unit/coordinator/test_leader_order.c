@@ -230,6 +230,33 @@ static void test_it_waits_if_the_operator_missed_it(void **state)
     assert_true(was_sent(TASK_COMMIT, JOBS));
 }
 
+/* Both servers have gone back in time, and the ledger has dropped the transaction. */
+static void test_an_operators_commit_of_a_forgotten_transaction_keeps_the_order(void **state)
+{
+    struct buf entry;
+
+    (void)state;
+    (void)kit_beat(k, WIRE_HEARTBEAT, &(struct range){1, 1}, NULL);
+    pass(GRACE_MS);
+    buf_init(&entry);
+    record_begin(&entry);
+    for (int i = 0; i < 2; i++)
+        record_append(&entry, &(struct record){.type = RECORD_POSITION,
+                                               .position = {.resource = resources[i].name,
+                                                            .text = "first",
+                                                            .problem = "it is behind"}});
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), TX_OK);
+    buf_release(&entry);
+    report(1, JOBS, REPORT_FOUND);
+    report(1, SHOP, REPORT_FOUND);
+    force_commit();
+    assert_true(was_sent(TASK_COMMIT, SHOP));
+    assert_false(was_sent(TASK_COMMIT, JOBS));
+    report(1, SHOP, REPORT_COMMITTED);
+    report(1, JOBS, REPORT_FOUND);
+    assert_true(was_sent(TASK_COMMIT, JOBS));
+}
+
 /* While it waits */
 
 static void check_next(void *arg, const struct leader_transaction *t)
@@ -320,6 +347,7 @@ int main(void)
         TEST(test_an_operators_commit_keeps_the_order),
         TEST(test_it_waits_for_a_branch_that_the_operator_missed),
         TEST(test_it_waits_if_the_operator_missed_it),
+        TEST(test_an_operators_commit_of_a_forgotten_transaction_keeps_the_order),
         TEST(test_operators_are_pointed_to_the_cause),
         TEST(test_one_outage_does_not_use_up_the_quota_of_redis),
     };
