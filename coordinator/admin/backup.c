@@ -160,7 +160,8 @@ static bool await_member(void *arg, const struct ledger_resource *r)
 {
     struct admin_request *rq = arg;
 
-    return point_leaves_out(rq->question, r->name) || admin_await_agent(rq, r->name, &rq->error) == TX_OK;
+    return point_skips_kind(r->kind) || point_leaves_out(rq->question, r->name) ||
+           admin_await_agent(rq, r->name, &rq->error) == TX_OK;
 }
 
 /* ◆ Starts an attempt at a restore point or snapshot under a unique name, its target. Targets are never reused:

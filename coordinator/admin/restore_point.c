@@ -33,7 +33,8 @@ struct point {
     struct point_request request;
     char target[NAME_LIMIT + 1];
     enum point_step step;
-    bool is_partial; /* a resource is left out */
+    bool is_partial; /* a restore could split a transaction among resources that are left out */
+    unsigned n_redis;
     unsigned limit_ms;
     uint64_t pause_id; /* the running commit pause; 0 if there is none */
     uint64_t begun_ms, pause_ms, index;
@@ -344,11 +345,36 @@ bool point_leaves_out(const cJSON *question, const char *resource)
     return false;
 }
 
+bool point_skips_kind(const char *kind)
+{
+    return kind != NULL && strcmp(kind, KIND_REDIS) == 0;
+}
+
+/* ◆ One Redis resource does not make the point partial. Rolling back its later branches splits nothing,
+ * because the other branches of those transactions were in the restored databases. */
+static void point_skip_redis(struct point *p, const char *resource)
+{
+    cJSON *list = cJSON_GetObjectItem(p->request.answer, "skipped"), *o = cJSON_CreateObject();
+
+    p->is_partial = ++p->n_redis > 1 || p->is_partial;
+    cJSON_AddStringToObject(o, "resource", resource);
+    cJSON_AddStringToObject(o, "reason",
+                            p->step == POINT_CHECK ? "Redis has no restore points, so a restore keeps its keys "
+                                                     "and jobs as they are"
+                                                   : "Redis has no snapshots");
+    if (!cJSON_AddItemToArray(list != NULL ? list : cJSON_AddArrayToObject(p->request.answer, "skipped"), o))
+        cJSON_Delete(o);
+}
+
 static bool point_consider(void *arg, const struct leader_resource *r)
 {
     struct point *p = arg;
     struct point_member *m;
 
+    if (point_skips_kind(r->kind)) {
+        point_skip_redis(p, r->name);
+        return true;
+    }
     if (point_leaves_out(p->request.question, r->name)) {
         p->is_partial = true;
         return true;
@@ -373,7 +399,10 @@ static void point_gather(struct point *p, uint64_t now)
         }
     }
     if (p->n == 0)
-        point_fail(p, TX_EREFUSED, "no resource takes part; see txadmin resources");
+        point_fail(p, TX_EREFUSED,
+                   p->n_redis > 0 ? "no resource takes part, because Redis has no restore points or snapshots; "
+                                    "see txadmin resources"
+                                  : "no resource takes part; see txadmin resources");
 }
 
 void point_begin(struct point **list, struct leader *ld, uint64_t now, const struct point_request *request)

@@ -23,7 +23,7 @@ struct point_request {
     const char *target;    /* the attempt's unique name; borrowed during point_begin(), like `question` */
     const cJSON *question; /* txadmin's JSON; its "max_pause_ms" limits the pause of commits */
     /* Receives "target", "pause_ms" and "resources". After a failure it receives "problems" instead, a list of
-     * {resource, problem}. */
+     * {resource, problem}. If there are Redis resources, "skipped" lists them as {resource, reason}. */
     cJSON *answer;
     /* Called once, perhaps from inside point_begin(). `backup` is a restore point's ledger; the callee may take
      * its memory. */
@@ -37,5 +37,7 @@ void point_begin(struct point **list, struct leader *ld, uint64_t now, const str
 void point_free_all(struct point **list);
 /* Returns whether the question lists the resource under "without". */
 bool point_leaves_out(const cJSON *question, const char *resource);
+/* Returns whether resources of this kind are always left out. `kind` may be NULL. */
+bool point_skips_kind(const char *kind);
 
 #endif

@@ -74,10 +74,16 @@ static void forget_oldest_ended(struct leader *ld)
 /* A misspelled resource name must fail: the pause would not cover that database. */
 static int check_request(const struct leader *ld, const struct wire_pause *m, struct tx_error *e)
 {
-    for (size_t i = 0; i < m->n_resources; i++)
-        if (ledger_get_resource(ld->ledger, m->resources[i]) == NULL)
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct ledger_resource *r = ledger_get_resource(ld->ledger, m->resources[i]);
+
+        if (r == NULL)
             return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
                            m->resources[i]);
+        if (strcmp(r->kind, KIND_REDIS) == 0)
+            return err_set(e, TX_EINVAL, "%s is a Redis resource, and Redis has no snapshots; leave it out",
+                           r->name);
+    }
     if (ld->pauses.n_of_clients >= CLIENT_PAUSE_LIMIT)
         return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",
                        CLIENT_PAUSE_LIMIT);

@@ -16,6 +16,7 @@
 #include "coordinator/txadmin/table.h"
 #include "libtx/client/servers.h"
 #include "libtx/libtx.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
@@ -244,7 +245,7 @@ static const char *created_text(const cJSON *point)
 static const char *without_text(const cJSON *point)
 {
     static char text[4 * TEXT_LIMIT];
-    const cJSON *name;
+    const cJSON *name, *skipped;
 
     text[0] = '\0';
     cJSON_ArrayForEach(name, cJSON_GetObjectItem(point, "without"))
@@ -253,6 +254,13 @@ static const char *without_text(const cJSON *point)
 
         snprintf(text + at, sizeof text - at, "%s%s", at > 0 ? "," : "",
                  cJSON_IsString(name) ? name->valuestring : "?");
+    }
+    cJSON_ArrayForEach(skipped, cJSON_GetObjectItem(point, "skipped"))
+    {
+        size_t at = strlen(text);
+
+        if (!grant_has(text, json_text(skipped, "resource")))
+            snprintf(text + at, sizeof text - at, "%s%s", at > 0 ? "," : "", json_text(skipped, "resource"));
     }
     return or_dash(text);
 }
@@ -293,6 +301,10 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
     cJSON_ArrayForEach(r, cJSON_GetObjectItem(point, "resources"))
     {
         position_print(point, r);
+    }
+    cJSON_ArrayForEach(r, cJSON_GetObjectItem(point, "skipped"))
+    {
+        printf("\n%s: left out. %s\n", json_text(r, "resource"), json_text(r, "reason"));
     }
     cJSON_Delete(point);
     return EXIT_DONE;

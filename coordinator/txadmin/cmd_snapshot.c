@@ -298,6 +298,17 @@ static void snapshot_take_signals(sigset_t *signals)
     alarm(RENEW_S);
 }
 
+/* Writes to standard error, because the operator's program may write a dump to standard output. */
+static void snapshot_report_skipped(const cJSON *answer)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, cJSON_GetObjectItem(answer, "skipped"))
+    {
+        complain("%s is left out: %s", json_text(r, "resource"), json_text(r, "reason"));
+    }
+}
+
 enum exit_status cmd_snapshot(const struct arguments *a)
 {
     struct open_snapshot s = {.arguments = *a};
@@ -310,6 +321,8 @@ enum exit_status cmd_snapshot(const struct arguments *a)
     status = points_ask(a, "snapshot_open", "snapshot", &s.answer);
     if (status != EXIT_DONE)
         return status;
+    if (!a->json)
+        snapshot_report_skipped(s.answer);
     s.arguments.json = false;
     snapshot_take_signals(&s.signals);
     status = a->program != NULL ? snapshot_run_all(&s) : snapshot_offer(&s, a->json);

@@ -423,7 +423,9 @@ static void inspect_restore_point(struct agent *a, const struct txid *id, struct
     if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
         inspect_reply(a, id, r->name, NULL, "not a step and a target");
     } else if (r->ops->restore_point == NULL) {
-        inspect_reply(a, id, r->name, NULL, "a service has no restore points or snapshots");
+        inspect_reply(a, id, r->name, NULL,
+                      strcmp(r->ops->kind, KIND_REDIS) == 0 ? "Redis has no restore points or snapshots"
+                                                            : "a service has no restore points or snapshots");
     } else if ((q = inspection_new(a, id, r)) != NULL) {
         snprintf(q->target, sizeof q->target, "%s", target);
         r->ops->restore_point(r->rm, step, target, inspect_done, q);
