@@ -376,6 +376,7 @@ struct doctor_names {
 static void check_agent(const struct leader_resource *r, cJSON *findings)
 {
     char start[192 + NAME_LIMIT], declare[64 + NAME_LIMIT], test[192 + NAME_LIMIT];
+    char fix[96 + NAME_LIMIT];
 
     snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove %s",
              leader_server_of(r->kind), r->name);
@@ -384,6 +385,7 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
              "txadmin resource test %s says what to do, such as correcting a setting, the password file "
              "(password_file or passfile) or TLS certificates. The agent keeps retrying",
              r->name);
+    snprintf(fix, sizeof fix, "txadmin resource test %s says what to do. The agent keeps retrying", r->name);
     if (r->denied != NULL)
         add_finding(findings, r->up ? "warning" : "error", "key",
                     "add it to the agent's key (txadmin key add NAME agent KEY RESOURCE, with NAME and "
@@ -400,6 +402,9 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
     else if (!r->alive)
         add_finding(findings, "error", "agent", start, "its agent %s has been silent for %" PRIu64 " s",
                     r->agent, r->heard_ms / 1000);
+    else if (!r->up && r->kind != NULL && strcmp(r->kind, KIND_REDIS) == 0) /* it may be reachable, but unfit */
+        add_finding(findings, "error", "agent", fix, "its agent %s cannot use it: %s", r->agent,
+                    r->error != NULL ? r->error : "no reason given");
     else if (!r->up)
         add_finding(findings, "error", "agent", test, "its agent %s cannot reach it: %s", r->agent,
                     r->error != NULL ? r->error : "no reason given");

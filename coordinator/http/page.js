@@ -204,6 +204,8 @@ const detailTables = (t) => [
   }),
   t.incomplete && note('It may have more branches: one that was never prepared can vanish without a trace.'),
   table('Locks', t.locks, { Resource: (l) => l.resource, Type: (l) => l.type, Object: (l) => l.relation, Mode: (l) => l.mode }),
+  table('Redis commands', findings(t.branches, 'commands'), { Resource: (c) => c.resource, Command: (c) => c.command, Key: (c) => code(c.key) }),
+  t.branches.some((b) => b.inspection?.command_count > b.inspection?.commands?.length) && note('Only the first commands of a branch are listed.'),
   table('What the agents know', t.witnesses, {
     Resource: (w) => w.resource, Begun: (w) => w.trace?.begun?.toString(), Prepared: (w) => w.trace?.prepared?.toString(),
     Committed: (w) => w.trace?.committed?.toString(), Told: (w) => w.trace?.told, Problem: (w) => w.unanswered,

@@ -184,6 +184,30 @@ static void print_uncertain_blocking(const cJSON *branches)
     }
 }
 
+/* Prints the commands of one Redis branch. The agent reports their keys, but not their values. */
+static void print_commands(const cJSON *branch)
+{
+    const cJSON *inspection = json_member(branch, "inspection"),
+                *commands = json_member(inspection, "commands"), *c;
+    int shown = cJSON_GetArraySize(commands);
+    struct table table;
+
+    if (shown == 0)
+        return;
+    printf("\nBranch %" PRIu64 " in %s holds no locks and blocks nobody. Its commit runs:\n",
+           number_of(branch, "branch"), json_text(branch, "resource"));
+    table_init(&table, "COMMAND|KEY");
+    cJSON_ArrayForEach(c, commands)
+    {
+        table_add(&table, json_text(c, "command"));
+        table_add(&table, json_text(c, "key"));
+    }
+    table_print(&table);
+    if (number_of(inspection, "command_count") > (uint64_t)shown)
+        printf("(only the first %d of %" PRIu64 " commands are listed)\n", shown,
+               number_of(inspection, "command_count"));
+}
+
 static void add_numbers(struct table *table, const cJSON *numbers)
 {
     const cJSON *number;
@@ -231,7 +255,7 @@ static void print_advice(const cJSON *advice)
 
 void show_print(const cJSON *transaction)
 {
-    const cJSON *branches = json_member(transaction, "branches");
+    const cJSON *branches = json_member(transaction, "branches"), *b;
 
     print_head(transaction);
     print_branches(branches);
@@ -239,6 +263,10 @@ void show_print(const cJSON *transaction)
     print_locks(branches);
     print_blocked(branches);
     print_uncertain_blocking(branches);
+    cJSON_ArrayForEach(b, branches)
+    {
+        print_commands(b);
+    }
     print_witnesses(json_member(transaction, "witnesses"));
     if (*json_text(transaction, "next") != '\0')
         printf("\nNext: %s\n", json_text(transaction, "next"));

@@ -76,6 +76,12 @@ static const struct redis_command *redis_find_command(const char *name)
     return NULL;
 }
 
+void redis_name_commands(char *out, size_t size)
+{
+    for (size_t i = 0, n = 0; i < sizeof redis_commands / sizeof *redis_commands && n < size; i++)
+        n += (size_t)snprintf(out + n, size - n, "%s ", redis_commands[i].name);
+}
+
 static int redis_check_arity(const struct redis_command *c, int n, struct tx_error *e)
 {
     if (n > REDIS_ARGUMENT_LIMIT)

@@ -55,5 +55,8 @@ const struct rm_ops rm_redis_ops = {
     .status = redis_status,
     .list = redis_list,
     .committed = redis_committed,
+    .inspect = redis_inspect,
+    .diagnose = redis_diagnose,
+    .check_setup = redis_check_setup,
     .lineage = redis_check_lineage,
 };

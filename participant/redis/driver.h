@@ -8,6 +8,7 @@
  *   branch.c       running branches, which exist only in the agent's memory
  *   prepared.c     finishing and listing prepared branches
  *   lineage.c      whether the server has the resource's commits
+ *   inspect.c, diagnose.c, check.c   txadmin show, doctor and resource test
  *   scripts.c      sends the Lua scripts; common.lua describes the keys
  *
  * Redis cannot prepare, so a branch is a list of commands that is stored first and applied later. Each change
@@ -144,7 +145,8 @@ const char *redis_info_field(const char *info, const char *name, char *out, size
 
 /* Scripts: scripts.c. Each file describes its arguments and its reply. */
 
-extern const char redis_check_lua[], redis_prepare_lua[], redis_finish_lua[], redis_read_lua[];
+extern const char redis_check_lua[], redis_prepare_lua[], redis_finish_lua[], redis_read_lua[],
+    redis_inspect_lua[], redis_diagnose_lua[];
 
 /* Returns the words that run a script on this resource's keys. The caller adds the arguments. */
 struct redis_words redis_script(const struct redis_rm *rm, const char *script);
@@ -163,6 +165,9 @@ void redis_make_token(char out[REDIS_TOKEN_SIZE]);
  */
 int redis_put_statement(struct redis_words *w, unsigned db, const struct rm_statement *s, unsigned *n_commands,
                         struct tx_error *e);
+
+/* Writes the names of all commands, each followed by a blank. */
+void redis_name_commands(char *out, size_t size);
 
 /* The operations of rm.h: branch.c */
 
@@ -193,5 +198,12 @@ bool redis_is_applied(const char *state);
 /* lineage.c */
 
 void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+
+/* inspect.c, diagnose.c, check.c */
+
+void redis_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+/* With a NULL `prefix`, it leaves out the findings about prepared branches. */
+void redis_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
+void redis_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
 #endif

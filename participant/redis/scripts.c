@@ -24,6 +24,8 @@ REDIS_SCRIPT("check", "no-cluster,allow-oom");
 REDIS_SCRIPT("prepare", "no-cluster");
 REDIS_SCRIPT("finish", "no-cluster,allow-oom");
 REDIS_SCRIPT("read", "no-cluster,no-writes");
+REDIS_SCRIPT("inspect", "no-cluster,no-writes");
+REDIS_SCRIPT("diagnose", "no-cluster,no-writes");
 
 struct redis_words redis_script(const struct redis_rm *rm, const char *script)
 {

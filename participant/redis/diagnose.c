@@ -1,0 +1,130 @@
+/* diagnose: a Redis resource's problems, for txadmin doctor; see driver.h. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/redis/driver.h"
+#include "participant/redis/rights.h"
+#include "participant/rm/report.h"
+
+#define REDIS_DURABLE_SETTINGS \
+    "appendonly yes, appendfsync always, no-appendfsync-on-rewrite no and maxmemory-policy noeviction"
+
+enum { REDIS_FINDING_SIZE = 2048, REDIS_FULL_PERCENT = 90 };
+
+/* The elements of the script's reply */
+enum { DIAGNOSED_INFO, DIAGNOSED_SCRIPT_RIGHTS, DIAGNOSED_BRANCH_RIGHTS, DIAGNOSED_OLD, DIAGNOSED_FOREIGN };
+
+struct redis_diagnosis {
+    const struct redis_rm *rm;
+    bool lists_branches;
+    rm_json_cb done;
+    void *arg;
+};
+
+/* The agent names only the first problem that it finds, so the remedy for a setting lists them all. */
+static const struct rm_remedy redis_remedies[] = {
+    {"hides its setting", "check that the server has " REDIS_DURABLE_SETTINGS
+                          ". Then add assume_durable=yes (txadmin resource alter)"},
+    {"CONFIG SET",
+     "the server needs " REDIS_DURABLE_SETTINGS ". Use CONFIG SET for each, and then CONFIG REWRITE"},
+    {"ACL", "run txadmin setup for this resource, or give the user the ACL rules in redis.md"},
+    {"password", "put the user's password into the agent's password_file. If the server has restarted, check "
+                 "that it still has the user: ACL SETUSER lasts only with ACL SAVE or CONFIG REWRITE"},
+    {"connect", "start the server, or correct the settings (txadmin resource alter)"},
+    {"", "correct that in the server, or name another server (txadmin resource alter)"},
+};
+
+static void redis_report_durability(cJSON *answer, const struct redis_settings *s)
+{
+    if (s->assume_durable)
+        rm_report_finding(answer, "warning", "forced log",
+                          "assume_durable=yes: the agent trusts the settings that the server hides",
+                          "make sure that the server keeps " REDIS_DURABLE_SETTINGS
+                          ". If the user may run CONFIG GET, "
+                          "remove assume_durable (txadmin resource alter)");
+    else
+        rm_report_finding(answer, "ok", "forced log",
+                          "prepared branches are forced to the disk, and never evicted", NULL);
+}
+
+static void redis_report_rights(cJSON *answer, const struct redis_settings *s, const redisReply *reply)
+{
+    const char *needed = redis_text_at(reply, DIAGNOSED_SCRIPT_RIGHTS);
+    const char *missing = *needed != '\0' ? needed : redis_text_at(reply, DIAGNOSED_BRANCH_RIGHTS);
+    char text[REDIS_FINDING_SIZE], remedy[REDIS_FINDING_SIZE];
+
+    if (*missing == '\0') {
+        rm_report_finding(answer, "ok", "rights",
+                          "the user may run every command; your keys' permissions are not checked", NULL);
+        return;
+    }
+    snprintf(
+        text, sizeof text, "user \"%.100s\" lacks %s, so %s", s->user != NULL ? s->user : "default", missing,
+        *needed != '\0' ? "the agent's scripts can fail" : "transactions with these commands are rolled back");
+    snprintf(remedy, sizeof remedy, "add these rules%s with ACL SETUSER, then run ACL SAVE or CONFIG REWRITE",
+             strstr(missing, "+publish") != NULL ? ", and &* for all channels," : "");
+    rm_report_finding(answer, *needed != '\0' ? "error" : "warning", "rights", text, remedy);
+}
+
+static void redis_report_memory(cJSON *answer, const char *info)
+{
+    char field[32], text[REDIS_FINDING_SIZE];
+    double used = strtod(redis_info_field(info, "used_memory", field, sizeof field), NULL);
+    double limit = strtod(redis_info_field(info, "maxmemory", field, sizeof field), NULL);
+
+    if (limit <= 0 || 100 * used / limit < REDIS_FULL_PERCENT)
+        return;
+    snprintf(text, sizeof text, "the server uses %.0f%% of maxmemory, and refuses new branches at 100%%",
+             100 * used / limit);
+    rm_report_finding(answer, used >= limit ? "error" : "warning", "memory", text,
+                      "raise maxmemory, or delete keys; check that the workers keep up with their queues");
+}
+
+static void redis_report_branches(cJSON *answer, const redisReply *reply)
+{
+    const char *old = redis_text_at(reply, DIAGNOSED_OLD);
+    char text[REDIS_FINDING_SIZE];
+
+    snprintf(text, sizeof text, "prepared for more than an hour: %s", old);
+    if (*old == '\0')
+        rm_report_old_branches(answer, "", "");
+    else
+        rm_report_finding(answer, "warning", "in doubt", text,
+                          "they block nobody, but their commands have not run; txadmin show <transaction> says "
+                          "what they wait for");
+    rm_report_orphans(answer, redis_text_at(reply, DIAGNOSED_FOREIGN), rm_redis_ops.by_hand);
+}
+
+static void redis_diagnosed(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_diagnosis *d = arg;
+    cJSON *answer = cJSON_CreateObject();
+
+    if (error != NULL) {
+        rm_report_finding(answer, "error", "connection", error, rm_report_find_remedy(error, redis_remedies));
+    } else {
+        rm_report_finding(answer, "ok", "connection", "the server is a primary", NULL);
+        redis_report_durability(answer, &d->rm->settings);
+        redis_report_rights(answer, &d->rm->settings, reply);
+        redis_report_memory(answer, redis_text_at(reply, DIAGNOSED_INFO));
+        rm_report_finding(answer, "ok", "restore points", "restore points and snapshots leave Redis out", NULL);
+        if (d->lists_branches)
+            redis_report_branches(answer, reply);
+    }
+    rm_report_send(answer, "out of memory", d->done, d->arg);
+    free(d);
+}
+
+void redis_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
+{
+    struct redis_diagnosis *d = memory_require(1, sizeof *d, "a diagnosis");
+    char commands[REDIS_FINDING_SIZE];
+
+    *d = (struct redis_diagnosis){redis_rm_of(rm), prefix != NULL, done, arg};
+    redis_name_commands(commands, sizeof commands);
+    redis_run(redis_rm_of(rm), REDIS_FIT_SERVER, redis_diagnose_lua,
+              (const char *[]){prefix != NULL ? prefix : "", REDIS_SCRIPT_RIGHTS, commands, NULL},
+              redis_diagnosed, d);
+}

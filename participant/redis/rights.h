@@ -1,0 +1,19 @@
+/* rights: the ACL rules of the agent's user. txadmin setup grants them, and txadmin doctor checks them. */
+#ifndef ASSENT_PARTICIPANT_REDIS_RIGHTS_H
+#define ASSENT_PARTICIPANT_REDIS_RIGHTS_H
+
+/* What the connection and the scripts need, whatever a branch contains. */
+#define REDIS_SCRIPT_RIGHTS                                                                                  \
+    "+eval +info +time +hget +hmget +hgetall +hset +hdel +lindex +lpop +rpush +del +type +get +strlen +set " \
+    "+sadd "                                                                                                 \
+    "+zadd +zscore +hexists +hstrlen +xadd +xsetid +xinfo|stream"
+
+/* The other commands that a branch may contain; see commands.c. */
+#define REDIS_BRANCH_RIGHTS                                                                                    \
+    "+lpush +lpushx +rpushx +lrem +ltrim +xdel +xtrim +srem +zincrby +zrem +zremrangebylex +zremrangebyrank "  \
+    "+zremrangebyscore +hmset +hsetnx +hincrby +hincrbyfloat +setnx +setex +psetex +mset +append +incr +decr " \
+    "+incrby +decrby +incrbyfloat +expire +pexpire +expireat +pexpireat +persist +unlink +publish"
+
+#define REDIS_RIGHTS "~* &* +select +config|get " REDIS_SCRIPT_RIGHTS " " REDIS_BRANCH_RIGHTS
+
+#endif
