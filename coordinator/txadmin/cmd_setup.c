@@ -28,7 +28,8 @@ static int create_node(struct setup *s, struct tx_error *e)
     if (rc == TX_OK)
         rc = setup_read_plan(s, e);
     for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
-        rc = setup_prepare_database(s, &s->databases[i], e);
+        rc = (setup_is_redis(&s->databases[i]) ? setup_prepare_redis
+                                               : setup_prepare_database)(s, &s->databases[i], e);
     setup_forget_logins();
     if (rc == TX_OK)
         rc = setup_create_keys(s, e);
@@ -147,9 +148,11 @@ static void explain_failed_logins(const struct setup *s, const cJSON *answer)
     {
         const char *error = json_text(r, "error");
 
-        if (strstr(error, "password authentication failed") != NULL || strstr(error, "(using password") != NULL)
+        if (strstr(error, "password authentication failed") != NULL ||
+            strstr(error, "(using password") != NULL ||
+            strstr(error, "refuses the user or the password") != NULL)
             complain("%s: if the agent's role existed before, it has kept its old password. Give it the one in "
-                     "%s/%s.pass, or name your own passfile=FILE",
+                     "%s/%s.pass, or name your own password_file=FILE",
                      json_text(r, "resource"), s->directory, json_text(r, "kind"));
     }
 }
@@ -245,7 +248,7 @@ enum exit_status cmd_setup(const struct arguments *a)
         return setup_failed(a, &e);
     if (!a->setup.print_sql)
         return bring_up_node(&s, a);
-    fprintf(stderr, "Run this SQL. Then start the node: run setup again, with %s.\n",
+    fprintf(stderr, "Run these commands. Then start the node: run setup again, with %s.\n",
             s.is_system ? "no options" : "only --directory");
     return EXIT_DONE;
 }

@@ -8,6 +8,7 @@
 
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/types.h>
 
 #include "coordinator/txadmin/txadmin.h"
@@ -32,11 +33,16 @@ enum {
 struct setup_database {
     char name[NAME_LIMIT + 1];
     char kind[16];
-    const struct mariadb_dialect *dialect; /* NULL for PostgreSQL */
+    const struct mariadb_dialect *dialect; /* NULL for PostgreSQL and Redis */
     char settings[SETUP_TEXT_SIZE];        /* the operator's connection settings, as keyword=value pairs */
     char resolved[3 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
     char password[SETUP_TEXT_SIZE];     /* from the service or the passfile; empty if they have none */
 };
+
+static inline bool setup_is_redis(const struct setup_database *d)
+{
+    return strcmp(d->kind, KIND_REDIS) == 0;
+}
 
 struct setup_owner {
     uid_t uid;
@@ -75,6 +81,8 @@ const char *setup_database_value(const struct setup_database *d, const char *key
 void setup_put_pair(FILE *f, const char *keyword, const char *value);
 /* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
 void setup_put_setting(FILE *f, const char *keyword, const char *value);
+/* Copies the operator's keyword=value pairs into d->settings, and with the agent's user into d->resolved. */
+int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e);
 /* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
 int setup_close_text(FILE *f, size_t size, struct tx_error *e);
 bool setup_is_loopback(const char *host);
@@ -95,6 +103,12 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
 /* Run the script as the administrator. */
 int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
 int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
+
+/* setup_redis.c */
+
+int setup_read_redis(struct setup_database *d, const char *text, struct tx_error *e);
+/* Creates the agent's ACL user and saves it, or prints the commands. */
+int setup_prepare_redis(const struct setup *s, const struct setup_database *d, struct tx_error *e);
 
 /* setup_files.c: the node's directory. `name` is a file in it. */
 
@@ -142,8 +156,9 @@ int setup_find_file(const char *installed, const char *built, const char *name, 
 /* Runs a program from PATH, with `input` as its standard input, or txadmin's own if that is NULL. Fails unless
  * it exits with 0. */
 int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e);
-/* Returns the output of a program from PATH, or NULL if it fails. The caller closes the stream. */
-FILE *setup_capture_program(const char *const *argv);
+/* Returns the output of a program from PATH, or NULL if it fails. The caller closes the stream. `input` is as
+ * for setup_run_program(). */
+FILE *setup_capture_program(const char *const *argv, FILE *input);
 /* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
  * set. */
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);

@@ -1,4 +1,4 @@
-/* setup_conninfo: connection settings as keyword=value pairs, for both kinds of database. See setup.h. */
+/* setup_conninfo: connection settings as keyword=value pairs, for every kind of database. See setup.h. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -70,6 +70,27 @@ int setup_close_text(FILE *f, size_t size, struct tx_error *e)
     return fits ? TX_OK : err_set(e, TX_EINVAL, "the settings are too long");
 }
 
+int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e)
+{
+    char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
+    FILE *f = fmemopen(d->settings, sizeof d->settings, "w");
+    int rc = TX_OK;
+
+    if (f == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    while (rc == TX_OK && text[strspn(text, " \t\n")] != '\0') {
+        if (pair_read(&text, keyword, value))
+            setup_put_setting(f, keyword, value);
+        else
+            rc = err_set(e, TX_EINVAL, "write the settings as keyword=value, as in host=localhost %s",
+                         setup_is_redis(d) ? "port=6379" : "dbname=stock");
+    }
+    if (setup_close_text(f, sizeof d->settings, e) != TX_OK || rc != TX_OK)
+        return e->code;
+    snprintf(d->resolved, sizeof d->resolved, "user=" SETUP_AGENT_ROLE " %s", d->settings);
+    return TX_OK;
+}
+
 bool setup_is_loopback(const char *host)
 {
     return strcmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "::1") == 0;
@@ -95,5 +116,6 @@ void setup_forget_servers(void)
 
 void setup_forget_logins(void)
 {
-    unset_all((const char *const[]){"PGPASSWORD", "PGPASSFILE", "PGSSLCERT", "PGSSLKEY", "MYSQL_PWD", NULL});
+    unset_all((const char *const[]){"PGPASSWORD", "PGPASSFILE", "PGSSLCERT", "PGSSLKEY", "MYSQL_PWD",
+                                    "REDISCLI_AUTH", "VALKEYCLI_AUTH", NULL});
 }

@@ -15,23 +15,11 @@ enum { USUAL_PORT = 3306 };
 
 int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_error *e)
 {
-    char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
-    FILE *f = fmemopen(d->settings, sizeof d->settings, "w");
     struct maria_settings m;
-    int rc = TX_OK;
+    int rc = setup_copy_pairs(d, text, e);
 
-    if (f == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    while (rc == TX_OK && text[strspn(text, " \t\n")] != '\0') {
-        if (pair_read(&text, keyword, value))
-            setup_put_setting(f, keyword, value);
-        else
-            rc =
-                err_set(e, TX_EINVAL, "write the settings as keyword=value, as in host=localhost dbname=stock");
-    }
-    if (setup_close_text(f, sizeof d->settings, e) != TX_OK || rc != TX_OK)
-        return e->code;
-    snprintf(d->resolved, sizeof d->resolved, "user=" SETUP_AGENT_ROLE " %s", d->settings);
+    if (rc != TX_OK)
+        return rc;
     rc = rm_mariadb_settings_parse(&m, d->resolved, e);
     if (rc == TX_OK && m.dbname != NULL && strchr(m.dbname, ',') != NULL)
         rc = err_set(e, TX_EINVAL, "a %s dbname must not contain a comma", d->dialect->name);
@@ -74,7 +62,8 @@ static void read_option_files(struct client_options *c, const char *flag)
 {
     FILE *f =
         setup_capture_program((const char *const[]){"my_print_defaults", "client", "client-server",
-                                                    "client-mariadb", "mysql", "mariadb-client", flag, NULL});
+                                                    "client-mariadb", "mysql", "mariadb-client", flag, NULL},
+                              NULL);
     char line[SETUP_TEXT_SIZE];
 
     if (f == NULL)
@@ -90,7 +79,7 @@ static void read_option_files(struct client_options *c, const char *flag)
 /* Either client can set up either server, but their options differ. `mysql` may be the name of both. */
 static bool find_client(struct client_options *c, const char *name)
 {
-    FILE *f = setup_capture_program((const char *const[]){name, "--no-defaults", "--version", NULL});
+    FILE *f = setup_capture_program((const char *const[]){name, "--no-defaults", "--version", NULL}, NULL);
     char line[SETUP_TEXT_SIZE];
 
     if (f == NULL)

@@ -130,8 +130,14 @@ int setup_open_node(struct setup *s, struct tx_error *e)
 static const char *password_file(const struct setup_database *d)
 {
     if (d->dialect == NULL)
-        return "postgresql.pass";
+        return setup_is_redis(d) ? "redis.pass" : "postgresql.pass";
     return d->dialect == &dialect_mysql ? "mysql.pass" : "mariadb.pass";
+}
+
+/* Whether the file has only the password, unlike libpq's. */
+static bool has_plain_password(const struct setup_database *d)
+{
+    return d->dialect != NULL || setup_is_redis(d);
 }
 
 static int create_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
@@ -143,7 +149,7 @@ static int create_password(const struct setup *s, const struct setup_database *d
     randombytes_buf(bytes, sizeof bytes);
     strcpy(out, PASSWORD_PREFIX);
     sodium_bin2hex(out + strlen(out), SETUP_PASSWORD_SIZE - strlen(out), bytes, sizeof bytes);
-    snprintf(line, sizeof line, "%s%s\n", d->dialect != NULL ? "" : ANY_SERVER, out);
+    snprintf(line, sizeof line, "%s%s\n", has_plain_password(d) ? "" : ANY_SERVER, out);
     return setup_write_file(s, password_file(d), line, 0600, s->agent, e);
 }
 
@@ -155,10 +161,10 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
     if (!setup_has_file(s, password_file(d)))
         return create_password(s, d, out, e);
     read_first_line(s, password_file(d), line);
-    if (sscanf(line, d->dialect != NULL ? "%64[ -~]%c" : ANY_SERVER "%64[^:\\]%c", out, &excess) != 1)
+    if (sscanf(line, has_plain_password(d) ? "%64[ -~]%c" : ANY_SERVER "%64[^:\\]%c", out, &excess) != 1)
         return err_set(e, TX_EINVAL,
                        "%s/%s: the first line must be %sPASSWORD, with up to 64 letters and digits",
-                       s->directory, password_file(d), d->dialect != NULL ? "" : ANY_SERVER);
+                       s->directory, password_file(d), has_plain_password(d) ? "" : ANY_SERVER);
     return TX_OK;
 }
 
@@ -259,7 +265,8 @@ static int configure_database(const struct setup *s, const struct setup_database
         setup_put_pair(f, "user", SETUP_AGENT_ROLE);
     if (setup_database_value(d, "passfile", NULL, value) == NULL &&
         setup_database_value(d, "password_file", NULL, value) == NULL && *d->password == '\0')
-        setup_put_pair(f, "passfile", setup_path(s, password_file(d), path));
+        setup_put_pair(f, setup_is_redis(d) ? "password_file" : "passfile",
+                       setup_path(s, password_file(d), path));
     fclose(f);
     snprintf(key, sizeof key, "resource.%s", d->name);
     return setup_write_setting(s, "txagentd.conf", key, line, e);

@@ -16,7 +16,10 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
     if (secret_within(text))
         return err_set(e, TX_EINVAL,
                        "leave the password out. Setup creates one, or uses your password_file=FILE");
-    rc = d->dialect != NULL ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
+    if (setup_is_redis(d))
+        rc = setup_read_redis(d, text, e);
+    else
+        rc = d->dialect != NULL ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
     return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
 }
 
@@ -31,8 +34,9 @@ static int parse_database(const struct setup *s, struct setup_database *d, const
                        ". NAME has up to %d letters, digits and _ . -",
                        NAME_LIMIT);
     d->dialect = mariadb_dialect_of_kind(d->kind);
-    if (d->dialect == NULL && strcmp(d->kind, "postgresql") != 0)
-        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql, mariadb or mysql, as in " SETUP_EXAMPLE,
+    if (d->dialect == NULL && !setup_is_redis(d) && strcmp(d->kind, "postgresql") != 0)
+        return err_set(e, TX_EINVAL,
+                       "%s: the kind must be postgresql, mariadb, mysql or redis, as in " SETUP_EXAMPLE,
                        d->name);
     return read_settings(s, d, text + settings_at, e) == TX_OK ? TX_OK : err_wrap(e, TX_EINVAL, "%s", d->name);
 }
@@ -72,10 +76,13 @@ static int ask_for_database(struct setup *s, const char *name, struct tx_error *
 {
     char kind[SETUP_TEXT_SIZE], settings[SETUP_TEXT_SIZE], text[3 * SETUP_TEXT_SIZE];
 
-    if (ask_operator("  Kind, postgresql, mariadb or mysql", "postgresql", kind, e) != TX_OK)
+    if (ask_operator("  Kind, postgresql, mariadb, mysql or redis", "postgresql", kind, e) != TX_OK)
         return TX_EINVAL;
-    snprintf(text, sizeof text, "host=localhost port=%d dbname=%s",
-             mariadb_dialect_of_kind(kind) != NULL ? 3306 : 5432, name);
+    if (strcmp(kind, KIND_REDIS) == 0)
+        strcpy(text, "host=localhost port=6379");
+    else
+        snprintf(text, sizeof text, "host=localhost port=%d dbname=%s",
+                 mariadb_dialect_of_kind(kind) != NULL ? 3306 : 5432, name);
     if (ask_operator("  Settings", text, settings, e) != TX_OK)
         return TX_EINVAL;
     snprintf(text, sizeof text, "%s %s %s", name, kind, settings);
@@ -132,8 +139,13 @@ int setup_read_plan(struct setup *s, struct tx_error *e)
         rc = ask_for_databases(s, e);
     if (rc != TX_OK)
         return rc;
+    /* Applications send their Redis commands through the agent, so Redis needs no users for them. */
+    for (size_t i = 0; i < s->n_databases; i++) {
+        if (!setup_is_redis(&s->databases[i]))
+            return read_applications(s, e);
+    }
     if (s->n_databases > 0)
-        return read_applications(s, e);
+        return TX_OK;
     if (!setup_has_file(s, "keys") || s->options->print_sql || s->options->applications != NULL)
         return err_set(e, TX_EINVAL, "name at least one database, as in --database " SETUP_EXAMPLE);
     return TX_OK;

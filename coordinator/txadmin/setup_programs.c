@@ -64,7 +64,7 @@ int setup_run_program(const struct setup *s, const char *const *argv, FILE *inpu
     return TX_OK;
 }
 
-FILE *setup_capture_program(const char *const *argv)
+FILE *setup_capture_program(const char *const *argv, FILE *input)
 {
     FILE *output = tmpfile();
     pid_t pid = 0;
@@ -72,8 +72,8 @@ FILE *setup_capture_program(const char *const *argv)
 
     if (output == NULL)
         return NULL;
-    if (spawn_program(&pid, argv, STDIN_FILENO, fileno(output)) == 0 && waitpid(pid, &status, 0) == pid &&
-        status == 0 && fseek(output, 0, SEEK_SET) == 0)
+    if (spawn_program(&pid, argv, fileno(input != NULL ? input : stdin), fileno(output)) == 0 &&
+        waitpid(pid, &status, 0) == pid && status == 0 && fseek(output, 0, SEEK_SET) == 0)
         return output;
     fclose(output);
     return NULL;

@@ -29,7 +29,8 @@ static const struct command commands[] = {
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
      "\n"
-     "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'"},
+     "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
+     "sudo txadmin setup --database 'jobs redis host=localhost'"},
     {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", cmd_status,
      "Each node reports its own state. Only the leader counts resources and branches in doubt."},
     {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
@@ -38,7 +39,8 @@ static const struct command commands[] = {
      "outcomes. --all adds finished transactions that their application has not acknowledged yet.\n"
      "Transactions that are still open appear when they are older than deadlock_timeout."},
     {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
-     "Asks the agents which locks each branch holds and which sessions wait for them."},
+     "Asks the agents which locks each branch holds and which sessions wait for them.\n"
+     "For a Redis branch it lists the commands and their keys, without the values."},
     {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", cmd_deadlocks,
      "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
      "Only operators see the statements. A new leader starts with an empty list."},
@@ -48,7 +50,7 @@ static const struct command commands[] = {
      cmd_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
-     "                                      KIND is postgresql, mariadb, mysql or service\n"
+     "                                      KIND is postgresql, mariadb, mysql, redis or service\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
      "resource accept NAME                  keep its server, although doctor says that it lacks commits\n"
@@ -100,7 +102,7 @@ static const struct command commands[] = {
      "restore-point show NAME   show what a restore needs, for a target or the newest point of a name\n"
      "\n"
      "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
-     "The manual's restore-points.md describes the restore."},
+     "Redis is always left out. The manual's restore-points.md describes the restore."},
     {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
      "read or dump all PostgreSQL databases as of one moment", cmd_snapshot,
      "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"
@@ -196,14 +198,14 @@ static const struct conf_key options[] = {
     {"lease", CONF_DURATION, &parsed.lock.lease_ms, NULL, "TIME",
      "release the lock if this process is silent for this long [30s]", 1000, 3600000, NULL},
     {"database", CONF_EACH, &parsed.setup, NULL, "TEXT",
-     "'NAME KIND SETTINGS'; KIND is postgresql, mariadb or mysql; repeat for each database", 0, 0,
+     "'NAME KIND SETTINGS'; KIND is postgresql, mariadb, mysql or redis; repeat for each database", 0, 0,
      setup_collect_database},
     {"applications", CONF_STRING, &parsed.setup.applications, NULL, "LIST",
      "database users of your applications, separated by commas", 0, 0, NULL},
     {"admin", CONF_STRING, &parsed.setup.admin, NULL, "USER",
-     "database user that runs the SQL [postgres; root for MariaDB and MySQL]", 0, 0, NULL},
+     "database user that runs the SQL [postgres; root for MariaDB and MySQL; default for Redis]", 0, 0, NULL},
     {"print-sql", CONF_BOOL, &parsed.setup.print_sql, NULL, NULL,
-     "print the SQL instead of running it, and start nothing", 0, 0, NULL},
+     "print the SQL or Redis commands instead of running them, and start nothing", 0, 0, NULL},
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
      "keep the node here, without root and systemd", 0, 0, NULL},
     {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",

@@ -141,7 +141,7 @@ static void test_mistakes_change_nothing(void **state)
         {"setup", "name at least one database"},
         {"setup --database bank_a", "NAME KIND SETTINGS"},
         {"setup --database \"a,b postgresql $A\"", "NAME KIND SETTINGS"},
-        {"setup --database \"a oracle $A\"", "postgresql, mariadb or mysql"},
+        {"setup --database \"a oracle $A\"", "postgresql, mariadb, mysql or redis"},
         {"setup --database \"a postgresql $A\"", "--applications"},
         {"setup --database \"a postgresql $A password=x\"", "leave the password out"},
         {"add \"a postgresql postgresql://u:x@127.0.0.1:$a/bank\"", "leave the password out"},

@@ -1,0 +1,191 @@
+/* test_redis_setup: txadmin setup with a Redis server. The tests build on each other, as repeated runs do. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+static struct kit kit; /* only its world and Redis server are used */
+
+/* Runs a command in the world's directory. `add SETTINGS [OPTION…]` sets up the resource jobs. */
+static void assert_shell(const char *command, int code, const char *part)
+{
+    static const char prelude[] =
+        "exec 2>&1; PATH=${1%/*}:${ASSENT_REDIS:+$ASSENT_REDIS/bin:}$PATH;"
+        "add() { txadmin setup --timeout 50s --directory node --listen $NODE --agent-listen $AGENT"
+        " --database \"jobs redis $1\" \"${@:2}\"; };"
+        "admin() { txadmin --coordinators $NODE --keys node/keys --identity node/ops.key \"$@\"; };"
+        "R=\"host=127.0.0.1 port=$PORT\"; eval \"$2\"";
+    char program[WORLD_PATH_SIZE];
+    struct world_output o =
+        world_run(kit.world, WORLD_ARGS("/bin/bash", "-ec", prelude, "bash",
+                                        world_program(kit.world, "txadmin", program), command));
+
+    if (strstr(o.text, part) == NULL || o.code != code)
+        fail_msg("%s: exit code %d, expected %d and \"%s\" in:\n%s", command, o.code, code, part, o.text);
+    world_output_release(&o);
+}
+
+static void export_number(const char *name, const char *prefix, unsigned number)
+{
+    char value[64];
+
+    snprintf(value, sizeof value, "%s%u", prefix, number);
+    setenv(name, value, 1);
+}
+
+static int open_server(void **state)
+{
+    (void)state;
+    kit.world = world_new(&(struct world_options){.name = "redis-setup", .fail = kit_fail});
+    kit.redis = world_redis_new(
+        kit.world, "jobs",
+        WORLD_ARGS("requirepass sesame", "appendfsync everysec", "maxmemory-policy allkeys-lru"));
+    export_number("PORT", "", world_server_port(kit.redis));
+    export_number("CLOSED", "", world_port(kit.world));
+    export_number("NODE", "tcp://127.0.0.1:", world_port(kit.world));
+    export_number("AGENT", "tcp://127.0.0.1:", world_port(kit.world));
+    setenv("REDISCLI_AUTH", "sesame", 1);
+    return 0;
+}
+
+/* The daemons are not the world's processes. */
+static int end_node(void **state)
+{
+    (void)state;
+    assert_shell("for f in node/*.pid; do [ ! -s $f ] || kill -9 $(cat $f) || true; done", 0, "");
+    return 0;
+}
+
+static void test_mistakes_are_explained(void **state)
+{
+    (void)state;
+    assert_shell("add \"$R dbname=x\"", 2, "\"dbname\" is not a keyword");
+    assert_shell("add \"$R password=x\"", 2, "leave the password out");
+    assert_shell("add redis://u:x@127.0.0.1:$PORT", 2, "leave the password out");
+    assert_shell("add redis://127.0.0.1:$PORT?db=1", 2, "a URL is redis://");
+    assert_shell("add \"$R user='a b'\"", 2, "must not be empty or contain blanks");
+    assert_shell("add \"host=127.0.0.1 port=$CLOSED\"", 1, "the server does not answer");
+    assert_shell("REDISCLI_AUTH=wrong add \"$R\"", 1, "NOAUTH");
+    assert_shell("unset REDISCLI_AUTH; add \"$R\" --admin world", 2, "into REDISCLI_AUTH");
+    assert_shell("test ! -e node/txagentd.conf", 0, "");
+}
+
+static void test_an_unfit_server_gets_all_remedies(void **state)
+{
+    (void)state;
+    assert_shell("add \"$R\" >out 2>&1 || cat out", 0, "the node cannot work yet");
+    assert_shell("cat out", 0, "Run CONFIG SET appendfsync always, then");
+    assert_shell("cat out", 0, "Run CONFIG SET maxmemory-policy noeviction, then");
+}
+
+static void test_the_user_has_just_enough_rights(void **state)
+{
+    (void)state;
+    world_redis_do(kit.redis, "CONFIG SET appendfsync always maxmemory-policy noeviction");
+    assert_shell("add redis://127.0.0.1:$PORT/2", 0, "the user may run every command");
+    assert_shell("admin resource test jobs", 0, "done with an empty branch");
+    assert_shell("grep jobs node/txagentd.conf", 0, " db=2 user=assent_agent password_file=/");
+    assert_shell("stat -c %a node/redis.pass", 0, "600");
+    assert_shell("REDISCLI_AUTH=$(cat node/redis.pass) redis-cli -p $PORT --user assent_agent FLUSHALL", 0,
+                 "NOPERM");
+}
+
+/* Existing keys of each type make the vote use every command that the scripts have. */
+static void test_an_application_commits(void **state)
+{
+    static const char *const commands[][5] = {{"LPUSH", "l", "x"},        {"SADD", "s", "x"},
+                                              {"INCRBY", "n", "1"},       {"HINCRBY", "h", "f", "1"},
+                                              {"ZINCRBY", "z", "1", "m"}, {"XADD", "x", "*", "f", "v"},
+                                              {"PUBLISH", "c", "x"}};
+    char identity[2 * WORLD_PATH_SIZE], keys[2 * WORLD_PATH_SIZE];
+    struct tx_error e;
+    tx_client *client;
+
+    (void)state;
+    snprintf(identity, sizeof identity, "%s/node/app.key", world_dir(kit.world));
+    snprintf(keys, sizeof keys, "%s/node/keys", world_dir(kit.world));
+    setenv("ASSENT_IDENTITY", identity, 1);
+    setenv("ASSENT_KEYS", keys, 1);
+    assert_int_equal(tx_client_open(&client, &(struct tx_client_options){.coordinators = getenv("NODE")}, &e),
+                     TX_OK);
+    for (int round = 0; round < 2; round++) {
+        txn *t = kit_begin(client);
+
+        for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
+            int n = 2 + (commands[i][3] != NULL) + (commands[i][4] != NULL);
+
+            assert_int_equal(txn_exec(t, "jobs", commands[i][0], n, commands[i] + 1, NULL, &e), TX_OK);
+        }
+        kit_commit(t, TXN_COMPLETED);
+    }
+    tx_client_close(client);
+    assert_shell("redis-cli -p $PORT -n 2 --no-raw XLEN x", 0, "(integer) 2");
+}
+
+/* Starts a server that listens only on own.sock, and may write to the world's directory. */
+static struct world_process *start_own_server(const char *name, const char *arguments)
+{
+    static const char start[] = "PATH=${ASSENT_REDIS:+$ASSENT_REDIS/bin:}$PATH;"
+                                "exec $(command -v valkey-server || echo redis-server) $0 --port 0 "
+                                "--unixsocket own.sock --appendonly yes --appendfsync always";
+    struct world_process *p = world_process_new(kit.world, name, WORLD_ARGS("/bin/sh", "-c", start, arguments));
+
+    world_process_start(p, NULL);
+    world_process_await(p, "eady to accept connections", KIT_SETTLE_MS);
+    return p;
+}
+
+static void test_the_user_is_saved(void **state)
+{
+    static const char *const servers[][3] = {
+        {"with_aclfile", "--aclfile users.acl", "grep -c '^user assent_agent on' users.acl"},
+        {"with_file", "./own.conf", "grep -c '^user assent_agent on' own.conf"},
+        {"without_file", "--save 1000 1", "grep -c 'lasts only until the server restarts' out"},
+    };
+
+    (void)state;
+    assert_shell("touch users.acl own.conf", 0, "");
+    for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
+        struct world_process *p = start_own_server(servers[i][0], servers[i][1]);
+
+        assert_shell("unset REDISCLI_AUTH; add unix_socket=own.sock >out 2>&1 || { cat out; false; }", 0, "");
+        assert_shell(servers[i][2], 0, "1");
+        world_process_kill(p);
+    }
+}
+
+static void test_an_existing_user_keeps_its_password(void **state)
+{
+    (void)state;
+    world_redis_do(kit.redis, "ACL SETUSER own on >old");
+    assert_shell("REDISCLI_AUTH=world add \"$R user=own\" --admin world", 3, "it has kept its old password");
+    assert_shell("(umask 77; echo old >pass); add \"$R user=own password_file=pass\"", 0,
+                 "the user may run every command");
+}
+
+static void test_printed_commands_work_and_quote_names(void **state)
+{
+    (void)state;
+    assert_shell(
+        "add \"$R user='q\\\"\\\\\\\\'\" --print-sql >commands 2>/dev/null; ! grep -f node/redis.pass commands;"
+        "redis-cli -p $PORT <commands; redis-cli -p $PORT ACL USERS",
+        0, "\nq\"\\\n");
+    assert_shell("txadmin setup --timeout 50s --directory node", 0, "the user may run every command");
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_mistakes_are_explained),
+        cmocka_unit_test(test_an_unfit_server_gets_all_remedies),
+        cmocka_unit_test(test_the_user_has_just_enough_rights),
+        cmocka_unit_test(test_an_application_commits),
+        cmocka_unit_test(test_the_user_is_saved),
+        cmocka_unit_test(test_an_existing_user_keeps_its_password),
+        cmocka_unit_test(test_printed_commands_work_and_quote_names),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_server, end_node));
+}
