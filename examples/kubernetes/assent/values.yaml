@@ -10,7 +10,7 @@ imagePullSecrets: []
 # The databases that the agents serve, by the names under which applications enlist them.
 databases: {}
 #  bank_a:
-#    kind: postgresql # or mariadb, mysql
+#    kind: postgresql # or mariadb, mysql, redis
 #    settings: host=db1 dbname=bank user=assent_agent
 #    passwordSecret: {name: bank-a, key: password}
 

@@ -25,7 +25,8 @@ BANK = {"kind": "postgresql", "settings": "host=/nowhere dbname=bank",
         "passwordSecret": {"name": "bank", "key": "password"}}
 BASIC = {"databases": {"bank_a": BANK}}
 FULL = {
-    "databases": {"bank_a": BANK, "b": {**BANK, "kind": "mariadb", "settings": "unix_socket=/nowhere user=a"}},
+    "databases": {"bank_a": BANK, "b": {**BANK, "kind": "mariadb", "settings": "unix_socket=/nowhere user=a"},
+                  "jobs": {**BANK, "kind": "redis", "settings": "unix_socket=/nowhere user=a"}},
     "coordinators": {"replicas": 5, "spread": {"nodes": "required", "zones": "required"},
                      "settings": {"max_transactions": 2000000, "restore_partial": False}},
     "agents": {"settings": {"stop_timeout": "1min"}, "files": [{"configMap": {"name": "ca"}}]},
