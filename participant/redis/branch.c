@@ -26,6 +26,8 @@ struct redis_branch {
         rm_answer_cb done;
         void *arg;
     } evidence, ending;
+    const char *action; /* for prepare.lua, whose reply goes to `replied` */
+    redis_reply_cb replied;
     unsigned references; /* the agent's, and one for each request */
 };
 
@@ -166,18 +168,33 @@ static void redis_branch_failed(struct redis_branch *b, const redisReply *reply,
         redis_branch_answer(b, RM_UNKNOWN, error != NULL ? error : redis_text_at(reply, 1));
 }
 
-static void redis_branch_send(struct redis_branch *b, const char *action, redis_reply_cb replied,
-                              rm_answer_cb done, void *arg)
+static void redis_branch_send(void *arg, const redisReply *none, const char *error)
 {
-    struct redis_words w = redis_script(b->rm, redis_prepare_lua);
+    struct redis_branch *b = arg;
+    struct redis_words w;
 
-    b->ending.done = done;
-    b->ending.arg = arg;
-    redis_put_text(&w, action);
+    (void)none;
+    if (error != NULL) {
+        redis_branch_answer(b, RM_REFUSED, error);
+        return;
+    }
+    w = redis_script(b->rm, redis_prepare_lua);
+    redis_put_text(&w, b->action);
     redis_put_text(&w, b->gid);
     redis_put_number(&w, b->began_ms);
     redis_put_text(&w, b->server);
-    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands, replied, b);
+    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands, b->replied, b);
+}
+
+/* Runs prepare.lua. If the resource is down, nothing is sent, so the outcome is certain. */
+static void redis_branch_submit(struct redis_branch *b, const char *action, redis_reply_cb replied,
+                                rm_answer_cb done, void *arg)
+{
+    b->action = action;
+    b->replied = replied;
+    b->ending.done = done;
+    b->ending.arg = arg;
+    redis_await_up(b->rm, redis_branch_send, b);
 }
 
 /* A duplicate repeats the vote of the original. */
@@ -194,7 +211,7 @@ static void redis_prepared(void *arg, const redisReply *reply, const char *error
 void redis_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
 {
     (void)gid;
-    redis_branch_send(redis_branch_hold(branch), "prepare", redis_prepared, done, arg);
+    redis_branch_submit(redis_branch_hold(branch), "prepare", redis_prepared, done, arg);
 }
 
 /* The evidence is "GID TIME SERVER TOKEN". The token distinguishes a branch from its duplicates. */
@@ -212,6 +229,8 @@ static void redis_evidence_ready(void *arg, const redisReply *none, const char *
         a = (struct rm_answer){.outcome = RM_DONE, .evidence = evidence};
     }
     b->evidence.done(b->evidence.arg, &a);
+    if (b->rm == NULL && b->lost != NULL)
+        b->lost(b->lost_arg, error);
     redis_branch_release(b);
 }
 
@@ -234,7 +253,7 @@ static void redis_committed_in_one_phase(void *arg, const redisReply *reply, con
 
 void redis_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    redis_branch_send(redis_branch_hold(branch), "commit", redis_committed_in_one_phase, done, arg);
+    redis_branch_submit(redis_branch_hold(branch), "commit", redis_committed_in_one_phase, done, arg);
 }
 
 /* The server has nothing of this branch, but it may have an original of which this one is a duplicate. */

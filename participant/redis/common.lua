@@ -30,9 +30,11 @@ local function look_up(gid)
   return time and 'prepared' or 'unknown', '', time or '0'
 end
 
+-- Nothing here may fail once the receipt exists, because the branch's commands would then never run.
 local function write_receipt(gid, state)
-  redis.call('HSET', RECEIPTS, gid, digits(now) .. ' ' .. state)
+  assert(redis.acl_check_cmd('HDEL', PREPARED, gid), "the ACL of the agent's user forbids HDEL")
   redis.call('RPUSH', EXPIRY, gid)
+  redis.call('HSET', RECEIPTS, gid, digits(now) .. ' ' .. state)
   redis.call('HDEL', PREPARED, gid)
   redis.call('HDEL', COMMANDS, gid)
 end

@@ -166,6 +166,10 @@ static void redis_info_checked(void *arg, const redisReply *reply, const char *e
         redis_disconnect(rm, wrong); /* after a failover, the host's name may lead elsewhere */
         return;
     }
+    if (redis_info_is(info, "loading", "1")) { /* meanwhile it reports that it has no append-only file */
+        redis_set_fitness(rm, "the server is still loading its data; wait for that");
+        return;
+    }
     rm->lacks_log = is_off || (rm->lacks_log && (redis_info_is(info, "aof_rewrite_in_progress", "1") ||
                                                  redis_info_is(info, "aof_rewrite_scheduled", "1")));
     redis_info_field(info, "master_replid2", rm->predecessor, sizeof rm->predecessor);

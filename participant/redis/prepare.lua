@@ -33,6 +33,7 @@ local function get_stand_in(key)
   n_stand_ins = n_stand_ins + 1
   local name, kind = META .. ':' .. n_stand_ins, redis.call('TYPE', key).ok
   stand_ins[key] = {name = name, kind = kind}
+  scratch('DEL', name)
   if FILL[kind] then
     fill(name, kind)
   elseif kind == 'string' then
