@@ -11,7 +11,7 @@
 #include "tests/lib/assertions.h"
 #include "tests/lib/world_redis.h"
 
-enum { PATIENCE_MS = 120000, LISTED_SIZE = 1024 };
+enum { PATIENCE_MS = 12000, LISTED_SIZE = 1024 };
 
 /* One agent's view of a resource. */
 struct driver {
@@ -51,6 +51,7 @@ static inline int await_answer(void)
 
 static inline void note_answer(int code, const char *text)
 {
+    uv_stop(&loop); /* otherwise it would wait for the next event */
     got.has_come = true;
     got.code = code;
     snprintf(got.text, sizeof got.text, "%s", text != NULL ? text : "");
@@ -230,6 +231,12 @@ static inline int status(const char *evidence)
     return await_answer();
 }
 
+static inline void expect_text(const char *part)
+{
+    if (strstr(got.text, part) == NULL)
+        fail_msg("\"%s\" lacks \"%s\"", got.text, part);
+}
+
 static inline void expect_reply(struct world_server *s, const char *command, const char *expected)
 {
     char *text = world_redis_text(s, command);
@@ -247,11 +254,11 @@ static inline int open_world(void **state)
     return uv_loop_init(&loop);
 }
 
-static inline int close_world(void **state)
+/* `failed` is cmocka's result. Returns the program's exit code. */
+static inline int close_world(int failed)
 {
-    (void)state;
-    uv_run(&loop, UV_RUN_DEFAULT);
-    return world_free(world, false) ? uv_loop_close(&loop) : -1;
+    uv_run(&loop, UV_RUN_NOWAIT);
+    return !world_free(world, failed != 0) || failed != 0 || uv_loop_close(&loop) != 0;
 }
 
 static inline int set_up(void **state)
