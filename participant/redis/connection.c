@@ -99,8 +99,10 @@ static void redis_write(struct redis_rm *rm, struct redis_request *r)
     if (STAILQ_EMPTY(&rm->sent))
         rm->heard_ms = redis_now(rm);
     STAILQ_INSERT_TAIL(&rm->sent, r, next);
-    if (redisAsyncFormattedCommand(rm->link->context, redis_replied, rm->link, (const char *)r->bytes.data,
-                                   r->bytes.len) != REDIS_OK)
+    buf_put_u8(&r->bytes, 0); /* hiredis reads one byte past a command without arguments */
+    if (r->bytes.failed ||
+        redisAsyncFormattedCommand(rm->link->context, redis_replied, rm->link, (const char *)r->bytes.data,
+                                   r->bytes.len - 1) != REDIS_OK)
         memory_exhausted("a request to Redis");
     buf_release(&r->bytes);
 }

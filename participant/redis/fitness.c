@@ -22,6 +22,11 @@ const char *redis_info_field(const char *info, const char *name, char *out, size
     return out;
 }
 
+static bool redis_error_is(const char *error, const char *code)
+{
+    return strncmp(error, code, strlen(code)) == 0;
+}
+
 static bool redis_info_is(const char *info, const char *name, const char *value)
 {
     char field[REDIS_FIELD_SIZE];
@@ -33,18 +38,16 @@ static bool redis_info_is(const char *info, const char *name, const char *value)
 static void redis_check_refused(struct redis_rm *rm, const char *request, const char *error)
 {
     struct tx_error e;
-    const char *remedy = "";
+    bool is_acl = redis_error_is(error, "NOPERM") || strstr(error, "ACL") != NULL ||
+                  strstr(error, "The user executing") != NULL;
 
-    if (strncmp(error, "NOAUTH", strlen("NOAUTH")) == 0)
-        remedy = " Add password_file to the resource's settings";
-    else if (strncmp(error, "NOPERM", strlen("NOPERM")) == 0 || strstr(error, "ACL") != NULL ||
-             strstr(error, "The user executing") != NULL)
-        remedy = ". Give the user the ACL rules in docs/redis.md";
-    (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error, remedy);
-    if (strncmp(error, "NOAUTH", strlen("NOAUTH")) == 0)
-        redis_disconnect(rm, e.msg);
-    else
-        redis_set_fitness(rm, e.msg);
+    if (redis_error_is(error, "NOAUTH")) {
+        redis_disconnect(rm, "the server requires a password. Add password_file to the resource's settings");
+        return;
+    }
+    (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error,
+                  is_acl ? ". Give the user the ACL rules in docs/redis.md" : "");
+    redis_set_fitness(rm, e.msg);
 }
 
 static void redis_script_checked(void *arg, const redisReply *reply, const char *error)
@@ -111,8 +114,7 @@ static void redis_config_checked(void *arg, const redisReply *reply, const char 
     if (reply == NULL)
         return;
     /* Other errors are temporary, and do not mean that the server hides its settings. */
-    if (error != NULL && strncmp(error, "ERR", strlen("ERR")) != 0 &&
-        strncmp(error, "NOPERM", strlen("NOPERM")) != 0) {
+    if (error != NULL && !redis_error_is(error, "ERR") && !redis_error_is(error, "NOPERM")) {
         redis_check_refused(rm, "CONFIG GET", error);
         return;
     }

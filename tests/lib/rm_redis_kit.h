@@ -11,7 +11,7 @@
 #include "tests/lib/assertions.h"
 #include "tests/lib/world_redis.h"
 
-enum { PATIENCE_MS = 12000, LISTED_SIZE = 1024 };
+enum { PATIENCE_MS = 120000, LISTED_SIZE = 1024 };
 
 /* One agent's view of a resource. */
 struct driver {

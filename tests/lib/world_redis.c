@@ -263,11 +263,10 @@ static bool is_replicating(void *arg)
 
 struct world_server *world_redis_replica(struct world *w, const char *name, struct world_server *primary)
 {
-    char line[WORLD_NAME_SIZE];
-    struct world_server *s;
+    struct world_server *s =
+        world_redis_new(w, name, WORLD_ARGS("masteruser " TEST_USER, "masterauth " TEST_PASSWORD));
 
-    snprintf(line, sizeof line, "replicaof 127.0.0.1 %u", primary->port);
-    s = world_redis_new(w, name, WORLD_ARGS(line, "masteruser " TEST_USER, "masterauth " TEST_PASSWORD));
+    world_redis_do(s, "REPLICAOF 127.0.0.1 %u", primary->port);
     if (!world_wait(REPLICATE_MS, is_replicating, s))
         world_fail(w, "%s does not replicate %s", name, primary->name);
     return s;

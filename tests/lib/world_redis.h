@@ -14,7 +14,7 @@
  * are further lines of its configuration file, such as "appendfsync no" or "user agent on >secret ~* +@all",
  * or NULL. The test has a user of its own, so the settings may restrict the default user. */
 struct world_server *world_redis_new(struct world *w, const char *name, const char *const *settings);
-/* Makes a replica, and waits until it has the primary's data. */
+/* Makes a replica, and waits until it has the primary's data. A restart makes it a primary. */
 struct world_server *world_redis_replica(struct world *w, const char *name, struct world_server *primary);
 /* Adds a line to the configuration file, for the next start. */
 void world_redis_configure(struct world_server *s, const char *format, ...)

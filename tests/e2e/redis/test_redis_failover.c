@@ -51,7 +51,6 @@ static struct world_server *lagging_replica(void)
     struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis);
 
     world_redis_do(replica, "REPLICAOF NO ONE");
-    world_redis_configure(replica, "replicaof no one");
     return replica;
 }
 

@@ -204,25 +204,30 @@ static void test_a_server_that_cannot_save(void **state)
 /* The file size limit cuts the log in the middle of the commit, and the server exits. */
 static void test_a_commit_that_does_not_fit_into_the_log(void **state)
 {
-    struct world_server *s = world_redis_new(world, "small", NULL);
-    char *info, field[32];
-    struct rlimit size;
+    static char large[1 << 20];
+    struct rlimit before, small;
+    struct world_server *s;
+    struct rm_branch *b;
 
     (void)state;
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+    small = (struct rlimit){sizeof large * 3 / 2, before.rlim_max};
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
+    s = world_redis_new(world, "small", NULL);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     reopen(s, "");
-    prepare(gid(1), "INCR n; INCR n");
-    info = world_redis_text(s, "INFO");
-    size.rlim_cur = size.rlim_max =
-        strtoull(redis_info_field(info, "aof_current_size", field, sizeof field), NULL, 10) + 100;
-    redis_info_field(info, "process_id", field, sizeof field);
-    free(info);
-    assert_int_equal(prlimit((pid_t)strtol(field, NULL, 10), RLIMIT_FSIZE, &size, NULL), 0);
+    b = begin(&jobs, gid(1), "INCR n");
+    memset(large, 'x', sizeof large - 1);
+    assert_int_equal(
+        exec_statement(b, &(struct rm_statement){"RPUSH", 2, WORLD_ARGS("mail", large), false, NULL}), TX_OK);
+    assert_int_equal(vote(b), RM_DONE);
     assert_int_equal(commit(&jobs, gid(1)), RM_UNKNOWN);
     world_server_kill(s);
     world_server_start(s);
-    expect_reply(s, "EXISTS n", "0");
+    expect_reply(s, "EXISTS n mail", "0");
     RUN_UNTIL(commit(&jobs, gid(1)) == RM_DONE);
-    expect_reply(s, "GET n", "2");
+    expect_reply(s, "GET n", "1");
+    expect_reply(s, "LLEN mail", "1");
     world_server_kill(s);
 }
 
@@ -338,7 +343,6 @@ static void check_failover(const char *name, bool restarts)
     close_driver(&jobs);
     if (restarts) {
         world_server_kill(replica);
-        world_redis_configure(replica, "replicaof no one");
         world_server_start(replica);
     }
 
