@@ -77,12 +77,12 @@ static void test_an_unfit_server_gets_all_remedies(void **state)
     assert_shell("add \"$R\" >out 2>&1 || cat out", 0, "the node cannot work yet");
     assert_shell("cat out", 0, "Run CONFIG SET appendfsync always, then");
     assert_shell("cat out", 0, "Run CONFIG SET maxmemory-policy noeviction, then");
+    world_redis_do(kit.redis, "CONFIG SET appendfsync always maxmemory-policy noeviction");
 }
 
 static void test_the_user_has_just_enough_rights(void **state)
 {
     (void)state;
-    world_redis_do(kit.redis, "CONFIG SET appendfsync always maxmemory-policy noeviction");
     assert_shell("add redis://127.0.0.1:$PORT/2", 0, "the user may run every command");
     assert_shell("admin resource test jobs", 0, "done with an empty branch");
     assert_shell("grep jobs node/txagentd.conf", 0, " db=2 user=assent_agent password_file=/");
@@ -179,11 +179,12 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_mistakes_are_explained),
         cmocka_unit_test(test_an_unfit_server_gets_all_remedies),
-        cmocka_unit_test(test_the_user_has_just_enough_rights),
-        cmocka_unit_test(test_an_application_commits),
         cmocka_unit_test(test_the_user_is_saved),
         cmocka_unit_test(test_an_existing_user_keeps_its_password),
         cmocka_unit_test(test_printed_commands_work_and_quote_names),
+        /* These come last, because a resource with commits must keep its server. */
+        cmocka_unit_test(test_the_user_has_just_enough_rights),
+        cmocka_unit_test(test_an_application_commits),
     };
 
     kit_main(argc, argv);
