@@ -188,6 +188,25 @@ static void test_old_and_foreign_branches(void **state)
     finish_prepared(1);
 }
 
+static void assert_point_is_partial(void)
+{
+    char program[WORLD_PATH_SIZE], listen[32];
+    struct world_output o;
+    cJSON *point;
+
+    AWAIT_ADMIN(0, "hidden: left out", "restore-point", "r", "--max-pause=5s");
+    point = world_admin_json(kit.world, WORLD_ARGS("restore-point", "show", "r"), NULL);
+    snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", world_port(kit.world));
+    o = world_run(kit.world,
+                  WORLD_ARGS(world_program(kit.world, "txcoordd", program), "--insecure=true", "--listen",
+                             listen, "--data_dir", "partial", "--restore", json_text(point, "ledger"),
+                             "--restore_point", json_text(point, "target")));
+    if (strstr(o.error, "restore_partial = true") == NULL)
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+    cJSON_Delete(point);
+}
+
 static void test_a_declared_resource_that_is_vouched_for(void **state)
 {
     struct world_process *agent =
@@ -205,6 +224,7 @@ static void test_a_declared_resource_that_is_vouched_for(void **state)
     ASSERT_ADMIN(0, "hidden", "resource", "alter", "hidden", settings);
     AWAIT_ADMIN(0, "the agent trusts the settings", "resource", "test", "hidden");
     AWAIT_ADMIN(0, "the agent trusts the settings", "doctor");
+    assert_point_is_partial(); /* there are two Redis resources now */
     AWAIT_ADMIN(0, "hidden", "resource", "remove", "hidden", "--yes");
     assert_int_equal(world_process_stop(agent), 0);
 }
