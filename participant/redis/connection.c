@@ -221,6 +221,8 @@ static void redis_fail(struct redis_rm *rm, const char *cause)
     const char *what = rm->state < REDIS_UNFIT ? "cannot connect to" : "lost the connection to";
     char why[TEXT_LIMIT + 1];
 
+    if (s->tls && strcmp(cause, strerror(0)) == 0) /* hiredis reports errno for some errors of OpenSSL */
+        cause = "TLS failed; check that the server's certificate matches ssl-ca and the host's name";
     if (s->host != NULL)
         snprintf(why, sizeof why, "%s %.100s port %u: %.110s", what, s->host, s->port, cause);
     else
@@ -291,21 +293,20 @@ static void redis_link_end(void *arg)
 /* Takes a new context, which may be NULL or have failed. */
 static void redis_attach(struct redis_rm *rm, redisAsyncContext *context)
 {
-    struct redis_link *link = calloc(1, sizeof *link);
+    struct redis_link *link = memory_require(1, sizeof *link, "a connection to Redis");
     struct tx_error e;
     int rc = TX_OK;
 
-    if (context == NULL || link == NULL)
-        rc = err_set(&e, TX_ENOMEM, "out of memory");
-    else if (context->err != 0)
+    if (context == NULL)
+        memory_exhausted("a connection to Redis");
+    if (context->err != 0)
         rc = err_set(&e, TX_EUNREACHABLE, "%s", context->errstr);
     else if (rm->settings.tls)
         rc = redis_tls_start(&rm->settings, &context->c, &e);
     if (rc == TX_OK && uv_poll_init(rm->options.loop, &link->poll, context->c.fd) != 0)
         rc = err_set(&e, TX_EIO, "its socket cannot be polled");
-    if (rc != TX_OK || link == NULL || context == NULL) {
-        if (context != NULL)
-            redisAsyncFree(context);
+    if (rc != TX_OK) {
+        redisAsyncFree(context);
         free(link);
         redis_fail(rm, e.msg);
         return;
