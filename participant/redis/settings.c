@@ -10,7 +10,7 @@
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/secret_file.h"
 
-enum { REDIS_RECEIPTS_MIN_MS = 3600000, REDIS_RECEIPTS_MS = 7 * 86400000 };
+enum { REDIS_RECEIPTS_MIN_MS = 3600000, REDIS_RECEIPTS_MS = 86400000 };
 
 static int redis_settings_set(const struct conf_key *k, const char *keyword, const char *value,
                               bool is_after_password, struct tx_error *e)
