@@ -374,10 +374,13 @@ static void test_the_client_gets_the_agents_text(void **state)
 static void test_an_older_leader_gets_no_redis_branch(void **state)
 {
     struct order waiting = {.how = "direct"}, late = {.how = "direct", .bank = MARIADB};
+    struct order begun = {.how = "direct", .bank = MARIADB, .env = "ASSENT_CRASH=client.before_prepare=stop"};
     unsigned newer = kit_await_group(&kit), older = newer % 3 + 1;
 
     (void)state;
     strand(&waiting);
+    begin(&begun);
+    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, begun.client));
     world_process_kill(kit.node[older]);
     world_process_start_ready(kit.node[older], "ASSENT_WIRE=7-8");
     kit_make_leader(&kit, older);
@@ -385,6 +388,9 @@ static void test_an_older_leader_gets_no_redis_branch(void **state)
     kit_await_admin(&kit, LIST, 0, "upgrade all coordinators");
     begin(&late);
     expect_result(&late, TX_EREFUSED, "upgrade all coordinators");
+    world_process_signal(begun.client, SIGCONT);
+    expect_result(&begun, TX_EROLLBACK, "voted no: the leading coordinator is older");
+    assert_int_equal(count_rows(begun.bank, begun.id), 0);
     assert_int_equal(count_jobs(), 0);
     kit_make_leader(&kit, newer);
     work(&waiting);
