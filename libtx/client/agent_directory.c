@@ -227,6 +227,17 @@ static struct rpc_server *agent_join(struct directory *d, struct listed_agent *a
     return rpcs_join(d->rpcs, a->server);
 }
 
+static struct listed_agent *list_choose_last_resort(struct agent_list *l, const struct placement *p)
+{
+    for (size_t i = 0; i < l->n; i++) {
+        for (size_t k = 0; k < p->n_preferred; k++) {
+            if (strcmp(server_address(l->agents[i].server), p->preferred[k]) == 0)
+                return &l->agents[i];
+        }
+    }
+    return &l->agents[l->fallback];
+}
+
 /* Sets p->connection, unless the leader should be asked first. */
 static void list_place(struct directory *d, struct agent_list *l, struct placement *p, bool has_asked)
 {
@@ -238,7 +249,7 @@ static void list_place(struct directory *d, struct agent_list *l, struct placeme
     p->is_last_resort = a == NULL && p->is_retry;
     if (p->is_last_resort && !has_asked)
         return;
-    p->connection = agent_join(d, a != NULL ? a : &l->agents[l->fallback]);
+    p->connection = agent_join(d, a != NULL ? a : list_choose_last_resort(l, p));
 }
 
 /* opening, and placing branches */

@@ -41,6 +41,9 @@ struct placement {
     const struct txid *id;   /* breaks ties between agents */
     bool is_retry;           /* an agent has declined the branch, or could not be reached */
     const atomic_bool *stop; /* ends the wait for the leader; may be NULL */
+    /* Addresses of agents that come before the leader's choice, if no agent is usable. */
+    const char *const *preferred;
+    size_t n_preferred;
     /* The results. */
     struct rpc_server *connection;
     bool is_last_resort; /* a retry has found no agent that seems able to take the branch */

@@ -32,6 +32,7 @@ struct execution {
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
     bool is_retry;   /* see struct placement */
+    bool is_drained; /* a stopping agent has declined the last placement */
     bool has_left;   /* an earlier call has sent the statement to the present agent */
     bool is_refused; /* the agent has answered this request without executing it */
     bool is_unread;  /* `rpc` was sent only once, to an agent that could not read it */
@@ -171,16 +172,33 @@ static void exec_send(struct execution *x)
                       WIRE_ROWS, x->deadline_ms, &x->error);
 }
 
+/* Lists the agents that have a branch of the transaction. They take its next one even while they are stopping.
+ */
+static size_t exec_list_agents(const struct txn *t, const char *agents[BRANCH_LIMIT])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (t->branches[i]->agent != NULL)
+            agents[n++] = t->branches[i]->agent;
+    }
+    return n;
+}
+
 static void exec_place(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
+    const char *agents[BRANCH_LIMIT];
     struct placement p = {.resource = b->resource,
                           .id = &b->txn->id,
                           .is_retry = x->is_retry,
-                          .stop = open_txns_interrupt_flag(&b->txn->listed)};
+                          .stop = open_txns_interrupt_flag(&b->txn->listed),
+                          .preferred = agents,
+                          .n_preferred = x->is_drained ? exec_list_agents(b->txn, agents) : 0};
 
     x->again_ms = 0;
+    x->is_drained = false;
     x->first = x->first || l->agent == NULL;
     if (l->agent == NULL) {
         x->rc = directory_join(&b->txn->client->directory, &p, x->deadline_ms, &x->error);
@@ -232,8 +250,8 @@ static void exec_place_elsewhere(struct execution *x)
 /* The agent has declined one copy of the statement; what matters is the fate of the others. It never prepares
  * them. But if its database comes back, it may execute one, whose locks would block the branch elsewhere. So a
  * statement that was resent stays, unless the agent declines even when the client insists: then it is stopping,
- * and declines every copy. An earlier process may have executed a copy too. That work was rolled back with the
- * process, unless the statement can end its own branch. */
+ * has no branch of the transaction, and declines every copy. An earlier process may have executed a copy too.
+ * That work was rolled back with the process, unless the statement can end its own branch. */
 static void exec_declined(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -253,6 +271,7 @@ static void exec_declined(struct execution *x)
         exec_send(x);
     } else {
         exec_withdraw(x);
+        x->is_drained = has_insisted;
         x->again_ms = clock_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
         x->rc = x->again_ms < x->deadline_ms ? TX_OK : TX_EUNREACHABLE;
     }

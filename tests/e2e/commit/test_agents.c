@@ -414,6 +414,29 @@ static void a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction
     assert_int_equal(world_process_wait(agents[0], KIT_SETTLE_MS), 0);
 }
 
+/* Each transaction must get to the agent that has its first branch, because the other one declines. */
+static void two_stopping_agents_take_the_second_branches_of_their_transactions(void **state)
+{
+    txn *t[2];
+
+    (void)state;
+    for (int i = 2; i < AGENTS; i++)
+        assert_int_equal(world_process_stop(agents[i]), 0);
+    for (int i = 0; i < 2; i++)
+        t[i] = begin_at(i);
+    for (int i = 0; i < 2; i++) {
+        world_process_signal(agents[i], SIGTERM);
+        world_process_await(agents[i], "state=waiting for=branches", KIT_SETTLE_MS);
+    }
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(txn_exec(t[i], "bank_b", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(txn_commit(t[i], TXN_COMPLETED, NULL), TX_OK);
+        txn_free(t[i]);
+        assert_int_equal(world_process_wait(agents[i], KIT_SETTLE_MS), 0);
+    }
+}
+
 static void define_agent(int i)
 {
     char name[16], weight[16], conninfo[WORLD_PATH_SIZE], resource[2 * WORLD_PATH_SIZE];
@@ -443,6 +466,7 @@ int main(int argc, char **argv)
         TEST(a_rolling_restart_loses_no_transaction),
         TEST(transactions_wait_for_the_successor_of_a_lone_agent),
         TEST(a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction),
+        TEST(two_stopping_agents_take_the_second_branches_of_their_transactions),
     };
 
     kit_main(argc, argv);
