@@ -156,6 +156,12 @@ int remote_check_untyped(struct tx_client *client, struct rpc_server *agent,
     if (worst == HARM_NOWHERE ||
         (worst == HARM_IN_MARIADB && !untyped_may_reach_mariadb(client, agent, s, deadline_ms)))
         return TX_OK;
+    if (s->values[number - 1].type == TXN_BYTES)
+        return err_set(
+            e, TX_EREFUSED,
+            "%s: its agent is too old for the binary data in parameter %d. Upgrade the agent to 0.3.0, "
+            "or pass hexadecimal digits as text and use UNHEX(?)",
+            s->resource, number);
     return err_set(e, TX_EREFUSED,
                    "%s: its agent is too old for typed values, so parameter %d could be rounded or lose its "
                    "offset. Upgrade the agent to 0.3.0, or pass text and CAST it in the statement",

@@ -12,7 +12,7 @@ static tx_client *client;
 static void assert_selects(const char *resource, const char *sql, enum txn_type type, const char *text,
                            const char *expected)
 {
-    const struct txn_value value = {.type = type, .data = text};
+    const struct txn_value value = {type, text, type == TXN_BYTES ? strlen(text) : 0};
 
     for (int i = 0; i < 2; i++) {
         txn *t = kit_begin(client);
@@ -25,7 +25,7 @@ static void assert_selects(const char *resource, const char *sql, enum txn_type 
         if (expected != NULL)
             assert_string_equal(txn_rows_value(rows, 0, 0), expected);
         else
-            assert_non_null(strstr(e.msg, "Upgrade the agent"));
+            assert_non_null(strstr(e.msg, type == TXN_BYTES ? "use UNHEX(?)" : "Upgrade the agent"));
         assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), expected != NULL ? TX_OK : TX_EROLLBACK);
         txn_rows_free(rows);
         txn_free(t);
@@ -36,6 +36,7 @@ static void test_postgresql_needs_no_types_for_numbers(void **state)
 {
     (void)state;
     assert_selects("bank_a", "SELECT 9007199254740993 + $1", TXN_NUMBER, "10", "9007199254741003");
+    assert_selects("bank_a", "SELECT length($1::bytea)", TXN_BYTES, "a\xff", "2");
     assert_selects("bank_a", "SELECT $1::float8", TXN_FLOAT, "nan", "NaN");
     assert_selects("bank_a", "SELECT '?' || $1", TXN_NUMBER, "1", versions_release_is("0.1.0") ? NULL : "?1");
     assert_selects("bank_a", "SELECT $1::time", TXN_ZONED_TIME, "03:04:05+00:00", "03:04:05");
@@ -49,6 +50,7 @@ static void test_mariadb_gets_nothing_that_it_could_change(void **state)
     assert_selects("bank_b", "SELECT 1 + ?", TXN_FLOAT, "0.5", "1.5");
     assert_selects("bank_b", "SELECT 1 + ?", TXN_FLOAT, "nan", NULL);
     assert_selects("bank_b", "SELECT ? IS NULL", TXN_NUMBER, NULL, "1");
+    assert_selects("bank_b", "SELECT length(?)", TXN_BYTES, "a\xff", NULL);
     assert_selects("bank_b", "SELECT ?", TXN_TEXT, "10", "10");
     assert_selects("bank_b", "SELECT ?", TXN_ZONED_TIME, "03:04:05+00:00", NULL);
     assert_selects("bank_b", "SELECT 9007199254740993 + ?", TXN_NUMBER, "10", NULL);
