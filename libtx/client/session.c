@@ -228,7 +228,6 @@ static void session_has_acks(struct app_session *s)
     session_wake(s);
 }
 
-/* If memory runs out, the transaction stays unacknowledged, and in the ledger, until the session ends. */
 void session_resolved(struct app_session *s, const struct txid *id)
 {
     pthread_mutex_lock(&s->mutex);
@@ -237,6 +236,7 @@ void session_resolved(struct app_session *s, const struct txid *id)
     pthread_mutex_unlock(&s->mutex);
 }
 
+/* If memory runs out, the transaction stays unacknowledged, and in the ledger, until the session ends. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved)
 {
     pthread_mutex_lock(&s->mutex);
