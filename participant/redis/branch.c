@@ -101,11 +101,14 @@ static void redis_collected(void *arg, const redisReply *none, const char *error
 static int redis_check_size(const struct redis_branch *b, unsigned n_commands, size_t added_bytes,
                             struct tx_error *e)
 {
-    if (n_commands > REDIS_COMMAND_LIMIT || b->commands.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
+    size_t n_arguments = b->commands.n - 2 * (size_t)n_commands; /* a command also has a count and a name */
+
+    if (n_commands > REDIS_COMMAND_LIMIT || n_arguments > REDIS_BRANCH_ARGUMENT_LIMIT ||
+        b->commands.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
         return err_set(e, TX_EREFUSED,
-                       "a branch in Redis holds at most %d commands and %d MiB; split the transaction, or keep "
-                       "large data in the database",
-                       REDIS_COMMAND_LIMIT, REDIS_BRANCH_BYTES_LIMIT >> 20);
+                       "a branch in Redis holds at most %d commands, %d arguments and %d MiB; split the "
+                       "transaction, or keep large data in the database",
+                       REDIS_COMMAND_LIMIT, REDIS_BRANCH_ARGUMENT_LIMIT, REDIS_BRANCH_BYTES_LIMIT >> 20);
     if (b->rm->branch_bytes + added_bytes > REDIS_RESOURCE_BYTES_LIMIT)
         return err_set(e, TX_EBUSY,
                        "open transactions already hold %d MiB of commands; retry the transaction later",

@@ -17,15 +17,24 @@ redis.set_repl(redis.REPL_NONE)
 redis.call('HSET', META, 'server', server)
 redis.set_repl(redis.REPL_ALL)
 
+local function receipt_at(index)
+  local gid = redis.call('LINDEX', EXPIRY, index)
+  return gid, gid and tonumber((select(3, look_up(gid))))
+end
+
+-- A receipt from a time when the clock was far ahead would keep all later ones, so it moves behind them.
+local _, last_time = receipt_at(-1)
 for _ = 1, BATCH do
-  local gid = redis.call('LINDEX', EXPIRY, 0)
-  local time = gid and tonumber((select(3, look_up(gid))))
-  if not gid or time > now - keep then
+  local gid, time = receipt_at(0)
+  if gid and time <= now - keep then
+    cutoff = math.max(cutoff, time)
+    redis.call('HSET', META, 'cutoff', digits(cutoff))
+    redis.call('HDEL', RECEIPTS, gid)
+  elseif gid and time > now + keep and last_time <= now then
+    redis.call('RPUSH', EXPIRY, gid)
+  else
     return {server, digits(now), ''}
   end
-  cutoff = math.max(cutoff, time)
-  redis.call('HSET', META, 'cutoff', digits(cutoff))
-  redis.call('HDEL', RECEIPTS, gid)
   redis.call('LPOP', EXPIRY)
 end
 return {server, digits(now), 'more'}

@@ -36,7 +36,7 @@ local function write_receipt(gid, state)
   redis.call('RPUSH', EXPIRY, gid)
   redis.call('HSET', RECEIPTS, gid, digits(now) .. ' ' .. state)
   redis.call('HDEL', PREPARED, gid)
-  redis.call('HDEL', COMMANDS, gid)
+  redis.pcall('HDEL', COMMANDS, gid) -- a commit in one phase has not seen this key's type
 end
 
 local function describe(i, command, problem)

@@ -35,6 +35,7 @@ enum {
     /* The server serves nobody else while it applies a branch, so a branch must be small. */
     REDIS_COMMAND_LIMIT = 10000,
     REDIS_BRANCH_BYTES_LIMIT = 8 << 20,
+    REDIS_BRANCH_ARGUMENT_LIMIT = 200000,
     REDIS_ARGUMENT_LIMIT = 4000,            /* of one command; Lua can pass fewer than 8000 to a function */
     REDIS_RESOURCE_BYTES_LIMIT = 256 << 20, /* all running branches of a resource */
     REDIS_TOKEN_SIZE = 11,                  /* a random id as text */

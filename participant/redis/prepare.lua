@@ -52,37 +52,50 @@ local function get_stand_in(key)
   return stand_ins[key]
 end
 
--- Copies the fields and scores that the command adds to.
+-- Makes the command's stand-in, with the field, score or expiry on which the command depends.
 local function copy_operands(command)
   local name, key = command[1], command[2]
+  if name == 'PUBLISH' or KEY_STEP[name] then
+    return
+  end
+  local s = get_stand_in(key)
   if name == 'HINCRBY' or name == 'HINCRBYFLOAT' then
-    local s, field = get_stand_in(key), command[3]
+    local field = command[3]
     if s.kind == 'hash' and redis.call('HEXISTS', key, field) == 1 then
       local is_short = redis.call('HSTRLEN', key, field) <= NUMBER_SIZE
       scratch('HSET', s.name, field, is_short and redis.call('HGET', key, field) or FILLER)
     end
   elseif name == 'ZINCRBY' or name == 'ZADD' then
-    local s, member = get_stand_in(key), command[#command]
+    local member = command[#command]
     local score = s.kind == 'zset' and redis.call('ZSCORE', key, member)
     if score then
       scratch('ZADD', s.name, score, member)
+    end
+  elseif #command > 3 and string.find(name, 'EXPIRE') then
+    local ttl = redis.call('PTTL', key)
+    if ttl > 0 then
+      scratch('PEXPIRE', s.name, digits(math.min(ttl, 2 ^ 53)))
     end
   end
 end
 
 local function rehearse(command)
-  local name, words = command[1], {unpack(command)}
-  if name == 'PUBLISH' then
-    return
-  end
-  for i = 2, KEY_STEP[name] and #words or 2, KEY_STEP[name] or 1 do
-    words[i] = get_stand_in(command[i]).name
-  end
-  local kind = SHRINKS[name] and scratch('TYPE', words[2]).ok
-  scratch(unpack(words))
-  -- The real key may have elements left, and then it keeps its type.
-  if FILL[kind] then
-    fill(words[2], kind)
+  local name, step = command[1], KEY_STEP[command[1]]
+  if step then
+    -- These cannot fail, so only the keys of other commands matter. A branch can have very many others.
+    for i = 2, #command, step do
+      if stand_ins[command[i]] then
+        scratch(name, stand_ins[command[i]].name, unpack(command, i + 1, i + step - 1))
+      end
+    end
+  elseif name ~= 'PUBLISH' then
+    local stand_in = stand_ins[command[2]].name
+    local kind = SHRINKS[name] and scratch('TYPE', stand_in).ok
+    scratch(name, stand_in, unpack(command, 3))
+    -- The real key may have elements left, and then it keeps its type.
+    if FILL[kind] then
+      fill(stand_in, kind)
+    end
   end
 end
 

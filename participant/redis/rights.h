@@ -5,8 +5,7 @@
 /* What the connection and the scripts need, whatever a branch contains. */
 #define REDIS_SCRIPT_RIGHTS                                                                                  \
     "+eval +info +time +hget +hmget +hgetall +hset +hdel +lindex +lpop +rpush +del +type +get +strlen +set " \
-    "+sadd "                                                                                                 \
-    "+zadd +zscore +hexists +hstrlen +xadd +xsetid +xinfo|stream"
+    "+sadd +pttl +zadd +zscore +hexists +hstrlen +xadd +xsetid +xinfo|stream"
 
 /* The other commands that a branch may contain; see commands.c. */
 #define REDIS_BRANCH_RIGHTS                                                                                    \

@@ -172,6 +172,22 @@ static void test_missing_rights(void **state)
     AWAIT_ADMIN(3, "run txadmin setup for this resource", "resource", "test", "jobs");
 }
 
+static void test_the_acl_rules_of_the_manual_suffice(void **state)
+{
+    char path[WORLD_PATH_SIZE], line[WORLD_LINE_SIZE], rules[256] = "";
+    FILE *page = fopen(world_program(kit.world, "../../docs/redis.md", path), "re");
+
+    (void)state;
+    assert_non_null(page);
+    while (rules[0] == '\0' && fgets(line, sizeof line, page) != NULL)
+        (void)sscanf(line, "ACL SETUSER assent_agent on >PASSWORD %255[^\n]", rules);
+    assert_int_equal(fclose(page), 0);
+    snprintf(line, sizeof line, "ACL SETUSER default resetkeys resetchannels -@all %s", rules);
+    world_redis_do(kit.redis, line);
+    AWAIT_ADMIN(0, "the user may run every command", "doctor");
+    AWAIT_ADMIN(0, "done with an empty branch", "resource", "test", "jobs");
+}
+
 static void test_old_and_foreign_branches(void **state)
 {
     char gid[GID_SIZE];
@@ -359,6 +375,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup(test_show_lists_commands_and_keys_but_no_values, settle),
         cmocka_unit_test_setup(test_an_unfit_server, settle),
         cmocka_unit_test_setup(test_missing_rights, settle),
+        cmocka_unit_test_setup(test_the_acl_rules_of_the_manual_suffice, settle),
         cmocka_unit_test_setup(test_old_and_foreign_branches, settle),
         cmocka_unit_test_setup(test_a_second_agent_finishes_the_branch, settle),
         cmocka_unit_test_setup(test_points_and_snapshots_leave_redis_out, settle),

@@ -138,12 +138,33 @@ static void test_a_branch_can_reach_its_limits_but_not_exceed_them(void **state)
     assert_int_equal(world_redis_number(server, "LLEN l"), REDIS_ARGUMENT_LIMIT);
 }
 
+static void test_the_arguments_of_a_branch_are_limited(void **state)
+{
+    static const char *values[REDIS_ARGUMENT_LIMIT];
+    const struct rm_statement s = {.text = "SADD", .n_values = REDIS_ARGUMENT_LIMIT, .values = values};
+    struct rm_branch *b = ops->begin(jobs.rm, gid(1), NULL, NULL);
+
+    (void)state;
+    for (int i = 0; i < s.n_values; i++)
+        values[i] = "s";
+    for (int n = 0; n < REDIS_BRANCH_ARGUMENT_LIMIT; n += s.n_values)
+        assert_int_equal(exec_statement(b, &s), TX_OK);
+    assert_int_equal(exec(b, "INCR n"), TX_EREFUSED);
+    expect_text("200000 arguments");
+    ops->end(b);
+}
+
 static void test_a_command_that_cannot_succeed_makes_the_vote_a_no(void **state)
 {
     /* The commands, and a part of the reason; NULL: the vote is a yes. */
     static const char *const cases[][2] = {
         {"SET a 1; LPUSH text x", "command 2 (LPUSH text): WRONGTYPE"},
         {"DEL text; LPUSH text x", NULL},
+        {"UNLINK other text; LPUSH text x", NULL},
+        {"MSET a 1 list 1; INCR list", NULL},
+        {"MSET a 1 new x; INCR new", "not an integer"},
+        {"EXPIRE brief 0 NX; LPUSH brief x", "WRONGTYPE"},
+        {"EXPIRE brief 0 XX; LPUSH brief x", NULL},
         {"SET new 1; SADD new x", "WRONGTYPE"},
         {"LTRIM list 1 -1; SADD list x", "WRONGTYPE"},
         {"INCR text", "not an integer"},
@@ -163,7 +184,7 @@ static void test_a_command_that_cannot_succeed_makes_the_vote_a_no(void **state)
 
     (void)state;
     prepare(gid(1), "MSET text abc most 9223372036854775807; RPUSH list a b; HSET hash word abc;"
-                    "ZADD zset inf top; XADD stream 5-5 f v; XDEL stream 5-5");
+                    "ZADD zset inf top; XADD stream 5-5 f v; XDEL stream 5-5; SETEX brief 9000 v");
     assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
     world_redis_do(server, "XGROUP CREATE empty group $ MKSTREAM");
     keys = world_redis_number(server, "DBSIZE");
@@ -182,6 +203,19 @@ static void test_a_command_that_cannot_succeed_makes_the_vote_a_no(void **state)
     world_server_start(server);
     assert_int_equal(world_redis_number(server, "DBSIZE"), keys);
     expect_reply(server, "LRANGE list 0 -1", "a b");
+}
+
+/* A stand-in for each key would block the server for seconds if a branch had very many. */
+static void test_keys_that_are_only_deleted_or_replaced_get_no_stand_in(void **state)
+{
+    char *calls;
+
+    (void)state;
+    world_redis_do(server, "CONFIG RESETSTAT");
+    prepare(gid(1), "DEL a b c; UNLINK d e; MSET f 1 g 2; INCR g");
+    calls = world_redis_text(server, "INFO commandstats");
+    assert_non_null(strstr(calls, "cmdstat_type:calls=1,"));
+    free(calls);
 }
 
 static void test_a_command_that_fails_after_the_vote_is_named_every_time(void **state)
@@ -278,6 +312,33 @@ static void test_evidence_shows_the_outcome_of_one_phase(void **state)
     expect_reply(server, "GET n", "1");
 }
 
+static void test_a_damaged_key_does_not_separate_a_receipt_from_its_commands(void **state)
+{
+    char evidence[EVIDENCE_LIMIT + 1];
+    struct rm_branch *b = begin(&jobs, gid(1), "INCR n");
+
+    (void)state;
+    get_evidence(b, evidence);
+    world_redis_do(server, "SET assent:jobs:commands damaged");
+    (void)commit_in_one_phase(b);
+    assert_int_equal(status(evidence), RM_DONE);
+    expect_reply(server, "GET n", "1");
+}
+
+/* The server's clock was a year ahead for a moment. */
+static void test_a_receipt_from_the_future_does_not_keep_later_ones(void **state)
+{
+    (void)state;
+    world_redis_do(server, "EVAL %s 0",
+                   "for i, days in ipairs({365, 365, -30, 0}) do redis.call('RPUSH', 'assent:jobs:expiry', i) "
+                   "redis.call('HSET', 'assent:jobs:receipts', i, "
+                   "(redis.call('TIME')[1] + days * 86400) .. '000 committed') end");
+    reopen(server, "");
+    await_up(&jobs);
+    expect_reply(server, "LRANGE assent:jobs:expiry 0 -1", "4 1 2");
+    assert_int_equal(world_redis_number(server, "HLEN assent:jobs:receipts"), 3);
+}
+
 static void test_old_receipts_expire_without_a_wrong_answer(void **state)
 {
     enum { OLD = 2500 };
@@ -364,11 +425,15 @@ int main(void)
         TEST(test_values_arrive_unchanged),
         TEST(test_a_refused_statement_leaves_the_branch_unchanged),
         TEST(test_a_branch_can_reach_its_limits_but_not_exceed_them),
+        TEST(test_the_arguments_of_a_branch_are_limited),
         TEST(test_a_command_that_cannot_succeed_makes_the_vote_a_no),
+        TEST(test_keys_that_are_only_deleted_or_replaced_get_no_stand_in),
         TEST(test_a_command_that_fails_after_the_vote_is_named_every_time),
         TEST(test_a_duplicate_changes_nothing),
         TEST(test_a_late_prepare_does_not_bring_a_branch_back),
         TEST(test_evidence_shows_the_outcome_of_one_phase),
+        TEST(test_a_damaged_key_does_not_separate_a_receipt_from_its_commands),
+        TEST(test_a_receipt_from_the_future_does_not_keep_later_ones),
         TEST(test_old_receipts_expire_without_a_wrong_answer),
         TEST(test_lists_have_pages_and_keep_groups_and_resources_apart),
         TEST(test_an_unknown_format_is_left_alone),
