@@ -11,6 +11,7 @@ from ._arguments import lock_arguments
 from ._libtx import TxnStatement, encode
 from ._outbox import Command, Outbox, make_command
 from ._redis import find_sender
+from ._redis.scope import Scope
 from ._rows import Parameter, Rows, make_statement
 from ._runs import note_begin, note_exception
 from ._runtime import Runtime
@@ -37,10 +38,10 @@ class Core(abc.ABC):
         self.is_open = False
         self.is_committed = False
         self.is_completed = False
-        self.has_left_block = False  # The transaction can end earlier than its block.
         self.verdict: Error | None = None  # the exception that reports the outcome
         self.refusal: str | None = None  # why the program may not call commit() or rollback()
         self.outbox = Outbox()
+        self.scope = Scope()
         self._name = name
         self._pid: int | None = None  # None until it begins
         self._id: str | None = None  # None until somebody needs it
@@ -116,16 +117,18 @@ class Core(abc.ABC):
         try:
             note_begin(self)
             await self._begin()
+            self.scope.open(is_guest=self.is_open)  # A framework has announced it, maybe in another thread.
             self.is_open = True
             if self._name is not None:
                 self.set_name(self._name)
         except BaseException:
             self.is_open, self._id, self._is_ended = False, "", True
+            self.scope.close()
             await self._free()
             raise
 
     async def leave(self, exception: BaseException | None) -> None:
-        self.has_left_block = True
+        self.scope.close()
         if exception is not None:
             note_exception(exception)
         if self.is_open:
@@ -170,7 +173,7 @@ class Core(abc.ABC):
 
     async def recover(self, mishap: BaseException) -> None:
         """Finish a block whose start or end a signal's handler has interrupted, however far that had got."""
-        self.has_left_block = True
+        self.scope.close()
         if self.is_open and self._pid is not None:
             await self.end(commit=False)
         self._keep_outcome_visible(mishap)
@@ -178,17 +181,19 @@ class Core(abc.ABC):
     def announce(self) -> None:
         """Open the block of a framework, which calls `enter()` at the first use, or else `end_unbegun()`."""
         note_begin(self)
+        self.scope.open()
         self.is_open = True
 
     def end_unbegun(self, commit: bool) -> None:
         self._pid, self._id = os.getpid(), ""
         self.is_open, self._is_ended = False, True
         self.is_committed = self.is_completed = commit
+        self.scope.close()
         note_begin(self)
 
     async def abandon(self) -> None:
         """End a transaction whose `leave()` was cancelled before it began."""
-        self.has_left_block = True
+        self.scope.close()
         if self.is_open and not self._is_busy:
             await self._close()
 

@@ -1,6 +1,7 @@
 """The Redis commands that a transaction keeps until its commit, so that a savepoint can still drop them."""
 
 import dataclasses
+import threading
 from collections.abc import Callable, Iterator, Sequence
 
 from ._libtx import TxnStatement
@@ -33,10 +34,11 @@ def _always() -> bool:
 
 class Outbox:
     def __init__(self) -> None:
-        self.is_closed = False
         self.resources: set[str] = set()
         # A framework replaces this. The result says at the commit whether work from this moment has survived.
         self.watch_savepoints: Callable[[], Callable[[], bool]] = lambda: _always
+        self._mutex = threading.RLock()  # A pipeline does not take turns with the commit.
+        self._is_closed = False
         self._entries: list[tuple[Command, Callable[[], bool]]] = []
         self._databases: dict[str, int] = {}
 
@@ -46,16 +48,19 @@ class Outbox:
                              f"transaction uses {self._databases[resource]}. Each needs a resource of its own")
 
     def add(self, command: Command) -> None:
-        if self.is_closed:
-            raise UsageError(f"{command.resource}: {command.name} is not queued, because the transaction is "
-                             "over. Enlist the pipeline again, or make a new one. If django-rq has put the job "
-                             'off, get the queue with commit_mode="auto" (autocommit=True before version 4)')
-        self._entries.append((command, self.watch_savepoints()))
+        has_survived = _always if self._is_closed else self.watch_savepoints()
+        with self._mutex:
+            if not self._is_closed:
+                return self._entries.append((command, has_survived))
+        raise UsageError(f"{command.resource}: {command.name} is not queued, because the transaction is over. "
+                         "Enlist the pipeline again, or make a new one. If django-rq has put the job off, get "
+                         'the queue with commit_mode="auto" (autocommit=True before version 4)')
 
     def close(self) -> list[Command]:
         """Return the commands that no savepoint has undone."""
-        self.is_closed = True
-        entries, self._entries = self._entries, []
+        with self._mutex:
+            self._is_closed = True
+            entries, self._entries = self._entries, []
         return [command for command, has_survived in entries if has_survived()]
 
     def make_rounds(self, commands: list[Command]) -> Iterator[tuple[dict[str, TxnStatement], bool]]:

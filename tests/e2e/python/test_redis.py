@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import gc
 import itertools
+import threading
 
 import assent
 import assent.sqlalchemy
@@ -172,6 +173,29 @@ def test_a_command_that_cannot_run_rolls_everything_back(client, r, conn, queue,
     assert (mails(r), balances()[0], caught.value.retryable, conn.closed) == ([], 1000, False, False)
 
 
+@pytest.mark.parametrize("resource", ["unknown", "no name", "bank_a", "bank_b", "jobs"])
+def test_commands_that_no_branch_takes_roll_everything_back(client, r, conn, resource):
+    with pytest.raises(assent.RolledBack), client.transaction() as t:
+        debit(t, conn)
+        t.execute_all({"jobs": ("RPUSH", ["mail", 1])}, last=True)
+        t.enlist(resource, r.pipeline().rpush("mail", 2))
+    assert (mails(r), balances()[0]) == ([], 1000)
+
+
+def test_a_command_that_races_with_the_commit_is_refused(client, r):
+    def commit_meanwhile():
+        (thread := threading.Thread(target=t.commit)).start()
+        thread.join()
+        return lambda: True
+
+    with client.transaction() as t:
+        pipe = enlisted(t, r).rpush("mail", 1)
+        t._core.outbox.watch_savepoints = commit_meanwhile
+        with pytest.raises(assent.UsageError, match="not queued"):
+            pipe.rpush("mail", 2)
+    assert mails(r) == ["1"]
+
+
 def test_another_database_than_the_resources_rolls_back(client, r, conn):
     with pytest.raises(assent.RolledBack, match='database "1".*db=0'), client.transaction() as t:
         debit(t, conn)
@@ -299,10 +323,18 @@ def test_sqlalchemys_savepoints_drop_their_commands(each, r, orm):
         with pytest.raises(Exception, match="duplicate"), session.begin_nested():
             pipe.rpush("mail", "dropped by a failed flush")
             session.add(orm.AccountA(id=2, balance=0))
+        with pytest.raises(Exception, match="duplicate"), session.begin_nested():
+            pipe.rpush("mail", "dropped by a flush inside the block")
+            session.add(orm.AccountA(id=2, balance=0))
+            session.flush()
+        with contextlib.closing(session.begin_nested()):
+            pipe.rpush("mail", "dropped by close()")
         with session.begin_nested():
             session.get(orm.AccountA, 1).balance -= 10
             pipe.rpush("mail", "b")
-    assert (mails(r), balances()[0]) == (list("ab"), 990)
+        session.begin_nested()  # The commit releases it.
+        pipe.rpush("mail", "c")
+    assert (mails(r), balances()[0]) == (list("abc"), 990)
 
 
 def test_the_testing_client_records_committed_commands(r):

@@ -1,7 +1,10 @@
 """Jobs of RQ and Celery that are queued in Django's atomic(), and run by unchanged workers."""
 
+import asyncio
+import concurrent.futures
 import contextlib
 import datetime
+import json
 import pathlib
 import re
 import signal
@@ -9,7 +12,7 @@ import threading
 
 import assent
 import assent.testing
-import celery
+import celery.app.trace
 import django_site
 import jobs_celery
 import kombu
@@ -177,6 +180,81 @@ def test_celery_after_the_transactions_end(site, client, r):
         t.enlist("jobs", app)
         transaction.on_commit(lambda: jobs_celery.send_mail.delay("from a hook"))
     assert r.llen("celery") == 2
+
+
+def test_celery_in_two_transactions_at_once(client, r):
+    def order(count):
+        with client.transaction() as t:
+            t.enlist("jobs", app)
+            barrier.wait()
+            for _ in range(count):
+                app.send_task("send_mail", ignore_result=True)
+            barrier.wait()
+            if count == 1:
+                t.rollback()
+
+    barrier = threading.Barrier(2, timeout=120)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        list(pool.map(order, [1, 2]))
+    assert r.llen("celery") == 2
+
+
+def test_celery_enlisted_by_a_thread_of_a_pool(client, r):
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with failing(client.transaction()) as t:
+            pool.submit(t.enlist, "jobs", app).result()
+            pool.submit(app.send_task, "dropped", ignore_result=True).result()
+        assert r.llen("celery") == 0
+        pool.submit(app.send_task, "after the block", ignore_result=True).result()
+    assert r.llen("celery") == 1
+
+
+def test_celery_enlisted_by_another_asyncio_task(r):
+    async def main():
+        async with assent.AsyncClient() as client, client.transaction() as t:
+            await asyncio.gather(t.enlist("jobs", app))
+            app.send_task("send_mail", ignore_result=True)
+            await asyncio.to_thread(app.send_task, "send_mail", ignore_result=True)
+            assert r.llen("celery") == 0
+
+    asyncio.run(main())
+    assert r.llen("celery") == 2
+
+
+def test_celery_in_an_asyncio_task_that_outlives_a_rollback(r):
+    async def send():
+        await is_over.wait()
+        app.send_task("send_mail", ignore_result=True)
+
+    async def main():
+        async with assent.AsyncClient() as client:
+            with pytest.raises(LookupError):
+                async with client.transaction() as t:
+                    await t.enlist("jobs", app)
+                    left_over = asyncio.create_task(send())  # as when its sibling in gather() fails
+                    raise LookupError
+        is_over.set()
+        with pytest.raises(assent.UsageError, match="not sent"):
+            await left_over
+        await asyncio.create_task(send())
+
+    is_over = asyncio.Event()
+    asyncio.run(main())
+    assert r.llen("celery") == 1
+
+
+def test_celerys_retry_survives_the_rollback_that_it_causes(client, r):
+    with celery.Celery(broker=URL, set_as_current=False) as own:
+        @own.task(bind=True, shared=False)
+        def bill(self):
+            with client.transaction() as t:
+                t.enlist("jobs", own)
+                own.send_task("dropped")
+                raise self.retry()
+
+        trace = celery.app.trace.build_tracer(bill.name, bill, app=own)  # A worker runs tasks with this.
+        assert trace("4711", (), {}, {"id": "4711", "delivery_info": {}}).info.state == "RETRY"
+    assert [json.loads(each)["headers"]["id"] for each in r.lrange("celery", 0, -1)] == ["4711"]
 
 
 def test_another_broker_serves_only_in_tests(client):

@@ -4,32 +4,17 @@ Passing a producer would not do, because chains and chords do not hand it on to 
 """
 
 import contextlib
-import contextvars
 import functools
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from .._outbox import Command
 from ..errors import UsageError
 from .pipeline import enlist_pipeline
+from .scope import Enlistment, find_enlistment
 
 if TYPE_CHECKING:
     from .._core import Core
-
-
-class _Enlistment(NamedTuple):
-    amqp: object  # the part of the application that sends messages
-    core: "Core"
-    resource: str
-
-
-_ENLISTED: contextvars.ContextVar[tuple[_Enlistment, ...]] = contextvars.ContextVar("assent.celery", default=())
-
-
-def _find_enlistments() -> list[_Enlistment]:
-    """One that has not committed lasts until its block ends, so that it can refuse further tasks."""
-    return [each for each in _ENLISTED.get() if not each.core.is_inherited()
-            and (each.core.is_open or not (each.core.is_committed or each.core.has_left_block))]
 
 
 @contextlib.contextmanager
@@ -70,25 +55,32 @@ def _divert_publishing(channel: Any, core: "Core", resource: str) -> Callable[..
 class _Sender:
     """Wraps the function through which an application sends every task."""
 
-    def __init__(self, amqp: Any) -> None:
-        self._amqp = amqp
-        self._send = amqp.send_task_message
+    def __init__(self, app: Any) -> None:
+        self._app = app
+        self._send = app.amqp.send_task_message
 
-    def __call__(self, producer: Any, *arguments: object, **options: object) -> object:
-        for amqp, core, resource in reversed(_find_enlistments()):
-            if amqp is self._amqp:
-                if not core.is_open:
-                    raise UsageError(f"{resource}: the task is not sent, because the transaction has ended "
-                                     "without a commit. Leave its block first")
-                channel = producer.channel  # The caller has it to itself.
-                with _replacing(channel, "basic_publish", _divert_publishing(channel, core, resource)):
-                    # A retry would take a new channel, which sends at once.
-                    return self._send(producer, *arguments, **options | {"retry": False})
-        return self._send(producer, *arguments, **options)
+    def __call__(self, producer: Any, name: str, message: Any, *arguments: object, **options: object) -> object:
+        send = functools.partial(self._send, producer, name, message, *arguments, **options)
+        enlistment = find_enlistment(self._app)
+        if enlistment is None or self._is_retry(message):
+            return send()
+        core, resource = enlistment
+        if not core.is_open:
+            raise UsageError(f"{resource}: the task is not sent, because the transaction has ended without a "
+                             "commit. Send it after the block, from code that did not start inside the block")
+        channel = producer.channel  # The caller has it to itself.
+        with _replacing(channel, "basic_publish", _divert_publishing(channel, core, resource)):
+            return send(retry=False)  # Another attempt would take a new channel, which sends at once.
+
+    def _is_retry(self, message: Any) -> bool:
+        """Task.retry() sends the running task again and then raises. The rollback must not lose that task."""
+        running = self._app.current_worker_task
+        return running is not None and bool(running.request.id == message.properties["correlation_id"])
 
 
 def enlist_app(core: "Core", resource: str, app: Any) -> None:
-    amqp = app.amqp
-    if not isinstance(amqp.send_task_message, _Sender):
-        amqp.send_task_message = _Sender(amqp)
-    _ENLISTED.set((*_find_enlistments(), _Enlistment(amqp, core, resource)))
+    app = app.amqp.app  # `celery.current_app` is only a proxy.
+    if not isinstance(app.amqp.send_task_message, _Sender):
+        app.amqp.send_task_message = _Sender(app)
+    core.scope.enlistments[app] = Enlistment(core, resource)
+    core.scope.open(is_guest=True)

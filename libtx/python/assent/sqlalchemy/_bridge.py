@@ -42,7 +42,7 @@ class Bridge:
         self.connections: list[Connection] = []  # without guests, which borrow one of these
         self.branches: dict[str, Connection] = {}  # by resource
         self.has_autocommit = False
-        self.undone: set[object] = set()  # the session's inner transactions that were rolled back
+        self.released: set[object] = set()  # the session's nested transactions that have committed
         transaction._core.outbox.watch_savepoints = self.watch_savepoints
         self.stage = _Stage.WORKING
         self.failure: BaseException | None = None  # why the session rolls back
@@ -140,14 +140,16 @@ class Bridge:
     # Redis commands
 
     def watch_savepoints(self) -> Callable[[], bool]:
+        """It watches for commits, because SQLAlchemy has no event for some of its rollbacks."""
         around, each = [], self.session.get_nested_transaction()
         while each is not None:
-            around.append(each)
+            if each.nested:
+                around.append(each)
             each = each.parent
-        return lambda: self.undone.isdisjoint(around)
+        return lambda: all(each in self.released or each.is_active for each in around)
 
-    def after_soft_rollback(self, session: Session, undone: object) -> None:
-        self.undone.add(undone)
+    def after_commit(self, session: Session) -> None:
+        self.released.add(session.get_nested_transaction())
 
     # The end
 
@@ -220,7 +222,7 @@ class Bridge:
         try:
             with self.listeners, self.watch.installed():
                 self.listen(self.session, "before_commit", self.before_commit)
-                self.listen(self.session, "after_soft_rollback", self.after_soft_rollback)
+                self.listen(self.session, "after_commit", self.after_commit)
                 with self.session.begin() as outermost:
                     try:
                         yield
