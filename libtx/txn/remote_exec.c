@@ -107,8 +107,7 @@ static void exec_encode(struct execution *x)
                                          .timeout_ms = b->txn->client->transaction_timeout_ms,
                                          .resource = b->resource,
                                          .statement = s->text};
-    remote_encode_values(s, &x->cells, &x->request.exec);
-    x->rc = x->cells.failed ? err_set(&x->error, TX_ENOMEM, "out of memory") : TX_OK;
+    x->rc = remote_encode_values(s, &x->cells, &x->request.exec, &x->error);
 }
 
 /* sending and waiting */

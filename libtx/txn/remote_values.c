@@ -71,10 +71,30 @@ static void put_bytes(struct buf *cells, const struct txn_value *v)
     free(text);
 }
 
-void remote_encode_values(const struct txn_typed_statement *s, struct buf *cells, struct wire_exec *out)
+static bool values_fit(const struct txn_typed_statement *s)
+{
+    size_t room = ROWS_LIMIT;
+
+    for (int i = 0; i < s->n_values; i++) {
+        size_t factor = typed_type(&s->values[i]) == TXN_BYTES ? 2 : 1, length = typed_length(&s->values[i]);
+
+        if (length > room / factor)
+            return false;
+        room -= length * factor;
+    }
+    return true;
+}
+
+int remote_encode_values(const struct txn_typed_statement *s, struct buf *cells, struct wire_exec *out,
+                         struct tx_error *e)
 {
     bool is_typed = false;
 
+    if (!values_fit(s))
+        return err_set(e, TX_ETOOBIG,
+                       "%s: the parameters are larger than the size limit of a message, %d MiB; binary ones "
+                       "count twice. Split the statement",
+                       s->resource, ROWS_LIMIT >> 20);
     for (int i = 0; i < s->n_values; i++) {
         if (typed_type(&s->values[i]) == TXN_BYTES)
             put_bytes(cells, &s->values[i]);
@@ -88,6 +108,7 @@ void remote_encode_values(const struct txn_typed_statement *s, struct buf *cells
     out->n_values = (uint16_t)s->n_values;
     out->values = cells->data;
     out->types = is_typed && !cells->failed ? cells->data + out->values_len : NULL;
+    return cells->failed ? err_set(e, TX_ENOMEM, "out of memory") : TX_OK;
 }
 
 /* Agents that know no types */

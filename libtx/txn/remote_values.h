@@ -10,9 +10,10 @@
 struct txn_typed_statement *remote_type_as_text(const struct txn_statement *statements, size_t n);
 /* TX_EINVAL: a value has an unknown type or contains a zero byte. */
 int remote_check_values(const struct txn_typed_statement *s, struct tx_error *e);
-/* Encodes the values into `cells`, which must be empty, and makes `out` borrow them from there. If memory runs
- * out, cells->failed is set. */
-void remote_encode_values(const struct txn_typed_statement *s, struct buf *cells, struct wire_exec *out);
+/* Encodes the values into `cells`, which must be empty, and makes `out` borrow them from there. TX_ETOOBIG,
+ * TX_ENOMEM. */
+int remote_encode_values(const struct txn_typed_statement *s, struct buf *cells, struct wire_exec *out,
+                         struct tx_error *e);
 /* Returns TX_OK if the values are known to arrive unchanged without their types, and otherwise TX_EREFUSED. It
  * may ask the coordinator which database the resource is. */
 int remote_check_untyped(struct tx_client *client, struct rpc_server *agent,

@@ -10,7 +10,7 @@
 #include "participant/postgresql/driver.h"
 #include "participant/rm/branch.h"
 
-enum { TIME_OID = 1083, TIMESTAMP_OID = 1114 }; /* the types without time zone, from pg_type */
+enum { BYTEA_OID = 17, TIME_OID = 1083, TIMESTAMP_OID = 1114, FIRST_USER_OID = 16384 }; /* from pg_type */
 
 static struct pg_branch *pg_branch_of(struct pg_job *job)
 {
@@ -404,36 +404,48 @@ static bool pg_branch_changed(const PGresult *r)
     return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10) > 0;
 }
 
-static bool pg_branch_has_offset(const struct rm_statement *s, int i)
+/* Whether the server would silently change the value if it inferred the wrong type. */
+static bool pg_value_needs_type(const struct rm_statement *s, int i)
 {
-    return rm_value_type(s, i) == TXN_ZONED_TIME && !value_is_utc(s->values[i]);
+    enum txn_type type = rm_value_type(s, i);
+
+    return type == TXN_BYTES || (type == TXN_ZONED_TIME && !value_is_utc(s->values[i]));
 }
 
-static bool pg_branch_has_offsets(const struct rm_statement *s)
+static bool pg_values_need_types(const struct rm_statement *s)
 {
     for (int i = 0; s->types != NULL && i < s->n_values; i++) {
-        if (pg_branch_has_offset(s, i))
+        if (pg_value_needs_type(s, i))
             return true;
     }
     return false;
 }
 
-/* The server silently ignores an offset when it reads a value as a type without time zone. If that has
- * happened, this ends the branch and returns true. */
-static bool pg_branch_refuse_lost_offset(struct pg_branch *b, const PGresult *description)
+/* Returns how the server changes the value when it reads it as `type`, or NULL. A user's type may be a domain
+ * over the right one, so it passes. */
+static const char *pg_value_find_change(const struct rm_statement *s, int i, Oid type)
+{
+    if (!pg_value_needs_type(s, i))
+        return NULL;
+    if (rm_value_type(s, i) == TXN_BYTES && type != BYTEA_OID && type < FIRST_USER_OID)
+        return "is binary, but the statement does not take it as a bytea. Add ::bytea, or pass text";
+    if (rm_value_type(s, i) == TXN_ZONED_TIME && (type == TIME_OID || type == TIMESTAMP_OID))
+        return "would lose its offset from UTC, because the statement takes it as a type without time zone. "
+               "Convert it, and pass it without an offset";
+    return NULL;
+}
+
+/* If the server has changed a value, this ends the branch and returns true. */
+static bool pg_branch_refuse_changed_value(struct pg_branch *b, const PGresult *description)
 {
     const struct rm_statement *s = &b->common.statement;
 
     for (int i = 0; i < s->n_values && i < PQnparams(description); i++) {
-        Oid type = PQparamtype(description, i);
+        const char *change = pg_value_find_change(s, i, PQparamtype(description, i));
 
-        if (!pg_branch_has_offset(s, i) || (type != TIME_OID && type != TIMESTAMP_OID))
+        if (change == NULL)
             continue;
-        snprintf(
-            b->text, sizeof b->text,
-            "parameter %d would lose its offset from UTC, because the statement takes it as a type without "
-            "time zone. Convert it, and pass it without an offset",
-            i + 1);
+        snprintf(b->text, sizeof b->text, "parameter %d %s", i + 1, change);
         b->conn->base.broken = true; /* closing the connection rolls the branch back */
         pg_branch_over(b);
         rm_branch_end_statement(&b->common, TX_ESTATEMENT, b->text);
@@ -451,7 +463,7 @@ static void pg_branch_executed(struct pg_branch *b, const struct pg_reply *reply
         pg_branch_ended_by_statement(b);
         return;
     }
-    if (b->describes && pg_branch_refuse_lost_offset(b, rm_pg_vote_result(reply, 0)))
+    if (b->describes && pg_branch_refuse_changed_value(b, rm_pg_vote_result(reply, 0)))
         return;
     b->wrote = b->wrote || (b->writes && pg_branch_changed(r));
     b->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
@@ -514,7 +526,7 @@ int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
             "TRANSACTION to it (savepoints are allowed)");
-    b->describes = pg_branch_has_offsets(s);
+    b->describes = pg_values_need_types(s);
     /* The first statement has to wait for a connection. */
     if ((b->phase == RM_BRANCH_NEW || b->describes) && rm_branch_keep_statement(&b->common, s, e) != TX_OK)
         return TX_ENOMEM;

@@ -31,6 +31,16 @@ def test_binary_values(client, data):
         assert t.execute("bank_a", "SELECT encode($1, 'hex')", [data]) == [(data.hex(),)]
 
 
+def test_bytes_never_become_text_in_postgresql(client):
+    with pytest.raises(assent.StatementError, match="parameter 1 is binary"), client.transaction() as t:
+        t.execute("bank_a", "SELECT length($1)", [b"abc"])
+
+
+def test_oversized_bytes_are_refused_before_they_are_encoded(client):
+    with pytest.raises(assent.TooBig, match="parameters"), client.transaction() as t:
+        t.execute("bank_a", "SELECT $1::bytea, $2::bytea", [bytes(5 << 20)] * 2)
+
+
 @pytest.mark.parametrize("resource, statement, parameters, error", [
     ("bank_a", "SELECT $1", ["a\0b"], assent.UsageError),
     ("bank_a", "DELETE FROM accounts\0 WHERE false", [], assent.UsageError),
