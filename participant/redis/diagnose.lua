@@ -4,15 +4,15 @@
 local OLD_MS, NAMED = 3600000, 10
 local prefix = ARGV[1]
 
--- Some servers check the number of arguments first, so this tries each.
+-- Some servers raise an error for a wrong number of arguments, so this tries fewer until it gets an answer. It must
+-- begin with many: Valkey 9.1 does not count them, and can crash when it looks for the keys of a short EVAL.
 local function is_allowed(command)
-  local words = {string.match(command, '^%a+'), string.match(command, '|(%a+)')}
-  for _ = 1, 5 do
-    local ok, allowed = pcall(redis.acl_check_cmd, unpack(words))
-    if ok and allowed and #words > 1 then
-      return true
+  local words = {string.match(command, '^%a+'), string.match(command, '|(%a+)') or META, META, META, META}
+  for n = #words, 1, -1 do
+    local ok, allowed = pcall(redis.acl_check_cmd, unpack(words, 1, n))
+    if ok then
+      return allowed
     end
-    words[#words + 1] = META
   end
   return false
 end
