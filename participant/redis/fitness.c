@@ -46,7 +46,9 @@ static void redis_check_refused(struct redis_rm *rm, const char *request, const 
         return;
     }
     (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error,
-                  is_acl ? ". Give the user the ACL rules in docs/redis.md" : "");
+                  is_acl                              ? ". Give the user the ACL rules in docs/redis.md"
+                  : strstr(error, "DB index") != NULL ? ". Correct db in the resource's settings"
+                                                      : "");
     redis_set_fitness(rm, e.msg);
 }
 
