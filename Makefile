@@ -1,7 +1,7 @@
 # Assent. `make` builds, `make test` passes all tests, `make demo` shows the main job; `make help` lists the rest.
 #
 # Each variant has its own tree under build/: release (what is installed), test (crash points compiled in), asan,
-# tsan, fuzz, cov, wheel (the library inside the Python wheel).
+# tsan, fuzz, cov, wheel (the library inside the Python wheel and the npm package).
 
 VERSION  := 0.3.0
 V        ?= release
@@ -26,7 +26,8 @@ SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
 EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/report.c libtx/shared/util/json.c)
 BENCH  := $(call tree,libtx/txbench)
-CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH),$(call tree,libtx))
+ADDON  := $(call tree,libtx/node)
+CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(call tree,libtx/go),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
 CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,adapter library query snapshot status txn_state)) \
@@ -118,6 +119,18 @@ $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
 
+# The npm package's files, in build/node. Its addon stays loaded after a worker thread ends, as libtx's threads may run on.
+NODE_CFLAGS = -isystem $(or $(NODE_INCLUDE),$(dir $(realpath $(shell command -v node)))../include/node) -DNAPI_VERSION=8
+$(ADDON): ALL_CFLAGS += $(NODE_CFLAGS)
+$(B)/assent.node: $(ADDON) $(B)/libtx-core.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-z,nodelete -o $@ $^ $(BUNDLED_LIBS)
+$(B)/node/index.js: $(wildcard libtx/node/src libtx/node/src/*) libtx/node/tsconfig.json package-lock.json
+	$(say) TSC $@
+	$(Q)rm -rf $(@D) && node_modules/.bin/tsc --project libtx/node --outDir $(@D)
+node-files: $(B)/assent.node $(B)/node/index.js
+	$(Q)rm -rf build/node && cp -r $(B)/node build && cp $< libtx/packaging/LICENSE.libsodium build/node
+
 # Flags and libraries
 
 RAFT_MIN := 0.22.1
@@ -139,8 +152,9 @@ ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LDFLAGS)
 
 MSG_LIBS := -lnanomsg -lsodium
 CORE_LIBS := -lsodium
-# The wheel's library needs only glibc. Its copy of libsodium is hidden, because the process may load another one.
-build/wheel/libtx-core.so: CORE_LIBS := -l:libsodium.a -Wl,--exclude-libs,ALL,-z,relro,-z,now,--strip-all
+# The wheel's library and Node's addon need only glibc. Their libsodium is hidden, because the process may load another one.
+BUNDLED_LIBS := -l:libsodium.a -Wl,--exclude-libs,ALL,-z,relro,-z,now $(if $(filter wheel,$(V)),-s)
+build/wheel/libtx-core.so: CORE_LIBS := $(BUNDLED_LIBS)
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
 MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
@@ -284,5 +298,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all programs check-raft deps install uninstall install-python uninstall-python deb wheel image systemd-score clean help
+.PHONY: all programs check-raft deps install uninstall install-python uninstall-python deb wheel node-files image systemd-score clean help
 .SECONDARY:

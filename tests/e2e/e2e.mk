@@ -69,12 +69,14 @@ test-upgrade: build-upgrade
 run-upgrade:
 	@tests/e2e/upgrade/run $(RELEASED) $(B)/log-upgrade $(UPGRADES)
 
+# What the tests of every language need
+
+$(B)/tests/e2e/stage/stage: %: %.o $(B)/tests/all.a ; $(link_harness)
+build-stage: all $(B)/tests/e2e/stage/stage $(B)/tests/e2e/test_drivers
+
 # The Python package
 
-PYTHON_PROGRAMS := $(B)/tests/e2e/python/stage
-$(PYTHON_PROGRAMS): %: %.o $(B)/tests/all.a ; $(link_harness)
-
-build-python: all $(PYTHON_PROGRAMS) $(B)/tests/e2e/test_drivers
+build-python: build-stage
 # $(call python_run,VARIANT[,INTERPRETER])
 python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
              PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)
@@ -85,6 +87,20 @@ NEWEST ?= build/python-newest
 python-newest: ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
 test-python-newest: deps python-newest
 	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) test -m 'not debian_only' $(PYTEST_ARGS)
+
+# The npm package and the Go module
+
+node_modules/.package-lock.json: package.json package-lock.json
+	$(Q)npm ci --ignore-scripts --no-audit --no-fund --prefer-offline >&2
+node-tools: ; @tests/tools/install-deps node && $(MAKE) --no-print-directory -s node_modules/.package-lock.json
+go-tools: ; @tests/tools/install-deps go
+
+build-node: deps node-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage node-files
+build-go: deps go-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
+
+# PARTS='lint tests' runs only these parts, and ARGS goes to the language's test runner. The scripts describe both.
+test-node test-go: test-%: build-%
+	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/$*/run $(ARGS)
 
 # The status page, the alert rules and the dashboard
 
@@ -145,6 +161,6 @@ test-image: deps
 
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
-.PHONY: test-kubernetes build-valkey test-valkey
+.PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

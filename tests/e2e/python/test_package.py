@@ -60,7 +60,7 @@ def test_each_block_of_the_manual_moves_ten(block, names):
 
 @pytest.mark.debian_only
 def test_the_benchmark_runs():
-    output = run(BUILD / "tests/e2e/python/stage", "bench", sys.executable, "tests/bench/python/bench.py",
+    output = run(BUILD / "tests/e2e/stage/stage", "bench", sys.executable, "tests/bench/python/bench.py",
                  "--clients=2", "--rounds=1", "--seconds=0.001", "--json")
     rows = json.loads(output.splitlines()[-1])
     assert [row["assent_cpu_ms"] > 0 and row["by_hand_cpu_ms"] > 0 for row in rows] == [True] * 6

@@ -4,7 +4,7 @@
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
- * MariaDB; admin() in banks.py connects as that user. No user needs a password. STAGE_BANK_M_KIND is `mysql` if
+ * MariaDB. No user needs a password. STAGE_BANK_M_KIND is `mysql` if
  * MySQL stands in for MariaDB, otherwise `mariadb`. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -121,7 +121,7 @@ int main(int argc, char **argv)
         return 2;
     }
     is_test = strcmp(argv[1], "test") == 0;
-    w = world_new(&(struct world_options){.name = "python", .no_fsync = is_test});
+    w = world_new(&(struct world_options){.name = "stage", .no_fsync = is_test});
     open_stage(w, is_test);
     ok = command_succeeds(argv + 2);
     return world_free(w, !ok) && ok ? 0 : 1;

@@ -1,0 +1,63 @@
+# shellcheck shell=bash
+# What the scripts behind `make test-node` and `make test-go` share. They run from the repository's root, under in-temporary.
+#
+# A script defines the functions part_lint, part_tests and part_install, and the function `scenarios KIND…`, and then calls
+# run_parts. Each part ends its output with a count of tests.
+
+export ASSENT_BUILD=$PWD/build/test
+stage=("$ASSENT_BUILD/tests/e2e/stage/stage" test timeout 1800)
+
+# count PASSED FAILED SKIPPED COMMAND… runs a command, and counts the lines of its output that match these three patterns.
+count() {
+    local log=$TMPDIR/count.log status=0 failed
+    "${@:4}" 2>&1 | tee "$log" || status=$?
+    failed=$(grep -cE "$2|$3" "$log")
+    [ "$status" = 0 ] || [ "$failed" != 0 ] || failed=1
+    echo "$(grep -E "$1" "$log" | grep -cvE "$3") passed, $failed failed"
+}
+
+# check COMMAND… counts a command as one test.
+check() {
+    if "$@"; then echo '1 passed, 0 failed'; else echo '0 passed, 1 failed'; fi
+}
+
+# drive ARGUMENT… runs the shared scenarios with these arguments of test_drivers.
+drive() {
+    count '^\[ +OK \]' '^\[  (FAILED|ERROR) +\]' '^\[  SKIPPED' timeout 1800 "$ASSENT_BUILD/tests/e2e/test_drivers" "$@"
+}
+
+part_scenarios() {
+    scenarios postgresql mariadb
+}
+
+# The servers' user may not be able to read the source tree, so MySQL runs from a copy.
+part_mysql() {
+    tests/tools/install-deps mysql "$MYSQL" "$MYSQL_PREFIX" || return
+    cp -a "$MYSQL_PREFIX/." "$TMPDIR/mysql" && chmod -R a+rX "$TMPDIR/mysql" || return
+    ASSENT_MYSQL=$TMPDIR/mysql scenarios mariadb
+}
+
+# run_parts LANGUAGE [ARGUMENT…] runs PARTS. With arguments, which go to part_tests, the default is only that part.
+run_parts() {
+    local logs=$ASSENT_BUILD/log-$1 parts=${PARTS:-} part
+    shift
+    if [ -z "$parts" ] && [ $# -gt 0 ]; then
+        parts=tests
+    elif [ -z "$parts" ]; then
+        parts='lint tests scenarios install'
+        if command -v micromamba >/dev/null; then parts+=' mysql'; else echo 'mysql: left out, as micromamba is not installed'; fi
+    fi
+    rm -rf "$logs" && mkdir -p "$logs"
+    for part in $parts; do
+        if ! declare -F "part_$part" >/dev/null; then
+            echo "There is no part \"$part\". PARTS takes lint, tests, scenarios, install and mysql." >&2
+            return 2
+        fi
+        echo "== $part"
+        SECONDS=0
+        "part_$part" "$@" 2>&1 | tee "$logs/$part.log"
+        echo "== $part took $SECONDS s"
+    done
+    tests/tools/sum-counts "$logs"/*.log | tee "$logs/total"
+    grep -qE '^[1-9][0-9]* passed, 0 failed$' "$logs/total"
+}
