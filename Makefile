@@ -120,7 +120,7 @@ $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
 
 # The npm package's files, in build/node. Its addon stays loaded after a worker thread ends, as libtx's threads may run on.
-NODE_CFLAGS = -isystem $(or $(NODE_INCLUDE),$(dir $(realpath $(shell command -v node)))../include/node) -DNAPI_VERSION=8
+NODE_CFLAGS = -isystem '$(or $(NODE_INCLUDE),$(dir $(realpath $(shell command -v node)))../include/node)' -DNAPI_VERSION=8
 $(ADDON): ALL_CFLAGS += $(NODE_CFLAGS)
 $(B)/assent.node: $(ADDON) $(B)/libtx-core.a
 	$(say) LINK $@
@@ -130,6 +130,8 @@ $(B)/node/index.js: $(wildcard libtx/node/src libtx/node/src/*) libtx/node/tscon
 	$(Q)rm -rf $(@D) && node_modules/.bin/tsc --project libtx/node --outDir $(@D)
 node-files: $(B)/assent.node $(B)/node/index.js
 	$(Q)rm -rf build/node && cp -r $(B)/node build && cp $< libtx/packaging/LICENSE.libsodium build/node
+	$(Q)glibc=$$(readelf -V $< | grep -oE 'GLIBC_[0-9.]+' | sort -V | tail -n 1) && \
+	  echo "$$(node -p process.arch) with glibc $${glibc#*_}" > build/node/platform.txt
 
 # Flags and libraries
 
@@ -265,7 +267,7 @@ systemd-score:
 	  systemd-analyze security --offline=true --no-pager $(B)/$(notdir $(u)) | tail -n 1 &&) :
 
 clean:
-	rm -rf build
+	rm -rf build node_modules
 
 include $(wildcard tests/tests.mk)
 
@@ -274,6 +276,7 @@ make                  build the programs and the library, in build/release
 make install          install them; PREFIX=/usr/local DESTDIR= (also: uninstall)
 make deb              build Debian packages, in build/deb
 make wheel            build the Python wheel, in build/wheel
+npm pack              build the npm package, after npm ci
 make image            build the container image, in build/image; IMAGE= BASE=
 make deps             install the missing tools and servers with apt
 make demo             kill every part in turn while money moves; check the books
@@ -285,12 +288,12 @@ make test             run those, the simulator and the tests with real servers
 make lint             run the static analyzers
 make manual           regenerate sample files and tables (also: check-manual)
 make bench NAME=list  list the benchmarks; another NAME runs one
-make clean            remove build/
+make clean            remove build/ and node_modules/
 
 docs/contributing.md describes the longer checks:
-  test-python test-python-newest test-upgrade test-postgresql test-mysql
-  test-valkey test-page test-monitoring test-chart test-deb test-image
-  test-kubernetes test-paused-owner
+  test-python test-python-newest test-node test-go test-upgrade
+  test-postgresql test-mysql test-valkey test-page test-monitoring
+  test-chart test-deb test-image test-kubernetes test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 endef

@@ -5,7 +5,7 @@
 LINTED := $(sort $(shell find coordinator participant libtx examples tests -name '*.c'))
 lint:
 	@tests/tools/install-deps && tests/tools/install-deps lint
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test all
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test NODE_INCLUDE=/usr/include/node all $(ADDON:$(B)/%=build/test/%)
 	@$(MAKE) --no-print-directory run-lint
 run-lint:
 	@CPPFLAGS='$(CPPFLAGS)' tests/tools/lint/check $(LINTED)

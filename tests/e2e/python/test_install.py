@@ -98,7 +98,8 @@ def checkout(tmp_path_factory):
     """A repository with the current files, including uncommitted changes."""
     path = tmp_path_factory.mktemp("checkout") / "assent source"
     shutil.copytree(ROOT, path, symlinks=True,
-                    ignore=shutil.ignore_patterns(".git", "build", "*venv", "__pycache__", "*.egg-info"))
+                    ignore=shutil.ignore_patterns(".git", "build", "node_modules", "*venv", "__pycache__",
+                                                  "*.egg-info"))
     commit_all(path)
     return path
 

@@ -1,11 +1,15 @@
 # shellcheck shell=bash
 # What the scripts behind `make test-node` and `make test-go` share. They run from the repository's root, under in-temporary.
 #
-# A script defines the functions part_lint, part_tests and part_install, and the function `scenarios KIND…`, and then calls
-# run_parts. Each part ends its output with a count of tests.
+# A script defines the functions part_lint, part_tests, part_install and part_bench, and the function `scenarios KIND…`, and
+# then calls run_parts. Each part ends its output with a count of tests.
 
 export ASSENT_BUILD=$PWD/build/test
 stage=("$ASSENT_BUILD/tests/e2e/stage/stage" test timeout 1800)
+test_drivers=$ASSENT_BUILD/tests/e2e/test_drivers
+# The data directories that all database servers begin with are made once (tests/lib/world_template.c).
+export ASSENT_TEMPLATES=$TMPDIR/templates
+mkdir -m 711 "$ASSENT_TEMPLATES"
 
 # count PASSED FAILED SKIPPED COMMAND… runs a command, and counts the lines of its output that match these three patterns.
 count() {
@@ -21,9 +25,26 @@ check() {
     if "$@"; then echo '1 passed, 0 failed'; else echo '0 passed, 1 failed'; fi
 }
 
-# drive ARGUMENT… runs the shared scenarios with these arguments of test_drivers.
+# drive NAME KIND COMMAND… [-- NAME …] takes the arguments of test_drivers. Each adapter becomes a program of its own for
+# run-tests, so that they wait side by side.
 drive() {
-    count '^\[ +OK \]' '^\[  (FAILED|ERROR) +\]' '^\[  SKIPPED' timeout 1800 "$ASSENT_BUILD/tests/e2e/test_drivers" "$@"
+    local programs=() words=() word
+    mkdir -p "$logs/$part"
+    for word in "$@" --; do
+        if [ "$word" != -- ]; then
+            words+=("$word")
+            continue
+        fi
+        programs+=("$logs/$part/${words[0]}")
+        echo "#!/bin/bash"$'\n'"exec ${test_drivers@Q} ${words[*]@Q}" | install /dev/stdin "${programs[-1]}"
+        words=()
+    done
+    ASSENT_TEST_JOBS=${ASSENT_TEST_JOBS:-4} tests/tools/run-tests "$logs/$part" "${programs[@]}"
+}
+
+# try_benchmark COMMAND… runs one transfer of each kind. The benchmark checks the balances.
+try_benchmark() {
+    check "${stage[0]}" bench timeout 600 "$@" --clients=2 --rounds=1 --seconds=0.001
 }
 
 part_scenarios() {
@@ -44,13 +65,13 @@ run_parts() {
     if [ -z "$parts" ] && [ $# -gt 0 ]; then
         parts=tests
     elif [ -z "$parts" ]; then
-        parts='lint tests scenarios install'
+        parts='lint tests scenarios install bench'
         if command -v micromamba >/dev/null; then parts+=' mysql'; else echo 'mysql: left out, as micromamba is not installed'; fi
     fi
     rm -rf "$logs" && mkdir -p "$logs"
     for part in $parts; do
         if ! declare -F "part_$part" >/dev/null; then
-            echo "There is no part \"$part\". PARTS takes lint, tests, scenarios, install and mysql." >&2
+            echo "There is no part \"$part\". PARTS takes lint, tests, scenarios, install, bench and mysql." >&2
             return 2
         fi
         echo "== $part"

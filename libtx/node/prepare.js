@@ -1,0 +1,42 @@
+// Builds the package's files. npm runs this for `npm pack`, and when it installs from a git repository.
+'use strict';
+
+const { spawnSync } = require('node:child_process');
+const fs = require('node:fs');
+const os = require('node:os');
+const path = require('node:path');
+
+const REMEDY = `On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev
+Or run "npm pack" on another machine, and install that file, which needs no compiler.`;
+const PROBE = '#include <sodium.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n';
+const include = process.env.NODE_INCLUDE || path.resolve(process.execPath, '../../include/node');
+
+function fail(message) {
+  console.error(`assent: ${message}`);
+  process.exit(1);
+}
+
+/** Returns why this machine cannot compile the addon, or undefined if it can. The shell splits the flags, as make does. */
+function findObstacle() {
+  for (const program of [(process.env.CC || 'cc').trim().split(/\s/)[0], 'make', 'readelf']) {
+    if (spawnSync(program, ['--version']).error) return `${program} is not installed`;
+  }
+  const probe = spawnSync('${CC:-cc} $CPPFLAGS $CFLAGS $LDFLAGS -shared -fPIC -o /dev/null -x c - -l:libsodium.a -Wl,--exclude-libs,ALL',
+    { shell: true, input: PROBE, encoding: 'utf8' });
+  return probe.status === 0 ? undefined : `the compiler says:\n${probe.stderr.trim()}`;
+}
+
+if (process.platform !== 'linux') fail(`the package works only on Linux, and this is ${process.platform}. Use a Linux container.`);
+if (!fs.existsSync('node_modules/.bin/tsc')) fail(`TypeScript is not installed. Run "npm ci --include=dev" in ${process.cwd()}.`);
+if (!fs.existsSync(path.join(include, 'node_api.h'))) {
+  fail(`${include} lacks node_api.h. On Debian or Ubuntu, run: sudo apt install libnode-dev\nOr set NODE_INCLUDE to its folder.`);
+}
+const obstacle = findObstacle();
+if (obstacle) fail(`cannot compile the client library: ${obstacle}\n${REMEDY}`);
+
+// A make that runs npm must not pass its own variables on. A newer compiler's warnings must not stop a user.
+// Standard output belongs to `npm pack`, which prints the file's name there.
+const jobs = os.availableParallelism?.() ?? 2;
+const make = spawnSync('make', [`-j${jobs}`, 'V=wheel', 'WERROR=', 'node-files'],
+  { env: { ...process.env, MAKEFLAGS: '', NODE_INCLUDE: include }, stdio: ['ignore', 2, 2] });
+if (make.status !== 0) fail('make failed; its messages are above.');

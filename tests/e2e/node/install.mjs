@@ -1,0 +1,205 @@
+// Installs the package outside the checkout, in both ways that users have.
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import test from 'node:test';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const REMEDY = /sudo apt install gcc libc6-dev make libsodium-dev uthash-dev/;
+// The headers that only the daemons and the full libtx may need.
+const OTHER_HEADERS = ['raft.h', 'libpq-fe.h', 'mysql.h', 'nanomsg/nn.h', 'uv.h', 'cjson/cJSON.h', 'xxhash.h', 'microhttpd.h'];
+const NPM = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false', npm_config_update_notifier: 'false' };
+
+/** Returns standard output, or standard error if the command must fail. */
+function run(cwd, [program, ...words], env = {}, { fails = false } = {}) {
+  const result = spawnSync(program, words, { cwd, env: { ...process.env, ...NPM, ...env }, encoding: 'utf8' });
+  assert.ifError(result.error);
+  assert.equal(result.status !== 0, fails, result.stdout + result.stderr);
+  return fails ? result.stderr : result.stdout;
+}
+
+const newFolder = () => fs.mkdtempSync(path.join(os.tmpdir(), 'npm '));
+
+function write(folder, name, content) {
+  fs.mkdirSync(path.dirname(path.join(folder, name)), { recursive: true });
+  fs.writeFileSync(path.join(folder, name), content);
+}
+
+function once(make) {
+  let value;
+  return () => value ??= make();
+}
+
+/** Returns the environment of a compiler that cannot include these headers. */
+function hideHeaders(...names) {
+  const folder = newFolder();
+  for (const name of names) write(folder, name, `#error ${name} is not installed\n`);
+  return { CPATH: folder, PKG_CONFIG_LIBDIR: folder };
+}
+
+/** A repository with the current files, including uncommitted changes. */
+const checkout = once(() => {
+  const folder = newFolder();
+  for (const name of run(ROOT, ['git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard']).split('\0')) {
+    if (name && fs.existsSync(path.join(ROOT, name))) fs.cpSync(path.join(ROOT, name), path.join(folder, name));
+  }
+  for (const words of [['init'], ['add', '.'], ['commit', '-m', 'Test']]) {
+    run(folder, ['git', '-c', 'user.name=Test', '-c', 'user.email=test@example.org', ...words], { GIT_CONFIG_GLOBAL: '/dev/null' });
+  }
+  fs.symlinkSync(path.join(ROOT, 'node_modules'), path.join(folder, 'node_modules'));
+  return folder;
+});
+
+// -O0 saves time.
+const smallMachine = once(() => ({ ...hideHeaders(...OTHER_HEADERS), CFLAGS: '-O0' }));
+const archive = once(() => path.join(checkout(), run(checkout(), ['npm', 'pack', '--silent'], smallMachine()).trim()));
+
+/** Returns an application's folder. It finds the drivers and their types in its parent folder, which lacks Assent. */
+function install(source, env) {
+  const parent = newFolder(), app = path.join(parent, 'app');
+  fs.symlinkSync(path.join(ROOT, 'node_modules'), path.join(parent, 'node_modules'));
+  write(app, 'package.json', '{}');
+  run(app, ['npm', 'install', source], env);
+  return app;
+}
+
+const packed = once(() => {
+  const bin = newFolder();
+  for (const name of ['node', 'npm', 'sh']) fs.symlinkSync(run(ROOT, ['sh', '-c', `command -v ${name}`]).trim(), path.join(bin, name));
+  return install(archive(), { PATH: bin });
+});
+const inPackage = (app, name) => path.join(app, 'node_modules/assent', name);
+const ADDON = 'build/node/assent.node';
+
+const TRANSFER = `
+const bank = Object.fromEntries(process.env.STAGE_BANK_A.split(' ').map(word => word.split('=')));
+const a = new pg.Pool({ host: bank.host, port: Number(bank.port), user: 'app', database: 'bank' });
+const m = mysql.createPool({ host: '127.0.0.1', port: Number(process.env.STAGE_BANK_M_PORT), user: 'app', database: 'bank' });
+const BALANCE = 'SELECT balance FROM accounts WHERE id = 1';
+const read = async () => [(await a.query(BALANCE)).rows[0].balance, Object((await m.query(BALANCE))[0])[0].balance];
+
+async function main() {
+  const before = await read();
+  await new Client().transaction(async t => {
+    await (await t.connect('bank_a', a)).query('UPDATE accounts SET balance = balance - 10 WHERE id = 1');
+    await (await t.connect('bank_m', m)).query('UPDATE accounts SET balance = balance + 10 WHERE id = 1');
+  });
+  console.log(...(await read()).map((balance, i) => balance - before[i]));
+  await Promise.all([a.end(), m.end()]);
+}
+main();
+`;
+const IMPORTS = "import { Client } from 'assent'; import * as pg from 'pg'; import * as mysql from 'mysql2/promise';";
+const REQUIRES = "const { Client } = require('assent'), pg = require('pg'), mysql = require('mysql2/promise');";
+
+function assertTransfer(app, file) {
+  assert.equal(run(app, [process.execPath, file]), '-10 10\n');
+}
+
+for (const [file, head] of [['transfer.mjs', IMPORTS], ['transfer.cjs', REQUIRES]]) {
+  test(`${file} runs with the packed file, installed without a compiler`, () => {
+    write(packed(), file, head + TRANSFER);
+    assertTransfer(packed(), file);
+  });
+}
+
+test('TypeScript finds the types for both kinds of module', () => {
+  const checks = `import * as testing from 'assent/testing';
+    // @ts-expect-error
+    () => new Client().noSuchMethod();
+    // @ts-expect-error
+    () => testing.noSuchName;`;
+  const files = ['typed.mts', 'typed.cts'];
+  for (const file of files) write(packed(), file, IMPORTS + checks + TRANSFER);
+  run(packed(), [path.join(ROOT, 'node_modules/.bin/tsc'), '--strict', '--skipLibCheck', '--module', 'node16', '--types', 'node', ...files]);
+  for (const file of files) assertTransfer(packed(), file.replace('ts', 'js'));
+});
+
+test('import and require get the same classes', () => {
+  for (const entry of ['assent', 'assent/testing']) {
+    const script = `const required = require('${entry}'), names = Object.keys(required);
+      import('${entry}').then(imported => console.log(names.length > 0, names.filter(name => imported[name] !== required[name])));`;
+    assert.equal(run(packed(), [process.execPath, '-e', script]), 'true []\n');
+  }
+});
+
+test('the package has the licences and the version of the library, and no sources or dependencies', () => {
+  const files = run(ROOT, ['tar', '-tf', archive()]).trim().split('\n').map(name => name.replace('package/', ''));
+  assert.deepEqual(files.filter(name => !/^build\/node\/.*\.(js|d\.ts)$/.test(name)).sort(),
+    ['LICENSE', 'README.md', 'build/node/LICENSE.libsodium', ADDON, 'build/node/platform.txt', 'docs/node.md', 'package.json']);
+  const { version } = JSON.parse(fs.readFileSync(inPackage(packed(), 'package.json')));
+  assert.equal(version, /TX_VERSION "(.*)"/.exec(fs.readFileSync(path.join(ROOT, 'libtx/libtx.h'), 'utf8'))[1]);
+  assert.deepEqual(fs.readdirSync(path.join(packed(), 'node_modules')).filter(name => name[0] !== '.'), ['assent']);
+});
+
+test('the lock file names no registry', () => {
+  assert.doesNotMatch(fs.readFileSync(path.join(ROOT, 'package-lock.json'), 'utf8'), /"resolved"/);
+});
+
+test('the addon needs only glibc, and exports only what Node calls', () => {
+  const addon = inPackage(packed(), ADDON);
+  assert.deepEqual(run(ROOT, ['objdump', '--private-headers', addon]).match(/(?<=NEEDED +)(?!ld-linux)\S+/g), ['libc.so.6']);
+  const names = run(ROOT, ['nm', '--dynamic', '--defined-only', '--just-symbols', addon]).trim().split('\n');
+  assert.deepEqual(names.filter(name => !name.startsWith('node_api_module_')), ['napi_register_module_v1']);
+});
+
+/** Returns the error of a program whose copy of the package has been changed. */
+function failToLoad(change, before = '') {
+  const app = newFolder();
+  fs.cpSync(packed(), app, { recursive: true });
+  change(inPackage(app, ADDON), inPackage(app, 'build/node/platform.txt'));
+  const script = `${before} new (require('assent').Client)().transaction(async () => {})`;
+  return run(app, [process.execPath, '-e', script], {}, { fails: true });
+}
+
+function replaceIn(file, pattern, text) {
+  fs.writeFileSync(file, fs.readFileSync(file, 'latin1').replace(pattern, text), 'latin1');
+}
+
+test('on another processor, the error names both', () => {
+  const error = failToLoad((addon, platform) => {
+    replaceIn(addon, /^(.{18})../s, '$1\xf3\0'); // the ELF header's e_machine
+    replaceIn(platform, process.arch, 'riscv64');
+  });
+  assert.match(error, new RegExp(`needs riscv64 with glibc 2\\.\\d+ or later, and this machine is ${process.arch} .* git clone`));
+});
+
+test('with too old a glibc, the error names both versions', () => {
+  const error = failToLoad((addon, platform) => {
+    replaceIn(addon, /GLIBC_2/g, 'GLIBC_9');
+    replaceIn(platform, 'glibc 2', 'glibc 9');
+  });
+  assert.match(error, /with glibc 9\.\d+ or later, and this machine is \w+ with glibc 2\.\d+\./);
+});
+
+test('on another system, the error asks for Linux', () => {
+  const error = failToLoad(addon => fs.truncateSync(addon), "Object.defineProperty(process, 'platform', { value: 'darwin' });");
+  assert.match(error, /only on Linux, and this is darwin/);
+});
+
+test('without its files, the error mentions bundlers', () => {
+  assert.match(failToLoad((...files) => files.forEach(file => fs.rmSync(file))), /mark "assent" as external/);
+});
+
+test('a transfer runs with the package from a git clone', () => {
+  const link = path.join(os.tmpdir(), 'clone'); // npm cannot clone from a path with a space
+  fs.symlinkSync(checkout(), link);
+  const app = install(`git+${pathToFileURL(link)}`, smallMachine());
+  write(app, 'transfer.mjs', IMPORTS + TRANSFER);
+  assertTransfer(app, 'transfer.mjs');
+});
+
+for (const [missing, env, cause, remedy] of [
+  ['a compiler', () => ({ CC: 'absent-cc' }), /absent-cc is not installed/, REMEDY],
+  ["libsodium's header", () => hideHeaders('sodium.h'), /sodium.h is not installed/, REMEDY],
+  ["Node's header", () => ({ NODE_INCLUDE: newFolder() }), /lacks node_api.h/, /libnode-dev/],
+]) {
+  test(`without ${missing}, the build names the packages`, () => {
+    const error = run(checkout(), ['npm', 'run', 'prepare'], env(), { fails: true });
+    assert.match(error, cause);
+    assert.match(error, remedy);
+  });
+}
