@@ -1,0 +1,149 @@
+// Package assent commits a transaction in several databases, or in none.
+//
+//	err := client.Transact(ctx, func(t *assent.Tx) error {
+//		a, err := t.Conn(ctx, "bank_a", dbA)
+//		if err != nil {
+//			return err
+//		}
+//		_, err = a.ExecContext(ctx, "UPDATE accounts SET balance = balance - 10 WHERE id = 1")
+//		…
+//	})
+//
+// It needs cgo and the installed library libtx-core. All types are safe for use by several goroutines.
+package assent
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"assent/internal/seam"
+)
+
+// Options are those of tx_client_options in libtx(3). A zero field means the default, given in brackets.
+type Options struct {
+	Coordinators    string // "tcp://host:port,…" [ASSENT_COORDINATORS, else tcp://127.0.0.1:7401]
+	ApplicationName string // at most 63 bytes [the program's name]
+	Identity        string // the file with this program's key [ASSENT_IDENTITY]
+	Keys            string // the file with the coordinators' keys [ASSENT_KEYS, else /etc/assent/keys]
+	Insecure        bool   // no encryption, for coordinators on this machine only [ASSENT_INSECURE]
+	ParallelCommit  *bool  // [ASSENT_PARALLEL_COMMIT, else false]
+
+	ConnectTimeout     time.Duration // for opening a session [5s]
+	SessionTimeout     time.Duration // the session expires if the client is silent this long [30s]
+	TransactionTimeout time.Duration // an undecided transaction is rolled back at this age [60s]
+	CommitTimeout      time.Duration // a commit without an outcome by then returns ErrInDoubt [30s]
+}
+
+// A Client is a session with the coordinators. Make one for the whole program.
+type Client struct {
+	backend seam.Backend
+
+	mu       sync.Mutex
+	users    int // transactions, locks and calls that need the backend
+	isClosed bool
+}
+
+func init() {
+	seam.NewClient = func(backend seam.Backend) any { return &Client{backend: backend} }
+}
+
+// NewClient checks the options and reads the keys. The client connects at its first use.
+func NewClient(options Options) (*Client, error) {
+	backend, err := newLibtxClient(options)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{backend: backend}, nil
+}
+
+// Close refuses new work. It ends the session now, or as soon as the open transactions are over and all locks are
+// released. It always returns nil.
+func (c *Client) Close() error {
+	if c.acquire() == nil {
+		c.mu.Lock()
+		c.isClosed = true
+		c.mu.Unlock()
+		c.release()
+	}
+	return nil
+}
+
+func (c *Client) acquire() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosed {
+		return invalid("the client is closed")
+	}
+	c.users++
+	return nil
+}
+
+func (c *Client) release() {
+	c.mu.Lock()
+	c.users--
+	isLast := c.isClosed && c.users == 0
+	c.mu.Unlock()
+	if isLast {
+		c.backend.Close()
+	}
+}
+
+// An Outcome is what the coordinators know about a transaction.
+type Outcome int
+
+// The zero value is none of these, so an overlooked error does not read as an outcome.
+const (
+	Committed Outcome = iota + 1
+	Aborted
+	Pending   // it can still commit or roll back
+	Forgotten // the coordinators have no record; this does not mean aborted
+)
+
+func (o Outcome) String() string {
+	if o < Committed || o > Forgotten {
+		return "unknown"
+	}
+	return [...]string{"committed", "aborted", "pending", "forgotten"}[o-Committed]
+}
+
+// Outcome looks up a transaction, typically after ErrInDoubt. Another process may have begun it.
+func (c *Client) Outcome(ctx context.Context, id string) (Outcome, error) {
+	return await(ctx, c, func(Outcome) {}, func() (Outcome, error) {
+		defer c.release()
+		outcome, err := c.backend.Outcome(id)
+		return Outcome(outcome), err
+	})
+}
+
+// await runs a blocking call, which must release the client. If ctx ends first, discard gets the call's value.
+func await[T any](ctx context.Context, c *Client, discard func(T), call func() (T, error)) (T, error) {
+	var none, value T
+	if err := ctx.Err(); err != nil {
+		return none, err
+	}
+	if err := c.acquire(); err != nil {
+		return none, err
+	}
+	done := make(chan error)
+	go func() {
+		var err error
+		value, err = call()
+		select {
+		case done <- err:
+		case <-ctx.Done():
+			if err == nil {
+				discard(value)
+			}
+		}
+	}()
+	select {
+	case err := <-done:
+		if err != nil && ctx.Err() != nil {
+			return none, ctx.Err()
+		}
+		return value, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}

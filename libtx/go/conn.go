@@ -1,0 +1,65 @@
+package assent
+
+import (
+	"context"
+	"database/sql"
+	"sync"
+
+	"assent/internal/seam"
+)
+
+// A Conn is a transaction's branch on a connection of database/sql. It fits the interface DBTX of sqlc.
+//
+// The transaction's end closes its statements and rows, and all later calls fail with ErrInvalid. As with an sql.Tx,
+// close the rows of one query before the next statement.
+type Conn struct {
+	link *sqlLink
+	gate seam.Gate
+
+	mu     sync.Mutex
+	isOver bool
+	front  *sql.DB // see front.go
+}
+
+// Conn takes a connection from db, and begins the transaction's branch on resource there. A second call for the
+// resource returns the same Conn. The transaction's end returns the connection to db.
+//
+// If db limits its connections, take them from the pools in the same order everywhere.
+func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, error) {
+	link, err := seam.Enlist(ctx, t, resource, db, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
+		link, err := openSQLLink(ctx, db)
+		if err != nil {
+			return nil, err
+		}
+		link.handle = &Conn{link: link, gate: gate}
+		return link, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return link.(*sqlLink).handle, nil
+}
+
+// ExecContext is like that of sql.Tx.
+func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (result sql.Result, err error) {
+	err = c.gate.Do(ctx, func(ctx context.Context) error {
+		result, err = c.link.conn.ExecContext(ctx, query, args...)
+		return err
+	})
+	return result, err
+}
+
+// PrepareContext is like that of sql.Tx.
+func (c *Conn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+	return c.openFront(ctx).PrepareContext(ctx, query)
+}
+
+// QueryContext is like that of sql.Tx.
+func (c *Conn) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return c.openFront(ctx).QueryContext(ctx, query, args...)
+}
+
+// QueryRowContext is like that of sql.Tx.
+func (c *Conn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	return c.openFront(ctx).QueryRowContext(ctx, query, args...)
+}

@@ -1,0 +1,152 @@
+package assent
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"assent/internal/seam"
+)
+
+// A gate implements seam.Gate for a connection, or for the transaction's own calls.
+type gate struct {
+	tx       *Tx
+	resource string
+	turn     chan struct{} // full while a goroutine is inside
+	stream   *stream       // the open result; needs the turn
+
+	mu       sync.Mutex
+	calls    int                // inside, or waiting for the turn
+	cancel   context.CancelFunc // of the latest call or its stream
+	isSealed bool
+}
+
+type stream struct {
+	gate   *gate
+	ctx    context.Context // the application's
+	cancel context.CancelFunc
+	finish func() error
+}
+
+func newGate(t *Tx, resource string) *gate {
+	return &gate{tx: t, resource: resource, turn: make(chan struct{}, 1)}
+}
+
+func errOver() error {
+	return invalid("the transaction is over; use it and its connections only inside the function of Transact")
+}
+
+// count adds n to the calls, and reports whether the gate is still open.
+func (g *gate) count(n int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.calls += n
+	return !g.isSealed
+}
+
+// pass runs call in its turn.
+func (g *gate) pass(ctx context.Context, call func() error) error {
+	defer g.count(-1)
+	if !g.count(1) {
+		return errOver()
+	}
+	select {
+	case g.turn <- struct{}{}:
+		defer func() { <-g.turn }()
+	case <-ctx.Done():
+		g.tx.forbidCommit(g.resource, ctx.Err())
+		return ctx.Err()
+	}
+	if !g.count(0) {
+		return errOver()
+	}
+	return g.tx.noteError(ctx, g.resource, call())
+}
+
+func (g *gate) Do(ctx context.Context, call func(context.Context) error) error {
+	_, err := g.Open(ctx, func(ctx context.Context) (func() error, error) { return nil, call(ctx) })
+	return err
+}
+
+func (g *gate) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
+	s := &stream{gate: g, ctx: ctx}
+	return s, g.pass(ctx, func() (err error) {
+		if g.stream != nil {
+			return invalid("%s: the rows of an earlier query are still open; close them first", g.resource)
+		}
+		for _, c := range [...]context.Context{ctx, g.tx.ctx} {
+			if err := c.Err(); err != nil {
+				return err
+			}
+		}
+		inner, cancel := context.WithCancel(ctx)
+		defer func() {
+			if g.stream == nil {
+				cancel()
+			}
+		}()
+		g.mu.Lock()
+		g.cancel, s.cancel = cancel, cancel
+		isSealed := g.isSealed
+		g.mu.Unlock()
+		if isSealed {
+			return errOver()
+		}
+		if s.finish, err = call(inner); err == nil && s.finish != nil {
+			g.stream = s
+		}
+		return err
+	})
+}
+
+func (s *stream) Do(call func() error) error {
+	isClosed := false
+	err := s.gate.pass(s.ctx, func() error {
+		if isClosed = s.gate.stream != s; isClosed {
+			return nil
+		}
+		return call()
+	})
+	if isClosed {
+		return invalid("%s: the rows are closed", s.gate.resource)
+	}
+	return err
+}
+
+func (s *stream) Close() error {
+	s.gate.turn <- struct{}{}
+	defer func() { <-s.gate.turn }()
+	return s.closeInTurn()
+}
+
+func (s *stream) closeInTurn() error {
+	if s == nil || s.gate.stream != s {
+		return nil
+	}
+	defer s.cancel()
+	s.gate.stream = nil
+	return s.gate.tx.noteError(s.ctx, s.gate.resource, s.finish())
+}
+
+var errStillRunning = errors.New("another goroutine was still using the transaction; wait for it before returning")
+
+// seal refuses further calls, and cancels the one that is running. The program has not seen that call's result, so
+// the transaction must not commit.
+func (g *gate) seal() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.isSealed = true
+	if g.calls > 0 {
+		g.tx.forbidCommit(g.resource, errStillRunning)
+		if g.cancel != nil {
+			g.cancel()
+		}
+	}
+}
+
+// drain waits until a sealed gate's connection is idle.
+func (g *gate) drain() {
+	g.turn <- struct{}{}
+	defer func() { <-g.turn }()
+	_ = g.stream.closeInTurn() // It has noted the error.
+}

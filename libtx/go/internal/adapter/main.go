@@ -1,0 +1,167 @@
+// Adapter runs the commands of tests/e2e/drivers/README.md with the driver that its argument names.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"assent"
+	"assent/internal/seam"
+)
+
+type execute func(statement string) error
+
+type pool interface {
+	enlist(ctx context.Context, t *assent.Tx, resource string) (execute, error)
+	close()
+}
+
+// drivers has a function for each name. It returns a pool that is connected already.
+var drivers = map[string]func(port string) (pool, error){}
+
+var (
+	ctx         = context.Background()
+	input       = bufio.NewScanner(os.Stdin)
+	errRollback = errors.New("the scenario rolls back")
+)
+
+func read() (command string, words []string) {
+	if !input.Scan() {
+		os.Exit(1)
+	}
+	words = strings.Fields(input.Text())
+	return words[0], words[1:]
+}
+
+func answer(text string, err error) {
+	var code assent.Code
+	if err != nil {
+		code, text = assent.ErrStatement, err.Error()
+	}
+	var e *assent.Error
+	if errors.As(err, &e) {
+		code = e.Code
+	}
+	fmt.Printf("%d %.200s\n", int(code), strings.Join(strings.Fields(text), " "))
+}
+
+func number(word string) int {
+	n, err := strconv.Atoi(word)
+	if err != nil {
+		panic(err)
+	}
+	return n
+}
+
+// The public interface has no gap between two requests, so strayLink adds one.
+type strayLink struct {
+	seam.Link
+	resource string
+}
+
+var stray struct {
+	resource, statement string
+	countdown           int
+	isArmed             bool
+}
+
+func (l strayLink) Run(ctx context.Context, text string, isScript bool) seam.Reply {
+	if stray.isArmed && l.resource == stray.resource {
+		if stray.countdown--; stray.countdown == 0 {
+			l.Link.Run(ctx, stray.statement, true)
+		}
+	}
+	return l.Link.Run(ctx, text, isScript)
+}
+
+func addStrayLinks() {
+	enlist := seam.Enlist
+	seam.Enlist = func(ctx context.Context, t any, resource string, pool any,
+		open func(context.Context, seam.Gate) (seam.Link, error)) (seam.Link, error) {
+		link, err := enlist(ctx, t, resource, pool, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
+			link, err := open(ctx, gate)
+			return strayLink{link, resource}, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		return link.(strayLink).Link, nil
+	}
+}
+
+// serveTransaction answers `begin`, and all later commands except the one that ends the transaction.
+func serveTransaction(t *assent.Tx, pools map[string]pool, resources []string) error {
+	branches := map[string]execute{}
+	for command, words := "enlist", resources; ; command, words = read() {
+		var text string
+		var err error
+		switch command {
+		case "enlist":
+			for i := 0; i < len(words) && err == nil; i++ {
+				branches[words[i]], err = pools[words[i]].enlist(ctx, t, words[i])
+			}
+		case "sql":
+			if err = branches[words[0]](strings.Join(words[1:], " ")); errors.Is(err, assent.ErrIO) {
+				err = errors.Unwrap(err)
+			}
+		case "id":
+			text = t.ID()
+		case "stray":
+			stray.resource, stray.countdown, stray.statement = words[0], number(words[1]), strings.Join(words[2:], " ")
+			stray.isArmed = true
+		case "commit":
+			return nil
+		case "rollback":
+			return errRollback
+		default:
+			panic("unexpected in a transaction: " + command)
+		}
+		answer(text, err)
+	}
+}
+
+func main() {
+	addStrayLinks()
+	var client *assent.Client
+	var options []assent.TxOption
+	pools := map[string]pool{}
+	for {
+		var text string
+		var err error
+		switch command, words := read(); command {
+		case "open":
+			client, err = assent.NewClient(assent.Options{SessionTimeout: time.Duration(number(words[0])) * time.Millisecond})
+		case "connect":
+			if old := pools[words[0]]; old != nil {
+				old.close()
+			}
+			pools[words[0]], err = drivers[os.Args[1]](words[1])
+		case "plan":
+			options = append(options, assent.NoWait())
+		case "begin":
+			err = client.Transact(ctx, func(t *assent.Tx) error { return serveTransaction(t, pools, words) }, options...)
+			if options = nil; err == errRollback {
+				err = nil
+			}
+		case "strayed":
+			if text, stray.isArmed = "no", false; stray.countdown <= 0 {
+				text = "yes"
+			}
+		case "quit":
+			for _, p := range pools {
+				p.close()
+			}
+			client.Close()
+			return
+		default:
+			panic("unexpected outside of a transaction: " + command)
+		}
+		answer(text, err)
+	}
+}

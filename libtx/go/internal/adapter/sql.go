@@ -1,0 +1,42 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v4/stdlib"
+	_ "github.com/lib/pq"
+
+	"assent"
+)
+
+func init() {
+	const postgreSQL = "postgres://app@127.0.0.1:%s/bank?sslmode=disable"
+	drivers["pgx"] = openSQL("pgx", postgreSQL)
+	drivers["pq"] = openSQL("postgres", postgreSQL)
+	drivers["mysql"] = openSQL("mysql", "app@tcp(127.0.0.1:%s)/bank")
+}
+
+func openSQL(driver, format string) func(port string) (pool, error) {
+	return func(port string) (pool, error) {
+		db, err := sql.Open(driver, fmt.Sprintf(format, port))
+		if err != nil {
+			return nil, err
+		}
+		return sqlPool{db}, db.Ping()
+	}
+}
+
+type sqlPool struct{ db *sql.DB }
+
+func (p sqlPool) close() { p.db.Close() }
+
+func (p sqlPool) enlist(ctx context.Context, t *assent.Tx, resource string) (execute, error) {
+	conn, err := t.Conn(ctx, resource, p.db)
+	return func(statement string) error {
+		_, err := conn.ExecContext(ctx, statement)
+		return err
+	}, err
+}

@@ -1,0 +1,162 @@
+// Package seam lets the other packages of this module add a driver or a backend to the package assent, without
+// making those interfaces public.
+package seam
+
+import (
+	"context"
+	"database/sql"
+)
+
+// The package assent sets these when it is initialized.
+var (
+	// NewClient returns an *assent.Client that uses the backend in place of libtx.
+	NewClient func(backend Backend) any
+
+	// Enlist begins the branch of an *assent.Tx on a resource, and returns the link that open has returned. A
+	// second call with the same resource and pool returns the first link. open must take the connection from
+	// the pool itself, and pass all of the application's calls through the gate.
+	Enlist func(ctx context.Context, tx any, resource string, pool any,
+		open func(context.Context, Gate) (Link, error)) (Link, error)
+)
+
+// Drivers
+
+// A Gate lets the application use a connection with one goroutine at a time, and only until the transaction ends.
+// It notes every error, and returns the one that the application should get.
+type Gate interface {
+	// Do runs a call that leaves the connection idle. The call must use the context that it gets.
+	Do(ctx context.Context, call func(context.Context) error) error
+
+	// Open runs a call that leaves the connection busy, such as a query. The gate calls finish exactly once: when
+	// the stream is closed, or else before the transaction ends. finish must read the remaining results.
+	Open(ctx context.Context, call func(context.Context) (finish func() error, err error)) (Stream, error)
+}
+
+// A Stream is a result that is still being read.
+type Stream interface {
+	// Do runs a call that reads from the stream, unless the stream is closed.
+	Do(call func() error) error
+
+	// Close may be called again.
+	Close() error
+}
+
+// Kind has the values of enum tx_kind.
+type Kind int
+
+const (
+	PostgreSQL Kind = 1
+	MySQL      Kind = 3 // or MariaDB
+)
+
+// A Session describes a database session; see tx_conn_new().
+type Session struct {
+	Kind           Kind
+	HasScriptValue bool
+	HasWarnings    bool
+	Backend        uint64
+}
+
+// A Reply answers Link.Run. Err is the driver's error, unchanged.
+type Reply struct {
+	Value     sql.NullString // the first value of the first row
+	HasWarned bool
+	Err       error
+}
+
+// A Link is a connection that a transaction has taken from a pool. Its methods are called one at a time.
+type Link interface {
+	// Key returns a pointer that identifies the database session across uses of the pool, or nil.
+	Key() any
+
+	// Describe is called only if the key is unknown.
+	Describe(ctx context.Context) (Session, error)
+
+	// Run executes SQL unchanged, and reads all results. It must return soon after ctx is cancelled.
+	Run(ctx context.Context, text string, isScript bool) Reply
+
+	// Tidy frees what the application has left on the connection, before the commit or rollback. An error
+	// forbids the commit.
+	Tidy() error
+
+	// Release returns the connection to its pool, or closes it. It is the last call.
+	Release(mustClose bool)
+}
+
+// Backends
+
+// A Backend is libtx, or its stand-in for tests. Its errors are of the type *assent.Error.
+type Backend interface {
+	// Begin gets "" for a transaction without a name.
+	Begin(ctx context.Context, name string) (Txn, error)
+
+	// Lock may go on in the background after ctx is cancelled: the caller does not wait, and releases a late lock.
+	Lock(ctx context.Context, request LockRequest) (Holder, error)
+
+	// Outcome returns an assent.Outcome.
+	Outcome(id string) (int, error)
+
+	// IsTemporary is tx_is_temporary(). It may be called after Close.
+	IsTemporary(sqlstate string, number int) bool
+
+	// Close is called once, after every transaction has ended and every lock is released.
+	Close()
+}
+
+// A Txn is a backend's transaction. Check may be called at any time before End, the others one at a time.
+type Txn interface {
+	// Enlist takes over the link, even if it fails: the transaction must release it.
+	Enlist(ctx context.Context, resource string, link Link) error
+	Exec(ctx context.Context, resource, text string, values []Value) (Result, error)
+	Lock(ctx context.Context, request LockRequest) error
+	RequireLock(ctx context.Context, holder Holder) error
+	Export(resource string) (string, error)
+
+	// ID may also be called after End.
+	ID() string
+
+	// Check returns an error if the transaction is the victim of a deadlock.
+	Check() error
+
+	// End commits or rolls back, and frees the transaction. It returns nil if that has succeeded.
+	End(commit, wait bool) error
+}
+
+// A LockRequest waits without a limit if WaitMs is negative.
+type LockRequest struct {
+	Name     string
+	IsShared bool
+	WaitMs   int
+}
+
+// A Holder is a lock that outlives transactions. Release is the last call.
+type Holder interface {
+	Token() uint64
+	Check() error
+	Release() error
+}
+
+// Type has the values of enum txn_type.
+type Type int
+
+const (
+	Text Type = iota
+	Number
+	Float
+	ZonedTime
+	Bytes
+)
+
+// A Value is an argument of a remote statement.
+type Value struct {
+	Type   Type
+	Data   string
+	IsNull bool
+}
+
+// Result converts to assent.Result.
+type Result struct {
+	Columns  []string
+	Rows     [][]sql.NullString
+	Affected int64
+}

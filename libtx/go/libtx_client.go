@@ -1,0 +1,206 @@
+package assent
+
+// #cgo pkg-config: libtx-core
+// #include "libtx_owner.h"
+import "C"
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"assent/internal/seam"
+)
+
+const interruptInterval = 10 * time.Millisecond
+
+// Go has no identity for a goroutine, so each transaction and each Lock is an owner of its own.
+var lastOwner atomic.Uint64
+
+// libtxClient implements seam.Backend.
+type libtxClient struct {
+	handle   *C.tx_client
+	poller   *poller
+	sessions sessionCache
+}
+
+// An arena owns C memory. libtx keeps pointers after a call returns, which Go's memory does not allow.
+type arena struct {
+	blocks []unsafe.Pointer
+	err    error // a text had a zero byte
+}
+
+func allocate[T any](a *arena, n int) *T {
+	var zero T
+	block := (*T)(C.malloc(C.size_t(unsafe.Sizeof(zero)) * C.size_t(n)))
+	a.blocks = append(a.blocks, unsafe.Pointer(block))
+	bytes := unsafe.Slice((*byte)(unsafe.Pointer(block)), int(unsafe.Sizeof(zero))*n)
+	for i := range bytes {
+		bytes[i] = 0
+	}
+	return block
+}
+
+func (a *arena) bytes(data string) *C.char {
+	block := C.CString(data)
+	a.blocks = append(a.blocks, unsafe.Pointer(block))
+	return block
+}
+
+func (a *arena) text(text string) *C.char {
+	if strings.ContainsRune(text, 0) {
+		a.err = invalid("%.64q contains a zero byte", text)
+	}
+	return a.bytes(text)
+}
+
+func (a *arena) option(text string) *C.char {
+	if text == "" {
+		return nil
+	}
+	return a.text(text)
+}
+
+func (a *arena) timeout(name string, d time.Duration) C.uint {
+	if d < 0 {
+		a.err = invalid("%s is %v; pass a positive time, or 0 for the default", name, d)
+	}
+	return C.uint(toMilliseconds(d))
+}
+
+func (a *arena) free() {
+	for _, block := range a.blocks {
+		C.free(block)
+	}
+}
+
+// convertError is for errors outside of a transaction, which have no txn_cause().
+func convertError(e *C.struct_tx_error) *Error {
+	err := &Error{Code: Code(e.code), Message: C.GoString(&e.msg[0])}
+	switch e.code {
+	case C.TX_EDEADLOCK, C.TX_EBUSY, C.TX_ETIMEOUT, C.TX_EUNREACHABLE, C.TX_ELOCKED, C.TX_ENOTLEADER, C.TX_ESESSION:
+		err.Retryable = true
+	}
+	return err
+}
+
+func newLibtxClient(o Options) (seam.Backend, error) {
+	var a arena
+	defer a.free()
+	options := C.struct_tx_client_options{
+		coordinators:           a.option(o.Coordinators),
+		application_name:       a.option(o.ApplicationName),
+		identity:               a.option(o.Identity),
+		keys:                   a.option(o.Keys),
+		connect_timeout_ms:     a.timeout("ConnectTimeout", o.ConnectTimeout),
+		session_timeout_ms:     a.timeout("SessionTimeout", o.SessionTimeout),
+		transaction_timeout_ms: a.timeout("TransactionTimeout", o.TransactionTimeout),
+		commit_timeout_ms:      a.timeout("CommitTimeout", o.CommitTimeout),
+	}
+	if o.Insecure {
+		options.insecure = 1
+	}
+	if o.ParallelCommit != nil {
+		if options.parallel_commit = -1; *o.ParallelCommit {
+			options.parallel_commit = 1
+		}
+	}
+	if a.err != nil {
+		return nil, a.err
+	}
+	var handle *C.tx_client
+	var e C.struct_tx_error
+	if C.tx_client_new(&handle, &options, &e) != 0 {
+		return nil, convertError(&e)
+	}
+	poller, err := newPoller()
+	if err != nil {
+		C.tx_client_close(handle)
+		return nil, &Error{Code: ErrIO, Message: "cannot create an epoll descriptor", Err: err}
+	}
+	return &libtxClient{handle: handle, poller: poller}, nil
+}
+
+func (c *libtxClient) Close() {
+	c.sessions.trim(0)
+	c.poller.close()
+	C.tx_client_close(c.handle)
+}
+
+func (c *libtxClient) IsTemporary(sqlstate string, number int) bool {
+	var a arena
+	defer a.free()
+	return C.tx_is_temporary(a.option(sqlstate), C.uint(number)) != 0
+}
+
+func (c *libtxClient) Outcome(id string) (int, error) {
+	var a arena
+	defer a.free()
+	var outcome C.enum_tx_outcome
+	var e C.struct_tx_error
+	if text := a.text(id); a.err != nil {
+		return 0, a.err
+	} else if C.tx_client_outcome(c.handle, text, &outcome, &e) != 0 {
+		return 0, convertError(&e)
+	}
+	return int(Committed) + int(outcome), nil
+}
+
+func lockMode(request seam.LockRequest) C.enum_tx_lock_mode {
+	if request.IsShared {
+		return C.TX_LOCK_SHARED
+	}
+	return C.TX_LOCK_EXCLUSIVE
+}
+
+func (c *libtxClient) Lock(ctx context.Context, request seam.LockRequest) (seam.Holder, error) {
+	var a arena
+	defer a.free()
+	name, owner := a.text(request.Name), C.uint64_t(lastOwner.Add(1))
+	if a.err != nil {
+		return nil, a.err
+	}
+	var handle *C.tx_lock
+	var e C.struct_tx_error
+	done := make(chan C.int)
+	go func() {
+		done <- C.acquire_as(owner, c.handle, name, lockMode(request), C.int(request.WaitMs), &handle, &e)
+	}()
+	var again <-chan time.Time
+	for cancelled := ctx.Done(); ; cancelled, again = nil, time.After(interruptInterval) {
+		select {
+		case code := <-done:
+			if code != 0 {
+				return nil, convertError(&e)
+			}
+			return libtxHolder{handle}, nil
+		case <-cancelled:
+		case <-again: // An interrupt has no effect before the wait begins.
+		}
+		C.tx_lock_interrupt(c.handle, owner)
+	}
+}
+
+type libtxHolder struct{ handle *C.tx_lock }
+
+func (h libtxHolder) Token() uint64 { return uint64(C.tx_lock_token(h.handle)) }
+
+func (h libtxHolder) Check() error {
+	var e C.struct_tx_error
+	if C.tx_lock_watch(h.handle, 0, &e) != 0 {
+		return convertError(&e)
+	}
+	return nil
+}
+
+func (h libtxHolder) Release() error {
+	var e C.struct_tx_error
+	if C.tx_lock_release(h.handle, &e) != 0 {
+		err := convertError(&e)
+		err.Retryable = false // The work under the lock may be committed.
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,216 @@
+package assent
+
+// #include "libtx_owner.h"
+import "C"
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"sync"
+	"time"
+	"unsafe"
+
+	"assent/internal/seam"
+)
+
+// libtxTxn implements seam.Txn.
+type libtxTxn struct {
+	client *libtxClient
+	owner  C.uint64_t
+	peers  []*peer
+	id     string // after End
+
+	mu     sync.Mutex // separates Check from the other calls of libtx; never held during a wait
+	handle *C.txn     // nil after End
+
+	request   C.struct_tx_request
+	answers   chan answer
+	wakeup    chan struct{}
+	timer     *time.Timer
+	isWatched bool
+}
+
+func (c *libtxClient) Begin(ctx context.Context, name string) (seam.Txn, error) {
+	t := &libtxTxn{client: c, owner: C.uint64_t(lastOwner.Add(1)), answers: make(chan answer, 2),
+		wakeup: make(chan struct{}, 1)}
+	var handle *C.txn
+	var e C.struct_tx_error
+	if C.start_as(t.owner, c.handle, &handle, &e) != 0 {
+		return nil, convertError(&e)
+	}
+	t.handle = handle
+	if err := t.run(ctx, nil, func(*C.struct_tx_error) C.int { return 0 }); err != nil {
+		_ = t.End(false, true)
+		return nil, err
+	}
+	if name != "" {
+		var a arena
+		defer a.free()
+		C.txn_set_name(handle, a.bytes(strings.ReplaceAll(name, "\x00", "?"))) // It cuts a long one.
+	}
+	return t, nil
+}
+
+// explain describes the error that libtx has just returned. The caller holds mu.
+func (t *libtxTxn) explain(e *C.struct_tx_error) *Error {
+	var cause C.struct_tx_cause
+	C.txn_cause(t.handle, &cause, C.sizeof_struct_tx_cause)
+	err := &Error{Code: Code(e.code), Message: C.GoString(&e.msg[0]), Resource: C.GoString(&cause.resource[0]),
+		SQLState: C.GoString(&cause.sqlstate[0]), Number: int(cause.number), Retryable: cause.is_temporary != 0}
+	if err.Code != ErrLocked { // The transaction may go on, and reading its id would change how it commits.
+		err.TransactionID = C.GoString(C.txn_id(t.handle))
+	}
+	return err
+}
+
+func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) error {
+	s, isKnown := t.client.sessions.take(link.Key())
+	if !isKnown {
+		facts, err := link.Describe(ctx)
+		if err != nil {
+			link.Release(true)
+			if ctx.Err() != nil {
+				err = interrupted{err, ctx.Err()}
+			}
+			return explainConnect(t.client, resource, err)
+		}
+		if s, err = newSession(link.Key(), facts); err != nil {
+			link.Release(false)
+			return err
+		}
+	}
+	t.peers = append(t.peers, newPeer(resource, s, link))
+	var a arena
+	name := a.text(resource)
+	return t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, 0, e) })
+}
+
+func (t *libtxTxn) Exec(ctx context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
+	var a, output arena
+	defer output.free()
+	rows := allocate[*C.txn_rows](&output, 1)
+	statement := allocate[C.struct_txn_typed_statement](&a, 1)
+	*statement = C.struct_txn_typed_statement{resource: a.text(resource), text: a.text(text), rows: rows,
+		n_values: C.int(len(values)), values: allocate[C.struct_txn_value](&a, len(values))}
+	slots := unsafe.Slice(statement.values, len(values))
+	for i, v := range values {
+		if !v.IsNull {
+			slots[i] = C.struct_txn_value{C.enum_txn_type(v.Type), a.bytes(v.Data), C.size_t(len(v.Data))}
+		}
+	}
+	err := t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.exec_as(t.owner, t.handle, statement, e) })
+	defer C.txn_rows_free(*rows)
+	if err != nil {
+		return seam.Result{}, err
+	}
+	return readRows(*rows), nil
+}
+
+func readRows(rows *C.txn_rows) seam.Result {
+	result := seam.Result{Columns: make([]string, C.txn_rows_columns(rows)),
+		Rows: make([][]sql.NullString, C.txn_rows_count(rows)), Affected: int64(C.txn_rows_affected(rows))}
+	for column := range result.Columns {
+		result.Columns[column] = C.GoString(C.txn_rows_name(rows, C.int(column)))
+	}
+	for row := range result.Rows {
+		result.Rows[row] = make([]sql.NullString, len(result.Columns))
+		for column := range result.Columns {
+			if value := C.txn_rows_value(rows, C.int(row), C.int(column)); value != nil {
+				length := C.int(C.txn_rows_length(rows, C.int(row), C.int(column)))
+				result.Rows[row][column] = sql.NullString{String: C.GoStringN(value, length), Valid: true}
+			}
+		}
+	}
+	return result
+}
+
+func (t *libtxTxn) Lock(ctx context.Context, request seam.LockRequest) error {
+	var a arena
+	name := a.text(request.Name)
+	return t.run(ctx, &a, func(e *C.struct_tx_error) C.int {
+		return C.lock_as(t.owner, t.handle, name, lockMode(request), C.int(request.WaitMs), e)
+	})
+}
+
+func (t *libtxTxn) RequireLock(ctx context.Context, holder seam.Holder) error {
+	lock := holder.(libtxHolder).handle
+	return t.run(ctx, nil, func(e *C.struct_tx_error) C.int { return C.require_as(t.owner, t.handle, lock, e) })
+}
+
+func (t *libtxTxn) Export(resource string) (string, error) {
+	var a arena
+	defer a.free()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var text [C.TXN_CONTEXT_SIZE]C.char
+	var e C.struct_tx_error
+	if name := a.text(resource); a.err != nil {
+		return "", a.err
+	} else if C.txn_export(t.handle, name, &text[0], &e) != 0 {
+		return "", t.explain(&e)
+	}
+	return C.GoString(&text[0]), nil
+}
+
+func (t *libtxTxn) ID() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.handle == nil {
+		return t.id
+	}
+	return C.GoString(C.txn_id(t.handle))
+}
+
+func (t *libtxTxn) Check() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var e C.struct_tx_error
+	if C.txn_check(t.handle, &e) != 0 {
+		return convertError(&e)
+	}
+	return nil
+}
+
+func (t *libtxTxn) End(commit, wait bool) error {
+	err := t.run(context.Background(), nil, func(e *C.struct_tx_error) C.int {
+		switch {
+		case !commit:
+			return C.txn_start_rollback(t.handle, e)
+		case wait:
+			return C.txn_start_commit(t.handle, C.TXN_COMPLETED, e)
+		}
+		return C.txn_start_commit(t.handle, C.TXN_DECISION_LOGGED, e)
+	})
+	var code Code
+	if err != nil {
+		code = err.(*Error).Code
+	}
+	t.free(code != ErrInvalid && code != C.TX_ENOMEM)
+	if commit && code == ErrTimeout { // It is committed, and an error would invite a second run.
+		return nil
+	}
+	return err
+}
+
+// free releases the connections. Unless libtx has ended their branches, they must not return to a pool.
+func (t *libtxTxn) free(isOver bool) {
+	t.id = t.ID()
+	if t.isWatched {
+		t.client.poller.forget(int(C.txn_fd(t.handle)))
+	}
+	t.mu.Lock()
+	C.txn_free(t.handle)
+	t.handle = nil
+	t.mu.Unlock()
+	for _, p := range t.peers {
+		if !isOver || p.isClosed || p.isBusy {
+			p.close()
+			p.session.free()
+		} else {
+			p.cancel()
+			t.client.sessions.put(p.session)
+			p.link.Release(false)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package assent
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"reflect"
+	"strings"
+	"sync"
+
+	"assent/internal/seam"
+)
+
+// sqlLink implements seam.Link for database/sql. An sql.Conn never repeats a call on another connection.
+type sqlLink struct {
+	conn     *sql.Conn
+	handle   *Conn
+	key      any
+	pgConn   pgConn // nil unless the driver is pgx
+	isPQ     bool
+	isSoiled bool // a statement could not be closed
+
+	mu         sync.Mutex
+	statements map[*sql.Stmt]bool // true: the program has closed it
+}
+
+func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l := &sqlLink{conn: conn}
+	return l, conn.Raw(func(raw any) error {
+		if wrapper, ok := raw.(interface{ Raw() driver.Conn }); ok { // otelsql
+			raw = wrapper.Raw()
+		}
+		if kind := reflect.TypeOf(raw); kind.Kind() == reflect.Pointer {
+			l.key, l.isPQ = raw, kind.Elem().PkgPath() == "github.com/lib/pq"
+			if l.pgConn = findPgConn(raw); l.pgConn != nil {
+				l.key = l.pgConn
+			}
+		}
+		return nil
+	})
+}
+
+func (l *sqlLink) Key() any { return l.key }
+
+func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
+	if l.pgConn != nil {
+		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(l.pgConn.PID())}, nil
+	}
+	if l.isPQ {
+		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true}, nil
+	}
+	reply := l.Run(ctx, "SELECT version()", false)
+	if strings.HasPrefix(reply.Value.String, "PostgreSQL") {
+		return seam.Session{Kind: seam.PostgreSQL}, reply.Err
+	}
+	return seam.Session{Kind: seam.MySQL}, reply.Err
+}
+
+// Run passes no arguments, so every driver uses the text protocol for a script. libtx's scripts for MariaDB and MySQL
+// are single statements, and need no multiStatements.
+func (l *sqlLink) Run(ctx context.Context, text string, isScript bool) (reply seam.Reply) {
+	switch {
+	case l.pgConn != nil:
+		reply.Err = l.conn.Raw(func(any) (err error) {
+			reply.Value, err = runOnPgConn(ctx, l.pgConn, text)
+			return err
+		})
+	case isScript && !l.isPQ:
+		_, reply.Err = l.conn.ExecContext(ctx, text)
+	default:
+		reply.Value, reply.Err = l.queryValue(ctx, text)
+	}
+	return reply
+}
+
+func (l *sqlLink) queryValue(ctx context.Context, text string) (value sql.NullString, err error) {
+	rows, err := l.conn.QueryContext(ctx, text)
+	if err != nil {
+		return value, err
+	}
+	for hasValue, hasSet := false, true; hasSet; hasSet = rows.Err() == nil && rows.NextResultSet() {
+		for rows.Next() {
+			if !hasValue {
+				hasValue, err = true, rows.Scan(&value)
+			}
+		}
+	}
+	if closeErr := closeRows(rows); closeErr != nil {
+		return value, closeErr
+	}
+	return value, err
+}
+
+func (l *sqlLink) prepare(ctx context.Context, query string) (*sql.Stmt, error) {
+	if err := l.closeStatements(false); err != nil {
+		return nil, err
+	}
+	stmt, err := l.conn.PrepareContext(ctx, query)
+	if err == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.statements == nil {
+			l.statements = map[*sql.Stmt]bool{}
+		}
+		l.statements[stmt] = false
+	}
+	return stmt, err
+}
+
+func (l *sqlLink) retire(stmt *sql.Stmt) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, isOpen := l.statements[stmt]; isOpen {
+		l.statements[stmt] = true
+	}
+}
+
+func (l *sqlLink) closeStatements(all bool) (first error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for stmt, isRetired := range l.statements {
+		if !all && !isRetired {
+			continue
+		}
+		delete(l.statements, stmt)
+		// After an error database/sql may have closed the connection, whose statements must not be used then.
+		if l.conn.Raw(func(any) error { return nil }) != nil {
+			continue
+		}
+		if err := stmt.Close(); err != nil && first == nil {
+			first, l.isSoiled = err, true
+		}
+	}
+	return first
+}
+
+// Tidy must precede the commit: closing a statement of lib/pq ends its COPY.
+func (l *sqlLink) Tidy() error {
+	l.handle.closeFront()
+	return l.closeStatements(true)
+}
+
+func (l *sqlLink) Release(mustClose bool) {
+	if mustClose || l.isSoiled {
+		_ = l.conn.Raw(func(any) error { return driver.ErrBadConn })
+	}
+	_ = l.conn.Close()
+}
+
+// pgConn is a *pgconn.PgConn of pgx 4 or 5. Through database/sql, pgx would prepare and cache each of libtx's
+// queries, and could not return a script's value. Reflection reaches its public methods without an import.
+type pgConn interface{ PID() uint32 }
+
+func findPgConn(raw any) pgConn {
+	value := reflect.ValueOf(raw)
+	if path := value.Type().Elem().PkgPath(); path != "github.com/jackc/pgx/v4/stdlib" &&
+		path != "github.com/jackc/pgx/v5/stdlib" {
+		return nil
+	}
+	return value.MethodByName("Conn").Call(nil)[0].MethodByName("PgConn").Call(nil)[0].Interface().(pgConn)
+}
+
+func runOnPgConn(ctx context.Context, conn pgConn, text string) (sql.NullString, error) {
+	args := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(text)}
+	out := reflect.ValueOf(conn).MethodByName("Exec").Call(args)[0].MethodByName("ReadAll").Call(nil)
+	if err, _ := out[1].Interface().(error); err != nil {
+		return sql.NullString{}, err
+	}
+	for i := 0; i < out[0].Len(); i++ {
+		rows := out[0].Index(i).Elem().FieldByName("Rows").Interface().([][][]byte)
+		if len(rows) > 0 && len(rows[0]) > 0 {
+			return sql.NullString{String: string(rows[0][0]), Valid: rows[0][0] != nil}, nil
+		}
+	}
+	return sql.NullString{}, nil
+}

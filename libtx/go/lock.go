@@ -1,0 +1,104 @@
+package assent
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"assent/internal/seam"
+)
+
+const watchInterval = 50 * time.Millisecond
+
+// A LockOption is an option of Tx.Lock and Client.Lock.
+type LockOption struct{ apply func(*seam.LockRequest) }
+
+// Shared lets others hold the lock at the same time, if they pass Shared too.
+func Shared() LockOption {
+	return LockOption{func(r *seam.LockRequest) { r.IsShared = true }}
+}
+
+// MaxWait makes the call return ErrLocked if others still hold the lock after this time. With 0 it does not wait.
+func MaxWait(limit time.Duration) LockOption {
+	return LockOption{func(r *seam.LockRequest) { r.WaitMs = toMilliseconds(limit) }}
+}
+
+// toMilliseconds rounds up, because 0 has a meaning of its own.
+func toMilliseconds(d time.Duration) int {
+	return int(math.Max(0, math.Min(math.Ceil(float64(d)/float64(time.Millisecond)), math.MaxInt32)))
+}
+
+func makeLockRequest(name string, options []LockOption) seam.LockRequest {
+	request := seam.LockRequest{Name: name, WaitMs: -1}
+	for _, option := range options {
+		option.apply(&request)
+	}
+	return request
+}
+
+// A Lock is a named lock that can outlive transactions.
+type Lock struct {
+	client *Client
+	token  uint64
+
+	mu     sync.RWMutex
+	holder seam.Holder // nil after Release
+}
+
+// Lock takes a named lock, which the caller must release. ctx limits only the wait.
+func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
+	return await(ctx, c, func(late *Lock) { _ = late.Release() }, func() (*Lock, error) {
+		holder, err := c.backend.Lock(ctx, makeLockRequest(name, options))
+		if err != nil {
+			c.release()
+			return nil, err
+		}
+		return &Lock{client: c, token: holder.Token(), holder: holder}, nil
+	})
+}
+
+// Token returns the fencing token. It is greater than that of every earlier owner.
+func (l *Lock) Token() uint64 { return l.token }
+
+func (l *Lock) use(call func(seam.Holder) error) error {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if l.holder == nil {
+		return invalid("the lock is released")
+	}
+	return call(l.holder)
+}
+
+// Err returns nil while the lock is held, and ErrLockLost once it is lost. After any other error the lock is
+// unconfirmed or released, so stop the work then too. It sends no message.
+func (l *Lock) Err() error { return l.use(seam.Holder.Check) }
+
+// Watch waits until Err or ctx has an error, and returns that.
+func (l *Lock) Watch(ctx context.Context) error {
+	ticker := time.NewTicker(watchInterval) // A wait in libtx would occupy a thread.
+	defer ticker.Stop()
+	for {
+		if err := l.Err(); err != nil {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Release releases the lock, lost or not. After an error the client keeps trying. Further calls do nothing.
+func (l *Lock) Release() error {
+	l.mu.Lock()
+	holder := l.holder
+	l.holder = nil
+	l.mu.Unlock()
+	if holder == nil {
+		return nil
+	}
+	defer l.client.release()
+	return holder.Release()
+}

@@ -1,0 +1,268 @@
+package assent
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"assent/internal/seam"
+)
+
+// MariaDB and MySQL refuse COMMIT and ROLLBACK in a branch with this error. No work is missing after it.
+const numberRefusedInBranch = 1399
+
+// A TxOption is an option of Client.Transact.
+type TxOption struct{ apply func(*Tx) }
+
+// Name labels the transaction for people, such as "checkout 4711". txadmin and the logs show the first 63 bytes.
+func Name(name string) TxOption {
+	return TxOption{func(t *Tx) { t.name = name }}
+}
+
+// NoWait makes Transact return as soon as the commit is certain. The changes may become visible a moment later.
+func NoWait() TxOption {
+	return TxOption{func(t *Tx) { t.waits = false }}
+}
+
+// A Tx is a transaction. It is valid only inside the function that Client.Transact calls.
+//
+// An error of a Tx or its connections forbids the commit, so it cannot be overlooked. The exceptions are ErrLocked,
+// and an error of PostgreSQL that the program undoes with ROLLBACK TO SAVEPOINT.
+type Tx struct {
+	client   *Client
+	ctx      context.Context
+	name     string
+	waits    bool
+	txn      seam.Txn
+	gate     *gate
+	branches []*branch // needs the gate's turn
+
+	mu      sync.Mutex
+	veto    failure // the first error that forbids the commit
+	refusal failure // PostgreSQL's latest error that is not just the result of an earlier one
+}
+
+type failure struct {
+	resource string
+	err      error
+}
+
+type branch struct {
+	*gate
+	pool any
+	link seam.Link
+}
+
+// Transact runs work in a transaction. It commits if work returns nil, and rolls back after an error, a panic or
+// runtime.Goexit. It returns nil if and only if the transaction is known to be committed.
+//
+// If ctx ends before work returns, the transaction rolls back. Once the commit has begun, ctx has no effect.
+//
+// An error of work is returned as it is, or wrapped in an *Error if Assent has more to say: that another run can
+// succeed, or that the rollback has failed.
+func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options ...TxOption) (err error) {
+	t := &Tx{client: c, ctx: ctx, waits: true}
+	t.gate = newGate(t, "")
+	for _, option := range options {
+		option.apply(t)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := c.acquire(); err != nil {
+		return err
+	}
+	defer c.release()
+	if t.txn, err = c.backend.Begin(ctx, t.name); err != nil {
+		return err
+	}
+	err = errNoReturn
+	defer func() { err = t.end(err) }()
+	return work(t)
+}
+
+var errNoReturn = errors.New("the function did not return")
+
+func (t *Tx) end(workErr error) error {
+	t.gate.seal()
+	t.gate.drain()
+	for _, b := range t.branches {
+		b.seal()
+	}
+	for _, b := range t.branches {
+		b.drain()
+		_ = t.noteError(t.ctx, b.resource, b.link.Tidy())
+	}
+	t.forbidCommit("", t.ctx.Err())
+	deadlock := t.txn.Check()
+
+	t.gate.turn <- struct{}{} // for ID
+	defer func() { <-t.gate.turn }()
+	t.mu.Lock()
+	veto, refusal := t.veto, t.refusal
+	t.mu.Unlock()
+	if workErr == nil && veto.err == nil {
+		return t.commit(refusal)
+	}
+	cause := failure{err: workErr}
+	for _, known := range [...]failure{refusal, veto} {
+		if workErr == nil {
+			cause = known
+		} else if known.err != nil && errors.Is(workErr, known.err) {
+			cause.resource = known.resource
+		}
+	}
+	if err := t.txn.End(false, true); err != nil {
+		return withCause(err, cause.err)
+	}
+	if deadlock != nil && !errors.Is(cause.err, ErrDeadlock) {
+		return withCause(deadlock, cause.err)
+	}
+	rolledBack := t.explainRollback(cause)
+	var own *Error
+	if workErr != nil && (!rolledBack.Retryable || errors.As(workErr, &own)) {
+		return workErr
+	}
+	return rolledBack
+}
+
+const sqlstateInFailedTransaction = "25P02"
+
+func (t *Tx) commit(refusal failure) error {
+	err := t.txn.End(true, t.waits)
+	var e *Error
+	if refusal.err != nil && errors.As(err, &e) && e.Code == ErrRolledBack && e.Resource == refusal.resource &&
+		e.SQLState == sqlstateInFailedTransaction {
+		return t.explainRollback(refusal)
+	}
+	return err
+}
+
+// explainRollback describes a transaction that is rolled back everywhere.
+func (t *Tx) explainRollback(cause failure) *Error {
+	e := &Error{Code: ErrRolledBack, Message: "rolled back", Resource: cause.resource, TransactionID: t.txn.ID(),
+		Err: cause.err}
+	var own *Error
+	if errors.As(cause.err, &own) {
+		e.Resource, e.SQLState, e.Number, e.Retryable = own.Resource, own.SQLState, own.Number, own.Retryable
+		if own.Code == ErrDeadlock {
+			e.Code = ErrDeadlock
+		}
+	} else if found, ok := findServerError(cause.err); ok {
+		e.SQLState, e.Number = found.sqlstate, found.number
+		e.Retryable = t.client.backend.IsTemporary(found.sqlstate, found.number)
+	}
+	return e
+}
+
+func (t *Tx) forbidCommit(resource string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.veto.err == nil {
+		t.veto = failure{resource, err}
+	}
+}
+
+// noteError remembers the error of a call, and returns the one that the program should get. A server's error stays
+// as it is, because programs assert its type.
+func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
+	if err == nil || errors.Is(err, ErrLocked) {
+		return err
+	}
+	var own *Error
+	found, isServers := findServerError(err)
+	if errors.As(err, &own) {
+		t.forbidCommit(resource, err)
+		return err
+	}
+	switch deadlock := t.txn.Check(); {
+	case deadlock != nil:
+		err = withCause(deadlock, err)
+	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
+		err = interrupted{err, ctx.Err()}
+	case !isServers && isLoss(err):
+		err = &Error{Code: ErrIO, Message: resource + ": the connection is lost", Resource: resource,
+			Retryable: true, Err: err}
+	case found.number == numberRefusedInBranch, found.sqlstate == sqlstateInFailedTransaction:
+		return err
+	case found.sqlstate != "": // PostgreSQL itself refuses the commit, unless a savepoint undoes the error.
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.refusal = failure{resource, err}
+		return err
+	}
+	t.forbidCommit(resource, err)
+	return err
+}
+
+type openLink = func(context.Context, seam.Gate) (seam.Link, error)
+
+func init() {
+	seam.Enlist = func(ctx context.Context, t any, resource string, pool any, open openLink) (seam.Link, error) {
+		return t.(*Tx).enlist(ctx, resource, pool, open)
+	}
+}
+
+func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLink) (link seam.Link, err error) {
+	err = t.gate.Do(ctx, func(ctx context.Context) error {
+		for _, b := range t.branches {
+			if b.resource == resource && b.pool != pool {
+				return invalid("%s: the transaction already has a connection from another pool", resource)
+			} else if b.resource == resource {
+				link = b.link
+				return nil
+			}
+		}
+		g := newGate(t, resource)
+		if link, err = open(ctx, g); err != nil {
+			return explainConnect(t.client.backend, resource, err)
+		}
+		if err := t.txn.Enlist(ctx, resource, link); err != nil {
+			return err
+		}
+		t.branches = append(t.branches, &branch{g, pool, link})
+		return nil
+	})
+	return link, err
+}
+
+func explainConnect(backend seam.Backend, resource string, err error) error {
+	found, isServers := findServerError(err)
+	return &Error{Code: ErrIO, Message: resource + ": cannot get a connection", Resource: resource, Err: err,
+		SQLState: found.sqlstate, Number: found.number,
+		Retryable: isServers && backend.IsTemporary(found.sqlstate, found.number) || !isServers && isLoss(err)}
+}
+
+// ID returns the transaction's id, for txadmin and Client.Outcome. Call it before the commit if you may want to look
+// up the outcome: the coordinators otherwise keep no record of a transaction that writes to one resource only.
+func (t *Tx) ID() string {
+	t.gate.turn <- struct{}{}
+	defer func() { <-t.gate.turn }()
+	return t.txn.ID()
+}
+
+// Lock holds a named lock until the transaction is finished. Call it before reading anything. The wait ends with
+// ErrLocked at the transaction's timeout.
+func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error {
+	return t.gate.Do(ctx, func(ctx context.Context) error { return t.txn.Lock(ctx, makeLockRequest(name, options)) })
+}
+
+// RequireLock lets the transaction commit only if the lock has not been lost.
+func (t *Tx) RequireLock(ctx context.Context, lock *Lock) error {
+	return t.gate.Do(ctx, func(ctx context.Context) error {
+		if lock == nil || lock.client != t.client {
+			return invalid("the lock is nil, or belongs to another client")
+		}
+		return lock.use(func(holder seam.Holder) error { return t.txn.RequireLock(ctx, holder) })
+	})
+}
+
+// Export returns the text to send with one request to a service that takes part as resource. Get a new one for
+// every request.
+func (t *Tx) Export(resource string) (text string, err error) {
+	err = t.gate.Do(t.ctx, func(context.Context) error {
+		text, err = t.txn.Export(resource)
+		return err
+	})
+	return text, err
+}
