@@ -1,0 +1,281 @@
+/* client: clients, lock handles and outcomes. Each call that blocks is a job with a thread of its own, because
+ * a few long waits would fill libuv's pool. */
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "libtx/node/addon/addon.h"
+
+enum { INTERRUPT_INTERVAL_MS = 10 };
+
+static void client_dispose(struct object *o)
+{
+    LIST_REMOVE(o, link);
+    tx_client_close(o->pointer);
+    free(o);
+}
+
+static void lock_dispose(struct object *o)
+{
+    LIST_REMOVE(o, link);
+    (void)tx_lock_release(o->pointer, NULL);
+    free(o);
+}
+
+static const char *client_option(const char *text)
+{
+    return text != NULL && text[0] != '\0' ? text : NULL;
+}
+
+static napi_value client_new(const struct call *c)
+{
+    char *texts[] = {call_copy_text(c, 0), call_copy_text(c, 1), call_copy_text(c, 2), call_copy_text(c, 3)};
+    const struct tx_client_options options = {
+        .coordinators = client_option(texts[0]),
+        .application_name = client_option(texts[1]),
+        .identity = client_option(texts[2]),
+        .keys = client_option(texts[3]),
+        .connect_timeout_ms = (unsigned)call_number(c, 4),
+        .session_timeout_ms = (unsigned)call_number(c, 5),
+        .transaction_timeout_ms = (unsigned)call_number(c, 6),
+        .commit_timeout_ms = (unsigned)call_number(c, 7),
+        .insecure = (int)call_number(c, 8),
+        .parallel_commit = (int)call_number(c, 9),
+    };
+    struct object *o = malloc(sizeof *o);
+    struct tx_error e = {TX_ENOMEM, "out of memory"};
+    tx_client *client = NULL;
+    int rc = o != NULL && texts[0] != NULL && texts[1] != NULL && texts[2] != NULL && texts[3] != NULL
+                 ? tx_client_new(&client, &options, &e)
+                 : TX_ENOMEM;
+
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        free(texts[i]);
+    if (rc != TX_OK) {
+        free(o);
+        return addon_throw(c->addon, &e, NULL);
+    }
+    *o = (struct object){.pointer = client, .dispose = client_dispose};
+    return addon_add_object(c->addon, OBJECT_CLIENT, o);
+}
+
+/* Jobs */
+
+struct job {
+    struct object object;
+    struct addon *addon;
+    napi_ref callback;
+    uv_async_t done;
+    pthread_t thread;
+    atomic_bool is_done;
+    int (*work)(struct job *j);
+    struct object *subject; /* the client or the lock */
+    char *text;             /* the lock's name, or the transaction's id */
+    enum tx_lock_mode mode;
+    int wait_ms;
+    uint64_t owner; /* not 0 if the job acquires a lock */
+    int rc;
+    struct tx_error error;
+    struct object *lock; /* the acquired lock, until JavaScript has it */
+    enum tx_outcome outcome;
+};
+
+static void *job_run(void *data)
+{
+    struct job *j = data;
+
+    j->rc = j->work(j);
+    j->is_done = true;
+    uv_async_send(&j->done);
+    return NULL;
+}
+
+static void job_free(uv_handle_t *handle)
+{
+    struct job *j = handle->data;
+
+    addon_drop_user(j->addon);
+    free(j->text);
+    free(j);
+}
+
+static void job_close(struct job *j)
+{
+    napi_delete_reference(j->addon->env, j->callback);
+    uv_close((uv_handle_t *)&j->done, job_free);
+}
+
+static void job_dispose(struct object *o)
+{
+    struct job *j = o->pointer;
+
+    while (j->owner != 0 && !j->is_done) {
+        tx_lock_interrupt(j->subject->pointer, j->owner);
+        (void)poll(NULL, 0, INTERRUPT_INTERVAL_MS);
+    }
+    pthread_join(j->thread, NULL);
+    if (j->lock != NULL)
+        LIST_INSERT_HEAD(&j->addon->objects[OBJECT_LOCK], j->lock, link);
+    LIST_REMOVE(o, link);
+    job_close(j);
+}
+
+static napi_value job_make_result(void *data)
+{
+    struct job *j = data;
+
+    if (j->rc != TX_OK)
+        return addon_make_error(j->addon, &j->error, NULL);
+    if (j->lock != NULL)
+        return addon_add_object(j->addon, OBJECT_LOCK, j->lock);
+    return addon_make_number(j->addon->env, j->outcome);
+}
+
+static void job_finish(uv_async_t *handle)
+{
+    struct job *j = handle->data;
+
+    pthread_join(j->thread, NULL);
+    LIST_REMOVE(&j->object, link);
+    addon_call_back(j->addon, j->callback, job_make_result, j);
+    job_close(j);
+}
+
+/* The arguments are the callback, the subject, and those of the work. */
+static napi_value job_start(const struct call *c, int (*work)(struct job *j))
+{
+    struct job *j = malloc(sizeof *j);
+
+    if (j == NULL)
+        return addon_throw_no_memory(c->addon);
+    *j = (struct job){.object = {.pointer = j, .dispose = job_dispose},
+                      .addon = c->addon,
+                      .done.data = j,
+                      .work = work,
+                      .subject = call_object(c, 1),
+                      .text = call_copy_text(c, 2),
+                      .mode = (enum tx_lock_mode)call_number(c, 3),
+                      .wait_ms = (int)call_number(c, 4),
+                      .owner = (uint64_t)call_number(c, 5)};
+    if (uv_async_init(c->addon->loop, &j->done, job_finish) != 0) {
+        free(j->text);
+        free(j);
+        return addon_throw_no_memory(c->addon);
+    }
+    c->addon->n_users++;
+    napi_create_reference(c->env, c->arguments[0], 1, &j->callback);
+    if (pthread_create(&j->thread, NULL, job_run, j) != 0) {
+        job_close(j);
+        return addon_throw(c->addon, &(struct tx_error){TX_ENOMEM, "cannot start a thread"}, NULL);
+    }
+    LIST_INSERT_HEAD(&c->addon->objects[OBJECT_JOB], &j->object, link);
+    return NULL;
+}
+
+static int work_acquire(struct job *j)
+{
+    struct object *o = malloc(sizeof *o);
+    tx_lock *lock;
+    int rc = TX_ENOMEM;
+
+    j->error = (struct tx_error){TX_ENOMEM, "out of memory"};
+    tx_set_owner(j->owner);
+    if (o != NULL)
+        rc = tx_lock_acquire(j->subject->pointer, j->text, j->mode, j->wait_ms, &lock, &j->error);
+    if (rc != TX_OK) {
+        free(o);
+        return rc;
+    }
+    *o = (struct object){.pointer = lock, .dispose = lock_dispose};
+    j->lock = o;
+    return TX_OK;
+}
+
+static int work_check(struct job *j)
+{
+    return tx_lock_watch(j->subject->pointer, 0, &j->error);
+}
+
+/* This and work_close() leave an empty object, which JavaScript then frees without blocking. */
+static int work_release(struct job *j)
+{
+    tx_lock *lock = j->subject->pointer;
+
+    j->subject->pointer = NULL;
+    return tx_lock_release(lock, &j->error);
+}
+
+static int work_close(struct job *j)
+{
+    tx_client_close(j->subject->pointer);
+    j->subject->pointer = NULL;
+    return TX_OK;
+}
+
+static int work_look_up(struct job *j)
+{
+    return tx_client_outcome(j->subject->pointer, j->text, &j->outcome, &j->error);
+}
+
+static napi_value client_acquire_lock(const struct call *c)
+{
+    return job_start(c, work_acquire);
+}
+
+static napi_value client_check_lock(const struct call *c)
+{
+    return job_start(c, work_check);
+}
+
+static napi_value client_release_lock(const struct call *c)
+{
+    return job_start(c, work_release);
+}
+
+static napi_value client_close(const struct call *c)
+{
+    return job_start(c, work_close);
+}
+
+static napi_value client_look_up(const struct call *c)
+{
+    return job_start(c, work_look_up);
+}
+
+/* Calls that do not block */
+
+static napi_value client_interrupt_lock(const struct call *c)
+{
+    tx_lock_interrupt(call_object(c, 0)->pointer, (uint64_t)call_number(c, 1));
+    return NULL;
+}
+
+static napi_value client_read_token(const struct call *c)
+{
+    napi_value token = NULL;
+
+    napi_create_bigint_uint64(c->env, tx_lock_token(call_object(c, 0)->pointer), &token);
+    return token;
+}
+
+static napi_value client_is_temporary(const struct call *c)
+{
+    char sqlstate[8];
+
+    return addon_make_number(
+        c->env, tx_is_temporary(call_text(c, 0, sqlstate, sizeof sqlstate), (unsigned)call_number(c, 1)));
+}
+
+const struct function client_functions[] = {
+    {"newClient", client_new},
+    {"closeClient", client_close},
+    {"lookUpOutcome", client_look_up},
+    {"acquireLock", client_acquire_lock},
+    {"checkLock", client_check_lock},
+    {"releaseLock", client_release_lock},
+    {"interruptLock", client_interrupt_lock},
+    {"readToken", client_read_token},
+    {"isTemporary", client_is_temporary},
+    {NULL},
+};

@@ -1,0 +1,382 @@
+/* transaction: the step-wise interface, with the event loop's watch on each transaction's descriptor. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/node/addon/addon.h"
+
+enum { NAME_SIZE = 256 }; /* above libtx's limits for names, so a name that was cut is still refused */
+
+struct transaction {
+    struct object object;
+    struct addon *addon;
+    txn *txn;
+    napi_ref wake;
+    uv_poll_t poll;   /* never keeps the process alive */
+    uv_timer_t timer; /* active, and keeps it alive, while an operation waits */
+
+    /* What the current operation borrows */
+    char name[NAME_SIZE];
+    struct txn_typed_statement statement;
+    char *text, *data;
+    struct txn_value *values;
+    txn_rows *rows;
+};
+
+static struct transaction *call_transaction(const struct call *c)
+{
+    return call_object(c, 0)->pointer;
+}
+
+static napi_value transaction_throw_if(struct transaction *t, int rc, const struct tx_error *e)
+{
+    return rc != TX_OK ? addon_throw(t->addon, e, t->txn) : NULL;
+}
+
+/* Connections */
+
+static void conn_dispose(struct object *o)
+{
+    LIST_REMOVE(o, link);
+    tx_conn_free(o->pointer);
+    free(o);
+}
+
+static napi_value conn_new(const struct call *c)
+{
+    struct object *o = malloc(sizeof *o);
+    void *number = (void *)(uintptr_t)call_number(c, 3);
+    struct tx_error e;
+    tx_conn *conn;
+
+    if (o == NULL)
+        return addon_throw_no_memory(c->addon);
+    if (tx_conn_new(&conn, (enum tx_kind)call_number(c, 0), (unsigned)call_number(c, 1),
+                    (uint64_t)call_number(c, 2), number, &e) != TX_OK) {
+        free(o);
+        return addon_throw(c->addon, &e, NULL);
+    }
+    *o = (struct object){.pointer = conn, .dispose = conn_dispose};
+    return addon_add_object(c->addon, OBJECT_CONN, o);
+}
+
+/* Remote statements */
+
+static void statement_clear(struct transaction *t)
+{
+    free(t->text);
+    free(t->data);
+    free(t->values);
+    txn_rows_free(t->rows);
+    t->text = t->data = NULL;
+    t->values = NULL;
+    t->rows = NULL;
+}
+
+/* Argument 3 has the data of all values, and argument 4 the type and length of each. A null has length -1. */
+static bool statement_copy_values(struct transaction *t, const struct call *c)
+{
+    size_t size, n_numbers, offset = 0;
+    void *data, *numbers;
+
+    if (napi_get_buffer_info(c->env, c->arguments[3], &data, &size) != napi_ok ||
+        napi_get_typedarray_info(c->env, c->arguments[4], NULL, &n_numbers, &numbers, NULL, NULL) != napi_ok)
+        return false;
+    t->statement.n_values = (int)(n_numbers / 2);
+    t->statement.values = t->values = calloc(n_numbers / 2 + 1, sizeof *t->values);
+    t->data = calloc(1, size + n_numbers + 1);
+    if (t->values == NULL || t->data == NULL)
+        return false;
+    for (size_t i = 0; i < n_numbers / 2; i++) {
+        const int32_t *pair = (const int32_t *)numbers + 2 * i;
+        char *copy = t->data + offset + i; /* a zero byte follows each value */
+        size_t length = pair[1] > 0 ? (size_t)pair[1] : 0;
+
+        if (length > 0)
+            memcpy(copy, (const char *)data + offset, length);
+        t->values[i] = (struct txn_value){(enum txn_type)pair[0], pair[1] < 0 ? NULL : copy, length};
+        offset += length;
+    }
+    return true;
+}
+
+static napi_value transaction_start_exec(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    struct tx_error e;
+
+    statement_clear(t);
+    t->statement.resource = call_text(c, 1, t->name, sizeof t->name);
+    t->statement.text = t->text = call_copy_text(c, 2);
+    t->statement.rows = &t->rows;
+    if (t->text == NULL || !statement_copy_values(t, c))
+        return addon_throw_no_memory(c->addon);
+    return transaction_throw_if(t, txn_start_exec(t->txn, &t->statement, 1, 0, &e), &e);
+}
+
+static napi_value rows_make_value(napi_env env, const txn_rows *rows, int row, int column)
+{
+    const char *data = txn_rows_value(rows, row, column);
+    size_t length = txn_rows_length(rows, row, column), n_ascii = 0;
+    napi_value value = NULL;
+
+    while (n_ascii < length && (unsigned char)data[n_ascii] < 0x80)
+        n_ascii++;
+    if (data == NULL)
+        napi_get_null(env, &value);
+    else if (n_ascii == length)
+        napi_create_string_latin1(env, data, length, &value);
+    else
+        napi_create_buffer_copy(env, length, data, NULL, &value);
+    return value;
+}
+
+static napi_value transaction_take_rows(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    int n_rows = txn_rows_count(t->rows), n_columns = txn_rows_columns(t->rows);
+    napi_value result = NULL, columns = NULL, values = NULL;
+    uint32_t n = 0;
+
+    napi_create_array(c->env, &columns);
+    napi_create_array(c->env, &values);
+    for (int column = 0; column < n_columns; column++)
+        napi_set_element(c->env, columns, (uint32_t)column,
+                         addon_make_text(c->env, txn_rows_name(t->rows, column)));
+    for (int row = 0; row < n_rows; row++) {
+        for (int column = 0; column < n_columns; column++)
+            napi_set_element(c->env, values, n++, rows_make_value(c->env, t->rows, row, column));
+    }
+    napi_create_object(c->env, &result);
+    napi_set_named_property(c->env, result, "columns", columns);
+    napi_set_named_property(c->env, result, "values", values);
+    napi_set_named_property(c->env, result, "affected", addon_make_number(c->env, txn_rows_affected(t->rows)));
+    statement_clear(t);
+    return result;
+}
+
+/* The start and the end */
+
+static void transaction_free(uv_handle_t *timer)
+{
+    struct transaction *t = timer->data;
+
+    addon_drop_user(t->addon);
+    free(t);
+}
+
+static void transaction_close_timer(uv_handle_t *poll)
+{
+    struct transaction *t = poll->data;
+
+    uv_close((uv_handle_t *)&t->timer, transaction_free);
+}
+
+static void transaction_dispose(struct object *o)
+{
+    struct transaction *t = o->pointer;
+
+    LIST_REMOVE(o, link);
+    uv_timer_stop(&t->timer);
+    uv_close((uv_handle_t *)&t->poll, transaction_close_timer);
+    napi_delete_reference(t->addon->env, t->wake);
+    txn_free(t->txn);
+    statement_clear(t);
+}
+
+static napi_value transaction_start(const struct call *c)
+{
+    struct transaction *t = calloc(1, sizeof *t);
+    struct tx_error e;
+
+    if (t == NULL)
+        return addon_throw_no_memory(c->addon);
+    if (txn_start(call_object(c, 0)->pointer, &t->txn, &e) != TX_OK) {
+        free(t);
+        return addon_throw(c->addon, &e, NULL);
+    }
+    if (uv_poll_init(c->addon->loop, &t->poll, txn_fd(t->txn)) != 0) {
+        txn_free(t->txn);
+        free(t);
+        return addon_throw_no_memory(c->addon);
+    }
+    uv_unref((uv_handle_t *)&t->poll);
+    uv_timer_init(c->addon->loop, &t->timer);
+    t->poll.data = t->timer.data = t;
+    t->object = (struct object){.pointer = t, .dispose = transaction_dispose};
+    t->addon = c->addon;
+    t->addon->n_users++;
+    napi_create_reference(c->env, c->arguments[1], 1, &t->wake);
+    return addon_add_object(c->addon, OBJECT_TRANSACTION, &t->object);
+}
+
+/* Steps */
+
+static void transaction_on_timer(uv_timer_t *timer)
+{
+    struct transaction *t = timer->data;
+
+    addon_call_back(t->addon, t->wake, NULL, NULL);
+}
+
+static void transaction_on_poll(uv_poll_t *poll, int status, int events)
+{
+    struct transaction *t = poll->data;
+
+    (void)status;
+    (void)events;
+    if (uv_is_active((uv_handle_t *)&t->timer))
+        addon_call_back(t->addon, t->wake, NULL, NULL);
+    else
+        uv_poll_stop(poll); /* no step would clear the descriptor */
+}
+
+static napi_value transaction_step(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    napi_value result = NULL;
+    struct tx_request r;
+
+    switch (txn_step(t->txn, &r)) {
+    case TX_WAIT:
+        if (!uv_is_active((uv_handle_t *)&t->poll))
+            uv_poll_start(&t->poll, UV_READABLE, transaction_on_poll);
+        /* A timer of 0 ms could run again and again before the loop looks at its sockets. */
+        uv_timer_start(&t->timer, transaction_on_timer, r.wait_ms > 0 ? (uint64_t)r.wait_ms : 1, 0);
+        return NULL;
+    case TX_DONE:
+        uv_timer_stop(&t->timer);
+        if (r.result.code != TX_OK)
+            return addon_make_error(t->addon, &r.result, t->txn);
+        napi_get_null(c->env, &result);
+        return result;
+    default:
+        napi_create_array_with_length(c->env, 3, &result);
+        napi_set_element(c->env, result, 0, addon_make_number(c->env, (int64_t)(uintptr_t)r.user));
+        if (r.action == TX_CLOSE)
+            return result;
+        napi_set_element(c->env, result, 1, addon_make_number(c->env, (int64_t)r.id));
+        napi_set_element(c->env, result, 2, addon_make_text(c->env, r.sql));
+        return result;
+    }
+}
+
+static napi_value transaction_reply(const struct call *c)
+{
+    char sqlstate[8], *text = call_copy_text(c, 3);
+    struct tx_reply reply = {.kind = (enum tx_reply_kind)call_number(c, 2),
+                             .text = text,
+                             .warned = (int)call_number(c, 4),
+                             .sqlstate = call_text(c, 5, sqlstate, sizeof sqlstate),
+                             .number = (unsigned)call_number(c, 6)};
+    napi_valuetype type;
+
+    if (text == NULL && (napi_typeof(c->env, c->arguments[3], &type) != napi_ok || type == napi_string))
+        reply.kind = TX_REPLY_LOST; /* without memory for the value, we do not have the answer */
+    /* After a malformed reply the operation's result reports the error. */
+    (void)txn_reply(call_transaction(c)->txn, (uint64_t)call_number(c, 1), &reply, NULL);
+    free(text);
+    return NULL;
+}
+
+/* The other calls */
+
+static napi_value transaction_enlist(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    const char *resource = call_text(c, 1, t->name, sizeof t->name);
+    struct tx_error e;
+
+    return transaction_throw_if(t, txn_enlist(t->txn, resource, call_object(c, 2)->pointer, 0, &e), &e);
+}
+
+static napi_value transaction_start_lock(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    const char *name = call_text(c, 1, t->name, sizeof t->name);
+    struct tx_error e;
+    int rc = txn_start_lock(t->txn, name, (enum tx_lock_mode)call_number(c, 2), (int)call_number(c, 3), &e);
+
+    return transaction_throw_if(t, rc, &e);
+}
+
+static napi_value transaction_start_require_lock(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    struct tx_error e;
+
+    return transaction_throw_if(t, txn_start_require_lock(t->txn, call_object(c, 1)->pointer, &e), &e);
+}
+
+static napi_value transaction_start_commit(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    struct tx_error e;
+
+    return transaction_throw_if(t, txn_start_commit(t->txn, (enum txn_return)call_number(c, 1), &e), &e);
+}
+
+static napi_value transaction_start_rollback(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    struct tx_error e;
+
+    return transaction_throw_if(t, txn_start_rollback(t->txn, &e), &e);
+}
+
+static napi_value transaction_interrupt(const struct call *c)
+{
+    txn_interrupt(call_transaction(c)->txn);
+    return NULL;
+}
+
+static napi_value transaction_check(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    struct tx_error e;
+
+    return txn_check(t->txn, &e) == TX_EDEADLOCK ? addon_make_error(t->addon, &e, t->txn) : NULL;
+}
+
+static napi_value transaction_read_id(const struct call *c)
+{
+    return addon_make_text(c->env, txn_id(call_transaction(c)->txn));
+}
+
+static napi_value transaction_set_name(const struct call *c)
+{
+    char name[NAME_SIZE];
+
+    (void)txn_set_name(call_transaction(c)->txn, call_text(c, 1, name, sizeof name));
+    return NULL;
+}
+
+static napi_value transaction_export(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    char resource[NAME_SIZE], context[TXN_CONTEXT_SIZE];
+    struct tx_error e;
+
+    if (txn_export(t->txn, call_text(c, 1, resource, sizeof resource), context, &e) != TX_OK)
+        return addon_throw(t->addon, &e, t->txn);
+    return addon_make_text(c->env, context);
+}
+
+const struct function transaction_functions[] = {
+    {"newConn", conn_new},
+    {"start", transaction_start},
+    {"enlist", transaction_enlist},
+    {"startExec", transaction_start_exec},
+    {"takeRows", transaction_take_rows},
+    {"startLock", transaction_start_lock},
+    {"startRequireLock", transaction_start_require_lock},
+    {"startCommit", transaction_start_commit},
+    {"startRollback", transaction_start_rollback},
+    {"step", transaction_step},
+    {"reply", transaction_reply},
+    {"interrupt", transaction_interrupt},
+    {"findDeadlock", transaction_check},
+    {"readId", transaction_read_id},
+    {"setName", transaction_set_name},
+    {"export", transaction_export},
+    {NULL},
+};

@@ -1,0 +1,80 @@
+/** The functions of the addon. They check no argument, and fail with an `AssentError`. */
+import * as errors from './errors';
+import { loadAddon } from './load';
+
+/** An object of libtx. Using one after `free()` crashes the process. */
+export interface Handle<Kind extends string> {
+  readonly kind: Kind;
+}
+type Client = Handle<'client'>;
+type Lock = Handle<'lock'>;
+type Txn = Handle<'txn'>;
+
+/** Receives the result of a call that runs in a thread of its own. */
+export type Done<T> = (result: T | errors.AssentError) => void;
+
+/** Without `sql`, libtx wants the connection closed. */
+type Request = [connection: number, id: number, sql?: string];
+
+interface Addon {
+  setUp(make: typeof makeError): void;
+  /** Blocks unless the transaction is over, the lock released, or the client closed. */
+  free(handle: Handle<string>): void;
+  isTemporary(sqlstate: string | undefined, number: number): number;
+
+  /** Takes the fields of `tx_client_options`: the texts, then the numbers. '' and 0 mean the default. */
+  newClient(...options: (string | number)[]): Client;
+  closeClient(done: Done<unknown>, client: Client): void;
+  lookUpOutcome(done: Done<number>, client: Client, id: string): void;
+  acquireLock(done: Done<Lock>, client: Client, name: string, mode: number, waitMs: number, owner: number): void;
+  interruptLock(client: Client, owner: number): void;
+  readToken(lock: Lock): bigint;
+  checkLock(done: Done<unknown>, lock: Lock): void;
+  releaseLock(done: Done<unknown>, lock: Lock): void;
+
+  /** Requests carry `number`. */
+  newConn(kind: number, abilities: number, backend: number, number: number): Handle<'conn'>;
+  /** The event loop calls `wake` when a waiting operation needs its next step. */
+  start(client: Client, wake: () => void): Txn;
+  enlist(txn: Txn, resource: string, conn: Handle<'conn'>): void;
+  startExec(txn: Txn, resource: string, text: string, data: Buffer, typesAndLengths: Int32Array): void;
+  /** `values` has one row after the other. A value that is not ASCII is a `Buffer`. */
+  takeRows(txn: Txn): { columns: string[]; values: (string | Buffer | null)[]; affected: number };
+  startLock(txn: Txn, name: string, mode: number, waitMs: number): void;
+  startRequireLock(txn: Txn, lock: Lock): void;
+  startCommit(txn: Txn, when: number): void;
+  startRollback(txn: Txn): void;
+  /** Returns `undefined` while the operation waits. At its end it returns `null` or the error. */
+  step(txn: Txn): Request | undefined | null | errors.AssentError;
+  reply(txn: Txn, id: number, kind: number, text?: string, warned?: number, sqlstate?: string, number?: number): void;
+  interrupt(txn: Txn): void;
+  findDeadlock(txn: Txn): errors.DeadlockError | undefined;
+  readId(txn: Txn): string;
+  setName(txn: Txn, name: string): void;
+  export(txn: Txn, resource: string): string;
+}
+
+const classes = new Map(Object.values(errors).map(kind => [new kind().code, kind]));
+classes.set(new errors.UsageError().code, errors.UsageError);
+
+/** `isTemporary` is -1 if the error belongs to no transaction. */
+function makeError(code: number, text: string, resource: string, sqlstate: string, number: number, isTemporary: number) {
+  const error = new (classes.get(code) ?? errors.AssentError)(text);
+  error.code = code;
+  if (resource) error.resource = resource;
+  if (sqlstate) error.sqlstate = sqlstate;
+  if (number) error.number = number;
+  if (isTemporary >= 0) error.retryable = isTemporary === 1;
+  return error;
+}
+
+/** It is set by `setUpAddon()`, so that a program without a real client needs no addon. */
+export let addon: Addon;
+
+export function setUpAddon(): Addon {
+  if (!addon) {
+    addon = loadAddon() as Addon;
+    addon.setUp(makeError);
+  }
+  return addon;
+}

@@ -1,0 +1,54 @@
+/**
+ * What the public classes need from below: libtx, or its stand-in for users' tests. They have checked the arguments,
+ * and they take care of pools, unawaited calls and signals.
+ */
+import type { AssentError } from './errors';
+import type { Link } from './link';
+import type { Result, Value } from './values';
+
+export type Outcome = 'committed' | 'aborted' | 'pending' | 'forgotten';
+
+export interface LockRequest {
+  name: string;
+  shared: boolean;
+  /** -1 waits without a limit. */
+  waitMs: number;
+}
+
+export interface Backend {
+  /** `begin()` follows, and then `free()` in any case. */
+  makeTransaction(): BackendTransaction;
+  /** After `signal` has aborted, it settles soon. If it still returns a lock, the caller releases that. */
+  lock(request: LockRequest, signal: AbortSignal): Promise<BackendLock>;
+  outcome(id: string): Promise<Outcome>;
+  /** Called once, when all other calls have settled and all locks are released. */
+  close(): Promise<void>;
+}
+
+/** It gets one asynchronous call at a time. */
+export interface BackendTransaction {
+  begin(name: string | undefined): Promise<void>;
+  enlist(resource: string, link: Link): Promise<void>;
+  execute(resource: string, text: string, values: Value[]): Promise<Result>;
+  lock(request: LockRequest): Promise<void>;
+  requireLock(lock: BackendLock): Promise<void>;
+  /** A link that is left in a transaction must be destroyed. The caller releases the others. */
+  commit(wait: boolean): Promise<void>;
+  rollback(): Promise<void>;
+  free(): void;
+
+  /** Makes the running call end soon, unless it is a commit or rollback. */
+  interrupt(): void;
+  /** Returns an error if the transaction is the victim of a deadlock. */
+  findDeadlock(): AssentError | undefined;
+  readId(): string;
+  export(resource: string): string;
+}
+
+export interface BackendLock {
+  readonly token: bigint;
+  /** Rejects if the lock is lost or unconfirmed. */
+  check(): Promise<void>;
+  /** Called once, when no other call uses the lock. */
+  release(): Promise<void>;
+}

@@ -1,0 +1,91 @@
+import { unlessAborted } from './abort';
+import type { Backend, Outcome } from './backend';
+import { UsageError } from './errors';
+import { Lock } from './lock';
+import { Transaction, type TransactionOptions } from './transaction';
+import { checkOptions, checkSwitch, checkText, type LockOptions, makeLockRequest } from './values';
+
+const TRANSACTION_OPTIONS = ['name', 'signal', 'wait'];
+
+/** The garbage collector must not close a client that holds a lock. */
+const heldLocks = new Map<Lock, BaseClient>();
+
+function checkSignal(signal: AbortSignal | undefined): void {
+  if (signal !== undefined && typeof signal?.throwIfAborted !== 'function') throw new UsageError('signal must be an AbortSignal');
+  signal?.throwIfAborted();
+}
+
+/** The methods of `Client`, and of the client for tests. */
+export class BaseClient {
+  readonly #backend: Backend;
+  readonly #lockWaits = new Set<AbortController>();
+  #callCount = 0;
+  #onIdle?: () => void;
+  #closing?: Promise<void>;
+
+  /** @internal */
+  constructor(backend: Backend) {
+    this.#backend = backend;
+  }
+
+  /**
+   * Runs `work` in a transaction, commits, and returns its value. If `work` throws, the transaction rolls back and
+   * the error is passed on. After `InDoubtError`, `HeuristicError` and `HazardError`, work may be committed.
+   */
+  async transaction<T>(work: (t: Transaction) => T | PromiseLike<T>, options: TransactionOptions = {}): Promise<T> {
+    if (typeof work !== 'function') throw new UsageError('client.transaction() needs a function as its first argument');
+    checkOptions(options, TRANSACTION_OPTIONS);
+    checkSwitch('wait', options.wait);
+    checkSignal(options.signal);
+    return this.#count(() => new Transaction(this.#backend.makeTransaction()).run(work, options));
+  }
+
+  /** Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant. */
+  async lock(name: string, options: LockOptions & { signal?: AbortSignal } = {}): Promise<Lock> {
+    const request = makeLockRequest(name, options, 'signal');
+    checkSignal(options.signal);
+    const wait = new AbortController();
+    const taken = this.#count(async () => {
+      this.#lockWaits.add(wait);
+      const held = await this.#backend.lock(request, wait.signal).finally(() => this.#lockWaits.delete(wait));
+      const lock: Lock = new Lock(held, () => heldLocks.delete(lock));
+      heldLocks.set(lock, this);
+      return lock;
+    });
+    const discard = (lock: Lock) => void lock.release().catch(() => {});
+    try {
+      return await unlessAborted(unlessAborted(taken, wait.signal, discard), options.signal, discard);
+    } catch (error) {
+      wait.abort(error);
+      throw error;
+    }
+  }
+
+  /** Looks up a transaction, even one of another process. 'forgotten' does not mean aborted. */
+  async outcome(id: string): Promise<Outcome> {
+    return this.#count(() => this.#backend.outcome(checkText("the transaction's id", id)));
+  }
+
+  /** Refuses new work, waits for the open transactions, releases the locks, and ends the session. */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    for (const wait of this.#lockWaits) wait.abort(new UsageError('the client is closed'));
+    if (this.#callCount > 0) await new Promise<void>(resolve => (this.#onIdle = resolve));
+    const locks = [...heldLocks].filter(([, client]) => client === this);
+    await Promise.allSettled(locks.map(([lock]) => lock.release()));
+    await this.#backend.close();
+  }
+
+  async #count<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#closing) throw new UsageError('the client is closed');
+    this.#callCount++;
+    try {
+      return await call();
+    } finally {
+      if (--this.#callCount === 0) this.#onIdle?.();
+    }
+  }
+}

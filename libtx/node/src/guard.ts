@@ -1,0 +1,151 @@
+/** Tracks the application's calls in one transaction, so that none of them can outlive it or fail unseen. */
+import { type AssentError, RolledBackError, UsageError } from './errors';
+import type { Link } from './link';
+
+/** A call that ends within this time keeps its connection. */
+const GRACE_MS = 100;
+
+/** A promise that notices whether anybody waits for it. */
+class Watched<T> extends Promise<T> {
+  onAwait?: () => void;
+
+  static override get [Symbol.species]() {
+    return Promise;
+  }
+
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.onAwait?.();
+    return super.then(onValue, onError);
+  }
+
+  /** The transaction reports an unawaited failure, so Node need not end the process for it. */
+  silence(): void {
+    super.then(undefined, () => {});
+  }
+}
+
+export interface Call {
+  readonly what: string;
+  readonly link?: Link;
+  /** Reports an error to the application. */
+  readonly fail: (error: unknown) => void;
+  /** For a stream: the application has ended it, although the driver may still be busy. */
+  readonly isDropped?: () => boolean;
+  error?: unknown;
+}
+
+type Callback = (error: unknown, ...results: unknown[]) => void;
+
+export class Guard {
+  isOpen = true;
+  readonly #running = new Set<Call>();
+  readonly #unawaited = new Set<Call>();
+  readonly #findDeadlock: () => AssentError | undefined;
+  #veto?: AssentError;
+  #onIdle?: () => void;
+
+  constructor(findDeadlock: () => AssentError | undefined) {
+    this.#findDeadlock = findDeadlock;
+  }
+
+  checkOpen(what: string): void {
+    if (!this.isOpen) throw new UsageError(`${what}: the transaction is over. Await all its work inside its function`);
+  }
+
+  /** Turns the commit into a rollback. */
+  veto(why: string, cause?: unknown): void {
+    this.#veto ??= new RolledBackError(`rolled back, because ${why}`, cause === undefined ? undefined : { cause });
+  }
+
+  /** Runs a call that returns a promise. */
+  promise<T>(what: string, link: Link | undefined, run: () => Promise<T>): Promise<T> {
+    let resolve!: (value: T) => void, reject!: (error: unknown) => void;
+    const promise = new Watched<T>((...settle) => ([resolve, reject] = settle));
+    const fail = (error: unknown) => {
+      call.error = error;
+      if (this.#unawaited.has(call)) promise.silence();
+      reject(error);
+    };
+    const call: Call = { what, link, fail };
+    const onError = (error: unknown) => this.end(call) && fail(this.#explain(call, error));
+    try {
+      this.begin(call);
+      this.#unawaited.add(call);
+      promise.onAwait = () => this.#unawaited.delete(call);
+      run().then(value => this.end(call) && resolve(value), onError);
+    } catch (error) {
+      this.end(call);
+      fail(error);
+    }
+    return promise;
+  }
+
+  /** Runs a call that takes a callback. */
+  callback<T>(what: string, link: Link, callback: Callback, run: (callback: Callback) => T): T | undefined {
+    const call: Call = { what, link, fail: error => process.nextTick(callback, error) };
+    try {
+      this.begin(call);
+    } catch (error) {
+      return void call.fail(error);
+    }
+    try {
+      return run((error, ...results) => this.end(call) && callback(error && this.#explain(call, error), ...results));
+    } catch (error) {
+      this.end(call);
+      throw error;
+    }
+  }
+
+  begin(call: Call): void {
+    this.checkOpen(call.what);
+    this.#running.add(call);
+  }
+
+  /** Returns whether the application still waits for the result. */
+  end(call: Call): boolean {
+    const wasRunning = this.#running.delete(call);
+    if (this.#running.size === 0) this.#onIdle?.();
+    return wasRunning && this.isOpen;
+  }
+
+  #explain({ what, link }: Call, error: unknown): unknown {
+    if (!link) return error;
+    if (link.isTimeout(error)) {
+      this.veto("the driver's time limit for a query was over", error);
+      this.#running.add({ what, link, fail: () => {} }); // so that close() cancels it
+      link.isBroken = true;
+    }
+    // A victim's driver reports only that its statement was cancelled.
+    const deadlock = this.#findDeadlock();
+    return deadlock ? Object.assign(deadlock, { cause: error }) : error;
+  }
+
+  /** Returns the reason why the transaction must not commit now, if there is one. */
+  findVeto(): AssentError | undefined {
+    for (const call of this.#running) {
+      if (call.isDropped?.()) this.#running.delete(call);
+      else this.veto(`${call.what} was still running when the transaction's function returned. Await it`);
+    }
+    for (const call of this.#unawaited) this.veto(`${call.what} was not awaited`, call.error);
+    return this.#veto;
+  }
+
+  /** Refuses all further calls. Returns a promise if it must stop some, which fail with `reason`. */
+  close(reason: unknown): Promise<unknown> | undefined {
+    this.isOpen = false;
+    return this.#running.size > 0 ? this.#stop(reason) : undefined;
+  }
+
+  async #stop(reason: unknown): Promise<unknown> {
+    for (const call of this.#running) call.fail(reason);
+    await new Promise<void>(resolve => {
+      const timer = setTimeout(resolve, GRACE_MS);
+      this.#onIdle = () => resolve(clearTimeout(timer));
+    });
+    const links = new Set(Array.from(this.#running, call => call.link));
+    return Promise.all(Array.from(links, async link => link?.abandon()));
+  }
+}

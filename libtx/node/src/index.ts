@@ -1,0 +1,18 @@
+/** Assent: one transaction across PostgreSQL, MariaDB, MySQL and Redis. */
+import { BaseClient } from './client';
+import { type ClientOptions, LibtxBackend } from './libtx';
+
+/** One for the whole program, or for each worker thread. It reads its keys at once, and connects at its first use. */
+export class Client extends BaseClient {
+  constructor(options: ClientOptions = {}) {
+    super(new LibtxBackend(options));
+  }
+}
+
+export * from './errors';
+export type { Outcome } from './backend';
+export type { ClientOptions } from './libtx';
+export type { Lock } from './lock';
+export type { Connection, Pool } from './pools';
+export type { Transaction, TransactionOptions } from './transaction';
+export type { LockOptions, Parameter, Result } from './values';

@@ -1,0 +1,259 @@
+/** The real backend. It runs the steps that libtx hands out, and judges nothing. */
+import { basename } from 'node:path';
+import { addon, type Done, type Handle, setUpAddon } from './addon';
+import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
+import { type AssentError, TimeoutError, UsageError } from './errors';
+import type { Link } from './link';
+import { checkMs, checkOptions, checkSwitch, checkText, decodeRows, type Result, type Value } from './values';
+
+export interface ClientOptions {
+  /** "tcp://host:port,…". The default is `$ASSENT_COORDINATORS`, else tcp://127.0.0.1:7401. */
+  coordinators?: string;
+  /** The name that `txadmin` shows. The default is the script's name. */
+  applicationName?: string;
+  /** The file with this program's key. The default is `$ASSENT_IDENTITY`. */
+  identity?: string;
+  /** The file with the coordinators' public keys. The default is `$ASSENT_KEYS`, else /etc/assent/keys. */
+  keys?: string;
+  /** The wait for a coordinator, before `UnreachableError`. The default is 5000. */
+  connectTimeoutMs?: number;
+  /** How long the coordinators wait for a silent program before they finish its transactions. The default is 30000. */
+  sessionTimeoutMs?: number;
+  /** The age at which an undecided transaction is rolled back. The default is 60000. */
+  transactionTimeoutMs?: number;
+  /** The wait for the outcome, before `InDoubtError`. The default is 30000. */
+  commitTimeoutMs?: number;
+  /** No key and no encryption, for a coordinator on this machine. The default is `$ASSENT_INSECURE`. */
+  insecure?: boolean;
+  /** Saves `wait: false` a round trip; libtx(3) has the risks. The default is `$ASSENT_PARALLEL_COMMIT`, else off. */
+  parallelCommit?: boolean;
+}
+
+const TEXTS = ['coordinators', 'applicationName', 'identity', 'keys'] as const;
+const TIMEOUTS = ['connectTimeoutMs', 'sessionTimeoutMs', 'transactionTimeoutMs', 'commitTimeoutMs'] as const;
+const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
+const TX_POSTGRESQL = 1, TX_MYSQL = 3;
+const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4;
+const TXN_COMPLETED = 0, TXN_DECISION_LOGGED = 1;
+const INTERRUPT_INTERVAL_MS = 20;
+
+/** Returns the arguments of `addon.newClient()`. */
+export function checkClientOptions(options: ClientOptions): (string | number)[] {
+  checkOptions(options, [...TEXTS, ...TIMEOUTS, 'insecure', 'parallelCommit']);
+  // libtx's default would call every program "node".
+  const script = basename(process.argv[1] ?? '').replace(/[^\w.-]/g, '_').slice(0, 63);
+  const parallelCommit = checkSwitch('parallelCommit', options.parallelCommit);
+  return [
+    ...TEXTS.map(name => checkText(name, options[name] ?? (name === 'applicationName' ? script : ''))),
+    ...TIMEOUTS.map(name => checkMs(name, options[name], 1) ?? 0),
+    Number(checkSwitch('insecure', options.insecure) ?? false),
+    parallelCommit === undefined ? 0 : parallelCommit ? 1 : -1,
+  ];
+}
+
+function inThread<T>(start: (done: Done<T>) => void): Promise<T> {
+  return new Promise((resolve, reject) => start(result => (result instanceof Error ? reject(result) : resolve(result))));
+}
+
+async function closeClient(client: Handle<'client'>): Promise<void> {
+  await inThread(done => addon.closeClient(done, client));
+  addon.free(client);
+}
+
+const forgottenClients = new FinalizationRegistry<Handle<'client'>>(client => void closeClient(client).catch(() => {}));
+const forgottenConns = new FinalizationRegistry<Handle<'conn'>>(conn => addon.free(conn));
+
+/** libtx remembers facts about a session for as long as the driver keeps its connection. */
+const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number }>();
+let lastNumber = 0;
+
+function findConn(link: Link) {
+  let conn = conns.get(link);
+  if (!conn) {
+    const [kind, abilities] =
+      link.dialect === 'postgresql' ? [TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS] : [TX_MYSQL, TX_RAISES_ERRORS];
+    conn = { number: ++lastNumber, handle: addon.newConn(kind, abilities, link.backend, lastNumber) };
+    conns.set(link, conn);
+    forgottenConns.register(link, conn.handle);
+  }
+  return conn;
+}
+
+export class LibtxBackend implements Backend {
+  readonly client: Handle<'client'>;
+
+  constructor(options: ClientOptions) {
+    this.client = setUpAddon().newClient(...checkClientOptions(options));
+    forgottenClients.register(this, this.client, this);
+  }
+
+  makeTransaction(): BackendTransaction {
+    return new LibtxTransaction(this);
+  }
+
+  async lock({ name, shared, waitMs }: LockRequest, signal: AbortSignal): Promise<BackendLock> {
+    // JavaScript has no identity for a task, so each handle is an owner of its own.
+    const owner = ++lastNumber;
+    let timer: NodeJS.Timeout | undefined;
+    // An interrupt has no effect before the wait begins.
+    const interrupt = () => (timer = setInterval(() => addon.interruptLock(this.client, owner), INTERRUPT_INTERVAL_MS));
+    signal.addEventListener('abort', interrupt);
+    try {
+      const take = (done: Done<Handle<'lock'>>) => addon.acquireLock(done, this.client, name, Number(shared), waitMs, owner);
+      return new LibtxLock(this, await inThread(take));
+    } finally {
+      signal.removeEventListener('abort', interrupt);
+      clearInterval(timer);
+    }
+  }
+
+  async outcome(id: string): Promise<Outcome> {
+    return OUTCOMES[await inThread<number>(done => addon.lookUpOutcome(done, this.client, id))];
+  }
+
+  close(): Promise<void> {
+    forgottenClients.unregister(this);
+    return closeClient(this.client);
+  }
+}
+
+class LibtxLock implements BackendLock {
+  readonly token: bigint;
+
+  constructor(readonly backend: LibtxBackend, readonly handle: Handle<'lock'>) {
+    this.token = addon.readToken(handle);
+  }
+
+  async check(): Promise<void> {
+    await inThread(done => addon.checkLock(done, this.handle));
+  }
+
+  async release(): Promise<void> {
+    await inThread(done => addon.releaseLock(done, this.handle)).finally(() => addon.free(this.handle));
+  }
+}
+
+class LibtxTransaction implements BackendTransaction {
+  readonly #txn: Handle<'txn'>;
+  /** By the number in libtx's requests. A link that libtx has given up is no longer here. */
+  readonly #links = new Map<number, Link>();
+  #operation?: { resolve: () => void; reject: (error: AssentError) => void };
+  #isStepping = false;
+
+  /** The addon holds the transaction until `free()`, and with it the backend. */
+  constructor(readonly backend: LibtxBackend) {
+    this.#txn = addon.start(backend.client, () => this.#step());
+  }
+
+  #run(start?: () => void): Promise<void> {
+    return new Promise((resolve, reject) => {
+      start?.();
+      this.#operation = { resolve, reject };
+      this.#step();
+    });
+  }
+
+  #step(): void {
+    const operation = this.#operation;
+    if (!operation || this.#isStepping) return;
+    this.#isStepping = true;
+    let step;
+    while (Array.isArray((step = addon.step(this.#txn)))) this.#serve(step[0], step[1], step[2]);
+    this.#isStepping = false;
+    if (step === undefined) return;
+    this.#operation = undefined;
+    if (step === null) operation.resolve();
+    else operation.reject(step);
+  }
+
+  #serve(number: number, id: number, sql: string | undefined): void {
+    const link = this.#links.get(number);
+    if (sql === undefined) {
+      this.#links.delete(number);
+      return link?.destroy();
+    }
+    link?.run(sql, reply => {
+      if (!this.#links.has(number)) return;
+      addon.reply(this.#txn, id, reply.kind, reply.text, reply.warned ? 1 : 0, reply.sqlstate, reply.number);
+      this.#step();
+    });
+  }
+
+  async begin(name: string | undefined): Promise<void> {
+    await this.#run();
+    if (name !== undefined) addon.setName(this.#txn, String(name).replaceAll('\0', '?'));
+  }
+
+  enlist(resource: string, link: Link): Promise<void> {
+    return this.#run(() => {
+      const conn = findConn(link);
+      addon.enlist(this.#txn, resource, conn.handle);
+      this.#links.set(conn.number, link);
+    });
+  }
+
+  async execute(resource: string, text: string, values: Value[]): Promise<Result> {
+    const data = Buffer.concat(values.flatMap(value => value.data ?? []));
+    const typesAndLengths = Int32Array.from(values.flatMap(value => [value.type, value.data?.length ?? -1]));
+    await this.#run(() => addon.startExec(this.#txn, resource, text, data, typesAndLengths));
+    const { columns, values: cells, affected } = addon.takeRows(this.#txn);
+    return { rows: decodeRows(columns, cells), columns, affected };
+  }
+
+  lock({ name, shared, waitMs }: LockRequest): Promise<void> {
+    return this.#run(() => addon.startLock(this.#txn, name, Number(shared), waitMs));
+  }
+
+  requireLock(lock: BackendLock): Promise<void> {
+    return this.#run(() => {
+      if (!(lock instanceof LibtxLock) || lock.backend !== this.backend) throw new UsageError('the lock belongs to another client');
+      addon.startRequireLock(this.#txn, lock.handle);
+    });
+  }
+
+  async commit(wait: boolean): Promise<void> {
+    try {
+      await this.#end(() => addon.startCommit(this.#txn, wait ? TXN_COMPLETED : TXN_DECISION_LOGGED));
+    } catch (error) {
+      if (!(error instanceof TimeoutError)) throw error;
+      process.emitWarning(`committed, but an agent must still finish a branch: ${error.message}`, 'AssentWarning');
+    }
+  }
+
+  rollback(): Promise<void> {
+    return this.#end(() => addon.startRollback(this.#txn));
+  }
+
+  #end(start: () => void): Promise<void> {
+    try {
+      start();
+    } catch (error) {
+      for (const link of this.#links.values()) link.destroy(); // They are still in their branches.
+      throw error;
+    }
+    return this.#run();
+  }
+
+  free(): void {
+    addon.free(this.#txn);
+    this.#links.clear();
+  }
+
+  interrupt(): void {
+    addon.interrupt(this.#txn);
+    this.#step();
+  }
+
+  findDeadlock(): AssentError | undefined {
+    return addon.findDeadlock(this.#txn);
+  }
+
+  readId(): string {
+    return addon.readId(this.#txn);
+  }
+
+  export(resource: string): string {
+    if (this.#operation) throw new UsageError('t.export(): another call on the transaction is still running. Await it first');
+    return addon.export(this.#txn, resource);
+  }
+}

@@ -1,0 +1,82 @@
+/** One session of a driver, with what Assent needs from it. */
+import type { Guard } from './guard';
+
+/** The kinds of `enum tx_reply_kind`. */
+export const LOST = 0, ERROR = 1, OK = 2;
+
+export interface Reply {
+  kind: number;
+  /** The first value, or the error's message. */
+  text?: string;
+  warned?: boolean;
+  sqlstate?: string;
+  number?: number;
+}
+
+export const CANCEL_TIMEOUT_MS = 5000;
+
+export abstract class Link {
+  abstract readonly dialect: 'postgresql' | 'mysql';
+  /** The server's number for the session, or 0. */
+  abstract readonly backend: number;
+  /** It gets no more statements, and never returns to its pool. */
+  isBroken = false;
+  #isClosed = false;
+  #onReply?: (reply: Reply) => void;
+
+  /** Returns the connection that the application gets. */
+  abstract wrap(guard: Guard): object;
+  /** Whether the driver has given up on a statement that the server may still be running. */
+  abstract isTimeout(error: unknown): boolean;
+  protected abstract send(sql: string, onReply: (reply: Reply) => void): void;
+  /** Asks the server, on another connection, to stop the running statement. */
+  protected abstract cancel(): Promise<void>;
+  protected abstract close(): void;
+  protected abstract giveBack(): void;
+
+  /** Runs one request at a time. It calls `onReply` exactly once, perhaps before it returns. */
+  run(sql: string, onReply: (reply: Reply) => void): void {
+    this.#onReply = onReply;
+    if (this.isBroken) return this.#reply({ kind: LOST, text: 'the connection is closed' });
+    try {
+      this.send(sql, this.#reply);
+    } catch (error) {
+      this.#reply({ kind: LOST, text: String(error) });
+    }
+  }
+
+  readonly #reply = (reply: Reply): void => {
+    const onReply = this.#onReply;
+    this.#onReply = undefined;
+    onReply?.(reply);
+  };
+
+  release(): void {
+    if (this.isBroken) this.destroy();
+    else this.#callPool(() => this.giveBack());
+  }
+
+  destroy(): void {
+    this.isBroken = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#callPool(() => this.close());
+    this.#reply({ kind: LOST, text: 'the connection is closed' });
+  }
+
+  /** Stops the running statement. The session ends too, because a late cancel could hit the next one. */
+  async abandon(): Promise<void> {
+    this.isBroken = true;
+    if (!this.#isClosed) await this.cancel().catch(() => {}); // then the statement runs to its end, and rolls back
+    this.destroy();
+  }
+
+  /** An exception of the application's listeners on the pool must not hide the transaction's outcome. */
+  #callPool(call: () => void): void {
+    try {
+      call();
+    } catch (error) {
+      process.emitWarning(`cannot return a connection to its pool: ${String(error)}`, 'AssentWarning');
+    }
+  }
+}

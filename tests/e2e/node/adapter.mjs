@@ -1,0 +1,103 @@
+// adapter.mjs pg|mysql2: runs the commands of ../drivers/README.md with the package's public interface.
+import { createInterface } from 'node:readline';
+import { AssentError, Client } from 'assent';
+import mysql from 'mysql2/promise';
+import pg from 'pg';
+
+const TX_ESTATEMENT = -16, TX_EIO = -3;
+const isPg = process.argv[2] === 'pg';
+const rollback = new Error('rollback');
+
+/** By resource: a pool of one connection, and the driver's own connection in it. */
+const banks = new Map();
+let client, t, connections, end, ended, wait = true, countdown;
+
+/** Sends a statement past the transaction's guard. */
+function sendRaw({ raw }, sql, query = raw.query) {
+  return new Promise((resolve, reject) => query.call(raw, sql, error => (error ? reject(error) : resolve())));
+}
+
+function failWith(code) {
+  return error => Promise.reject(error instanceof AssentError ? error : Object.assign(new AssentError(error.message), { code }));
+}
+
+const commands = {
+  open(timeoutMs) {
+    client = new Client({ sessionTimeoutMs: Number(timeoutMs) });
+  },
+
+  async connect(resource, port) {
+    await banks.get(resource)?.pool.end().catch(() => {});
+    const options = { host: '127.0.0.1', port: Number(port), user: 'app', database: 'bank' };
+    const pool = isPg ? new pg.Pool({ ...options, max: 1, idleTimeoutMillis: 0 }) : mysql.createPool({ ...options, connectionLimit: 1 });
+    const bank = { pool };
+    pool.on('error', () => {}).on('acquire', raw => (bank.raw = raw));
+    (await (isPg ? pool.connect() : pool.getConnection())).release();
+    banks.set(resource, bank);
+  },
+
+  plan() {
+    wait = false;
+  },
+
+  async begin(...resources) {
+    connections = new Map();
+    t = await new Promise((resolve, reject) => {
+      const work = begun => new Promise((commit, fail) => resolve(begun, (end = { commit, fail })));
+      ended = client.transaction(work, { wait });
+      ended.catch(reject);
+    });
+    wait = true;
+    for (const resource of resources) await commands.enlist(resource);
+  },
+
+  async enlist(resource) {
+    connections.set(resource, await t.connect(resource, banks.get(resource).pool).catch(failWith(TX_EIO)));
+  },
+
+  async sql(resource, ...words) {
+    const sql = words.join(' '); // The guard refuses BEGIN, but libtx must cope with one too.
+    await (sql === 'BEGIN' ? sendRaw(banks.get(resource), sql) : connections.get(resource).query(sql)).catch(failWith(TX_ESTATEMENT));
+  },
+
+  id: () => t.id,
+
+  async commit() {
+    end.commit();
+    try {
+      await ended;
+    } finally {
+      for (const { raw } of banks.values()) delete raw.query;
+    }
+  },
+
+  async rollback() {
+    end.fail(rollback);
+    await ended.catch(error => error === rollback || Promise.reject(error));
+  },
+
+  /** The driver queues statements, so the stray one runs just before the request. */
+  stray(resource, number, ...words) {
+    const bank = banks.get(resource), { query } = bank.raw;
+    countdown = Number(number);
+    bank.raw.query = (...request) => {
+      if (--countdown === 0) sendRaw(bank, words.join(' '), query).catch(() => {});
+      return query.apply(bank.raw, request);
+    };
+  },
+
+  strayed: () => (countdown <= 0 ? 'yes' : 'no'),
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const [command, ...words] = line.trim().split(/\s+/);
+  if (command === 'quit') break;
+  try {
+    console.log(0, (await commands[command](...words)) ?? '');
+  } catch (error) {
+    if (!(error instanceof AssentError)) throw error;
+    console.log(error.code, error.message.replace(/\s+/g, ' ').slice(0, 200));
+  }
+}
+await Promise.allSettled([client?.close(), ...Array.from(banks.values(), ({ pool }) => pool.end())]);
+process.stdin.destroy();
