@@ -2,18 +2,14 @@ import { unlessAborted } from './abort';
 import type { Backend, Outcome } from './backend';
 import { UsageError } from './errors';
 import { Lock } from './lock';
+import { traceTransaction } from './retry';
 import { Transaction, type TransactionOptions } from './transaction';
-import { checkOptions, checkSwitch, checkText, type LockOptions, makeLockRequest } from './values';
+import { checkOptions, checkSignal, checkSwitch, checkText, type LockOptions, makeLockRequest } from './values';
 
 const TRANSACTION_OPTIONS = ['name', 'signal', 'wait'];
 
 /** The garbage collector must not close a client that holds a lock. */
 const heldLocks = new Map<Lock, BaseClient>();
-
-function checkSignal(signal: AbortSignal | undefined): void {
-  if (signal !== undefined && typeof signal?.throwIfAborted !== 'function') throw new UsageError('signal must be an AbortSignal');
-  signal?.throwIfAborted();
-}
 
 /** The methods of `Client`, and of the client for tests. */
 export class BaseClient {
@@ -37,7 +33,7 @@ export class BaseClient {
     checkOptions(options, TRANSACTION_OPTIONS);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
-    return this.#count(() => new Transaction(this.#backend.makeTransaction()).run(work, options));
+    return this.#count(() => traceTransaction(() => new Transaction(this.#backend.makeTransaction()).run(work, options)));
   }
 
   /** Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant. */

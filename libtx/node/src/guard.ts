@@ -1,4 +1,5 @@
 /** Tracks the application's calls in one transaction, so that none of them can outlive it or fail unseen. */
+import { noteDriverError } from './causes';
 import { type AssentError, RolledBackError, UsageError } from './errors';
 import type { Link } from './link';
 
@@ -112,6 +113,7 @@ export class Guard {
   }
 
   #explain({ what, link }: Call, error: unknown): unknown {
+    noteDriverError(error);
     if (!link) return error;
     if (link.isTimeout(error)) {
       this.veto("the driver's time limit for a query was over", error);

@@ -10,6 +10,7 @@ export class Client extends BaseClient {
 }
 
 export * from './errors';
+export { retry, type RetryOptions } from './retry';
 export type { Outcome } from './backend';
 export type { ClientOptions } from './libtx';
 export type { Lock } from './lock';

@@ -1,10 +1,11 @@
 import { unlessAborted } from './abort';
 import type { BackendTransaction } from './backend';
-import { AssentError, DeadlockError, HazardError, HeuristicError, InDoubtError, RolledBackError, UsageError } from './errors';
+import { AssentError, DeadlockError, RolledBackError, UsageError } from './errors';
 import { Guard } from './guard';
 import type { Link } from './link';
 import { Lock } from './lock';
 import { type Connection, type Pool, takeLink } from './pools';
+import { isFinal } from './retry';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
@@ -184,9 +185,4 @@ export class Transaction {
     if (error instanceof AssentError && this.#id) error.transactionId = this.#id;
     return error;
   }
-}
-
-/** Whether the error says that some work is or may be committed, as that of a nested transaction can. */
-function isFinal(error: unknown): boolean {
-  return error instanceof InDoubtError || error instanceof HeuristicError || error instanceof HazardError;
 }

@@ -46,6 +46,11 @@ export function checkSwitch(what: string, value: boolean | undefined): boolean |
   throw new UsageError(`${what} must be true or false, not a ${typeof value}`);
 }
 
+export function checkSignal(signal: AbortSignal | undefined): void {
+  if (signal !== undefined && typeof signal?.throwIfAborted !== 'function') throw new UsageError('signal must be an AbortSignal');
+  signal?.throwIfAborted();
+}
+
 /** A misspelt option would silently do nothing. */
 export function checkOptions(options: object, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null) throw new UsageError('the options must be an object');
@@ -84,7 +89,7 @@ export function encodeValues(parameters: readonly Parameter[]): Value[] {
   return Array.from(parameters, encodeValue);
 }
 
-function decodeValue(value: string | Buffer | null): string | Buffer | null {
+export function decodeValue(value: string | Buffer | null): string | Buffer | null {
   if (value === null || typeof value === 'string') return value;
   const text = value.toString();
   return !text.includes('\ufffd') || value.equals(Buffer.from(text)) ? text : value;

@@ -1,0 +1,54 @@
+/** Finds the database's code in the errors of drivers and query builders. libtx says which codes are temporary. */
+import { setUpAddon } from './addon';
+import { AssentError } from './errors';
+
+interface DriverError {
+  message?: string;
+  code?: string;
+  /** From PostgreSQL. */
+  severity?: string;
+  /** From MariaDB or MySQL. */
+  sqlMessage?: string;
+  errno?: number;
+  /** From a socket. */
+  syscall?: string;
+  /** From Node, which has tried several addresses. */
+  errors?: DriverError[];
+}
+
+const MAX_WRAPPERS = 8;
+const CONNECTION_FAILURE = '08006';
+/** The drivers have no code for these. */
+const LOSS = /^(Connection (terminated|lost)|Client has encountered a connection error|Can't add new command when connection)/;
+
+/** An HTTP request fails with the same codes as a driver, and is no reason to retry. */
+const driverErrors = new WeakSet<object>();
+
+export function noteDriverError(error: unknown): void {
+  if (typeof error === 'object' && error !== null) driverErrors.add(error);
+}
+
+export function isTemporary(sqlstate: string | undefined, number: number | undefined): boolean {
+  try {
+    return setUpAddon().isTemporary(sqlstate, number ?? 0) === 1;
+  } catch {
+    return false; // The client for tests works without the addon.
+  }
+}
+
+function isTemporaryDriverError(error: DriverError): boolean {
+  if (error.severity) return isTemporary(error.code, 0);
+  if (error.sqlMessage !== undefined) return isTemporary(undefined, error.errno);
+  const isLost = !!(error.errors?.[0] ?? error).syscall || LOSS.test(error.message ?? '');
+  return isLost && isTemporary(CONNECTION_FAILURE, 0);
+}
+
+/** Looks through wrappers that keep the error as their `cause`. */
+export function isTemporaryError(error: unknown): boolean {
+  for (let depth = 0; depth <= MAX_WRAPPERS && typeof error === 'object' && error !== null; depth++) {
+    if (error instanceof AssentError) return error.retryable;
+    if (driverErrors.has(error)) return isTemporaryDriverError(error);
+    error = (error as Error).cause;
+  }
+  return false;
+}

@@ -1,0 +1,95 @@
+/** The retry loop, and its record of the transactions that each run has begun. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isTemporaryError } from './causes';
+import { AssentError, HazardError, HeuristicError, InDoubtError, RolledBackError, UsageError } from './errors';
+import { checkOptions, checkSignal } from './values';
+
+export interface RetryOptions {
+  /** The number of runs in all. The default is 5. */
+  attempts?: number;
+  /** Stops further runs. To cancel the running one, pass it to the transaction too. */
+  signal?: AbortSignal;
+}
+
+interface Trace {
+  state: 'open' | 'undone' | 'maybe committed';
+  error?: unknown;
+}
+
+interface Run {
+  readonly traces: Trace[];
+  /** The errors that an inner `retry()` has given up on. */
+  readonly exhausted: unknown[];
+  isReplaced: boolean;
+}
+
+const FIRST_PAUSE_MS = 20, MAX_PAUSE_MS = 1000;
+const NO_SCOPE = { runs: [], traces: [] };
+
+/** The runs and transactions around the caller. */
+const scopes = new AsyncLocalStorage<{ runs: Run[]; traces: Trace[] }>();
+
+/** Runs a whole transaction, and records its end for each `retry()` around it. */
+export async function traceTransaction<T>(transact: () => Promise<T>): Promise<T> {
+  const { runs, traces } = scopes.getStore() ?? NO_SCOPE, trace: Trace = { state: 'open' };
+  if (runs.some(run => run.isReplaced)) {
+    throw new UsageError('retry() has replaced the run that started this work, so a commit could apply it twice. Await it in the run');
+  }
+  for (const run of runs) run.traces.push(trace);
+  try {
+    const value = await scopes.run({ runs, traces: [...traces.filter(isOpen), trace] }, transact);
+    trace.state = 'maybe committed';
+    return value;
+  } catch (error) {
+    trace.state = isFinal(error) ? 'maybe committed' : 'undone';
+    trace.error = error;
+    throw error;
+  }
+}
+
+/** Whether the error says that some work is or may be committed, as that of a nested transaction can. */
+export function isFinal(error: unknown): boolean {
+  return error instanceof InDoubtError || error instanceof HeuristicError || error instanceof HazardError;
+}
+
+function isOpen(trace: Trace): boolean {
+  return trace.state === 'open';
+}
+
+function mayRepeat({ traces, exhausted }: Run, error: unknown): boolean {
+  if (traces.some(trace => trace.state !== 'undone') || exhausted.includes(error)) return false;
+  if (traces.some(trace => trace.error === error)) return isTemporaryError(error);
+  // If it comes from a transaction that this run has not seen, others may have committed unseen.
+  return error instanceof AssentError && error.retryable && !(error instanceof RolledBackError) && !error.transactionId;
+}
+
+/**
+ * Runs `work` again, after a short pause, if its transaction has failed temporarily. It passes the error on if any
+ * transaction of the run is still open or may have committed. Inside an open transaction it runs `work` only once.
+ */
+export async function retry<T>(work: () => T | PromiseLike<T>, options: RetryOptions = {}): Promise<T> {
+  if (typeof work !== 'function') throw new UsageError('retry() needs a function; write retry(() => client.transaction(…))');
+  checkOptions(options, ['attempts', 'signal']);
+  const { attempts = 5, signal } = options;
+  if (!Number.isInteger(attempts) || attempts < 1) throw new UsageError(`attempts is ${attempts}; pass a whole number from 1 up`);
+  checkSignal(signal);
+  const outer = scopes.getStore() ?? NO_SCOPE;
+  if (outer.traces.some(isOpen)) return work(); // It may write in that transaction, and nothing would undo its first run.
+  for (let attempt = 1, pauseMs = FIRST_PAUSE_MS; ; attempt++, pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    const run: Run = { traces: [], exhausted: [], isReplaced: false };
+    try {
+      return await scopes.run({ runs: [...outer.runs, run], traces: [] }, work);
+    } catch (error) {
+      if (!mayRepeat(run, error)) throw error;
+      if (attempt === attempts) {
+        for (const each of outer.runs) each.exhausted.push(error);
+        throw error;
+      }
+      await sleep((pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
+      if (!mayRepeat(run, error)) throw error; // The run's other work has begun a transaction meanwhile.
+      signal?.throwIfAborted();
+      run.isReplaced = true;
+    }
+  }
+}

@@ -1,0 +1,110 @@
+// retry(), with the real client.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { HeuristicError, LockedError, retry, RolledBackError, UsageError } from 'assent';
+import { add, assertChange, bankA, bankM, makeClient, makeGate } from './banks.mjs';
+
+const ID = 61;
+const client = makeClient();
+const raise = sqlstate => `DO $$ BEGIN RAISE SQLSTATE '${sqlstate}'; END $$`;
+const CONFLICT = { pg: raise('40001'), mysql2: "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213" };
+
+const transact = (bank, ...statements) =>
+  client.transaction(async t => {
+    const connection = await t.connect(bank.resource, bank.pool);
+    for (const sql of statements) await connection.query(sql);
+  });
+const conflict = () => transact(bankA, add(ID, 1), CONFLICT.pg);
+
+async function assertRuns(expected, work, error, options) {
+  let runs = 0;
+  const result = retry(() => work(++runs), options);
+  await (error ? assert.rejects(result, error) : result);
+  assert.equal(runs, expected);
+}
+
+for (const bank of [bankA, bankM]) {
+  test(`${bank.driver}: a conflict is retried, and the work is applied once`, () =>
+    assertChange([bank], ID, [1], () => assertRuns(3, run => transact(bank, add(ID, 1), run < 3 ? CONFLICT[bank.driver] : 'SELECT 1'))));
+
+  test(`${bank.driver}: a lost connection is retried`, () =>
+    assertChange([bank], ID, [1], () =>
+      assertRuns(2, run =>
+        client.transaction(async t => {
+          const connection = await t.connect(bank.resource, bank.pool);
+          await connection.query(add(ID, 1));
+          if (run > 1) return;
+          await bank.admin.query(bank.kill(await bank.value(bank.session, connection)));
+          await connection.query('SELECT 1').catch(() => {}); // It may get the server's last message, which has a code.
+          await connection.query(bank.sleep);
+        }))));
+
+  test(`${bank.driver}: a server that cannot be reached is retried, but another socket's error is not`, async () => {
+    const missing = `${import.meta.url.slice('file://'.length)}.missing`;
+    const pool = bank.makePool(bank === bankA ? { host: missing } : { socketPath: missing });
+    await assertRuns(2, () => client.transaction(t => t.connect(bank.resource, pool)), { syscall: 'connect' }, { attempts: 2 });
+    await assertRuns(1, () => client.transaction(() => pool.query('SELECT 1')), { syscall: 'connect' });
+  });
+
+  test(`${bank.driver}: a duplicate key is not retried`, () =>
+    assertRuns(1, () => transact(bank, `INSERT INTO accounts (id, balance) VALUES (${ID}, 0)`), /duplicate/i));
+}
+
+test("a remote statement's conflict and a held lock are retried", async () => {
+  const remote = () => client.transaction(t => t.execute('bank_a', CONFLICT.pg));
+  await assertRuns(2, remote, { name: 'StatementError', sqlstate: '40001' }, { attempts: 2 });
+  const lock = await client.lock('retry');
+  await assertRuns(2, () => client.lock('retry', { waitMs: 0 }), LockedError, { attempts: 2 });
+  await lock.release();
+});
+
+test('the value is passed on, and the attempts of nested loops do not multiply', async () => {
+  assert.equal(await retry(() => client.transaction(() => 7)), 7);
+  await assertRuns(5, conflict, { code: '40001' });
+  await assertRuns(1, () => retry(conflict, { attempts: 2 }), { code: '40001' });
+});
+
+test('a run that has committed is not repeated', () =>
+  assertChange([bankA], ID, [1], () => assertRuns(1, () => transact(bankA, add(ID, 1)).then(conflict), { code: '40001' })));
+
+test('a run that has caught a heuristic outcome is not repeated', () =>
+  assertRuns(1, () => assert.rejects(transact(bankA, add(ID, 1), 'COMMIT'), HeuristicError).then(conflict), { code: '40001' }));
+
+test('a run with an open transaction is not repeated', async () => {
+  const gate = makeGate();
+  let open;
+  await assertRuns(1, () => Promise.all([(open = client.transaction(() => gate.opened)), conflict()]), { code: '40001' });
+  gate.open();
+  await open;
+});
+
+test('leftover work of a replaced run cannot commit', () =>
+  assertChange([bankA], ID, [0], async () => {
+    const gate = makeGate();
+    let leftover;
+    await assertRuns(2, run => {
+      if (run > 1) return;
+      leftover = gate.opened.then(() => transact(bankA, add(ID, 1)));
+      return conflict();
+    });
+    gate.open();
+    await assert.rejects(leftover, UsageError);
+  }));
+
+test('inside an open transaction the function runs once', () => client.transaction(() => assertRuns(1, conflict, { code: '40001' })));
+
+test("an error from outside the run's transactions is not retried", async () => {
+  await assertRuns(1, () => bankA.pool.query(CONFLICT.pg), { code: '40001' });
+  await assertRuns(1, () => Promise.reject(Object.assign(new RolledBackError(), { retryable: true })), RolledBackError);
+});
+
+test('a signal stops further runs', async () => {
+  const controller = new AbortController(), options = { signal: controller.signal };
+  await assertRuns(1, () => conflict().finally(() => controller.abort()), { name: 'AbortError' }, options);
+  await assertRuns(0, conflict, { name: 'AbortError' }, options);
+});
+
+test('wrong arguments are refused', async () => {
+  await assert.rejects(retry(Promise.resolve()), UsageError);
+  for (const options of [{ attempts: 0 }, { attempts: NaN }, { tries: 2 }, { signal: 1 }]) await assertRuns(0, conflict, UsageError, options);
+});
