@@ -1,0 +1,174 @@
+/** The stand-in for libtx and the coordinators. */
+/* eslint-disable @typescript-eslint/require-await -- the interfaces are asynchronous, also for errors */
+import { randomUUID } from 'node:crypto';
+import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
+import {
+  type AssentError, DeadlockError, HazardError, HeuristicError, LockedError, NotFoundError, RefusedError, RolledBackError, UsageError,
+} from './errors';
+import type { Link } from './link';
+import { Branch } from './testing-branch';
+import { Owner } from './testing-locks';
+import { decodeValue, type Result, type Value } from './values';
+
+/** Such as `['jobs', 'LPUSH', 'mail', '4711']`. An argument that is not UTF-8 is a `Buffer`. */
+export type RedisCommand = [resource: string, command: string, ...values: (string | Buffer)[]];
+
+const MAX_BRANCHES = 64;
+
+/** Of all clients for tests. */
+const outcomes = new Map<string, Outcome>();
+
+export class StandIn implements Backend {
+  readonly redisCommands: RedisCommand[] = [];
+  readonly failures: { kind: typeof AssentError; times: number; retryable: boolean; committed: boolean }[] = [];
+
+  constructor(readonly join: boolean, readonly timeoutMs = 60_000) {}
+
+  makeTransaction(): BackendTransaction {
+    return new StandInTransaction(this);
+  }
+
+  async lock(request: LockRequest, signal: AbortSignal): Promise<BackendLock> {
+    const owner = new Owner();
+    return new StandInLock(this, owner, await owner.take(request, signal));
+  }
+
+  async outcome(id: string): Promise<Outcome> {
+    const outcome = outcomes.get(id);
+    if (outcome) return outcome;
+    throw new NotFoundError(`outcome of "${id}": assent/testing has not issued this id; pass t.id`);
+  }
+
+  async close(): Promise<void> {}
+}
+
+class StandInLock implements BackendLock {
+  constructor(readonly backend: StandIn, readonly owner: Owner, readonly token: bigint) {}
+
+  async check(): Promise<void> {}
+
+  async release(): Promise<void> {
+    this.owner.release();
+  }
+}
+
+class StandInTransaction implements BackendTransaction {
+  readonly #id = `testing-${randomUUID()}`;
+  readonly #roles = new Map<string, 'connection' | 'Redis' | 'service'>();
+  readonly #branches: Branch[] = [];
+  readonly #commands: RedisCommand[] = [];
+  /** Its own, then those of required locks. */
+  readonly #owners = [new Owner()];
+  readonly #interrupt = new AbortController();
+  /** After it the transaction can only roll back. */
+  #failure?: AssentError;
+
+  constructor(readonly backend: StandIn) {}
+
+  async begin(): Promise<void> {
+    outcomes.set(this.#id, 'pending');
+  }
+
+  #fail(error: unknown): never {
+    if (!(error instanceof UsageError || error instanceof LockedError)) this.#failure ??= error as AssentError;
+    throw error;
+  }
+
+  #add(resource: string, role: 'connection' | 'Redis' | 'service'): void {
+    if (this.#failure) throw this.#failure;
+    if (!/^[\w.-]{1,63}$/.test(resource)) throw new UsageError(`resource "${resource}": write 1 to 63 of a-z A-Z 0-9 _ . -`);
+    const known = this.#roles.get(resource) ?? role;
+    if (known !== role) throw new UsageError(`${resource} has a ${known} branch in this transaction already`);
+    if (this.#roles.set(resource, role).size > MAX_BRANCHES) {
+      this.#fail(new RefusedError(`a transaction has at most ${MAX_BRANCHES} branches; use fewer resources`));
+    }
+  }
+
+  async enlist(resource: string, link: Link): Promise<void> {
+    this.#add(resource, 'connection');
+    const branch = new Branch(resource, link, this.backend.join);
+    await branch.begin().catch(error => this.#fail(error));
+    this.#branches.push(branch);
+  }
+
+  /** A single word counts as a command of Redis. */
+  async execute(resource: string, text: string, values: Value[]): Promise<Result> {
+    if (!/^[a-z]+$/i.test(text)) {
+      this.#fail(new RefusedError(`${resource}: assent/testing has no agent that could execute SQL. Use t.connect(), or real daemons`));
+    }
+    if (values.some(({ data }) => data === null)) throw new UsageError(`${resource}: an argument of Redis cannot be null`);
+    this.#add(resource, 'Redis');
+    this.#commands.push([resource, text, ...values.map(({ data }) => decodeValue(data)!)]);
+    return { rows: [], columns: [], affected: 0 };
+  }
+
+  async lock(request: LockRequest): Promise<void> {
+    if (this.#failure) throw this.#failure;
+    const waitMs = Math.min(request.waitMs < 0 ? Infinity : request.waitMs, this.backend.timeoutMs);
+    await this.#owners[0].take({ ...request, waitMs }, this.#interrupt.signal).catch(error => this.#fail(error));
+  }
+
+  async requireLock(lock: BackendLock): Promise<void> {
+    if (!(lock instanceof StandInLock) || lock.backend !== this.backend) throw new UsageError('the lock belongs to another client');
+    lock.owner.keep();
+    this.#owners.push(lock.owner);
+  }
+
+  export(resource: string): string {
+    this.#add(resource, 'service');
+    return `${this.#id}/${resource}`;
+  }
+
+  async commit(): Promise<void> {
+    try {
+      const cause = this.#failure;
+      if (cause instanceof RolledBackError) throw cause;
+      if (cause) throw new RolledBackError(`rolled back: ${cause.message}`, { cause });
+      for (const branch of this.#branches) await branch.vote();
+    } catch (error) {
+      await this.rollback();
+      throw error;
+    }
+    const { failures } = this.backend, [planned] = failures;
+    if (planned && --planned.times === 0) failures.shift();
+    await (planned && !planned.committed ? this.rollback() : this.#commitBranches());
+    if (planned) throw Object.assign(new planned.kind('the test has asked for this failure'), { retryable: planned.retryable });
+  }
+
+  async #commitBranches(): Promise<void> {
+    const done = [];
+    try {
+      for (; this.#branches.length > 0; done.push(this.#branches.shift()!.resource)) await this.#branches[0].commit();
+    } catch (cause) {
+      await this.rollback();
+      if (done.length > 0 || cause instanceof HazardError) outcomes.set(this.#id, 'forgotten');
+      if (done.length === 0 || cause instanceof HazardError) throw cause;
+      throw new HeuristicError(`assent/testing has committed ${done.join(', ')}, but not ${(cause as Error).message}`, { cause });
+    }
+    outcomes.set(this.#id, 'committed');
+    this.backend.redisCommands.push(...this.#commands);
+  }
+
+  async rollback(): Promise<void> {
+    const verdicts = await Promise.all(this.#branches.map(branch => branch.rollBack()));
+    outcomes.set(this.#id, 'aborted');
+    const verdict = verdicts.find(Boolean);
+    if (verdict) throw verdict;
+  }
+
+  free(): void {
+    for (const owner of this.#owners) owner.release();
+  }
+
+  interrupt(): void {
+    this.#interrupt.abort(new RolledBackError('the transaction is interrupted'));
+  }
+
+  findDeadlock(): AssentError | undefined {
+    return this.#failure instanceof DeadlockError ? new DeadlockError(this.#failure.message) : undefined;
+  }
+
+  readId(): string {
+    return this.#id;
+  }
+}

@@ -1,0 +1,94 @@
+/** A connection of the client for tests: in a transaction that is never prepared, or in a savepoint. */
+import { randomUUID } from 'node:crypto';
+import { isTemporary } from './causes';
+import { type AssentError, HazardError, HeuristicError, RolledBackError, StatementError, UsageError } from './errors';
+import { type Link, LOST, OK, type Reply } from './link';
+
+const READ_MARK = "SELECT current_setting('assent.testing', true)";
+const NO_SAVEPOINT = ['25P01', '3B001', 1305];
+
+/** `vote` finds what would make the commit fail, while no other branch has committed yet. */
+type Script = Record<'begin' | 'vote' | 'commit' | 'rollBack', string[]>;
+
+function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Script {
+  if (join) {
+    const save = `SAVEPOINT ${mark}`, release = `RELEASE ${save}`;
+    // The rollback defers the constraints again.
+    const vote = dialect === 'mysql' ? 'DO 1' : 'SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote';
+    // Outside of a transaction, MariaDB and MySQL accept a savepoint, but cannot release it.
+    return { begin: [save, release, save], vote: [vote], commit: [release], rollBack: [`ROLLBACK TO ${save}`, release] };
+  }
+  if (dialect === 'mysql') {
+    // XA makes the server refuse the same statements as in a real branch.
+    const [start, end, commit, rollBack] = ['START', 'END', 'COMMIT', 'ROLLBACK'].map(verb => `XA ${verb} '${mark}'`);
+    return { begin: [start], vote: [end], commit: [`${commit} ONE PHASE`], rollBack: [end, rollBack] };
+  }
+  // Only a commit keeps the first value.
+  return {
+    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}`],
+    vote: [`SET CONSTRAINTS ALL IMMEDIATE; ${READ_MARK}`],
+    commit: ['COMMIT'],
+    rollBack: [`ROLLBACK; ${READ_MARK}`],
+  };
+}
+
+export class Branch {
+  readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
+  readonly #script: Script;
+
+  constructor(readonly resource: string, readonly link: Link, readonly join: boolean) {
+    this.#script = makeScript(link.dialect, join, this.#mark);
+  }
+
+  #send(sql: string): Promise<Reply> {
+    return new Promise(resolve => this.link.run(sql, resolve));
+  }
+
+  /** Returns the first failure, or else the last reply. */
+  async #run([sql, ...rest]: string[]): Promise<Reply> {
+    const reply = await this.#send(sql);
+    return reply.kind === OK && rest.length > 0 ? this.#run(rest) : reply;
+  }
+
+  #blame(kind: typeof AssentError, { kind: replyKind, text, sqlstate, number }: Reply): AssentError {
+    const retryable = kind === RolledBackError && (replyKind === LOST || isTemporary(sqlstate, number));
+    return Object.assign(new kind(`${this.resource}: ${text}`), { resource: this.resource, sqlstate, number, retryable });
+  }
+
+  #blameEnd(kind: typeof AssentError): AssentError {
+    return this.#blame(kind, { kind: OK, text: "the connection's transaction has ended. Leave the commit and rollback to Assent" });
+  }
+
+  async begin(): Promise<void> {
+    const reply = await this.#run(this.#script.begin);
+    if (lacksSavepoint(reply)) {
+      throw new UsageError(`${this.resource}: with join: true, give the pool one connection, and send BEGIN on it first`);
+    }
+    if (reply.warned) throw new UsageError(`${this.resource}: the connection is in a transaction already; end it, or pass join: true`);
+    if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
+  }
+
+  async vote(): Promise<void> {
+    const reply = await this.#run(this.#script.vote);
+    if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
+    if (this.link.dialect === 'postgresql' && !this.join && reply.text !== this.#mark) throw this.#blameEnd(RolledBackError);
+  }
+
+  async commit(): Promise<void> {
+    const reply = await this.#run(this.#script.commit);
+    if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? HazardError : RolledBackError, reply);
+  }
+
+  /** Returns an error if the branch's work is or may be committed. */
+  async rollBack(): Promise<AssentError | undefined> {
+    let reply!: Reply;
+    for (const sql of this.#script.rollBack) reply = await this.#send(sql); // XA END fails after the vote
+    if (reply.kind !== OK) this.link.destroy(); // Then the server rolls back.
+    if (reply.text === `${this.#mark}_kept`) return this.#blameEnd(HeuristicError);
+    return lacksSavepoint(reply) ? this.#blameEnd(HazardError) : undefined;
+  }
+}
+
+function lacksSavepoint({ sqlstate, number }: Reply): boolean {
+  return NO_SAVEPOINT.includes(sqlstate ?? number ?? '');
+}
