@@ -1,0 +1,50 @@
+// The example and each `js run` block of docs/node.md must move 10 from bank_a to bank_m.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { retry } from 'assent';
+import { add, assertChange, bankA, bankM, makeClient } from './banks.mjs';
+import { settings } from './settings.mjs';
+import { accountsA, accountsM } from './tables.mjs';
+
+const assertTransfer = action => assertChange([bankA, bankM], 1, [-10, 10], action);
+
+/** What the page takes for granted. */
+const given = {
+  client: makeClient(),
+  retry,
+  pgPool: bankA.pool,
+  mysqlPool: bankM.pool,
+  accountsA,
+  accountsM,
+  async transfer(t) {
+    for (const [bank, amount] of [[bankA, -10], [bankM, 10]]) await (await t.connect(bank.resource, bank.pool)).query(add(1, amount));
+  },
+};
+
+const page = readFileSync('docs/node.md', 'utf8');
+const blocks = [...page.matchAll(/^```js run\n(.*?)^```$/gms)];
+
+test('the page has no code that is not run', () => assert.equal(blocks.length, page.match(/^```[jt]s/gm).length));
+
+for (const { 1: code, index } of blocks) {
+  test(`the block under "${page.slice(0, index).match(/^#.*/gm).at(-1).replace(/#+ /, '')}"`, () => {
+    const body = code.replace(/^import (\{.*\}) from (.*);/gm, (_, names, from) => `const ${names.replaceAll(' as ', ': ')} = await load(${from});`);
+    const run = new Function('load', ...Object.keys(given), `return (async () => {\n${body}})();`);
+    return assertTransfer(() => run(name => import(name), ...Object.values(given)));
+  });
+}
+
+test('the example', async () => {
+  const a = settings('bank_a'), m = settings('bank_m');
+  const urls = [`postgresql://app@${encodeURIComponent(a.host)}:${a.port}/bank`, `mysql://app@${m.host}:${m.port}/bank`];
+  const run = (...amount) => promisify(execFile)(process.execPath, ['examples/node/transfer.mjs', ...urls, ...amount]);
+  await assertTransfer(async () => {
+    const { stdout } = await run();
+    assert.equal(stdout, `committed: moved 10\nbank_a: ${await bankA.balance(1)}\nbank_m: ${await bankM.balance(1)}\n`);
+    await assert.rejects(run('1000000'), { code: 1, stderr: 'Error: bank_a has too little money\n' });
+    await assert.rejects(run('ten'), { code: 2 });
+  });
+});
