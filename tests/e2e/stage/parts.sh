@@ -15,6 +15,7 @@ mkdir -m 711 "$ASSENT_TEMPLATES"
 count() {
     local log=$TMPDIR/count.log status=0 failed
     "${@:4}" 2>&1 | tee "$log" || status=$?
+    grep -E "$2|$3" "$log" # again, because the servers' logs have followed
     failed=$(grep -cE "$2|$3" "$log")
     [ "$status" = 0 ] || [ "$failed" != 0 ] || failed=1
     echo "$(grep -E "$1" "$log" | grep -cvE "$3") passed, $failed failed"
