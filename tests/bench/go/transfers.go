@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"assent"
-	"assent/assentpgx"
+	"assent/assentpgx4"
 
 	_ "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v4/pgxpool"
@@ -47,7 +47,7 @@ func (p sqlPool) acquire() (conn, func()) {
 type pgxPool struct{ *pgxpool.Pool }
 
 func (p pgxPool) enlist(t *assent.Tx, resource string) conn {
-	c := must(assentpgx.Conn(ctx, t, resource, p.Pool))
+	c := must(assentpgx4.Connect(ctx, t, resource, p.Pool))
 	return func(text string, args ...any) { must(c.Exec(ctx, text, args...)) }
 }
 

@@ -9,8 +9,8 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const REMEDY = /sudo apt install gcc libc6-dev make libsodium-dev uthash-dev/;
-// The headers that only the daemons and the full libtx may need.
-const OTHER_HEADERS = ['raft.h', 'libpq-fe.h', 'mysql.h', 'nanomsg/nn.h', 'uv.h', 'cjson/cJSON.h', 'xxhash.h', 'microhttpd.h'];
+// The headers that only the daemons and the full libtx may need. Node has its own uv.h.
+const OTHER_HEADERS = ['raft.h', 'libpq-fe.h', 'mysql.h', 'nanomsg/nn.h', 'cjson/cJSON.h', 'xxhash.h', 'microhttpd.h'];
 const NPM = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_fund: 'false', npm_config_update_notifier: 'false' };
 
 /** Returns standard output, or standard error if the command must fail. */
@@ -33,9 +33,9 @@ function once(make) {
   return () => value ??= make();
 }
 
-/** Returns the environment of a compiler that cannot include these headers. */
+/** Returns the environment of a compiler that cannot include these headers. The path is always the same, for ccache. */
 function hideHeaders(...names) {
-  const folder = newFolder();
+  const folder = path.join(process.env.ASSENT_BUILD, `without-${names[0]}`);
   for (const name of names) write(folder, name, `#error ${name} is not installed\n`);
   return { CPATH: folder, PKG_CONFIG_LIBDIR: folder };
 }
