@@ -81,9 +81,9 @@ TX_API TX_MUST_USE int txn_start_commit(txn *t, enum txn_return when, struct tx_
 TX_API TX_MUST_USE int txn_start_rollback(txn *t, struct tx_error *error);
 
 /* The results are those of txn_exec_all_typed(), txn_lock() and txn_require_lock(). The library borrows the
- * arguments, and all that they point to, until TX_DONE. Each of these operations occupies a thread of the
- * library. TX_EINVAL: the transaction is over, or has an operation in progress. TX_ENOMEM. After either error
- * it can only be rolled back. */
+ * arguments, and all that they point to, until TX_DONE. They occupy no thread while they wait. TX_EINVAL: the
+ * transaction is over, or has an operation in progress. TX_ENOMEM. After either error it can only be rolled
+ * back. */
 TX_API TX_MUST_USE int txn_start_exec(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
                                       struct tx_error *error);
 TX_API TX_MUST_USE int txn_start_lock(txn *t, const char *name, enum tx_lock_mode mode, int wait_ms,

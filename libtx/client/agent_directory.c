@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 enum {
@@ -268,22 +269,22 @@ void directory_close(struct directory *d)
     pthread_mutex_destroy(&d->mutex);
 }
 
-/* Asks the leader for the list, and waits for it. Then places the branch, unless `p` is NULL. */
-static int directory_ask(struct directory *d, const char *resource, struct placement *p, uint64_t deadline_ms,
-                         struct tx_error *e)
+/* Asks the leader for the list. Then places the branch, unless `p` is NULL. */
+static int directory_ask(struct directory *d, const char *resource, struct placement *p, struct question *q,
+                         uint64_t deadline_ms, struct tx_error *e)
 {
     const struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = resource}};
     const struct wire_message *reply;
     struct wire_message answer;
     struct agent_list *l;
-    struct rpc rpc;
-    int rc = rpc_sync_unless(p != NULL ? p->stop : NULL, &rpc, d->rpcs, &m, NULL, WIRE_LOCATED, deadline_ms,
-                             &reply, e);
+    int rc = rpc_try(&q->rpc, d->rpcs, q->waiter, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
 
+    if (rc == RPC_PENDING)
+        return rc;
     pthread_mutex_lock(&d->mutex);
     l = rc == TX_OK ? list_find_or_add(d, resource) : list_find(d, resource);
-    if (rc == TX_OK && l != NULL && rpc_decode_result(&rpc, &answer, &d->scratch) == TX_OK)
-        rc = list_adopt(d, l, &answer.located, rpc.started_ms, e);
+    if (rc == TX_OK && l != NULL && rpc_decode_result(&q->rpc, &answer, &d->scratch) == TX_OK)
+        rc = list_adopt(d, l, &answer.located, q->rpc.started_ms, e);
     else if (rc == TX_OK)
         rc = err_set(e, TX_ENOMEM, "out of memory");
     else if (rc == TX_ENOTFOUND && l != NULL && p != NULL)
@@ -291,49 +292,52 @@ static int directory_ask(struct directory *d, const char *resource, struct place
     if (rc == TX_OK && p != NULL)
         list_place(d, l, p, true);
     pthread_mutex_unlock(&d->mutex);
-    rpc_end(&rpc);
+    rpc_end(&q->rpc);
     return rc;
 }
 
-/* Returns the resource's list for a new branch, or NULL. The caller must hold the mutex, which may be released
- * meanwhile. */
-static struct agent_list *directory_use(struct directory *d, const char *resource, uint64_t deadline_ms)
+/* Sets p->connection, if the list at hand will do. Returns false instead if that list was idle, and
+ * `accepts_idle` is false. */
+static bool directory_use(struct directory *d, struct placement *p, bool accepts_idle)
 {
-    struct agent_list *l = list_find(d, resource);
     uint64_t now = clock_now_ms();
+    struct agent_list *l;
+    bool is_accepted;
 
-    if (l != NULL && l->n > 1 && now >= l->used_ms + IDLE_MS) {
-        pthread_mutex_unlock(&d->mutex);
-        (void)directory_ask(d, resource, NULL,
-                            now + IDLE_WAIT_MS < deadline_ms ? now + IDLE_WAIT_MS : deadline_ms, NULL);
-        pthread_mutex_lock(&d->mutex);
-        l = list_find(d, resource);
-        now = clock_now_ms();
+    pthread_mutex_lock(&d->mutex);
+    l = list_find(d, p->resource);
+    is_accepted = accepts_idle || l == NULL || l->n <= 1 || now < l->used_ms + IDLE_MS;
+    if (is_accepted && l != NULL && l->n > 0) {
+        l->used_ms = now;
+        DL_DELETE(d->lists, l);
+        DL_PREPEND(d->lists, l);
+        list_refresh(d, l, now);
+        list_place(d, l, p, false);
     }
-    if (l == NULL || l->n == 0)
-        return NULL;
-    l->used_ms = now;
-    DL_DELETE(d->lists, l);
-    DL_PREPEND(d->lists, l);
-    list_refresh(d, l, now);
-    return l;
+    pthread_mutex_unlock(&d->mutex);
+    return is_accepted;
 }
 
-int directory_join(struct directory *d, struct placement *p, uint64_t deadline_ms, struct tx_error *e)
+int directory_join(struct directory *d, struct placement *p, struct question *q, uint64_t deadline_ms,
+                   struct tx_error *e)
 {
-    struct agent_list *l;
     int rc;
 
     p->connection = NULL;
-    pthread_mutex_lock(&d->mutex);
-    l = directory_use(d, p->resource, deadline_ms);
-    if (l != NULL)
-        list_place(d, l, p, false);
-    pthread_mutex_unlock(&d->mutex);
+    if (!rpc_is_open(&q->rpc))
+        q->is_optional = !directory_use(d, p, false);
+    if (q->is_optional) {
+        uint64_t soon_ms = clock_now_ms() + IDLE_WAIT_MS;
+
+        if (directory_ask(d, p->resource, NULL, q, MIN(soon_ms, deadline_ms), NULL) == RPC_PENDING)
+            return RPC_PENDING;
+        q->is_optional = false;
+        (void)directory_use(d, p, true);
+    }
     if (p->connection != NULL)
         return TX_OK;
-    rc = directory_ask(d, p->resource, p, deadline_ms, e);
-    if (rc != TX_OK)
+    rc = directory_ask(d, p->resource, p, q, deadline_ms, e);
+    if (rc != TX_OK && rc != RPC_PENDING)
         err_wrap(e, rc, "find an agent of %s", p->resource);
     return rc;
 }
@@ -452,19 +456,21 @@ void directory_note_fact(struct directory *d, const char *resource, enum agent_f
     pthread_mutex_unlock(&d->mutex);
 }
 
-bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
-                         uint64_t *since_ms, uint64_t deadline_ms)
+int directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
+                        struct question *q, uint64_t *since_ms, uint64_t deadline_ms)
 {
     uint64_t now = clock_now_ms();
     bool is_listed;
+    int rc;
 
     *since_ms = *since_ms == 0 ? now : *since_ms;
-    if (deadline_ms > *since_ms + NEW_KEY_MS)
-        deadline_ms = *since_ms + NEW_KEY_MS;
-    if (now >= deadline_ms || !rpcs_has_other_key(d->rpcs, connection) ||
-        directory_ask(d, resource, NULL, deadline_ms, NULL) != TX_OK)
-        return false;
+    deadline_ms = MIN(deadline_ms, *since_ms + NEW_KEY_MS);
+    if (!rpc_is_open(&q->rpc) && (now >= deadline_ms || !rpcs_has_other_key(d->rpcs, connection)))
+        return TX_EDENIED;
+    rc = directory_ask(d, resource, NULL, q, deadline_ms, NULL);
+    if (rc != TX_OK)
+        return rc == RPC_PENDING ? rc : TX_EDENIED;
     is_listed = directory_lock_agent(d, resource, connection) != NULL;
     pthread_mutex_unlock(&d->mutex);
-    return is_listed;
+    return is_listed ? TX_OK : TX_EDENIED;
 }

@@ -35,12 +35,21 @@ struct directory {
     struct wire_scratch scratch;
 };
 
+/* A question to the leader, on which a function depends that must not block. Such a function returns
+ * RPC_PENDING until the question is answered. The caller sets `waiter`, and zeroes the rest. To give up, it
+ * calls rpc_end(). */
+struct question {
+    struct waiter *waiter;
+    struct rpc rpc;
+    bool is_optional;    /* directory_join() can do without the answer */
+    unsigned generation; /* for directory_note_fact(), from before the question */
+};
+
 /* A branch that needs an agent. */
 struct placement {
     const char *resource;
-    const struct txid *id;   /* breaks ties between agents */
-    bool is_retry;           /* an agent has declined the branch, or could not be reached */
-    const atomic_bool *stop; /* ends the wait for the leader; may be NULL */
+    const struct txid *id; /* breaks ties between agents */
+    bool is_retry;         /* an agent has declined the branch, or could not be reached */
     /* Addresses of agents that come before the leader's choice, if no agent is usable. */
     const char *const *preferred;
     size_t n_preferred;
@@ -53,10 +62,11 @@ void directory_open(struct directory *d, struct rpcs *rpcs);
 void directory_close(struct directory *d);
 
 /* Chooses the agent for a new branch. On success the caller must pass the connection to directory_leave() when
- * the branch is over. Waits for the leader if the resource is unknown, or if a retry finds no usable agent.
+ * the branch is over. Asks the leader if the resource is unknown, or if a retry finds no usable agent.
  * TX_ENOTFOUND: the resource has no agent. Other errors are those of rpc_result() and rpcs_agent(). */
-int directory_join(struct directory *d, struct placement *p, uint64_t deadline_ms, struct tx_error *e);
-/* Like directory_join(), but never waits. Returns NULL unless an agent other than that of `connection` is
+int directory_join(struct directory *d, struct placement *p, struct question *q, uint64_t deadline_ms,
+                   struct tx_error *e);
+/* Like directory_join(), but never asks. Returns NULL unless an agent other than that of `connection` is
  * usable. */
 struct rpc_server *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
                                         const struct rpc_server *connection);
@@ -79,10 +89,10 @@ bool directory_has_fact(struct directory *d, const char *resource, enum agent_fa
                         const struct rpc_server *connection);
 void directory_note_fact(struct directory *d, const char *resource, enum agent_fact fact,
                          struct rpc_server *connection, unsigned generation);
-/* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
- * leader has reported or will report soon: then repeat the same request. `since_ms` is the time of the first
- * denial; it must be 0 before that. */
-bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
-                         uint64_t *since_ms, uint64_t deadline_ms);
+/* Call this if the agent denied a call. Returns TX_OK if the agent was restarted with another key, which the
+ * leader has reported or will report soon: then repeat the same request. Otherwise TX_EDENIED. `since_ms` is
+ * the time of the first denial; it must be 0 before that. */
+int directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
+                        struct question *q, uint64_t *since_ms, uint64_t deadline_ms);
 
 #endif

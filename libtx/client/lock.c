@@ -5,16 +5,16 @@
 
 enum {
     VICTIM_CHECK_MS = 100, /* how often a waiter checks whether it is a deadlock's victim */
-    ASK_AGAIN = 1,         /* a result: the request was refused for a cycle that the leader could not confirm */
+    ORDER_PAUSE_MS = 20,   /* the longest pause between two checks whether earlier requests are answered */
+    ASK_AGAIN =
+        RPC_PENDING + 1, /* a result: the request was refused for a cycle that the leader could not confirm */
 };
 
 int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
                   struct tx_error *e)
 {
-    *r = (struct lock_request){.op = wait_ms == 0 ? LOCK_TRY : LOCK_ACQUIRE,
-                               .is_shared = mode == TX_LOCK_SHARED,
-                               .thread = open_txns_thread(),
-                               .name = name};
+    *r = (struct lock_request){
+        .op = wait_ms == 0 ? LOCK_TRY : LOCK_ACQUIRE, .is_shared = mode == TX_LOCK_SHARED, .name = name};
     if (mode != TX_LOCK_EXCLUSIVE && mode != TX_LOCK_SHARED)
         return err_set(e, TX_EINVAL, "mode: neither TX_LOCK_EXCLUSIVE nor TX_LOCK_SHARED");
     return lock_name_check(name, e);
@@ -55,97 +55,180 @@ static int judge_lock_state(const struct wire_locked *answer, struct tx_error *e
     return err_set(e, TX_ELOCKLOST, "the transaction or handle that asked for it has already ended");
 }
 
-/* Waits for the call's answer, or until `listed` is a deadlock's victim. `listed` may be NULL. */
-static int lock_await_answer(struct rpc *rpc, struct waiter *w, const struct open_txn_entry *listed,
-                             const struct wire_message **reply, struct tx_error *e)
-{
-    bool is_watched = listed != NULL && open_txns_is_watched(listed);
+/* One request */
 
-    while (!rpc_step(rpc)) {
-        uint64_t due_ms = rpc_due_ms(rpc),
-                 check_ms = is_watched ? clock_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
-
-        if (listed != NULL && open_txns_victim(listed) != NULL)
-            return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed));
-        rpcs_wait(rpc->rpcs, w, NULL, 0, MIN(due_ms, check_ms));
-    }
-    return rpc_result(rpc, reply, e);
-}
-
-/* Sends the request `lock` with the operation `op`, and waits for the answer. `listed` and `token` may be NULL.
- */
-static int lock_exchange(struct tx_client *client, const struct wire_lock *lock, enum lock_op op,
-                         uint64_t deadline_ms, const struct open_txn_entry *listed, uint64_t *token,
-                         struct tx_error *e)
+static void lock_call_start(struct lock_call *c, struct tx_client *client, struct waiter *w,
+                            const struct wire_lock *lock, enum lock_op op, uint64_t deadline_ms)
 {
     struct wire_message m = {.type = WIRE_LOCK, .lock = *lock};
-    struct waiter *w = rpcs_waiter_take(client->rpcs);
-    const struct wire_message *reply = NULL;
-    struct rpc rpc = {.rpcs = NULL};
-    int rc;
 
-    if (w == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     m.lock.request.op = (uint8_t)op;
-    rc = rpc_start(&rpc, client->rpcs, w, &m, NULL, WIRE_LOCKED, deadline_ms, e);
-    if (rc == TX_OK)
-        rc = lock_await_answer(&rpc, w, listed, &reply, e);
-    if (rc == TX_OK && token != NULL)
-        *token = reply->locked.token;
-    if (rc == TX_OK && op != LOCK_WITHDRAW && op != LOCK_RELEASE)
-        rc = judge_lock_state(&reply->locked, e);
-    else if (rc == TX_EPROTO)
-        rc = err_wrap(e, TX_EREFUSED, "a coordinator runs an older version: upgrade it first");
-    else if (rc == TX_ESESSION)
-        session_lost(&client->session, lock->id.session);
-    rpc_end(&rpc);
+    *c = (struct lock_call){.client = client, .lock = m.lock};
+    c->rc = w == NULL ? err_set(&c->error, TX_ENOMEM, "out of memory or file descriptors")
+                      : rpc_start(&c->rpc, client->rpcs, w, &m, NULL, WIRE_LOCKED, deadline_ms, &c->error);
+    if (c->rc == TX_OK)
+        c->rc = RPC_PENDING;
+}
+
+static int lock_call_judge(struct lock_call *c)
+{
+    const struct wire_message *reply;
+    int rc = rpc_result(&c->rpc, &reply, &c->error);
+    uint8_t op = c->lock.request.op;
+
+    if (rc == TX_EPROTO)
+        return err_wrap(&c->error, TX_EREFUSED, "a coordinator runs an older version: upgrade it first");
+    if (rc == TX_ESESSION)
+        session_lost(&c->client->session, c->lock.id.session);
+    if (rc != TX_OK)
+        return rc;
+    c->token = reply->locked.token;
+    return op == LOCK_WITHDRAW || op == LOCK_RELEASE ? TX_OK : judge_lock_state(&reply->locked, &c->error);
+}
+
+/* Returns true when the call has its result. It also ends if `listed`, which may be NULL, is a victim. */
+static bool lock_call_step(struct lock_call *c, const struct open_txn_entry *listed, uint64_t *due_ms)
+{
+    uint64_t next_ms;
+
+    if (c->rc != RPC_PENDING)
+        return true;
+    if (rpc_step(&c->rpc))
+        c->rc = lock_call_judge(c);
+    else if (listed != NULL && open_txns_victim(listed) != NULL)
+        c->rc = err_set(&c->error, TX_EDEADLOCK, "%s", open_txns_victim(listed));
+    if (c->rc != RPC_PENDING) {
+        rpc_end(&c->rpc);
+        return true;
+    }
+    next_ms = rpc_next_ms(&c->rpc);
+    *due_ms = MIN(*due_ms, next_ms);
+    next_ms = listed != NULL && open_txns_must_poll(listed, c->rpc.waiter) ? clock_now_ms() + VICTIM_CHECK_MS
+                                                                           : UINT64_MAX;
+    *due_ms = MIN(*due_ms, next_ms);
+    return false;
+}
+
+static int lock_call_result(const struct lock_call *c, struct tx_error *e)
+{
+    return c->rc == TX_OK ? TX_OK : err_set(e, c->rc, "%s", c->error.msg);
+}
+
+/* Sends the request `lock` with the operation `op`, and waits for the answer. */
+static int lock_exchange(struct tx_client *client, const struct wire_lock *lock, enum lock_op op,
+                         uint64_t deadline_ms, struct tx_error *e)
+{
+    struct waiter *w = rpcs_waiter_take(client->rpcs);
+    struct lock_call c;
+
+    lock_call_start(&c, client, w, lock, op, deadline_ms);
+    for (uint64_t due_ms = UINT64_MAX; !lock_call_step(&c, NULL, &due_ms); due_ms = UINT64_MAX)
+        rpcs_wait(client->rpcs, w, NULL, 0, due_ms);
     rpcs_waiter_give(client->rpcs, w);
-    return rc;
+    return lock_call_result(&c, e);
+}
+
+/* Taking a lock. Each step returns false if it must wait. */
+
+static void ask_anew(struct lock_ask *a)
+{
+    struct lock_request *r = &a->request->request;
+
+    open_txns_begin_wait(a->listed, r->thread, ++r->number);
+    a->state = LOCK_ASK_ORDERING;
+    a->deadline_ms = clock_now_ms() + a->client->commit_timeout_ms;
+    a->last_resend = UINT64_MAX;
+    a->pause_ms = 0;
+}
+
+static void ask_end(struct lock_ask *a)
+{
+    open_txns_end_wait(a->listed);
+    a->state = LOCK_ASK_OVER;
 }
 
 /* The request must not overtake what the client has given up. Otherwise the ledger would count those locks for
  * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (ledger_locks.h). */
-static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m,
-                             const struct open_txn_entry *listed, uint64_t *token, struct tx_error *e)
+static bool ask_step_order(struct lock_ask *a, uint64_t *due_ms)
 {
-    uint64_t deadline_ms = clock_now_ms() + client->commit_timeout_ms;
-    const atomic_bool *stop = open_txns_interrupt_flag(listed);
+    const struct wire_lock *m = a->request;
+    bool is_stopped = open_txns_is_interruptible(a->listed) && open_txns_victim(a->listed) != NULL;
+    uint64_t now = clock_now_ms();
 
-    if (!resends_await(&client->session.resends, m->request.handle != m->id.sequence, deadline_ms, stop))
-        return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
-                       (unsigned)client->commit_timeout_ms);
-    return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, stop != NULL ? listed : NULL,
-                         token, e);
+    if (resends_are_answered(&a->client->session.resends, m->request.handle != m->id.sequence,
+                             &a->last_resend) ||
+        a->waiter == NULL) {
+        lock_call_start(&a->call, a->client, a->waiter, m, (enum lock_op)m->request.op, a->deadline_ms);
+        a->state = LOCK_ASK_ASKING;
+    } else if (now >= a->deadline_ms || is_stopped) {
+        a->call.rc = err_set(&a->call.error, TX_ETIMEOUT,
+                             "no leader has answered this client's earlier requests within %u ms",
+                             (unsigned)a->client->commit_timeout_ms);
+        ask_end(a);
+    } else {
+        a->pause_ms += a->pause_ms < ORDER_PAUSE_MS;
+        *due_ms = MIN(*due_ms, now + a->pause_ms);
+        return false;
+    }
+    return true;
 }
 
-static int lock_ask_once(struct tx_client *client, const struct wire_lock *m,
-                         const struct open_txn_entry *listed, uint64_t until_ms, uint64_t *token,
-                         struct tx_error *e)
+static bool ask_step_call(struct lock_ask *a, uint64_t *due_ms)
 {
-    int rc = lock_ask_in_order(client, m, listed, token, e);
+    struct lock_call *c = &a->call;
+    bool is_queued = a->state == LOCK_ASK_QUEUED;
 
-    while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && clock_now_ms() < until_ms) {
-        uint64_t silent_ms = clock_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
-
-        rc = lock_exchange(client, m, LOCK_AWAIT_GRANT, MIN(until_ms, silent_ms), listed, token, e);
-        if (rpc_is_unanswered(rc) && until_ms < silent_ms)
-            return still_locked(e);
+    if (!lock_call_step(c, is_queued || open_txns_is_interruptible(a->listed) ? a->listed : NULL, due_ms))
+        return false;
+    if (is_queued && rpc_is_unanswered(c->rc) && a->until_ms < a->deadline_ms) {
+        c->rc = still_locked(&c->error);
+        ask_end(a);
+    } else if (c->rc == TX_ELOCKED && a->request->request.op == LOCK_ACQUIRE && clock_now_ms() < a->until_ms) {
+        a->state = LOCK_ASK_QUEUED;
+        a->deadline_ms = clock_now_ms() + 2 * LOCK_WATCH_MS + a->client->commit_timeout_ms;
+        lock_call_start(c, a->client, a->waiter, a->request, LOCK_AWAIT_GRANT,
+                        MIN(a->until_ms, a->deadline_ms));
+    } else if (c->rc == ASK_AGAIN) {
+        ask_anew(a);
+    } else {
+        ask_end(a);
     }
-    return rc;
+    return true;
+}
+
+void lock_ask_start(struct lock_ask *a)
+{
+    ask_anew(a);
+    (void)ask_step_order(a, &(uint64_t){0});
+}
+
+int lock_ask_step(struct lock_ask *a, uint64_t *due_ms, struct tx_error *e)
+{
+    while (a->state != LOCK_ASK_OVER) {
+        if (!(a->state == LOCK_ASK_ORDERING ? ask_step_order(a, due_ms) : ask_step_call(a, due_ms)))
+            return RPC_PENDING;
+    }
+    if (open_txns_victim(a->listed) != NULL)
+        return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(a->listed));
+    return lock_call_result(&a->call, e);
 }
 
 int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed,
                   uint64_t until_ms, uint64_t *token, struct tx_error *e)
 {
+    struct waiter *w = rpcs_waiter_take(client->rpcs);
+    struct lock_ask a = {.client = client, .waiter = w, .request = m, .listed = listed, .until_ms = until_ms};
     int rc;
 
-    do {
-        open_txns_begin_wait(listed, ++m->request.number);
-        rc = lock_ask_once(client, m, listed, until_ms, token, e);
-        open_txns_end_wait(listed);
-    } while (rc == ASK_AGAIN);
-    return open_txns_victim(listed) != NULL ? err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed)) : rc;
+    lock_ask_start(&a);
+    for (uint64_t due_ms = UINT64_MAX; (rc = lock_ask_step(&a, &due_ms, e)) == RPC_PENDING; due_ms = UINT64_MAX)
+        rpcs_wait(client->rpcs, w, NULL, 0, due_ms);
+    rpcs_waiter_give(client->rpcs, w);
+    *token = a.call.token;
+    return rc;
 }
+
+/* Watching a lock, and giving it up */
 
 /* Each answer proves that the session stays open for session_timeout_ms from when the request was sent. The
  * leader delays its answer to LOCK_AWAIT_LOSS, so the loop alternates it with LOCK_CHECK, which is not
@@ -158,28 +241,43 @@ int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t
     for (;;) {
         uint64_t asked_ms = clock_now_ms();
         int rc = lock_exchange(client, m, LOCK_CHECK,
-                               MAX(confirmed_ms + patience_ms, asked_ms + patience_ms / 4), NULL, NULL, e);
+                               MAX(confirmed_ms + patience_ms, asked_ms + patience_ms / 4), e);
 
         if (rc != TX_OK || clock_now_ms() >= until_ms)
             return rc;
         confirmed_ms = asked_ms;
-        rc =
-            lock_exchange(client, m, LOCK_AWAIT_LOSS, MIN(until_ms, asked_ms + patience_ms / 4), NULL, NULL, e);
+        rc = lock_exchange(client, m, LOCK_AWAIT_LOSS, MIN(until_ms, asked_ms + patience_ms / 4), e);
         if (rc != TX_OK && !rpc_is_unanswered(rc))
             return rc;
     }
 }
 
-int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock_op op, uint32_t patience_ms,
-                  struct tx_error *e)
+static int undo_end(struct tx_client *client, const struct wire_lock *m, enum lock_op op, int rc)
 {
     struct wire_message undo = {.type = WIRE_LOCK, .lock = *m};
-    int rc = lock_exchange(client, m, op, clock_now_ms() + patience_ms, NULL, NULL, e);
 
     undo.lock.request.op = (uint8_t)op;
     if (rpc_is_unanswered(rc) || rc == TX_ENOMEM)
         resends_add(&client->session.resends, &undo);
     return rc == TX_ESESSION ? TX_OK : rc;
+}
+
+int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock_op op, uint32_t patience_ms,
+                  struct tx_error *e)
+{
+    return undo_end(client, m, op, lock_exchange(client, m, op, clock_now_ms() + patience_ms, e));
+}
+
+void lock_withdraw_start(struct lock_ask *a)
+{
+    lock_call_start(&a->call, a->client, a->waiter, a->request, LOCK_WITHDRAW, clock_now_ms() + LOCK_UNDO_MS);
+}
+
+int lock_withdraw_step(struct lock_ask *a, uint64_t *due_ms)
+{
+    if (!lock_call_step(&a->call, NULL, due_ms))
+        return RPC_PENDING;
+    return undo_end(a->client, a->request, LOCK_WITHDRAW, a->call.rc);
 }
 
 int lock_ask_result(int rc, const char *name, struct tx_error *e)

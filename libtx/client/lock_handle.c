@@ -24,6 +24,7 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     if (rc != TX_OK)
         return rc;
     m->request.number = 0;
+    m->request.thread = open_txns_thread();
     m->request.handle = m->id.sequence;
     m->request.name = lock->name;
     /* Without lockers nobody can depend on this thread, so the wait needs no reports. */

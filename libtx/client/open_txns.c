@@ -5,6 +5,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "libtx/client/poller.h"
 #include "libtx/libtx_step.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/shared/util/utf8.h"
@@ -61,20 +62,21 @@ void tx_set_owner(uint64_t owner)
     thread_owner = owner;
 }
 
-uint64_t open_txns_owner(void)
+uint64_t open_txns_task(void)
 {
-    return thread_owner;
+    static atomic_uint_fast64_t last;
+
+    return thread_owner != 0 ? thread_owner | UINT64_C(1) << 63 : ++last; /* `last` never gets that high */
 }
 
 uint64_t open_txns_thread(void)
 {
-    static atomic_uint_fast64_t last;
     static _Thread_local uint64_t own;
 
     if (thread_owner != 0)
-        return thread_owner | UINT64_C(1) << 63; /* no thread's number gets that high */
+        return open_txns_task();
     if (own == 0)
-        own = ++last;
+        own = open_txns_task();
     return own;
 }
 
@@ -88,10 +90,10 @@ static void open_txns_set_wait(struct open_txn_entry *t, uint64_t thread, uint64
 }
 
 /* The thread of a statement matters only if it may own a handle. */
-void open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request)
+void open_txns_begin_wait(struct open_txn_entry *t, uint64_t thread, uint64_t lock_request)
 {
     if (t->open_txns != NULL && (lock_request != 0 || t->open_txns->n_handles > 0))
-        open_txns_set_wait(t, open_txns_thread(), lock_request);
+        open_txns_set_wait(t, thread, lock_request);
 }
 
 void open_txns_end_wait(struct open_txn_entry *t)
@@ -121,9 +123,18 @@ const char *open_txns_victim(const struct open_txn_entry *t)
     return t->is_victim ? t->reason : NULL;
 }
 
-bool open_txns_is_watched(const struct open_txn_entry *t)
+void open_txns_set_waiter(struct open_txn_entry *t, struct waiter *w)
 {
-    return t->is_interruptible || (t->open_txns != NULL && t->open_txns->timeout_ms != 0);
+    if (t->open_txns == NULL || t->waiter == w)
+        return;
+    pthread_mutex_lock(&t->open_txns->mutex);
+    t->waiter = w;
+    pthread_mutex_unlock(&t->open_txns->mutex);
+}
+
+bool open_txns_must_poll(const struct open_txn_entry *t, const struct waiter *w)
+{
+    return w != t->waiter && (t->is_interruptible || (t->open_txns != NULL && t->open_txns->timeout_ms != 0));
 }
 
 bool open_txns_is_cancelling(const struct open_txn_entry *t)
@@ -330,6 +341,8 @@ static void open_txns_mark_victim(struct open_txn_entry *t, const char *reason)
     if (!t->is_victim)
         snprintf(t->reason, sizeof t->reason, "%s", reason);
     t->is_victim = true;
+    if (t->waiter != NULL)
+        poller_wake(t->waiter);
 }
 
 static void open_txns_mark_interrupted(struct open_txn_entry *t, const char *reason)
@@ -358,9 +371,9 @@ void open_txns_allow_interrupt(struct open_txn_entry *t)
     t->is_interruptible = true;
 }
 
-const atomic_bool *open_txns_interrupt_flag(const struct open_txn_entry *t)
+bool open_txns_is_interruptible(const struct open_txn_entry *t)
 {
-    return t->is_interruptible ? &t->is_victim : NULL;
+    return t->is_interruptible;
 }
 
 void open_txns_add_acquirer(struct open_txns *r, struct open_txn_entry *t)

@@ -21,6 +21,8 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/wire_list.h"
 
+struct waiter;
+
 struct open_txns_branch {
     struct wire_open_branch wire;
     /* Asks the server to stop the statement. It runs in a thread of its own while the application uses the
@@ -46,7 +48,8 @@ struct open_txn_entry {
     atomic_bool is_victim;
     atomic_bool is_interrupted; /* the program has made it a victim, so there is no deadlock */
     bool is_interruptible;
-    uint64_t acquirer; /* see open_txns_add_acquirer() */
+    struct waiter *waiter; /* see open_txns_set_waiter(); may be NULL */
+    uint64_t acquirer;     /* see open_txns_add_acquirer() */
     struct open_txn_entry *next_acquirer;
     char reason[TEXT_LIMIT + 1]; /* why the transaction is a victim; constant once is_victim is set */
     uint64_t choice, statement;  /* copied from the leader's struct wire_victim */
@@ -80,11 +83,12 @@ void open_txns_set_name(struct open_txn_entry *t, const char *name);
 /* Returns a number for the calling thread, or for its owner if it has one. Unlike a pthread_t, a thread's
  * number is never reused. */
 uint64_t open_txns_thread(void);
-/* Returns what the calling thread has passed to tx_set_owner(); 0: nothing. */
-uint64_t open_txns_owner(void);
-/* Notes that the calling thread is blocked for the entry: in a remote statement if `lock_request` is 0, and
- * otherwise in the lock request with this number. */
-void open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request);
+/* Like open_txns_thread(), for a step-wise operation. Without an owner it gets a number of its own, because one
+ * thread runs the operations of many transactions. */
+uint64_t open_txns_task(void);
+/* Notes that `thread`, a result of those two functions, waits for the entry: in a remote statement if
+ * `lock_request` is 0, and otherwise in the lock request with this number. */
+void open_txns_begin_wait(struct open_txn_entry *t, uint64_t thread, uint64_t lock_request);
 void open_txns_end_wait(struct open_txn_entry *t);
 /* Adds 1 or -1 to the number of the application's tx_lock handles. */
 void open_txns_count_handles(struct open_txns *r, int change);
@@ -99,16 +103,18 @@ void open_txns_interrupt(struct open_txn_entry *t, const char *reason);
 bool open_txns_is_interrupted(const struct open_txn_entry *t);
 /* Makes the entry's waits look for an interrupt even if deadlock detection is off. */
 void open_txns_allow_interrupt(struct open_txn_entry *t);
-/* Returns the flag that an interrupt sets, for waits that know no entries; NULL if none is allowed. */
-const atomic_bool *open_txns_interrupt_flag(const struct open_txn_entry *t);
+bool open_txns_is_interruptible(const struct open_txn_entry *t);
 /* Between these two calls, open_txns_interrupt_acquirer() finds a handle's entry by the calling thread's owner.
  * The entry need not be listed. Without an owner they do nothing. */
 void open_txns_add_acquirer(struct open_txns *r, struct open_txn_entry *t);
 void open_txns_remove_acquirer(struct open_txns *r, struct open_txn_entry *t);
 /* Any thread may call it. */
 void open_txns_interrupt_acquirer(struct open_txns *r, uint64_t owner, const char *reason);
-/* Returns whether the transaction may become a victim while it waits. */
-bool open_txns_is_watched(const struct open_txn_entry *t);
+/* Makes `w`, from poller_take_waiter(), wake up when the transaction becomes a victim. It is borrowed until
+ * open_txns_remove(). */
+void open_txns_set_waiter(struct open_txn_entry *t, struct waiter *w);
+/* Returns whether the transaction may become a victim while it waits with `w`, and nobody would wake it. */
+bool open_txns_must_poll(const struct open_txn_entry *t, const struct waiter *w);
 /* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. */
 void open_txns_begin_end(struct open_txn_entry *t);
 /* These two follow open_txns_begin_end(). The second one waits for a cancel request that is under way. */

@@ -162,18 +162,12 @@ static uint64_t resends_newest(struct resends *all, bool only_undos, uint64_t la
     return newest;
 }
 
-/* An answer wakes nobody, so the pauses begin short. */
-bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms, const atomic_bool *stop)
+bool resends_are_answered(struct resends *all, bool only_undos, uint64_t *last)
 {
-    uint64_t last = UINT64_MAX;
-
-    for (int ms = 1; (last = resends_newest(all, only_undos, last)) != 0; ms += ms < RESENDS_MOMENT_MS) {
-        if (clock_now_ms() >= until_ms || (stop != NULL && *stop))
-            return false;
-        resends_listen(all, ms);
+    if (*last != UINT64_MAX)
         (void)resends_step(all);
-    }
-    return true;
+    *last = resends_newest(all, only_undos, *last);
+    return *last == 0;
 }
 
 void resends_drain(struct resends *all, uint64_t until_ms)

@@ -54,9 +54,10 @@ enum verdict resends_verdict(struct resends *all, const struct txid *id);
 uint64_t resends_due_ms(struct resends *all);
 /* Waits a moment for answers, and resends the requests that still have none. */
 void resends_ask(struct resends *all);
-/* Waits until the requests that are kept now are answered; with `only_undos`, just those that undo a lock
- * request. Returns false if one is still unanswered at until_ms, or when *stop is set. `stop` may be NULL. */
-bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms, const atomic_bool *stop);
+/* Returns whether the requests that were kept at the first call are answered; with `only_undos`, just those
+ * that undo a lock request. *last must be UINT64_MAX at the first call. Later calls also resend what is due. An
+ * answer wakes nobody, so the caller must try again soon. */
+bool resends_are_answered(struct resends *all, bool only_undos, uint64_t *last);
 /* Resends and waits until every request is answered. Returns at until_ms at the latest. */
 void resends_drain(struct resends *all, uint64_t until_ms);
 

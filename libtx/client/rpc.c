@@ -301,12 +301,20 @@ static void rpc_deny(struct rpc *c)
             c->agent != NULL ? "the agent" : "every coordinator", list);
 }
 
+/* An event loop may serve thousands of transactions that are queued for locks, so these check less often. */
+static unsigned rpc_check_pause_ms(const struct rpc *c)
+{
+    bool is_queued_for_lock = c->want == WIRE_LOCKED && c->extra_ms != 0;
+
+    return is_queued_for_lock && c->waiter != NULL && c->waiter->is_external ? RPC_QUEUED_POLL_MS : RPC_POLL_MS;
+}
+
 /* Returns true if the RPC waits for a coordinator whose connection has broken, so that no answer can come. */
 static bool rpc_cut_off(struct rpc *c, uint64_t now)
 {
     if (c->state != RPC_UNDER_WAY || c->agent != NULL || now < c->check_ms)
         return false;
-    c->check_ms = now + RPC_POLL_MS;
+    c->check_ms = now + rpc_check_pause_ms(c);
     return !channel_ready(&c->at->channel);
 }
 
@@ -391,44 +399,35 @@ void rpc_end(struct rpc *c)
     c->rpcs = NULL;
 }
 
-/* Returns false if *stop was set before the RPC was over. */
-static bool rpc_await(struct rpc *c, struct waiter *w, const atomic_bool *stop)
+uint64_t rpc_next_ms(const struct rpc *c)
 {
-    enum { STOP_CHECK_MS = 100 };
+    uint64_t due_ms = rpc_due_ms(c);
 
-    while (!rpc_step(c)) {
-        uint64_t due_ms = rpc_due_ms(c), check_ms = stop != NULL ? clock_now_ms() + STOP_CHECK_MS : UINT64_MAX;
+    return due_ms == UINT64_MAX ? 0 : due_ms;
+}
 
-        if (stop != NULL && *stop)
-            return false;
-        rpcs_wait(c->rpcs, w, NULL, 0, due_ms < check_ms ? due_ms : check_ms);
-    }
-    return true;
+int rpc_try(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
+            struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
+            const struct wire_message **reply, struct tx_error *e)
+{
+    int rc;
+
+    if (w == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
+    if (!rpc_is_open(c) && (rc = rpc_start(c, cs, w, m, agent, want, deadline_ms, e)) != TX_OK)
+        return rc;
+    return rpc_step(c) ? rpc_result(c, reply, e) : RPC_PENDING;
 }
 
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
 {
-    return rpc_sync_unless(NULL, c, cs, m, agent, want, deadline_ms, reply, e);
-}
-
-int rpc_sync_unless(const atomic_bool *stop, struct rpc *c, struct rpcs *cs, const struct wire_message *m,
-                    struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
-                    const struct wire_message **reply, struct tx_error *e)
-{
     struct waiter *w = rpcs_waiter_take(cs);
     int rc;
 
     c->rpcs = NULL;
-    if (w == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
-    rc = rpc_start(c, cs, w, m, agent, want, deadline_ms, e);
-    if (rc == TX_OK && rpc_await(c, w, stop)) {
-        rc = rpc_result(c, reply, e);
-    } else if (rc == TX_OK) {
-        rpc_end(c); /* a late answer must not wake the waiter's next user */
-        rc = err_set(e, TX_EROLLBACK, "the wait was interrupted");
-    }
+    while ((rc = rpc_try(c, cs, w, m, agent, want, deadline_ms, reply, e)) == RPC_PENDING)
+        rpcs_wait(cs, w, NULL, 0, rpc_due_ms(c));
     rpcs_waiter_give(cs, w);
     return rc;
 }

@@ -172,10 +172,23 @@ static inline bool rpc_is_unanswered(int rc)
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
-/* Like rpc_sync(), but returns TX_EROLLBACK soon after *stop is set. `stop` may be NULL. */
-int rpc_sync_unless(const atomic_bool *stop, struct rpc *c, struct rpcs *cs, const struct wire_message *m,
-                    struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
-                    const struct wire_message **reply, struct tx_error *e);
+enum { RPC_PENDING = 1 }; /* a result: call again with the same arguments, at rpc_next_ms() at the latest */
+
+/* Like rpc_sync(), but returns RPC_PENDING instead of waiting. It starts the RPC unless `c` is open, so `c`
+ * must be zeroed or ended at first. Later calls ignore the request and the deadline. TX_ENOMEM if `w` is NULL.
+ */
+int rpc_try(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
+            struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
+            const struct wire_message **reply, struct tx_error *e);
+
+/* Returns whether the RPC was started, and not yet ended. */
+static inline bool rpc_is_open(const struct rpc *c)
+{
+    return c->rpcs != NULL;
+}
+
+/* Like rpc_due_ms(), but returns 0 if the RPC is over, because its result is waiting to be taken. */
+uint64_t rpc_next_ms(const struct rpc *c);
 
 /* Sleeps until an RPC of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
  * until_ms at the latest. */

@@ -21,6 +21,7 @@ enum {
     RPC_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
     RPC_ADMIN_MS = 5000,       /* resend time of txadmin's questions; the leader may wait 3 s for agents */
     RPC_POLL_MS = 50,          /* how often a waiting call checks its connection */
+    RPC_QUEUED_POLL_MS = 250,  /* the same for a step-wise wait for a lock */
     RPC_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
     RPC_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
     RPC_UNREACHABLE_MS = 25,   /* no server is connected: try again after this time */

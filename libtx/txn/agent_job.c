@@ -99,20 +99,15 @@ static void job_take_result(struct agent_job *j)
         job_finish(j, ANSWER_LOST, reply->finished.text);
 }
 
-static bool job_is_asking(const struct agent_job *j)
-{
-    return j->rpc.rpcs != NULL;
-}
-
 bool agent_job_step(struct agent_job *j, enum branch_answer *answer)
 {
     uint64_t now = clock_now_ms();
 
-    if (!job_is_asking(j) && now >= j->deadline_ms)
+    if (!rpc_is_open(&j->rpc) && now >= j->deadline_ms)
         agent_job_end(j);
-    if (j->branch != NULL && !job_is_asking(j) && now >= j->again_ms)
+    if (j->branch != NULL && !rpc_is_open(&j->rpc) && now >= j->again_ms)
         job_send(j);
-    if (job_is_asking(j) && rpc_step(&j->rpc))
+    if (rpc_is_open(&j->rpc) && rpc_step(&j->rpc))
         job_take_result(j);
     if (j->branch != NULL)
         return false;
@@ -122,9 +117,7 @@ bool agent_job_step(struct agent_job *j, enum branch_answer *answer)
 
 uint64_t agent_job_due_ms(const struct agent_job *j)
 {
-    uint64_t due_ms = job_is_asking(j) ? rpc_due_ms(&j->rpc) : MIN(j->again_ms, j->deadline_ms);
-
-    return due_ms == UINT64_MAX ? 0 : due_ms; /* another thread may have received the answer */
+    return rpc_is_open(&j->rpc) ? rpc_next_ms(&j->rpc) : MIN(j->again_ms, j->deadline_ms);
 }
 
 void agent_job_end(struct agent_job *j)

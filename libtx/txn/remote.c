@@ -218,9 +218,14 @@ static void remote_take_answer(struct txn_branch *b)
         b->answer = b->op == OP_COMMIT && !l->rpc.sent ? ANSWER_NO : remote_lost(b);
     if (rc != TX_OK)
         remote_explain(b, rc, e.msg);
-    if (b->op == OP_STATUS && rc == TX_EDENIED)
-        l->is_unknowable = !directory_renew_key(&b->txn->client->directory, b->resource, l->agent,
-                                                &l->denied_ms, l->deadline_ms);
+    if (b->op == OP_STATUS && rc == TX_EDENIED) {
+        l->question.waiter = b->txn->waiter;
+        rc = directory_renew_key(&b->txn->client->directory, b->resource, l->agent, &l->question, &l->denied_ms,
+                                 l->deadline_ms);
+        if (rc == RPC_PENDING) /* the call stays open, so the next step comes here again */
+            return;
+        l->is_unknowable = rc != TX_OK;
+    }
     rpc_end(&l->rpc);
     l->calling = false;
     if (l->awaits_evidence && b->answer == ANSWER_YES)
@@ -290,7 +295,9 @@ static size_t remote_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *un
     uint64_t due = l->calling ? rpc_due_ms(&l->rpc) : l->again_ms;
 
     (void)fd;
-    if (l->calling && b->op != OP_ROLLBACK && l->watch.due_ms < due)
+    if (rpc_is_open(&l->question.rpc))
+        due = rpc_next_ms(&l->question.rpc);
+    else if (l->calling && b->op != OP_ROLLBACK && l->watch.due_ms < due)
         due = l->watch.due_ms;
     if (due < *until_ms)
         *until_ms = due;
@@ -305,6 +312,7 @@ static void remote_abandon(struct txn_branch *b)
         b->answer = remote_lost(b);
         remote_explain(b, TX_ETIMEOUT, "no answer from its agent");
         rpc_end(&l->rpc);
+        rpc_end(&l->question.rpc);
     }
     l->calling = false;
     l->again_ms = 0;
@@ -350,67 +358,85 @@ static bool abort_is_intact(const struct txn_branch *b, const char *evidence)
            strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > clock_now_ms() - l->sent_ms;
 }
 
-/* An older coordinator does not report a resource's kind, but the identity of its database shows it: only
- * PostgreSQL's identifier has a slash (identity.h). */
-static bool abort_is_postgresql(const struct txn_branch *b)
+/* Reports the damage, unless the branch is PostgreSQL's. An older coordinator does not report a resource's
+ * kind, but the identity of its database shows it: only PostgreSQL's identifier has a slash (identity.h).
+ * Returns false while it waits for that. */
+static bool abort_judge_unconfirmed(struct txn_branch *b, struct waiter *w)
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = b->resource}};
     struct tx_client *client = b->txn->client;
+    struct rpc *rpc = &((struct remote_link *)b->link)->question.rpc;
     const struct wire_message *reply;
     const char *identity = NULL;
-    struct rpc rpc;
-    bool is_postgresql;
-
-    if (directory_kind(&client->directory, b->resource) != RESOURCE_UNKNOWN)
-        return false;
-    if (rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, clock_now_ms() + REMOTE_ROLLBACK_MS, &reply,
-                 NULL) == TX_OK)
-        identity = reply->identity.identity;
-    is_postgresql = identity != NULL && identity[strcspn(identity, "/ ")] == '/';
-    rpc_end(&rpc);
-    return is_postgresql;
-}
-
-static void abort_judge(struct txn_branch *b, const struct wire_finished *w)
-{
-    const struct remote_link *l = b->link;
     struct tx_error e;
 
-    if (w->code == TX_EHEURISTIC || w->code == TX_EHAZARD)
-        err_set(&e, w->code, "%s: %s", b->resource, w->text != NULL ? w->text : tx_strerror(w->code));
-    else if (l->is_suspect && !abort_is_intact(b, w->evidence) && !abort_is_postgresql(b))
+    if (rpc_is_open(rpc) || directory_kind(&client->directory, b->resource) == RESOURCE_UNKNOWN) {
+        int rc = rpc_try(rpc, client->rpcs, w, &m, NULL, WIRE_IDENTITY, clock_now_ms() + REMOTE_ROLLBACK_MS,
+                         &reply, NULL);
+
+        if (rc == RPC_PENDING)
+            return false;
+        identity = rc == TX_OK ? reply->identity.identity : NULL;
+    }
+    if (identity == NULL || identity[strcspn(identity, "/ ")] != '/') {
         err_set(&e, TX_EHAZARD,
                 "%s: the statement may have ended the transaction by itself; its agent has not confirmed the "
                 "rollback. Check the data before you run the transaction again",
                 b->resource);
-    else
-        return;
-    txn_fail_with(b->txn, &e, cause_blame(cause_of_code(e.code), b->resource));
+        txn_fail_with(b->txn, &e, cause_blame(cause_of_code(e.code), b->resource));
+    }
+    rpc_end(rpc);
+    return true;
 }
 
-static void abort_branch(struct txn_branch *b)
+/* Returns false if the answer leaves open whether the branch has committed. */
+static bool abort_judge(struct txn_branch *b, const struct wire_finished *w)
+{
+    const struct remote_link *l = b->link;
+    struct tx_error e;
+
+    if (w->code != TX_EHEURISTIC && w->code != TX_EHAZARD)
+        return !l->is_suspect || abort_is_intact(b, w->evidence);
+    err_set(&e, w->code, "%s: %s", b->resource, w->text != NULL ? w->text : tx_strerror(w->code));
+    txn_fail_with(b->txn, &e, cause_blame(cause_of_code(e.code), b->resource));
+    return true;
+}
+
+/* Returns false while it waits for l->rpc, and then perhaps for l->question. */
+static bool abort_step(struct txn_branch *b, struct waiter *w)
 {
     static const struct wire_finished silence = {.code = TX_ETIMEOUT};
     const struct wire_message m = {
         .type = WIRE_FINISH, .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
     struct remote_link *l = b->link;
     const struct wire_message *reply;
-    struct rpc rpc;
-    int rc = rpc_sync(&rpc, b->txn->client->rpcs, &m, l->agent, WIRE_FINISHED, remote_rollback_deadline_ms(l),
-                      &reply, NULL);
+    bool is_judged;
+    int rc;
 
+    if (rpc_is_open(&l->question.rpc))
+        return abort_judge_unconfirmed(b, w);
+    rc = rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, WIRE_FINISHED, remote_rollback_deadline_ms(l),
+                 &reply, NULL);
+    if (rc == RPC_PENDING)
+        return false;
     b->early_vote = NULL;
-    abort_judge(b, rc == TX_OK ? &reply->finished : &silence);
-    l->is_suspect = false;
-    rpc_end(&rpc);
+    is_judged = abort_judge(b, rc == TX_OK ? &reply->finished : &silence);
+    rpc_end(&l->rpc);
+    return is_judged || abort_judge_unconfirmed(b, w);
 }
 
-void remote_abort(struct txn *t)
+bool remote_abort(struct txn_branch *b, struct waiter *w, uint64_t *due_ms)
 {
-    for (size_t i = 0; i < t->n_branches; i++) {
-        const struct remote_link *l = remote_link_of(t->branches[i]);
+    struct remote_link *l = remote_link_of(b);
+    uint64_t next_ms;
 
-        if (l != NULL && l->agent != NULL && (l->is_suspect || open_txns_victim(&t->listed) != NULL))
-            abort_branch(t->branches[i]);
+    if (l == NULL || l->agent == NULL || (!l->is_suspect && open_txns_victim(&b->txn->listed) == NULL))
+        return true;
+    if (abort_step(b, w)) {
+        l->is_suspect = false;
+        return true;
     }
+    next_ms = rpc_next_ms(rpc_is_open(&l->rpc) ? &l->rpc : &l->question.rpc);
+    *due_ms = next_ms < *due_ms ? next_ms : *due_ms;
+    return false;
 }

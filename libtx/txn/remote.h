@@ -32,6 +32,7 @@ struct remote_link {
     uint64_t sent_ms;    /* it was not sent before this time */
     struct rpc rpc;      /* the request of the operation in progress */
     bool calling;
+    struct question question;       /* open while a statement or an operation depends on it */
     bool awaits_evidence;           /* OP_COMMIT: the client has not yet asked for the commit itself */
     bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */
     uint64_t deadline_ms, again_ms; /* OP_STATUS asks again at `again_ms`, unless that is 0 */
@@ -51,11 +52,13 @@ void remote_note_epoch(struct txn_branch *b, uint64_t epoch);
 struct remote_link *remote_link_of(const struct txn_branch *b);
 /* Returns whether this statement could end the branch, as far as the client knows. */
 bool remote_can_end_branch(const struct txn_branch *b, const char *statement);
-/* Follows a failed statement. Asks the agents to roll back the suspect branches now, and all remote branches of
- * a deadlock's victim, which releases their locks. txn_commit() or txn_rollback() repeats the request, and
- * handles its errors. If a branch has or may have committed, calls txn_fail() with TX_EHEURISTIC or TX_EHAZARD.
- * Leaves direct branches alone: after a rollback, the application's next statement would be autocommitted. */
-void remote_abort(struct txn *t);
+/* Follows a failed statement. Asks the agent to roll the branch back now if it is suspect, or is a remote
+ * branch of a deadlock's victim, which releases its locks. txn_commit() or txn_rollback() repeats the request,
+ * and handles its errors. If a branch has or may have committed, calls txn_fail() with TX_EHEURISTIC or
+ * TX_EHAZARD. Leaves direct branches alone: after a rollback, the application's next statement would be
+ * autocommitted. Returns true when that is over. Otherwise lowers *due_ms to the time of the next call; answers
+ * wake `w`. */
+bool remote_abort(struct txn_branch *b, struct waiter *w, uint64_t *due_ms);
 /* Starts to watch the branch's agent, for a request that is sent now. */
 void remote_watch_begin(struct remote_link *l);
 /* Probes the agent if that is due. Returns true if it has given no sign of life for seconds; `e` then has

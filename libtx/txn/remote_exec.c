@@ -1,5 +1,4 @@
-/* remote_exec: txn_exec() of libtx.h, and its variants. It sends statements to agents, several at the same
- * time.
+/* remote_exec: see remote_exec.h, and libtx.h for the public functions.
  *
  *   exec_place ──▶ under way ──▶ answered
  *       ▲              │
@@ -10,6 +9,8 @@
  * the old one may have executed it and prepared the branch. A second execution could return something other
  * than what will be committed.
  */
+#include "libtx/txn/remote_exec.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,7 +26,18 @@ enum {
     EXEC_DECLINED_MS = 50, /* the pause before a branch is offered again, if its last resort is stopping */
 };
 
+/* Why a statement waits for the leader's answer to remote_link.question. Its own call is over meanwhile. */
+enum exec_need {
+    NEED_NOTHING,
+    NEED_AGENT,
+    NEED_KIND,          /* the agent is known to be too old for types */
+    NEED_KIND_TO_RETRY, /* the agent has refused the types */
+    NEED_KEY,           /* the agent has denied the call */
+};
+
 struct execution {
+    const struct remote_exec *run;
+    enum exec_need need;
     const struct txn_typed_statement *statement;
     struct txn_branch *branch;
     bool begun; /* this txn_exec_all() has added the branch to the transaction */
@@ -42,7 +54,6 @@ struct execution {
     uint64_t deadline_ms, move_ms;
     uint64_t again_ms;  /* the branch has no agent, and is placed at this time; 0: it has one */
     uint64_t denied_ms; /* when the agent first answered TX_EDENIED; 0: never */
-    struct waiter *waiter;
     struct wire_message request;
     struct buf cells;
     struct rpc rpc;
@@ -128,10 +139,21 @@ static void exec_set_epoch(struct execution *x)
     b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
 }
 
+/* Returns true if `rc` means that the statement must wait for the leader, and notes why. */
+static bool exec_awaits(struct execution *x, int rc, enum exec_need need)
+{
+    x->need = rc == RPC_PENDING ? need : NEED_NOTHING;
+    if (rc == RPC_PENDING)
+        x->rc = TX_OK;
+    return rc == RPC_PENDING;
+}
+
 /* Removes the types from the request, for an agent that knows none. TX_EREFUSED: that could change a value. */
 static int exec_drop_types(struct execution *x, struct tx_error *e)
 {
-    int rc = remote_check_untyped(x->branch->txn->client, exec_link(x)->agent, x->statement, x->deadline_ms, e);
+    struct remote_link *l = exec_link(x);
+    int rc =
+        remote_check_untyped(x->branch->txn->client, l->agent, x->statement, &l->question, x->deadline_ms, e);
 
     if (rc == TX_OK)
         x->request.exec.types = NULL;
@@ -158,8 +180,10 @@ static void exec_send(struct execution *x)
 
     /* If the types must stay, the agent gets the request anyway, because it may have been upgraded. */
     if (x->request.exec.types != NULL &&
-        rpcs_speaks_older(b->txn->client->rpcs, exec_link(x)->agent, WIRE_TYPES_VERSION))
-        (void)exec_drop_types(x, NULL);
+        (x->need == NEED_KIND ||
+         rpcs_speaks_older(b->txn->client->rpcs, exec_link(x)->agent, WIRE_TYPES_VERSION)) &&
+        exec_awaits(x, exec_drop_types(x, NULL), NEED_KIND))
+        return;
     x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
     exec_note_sent(x);
     x->has_left = x->has_left || (x->rpc.sent && !x->is_unread);
@@ -167,7 +191,7 @@ static void exec_send(struct execution *x)
         x->move_ms = UINT64_MAX;
     x->is_unread = false;
     remote_watch_begin(exec_link(x));
-    x->rc = rpc_start(&x->rpc, x->branch->txn->client->rpcs, x->waiter, &x->request, exec_link(x)->agent,
+    x->rc = rpc_start(&x->rpc, x->branch->txn->client->rpcs, x->run->waiter, &x->request, exec_link(x)->agent,
                       WIRE_ROWS, x->deadline_ms, &x->error);
 }
 
@@ -192,17 +216,16 @@ static void exec_place(struct execution *x)
     struct placement p = {.resource = b->resource,
                           .id = &b->txn->id,
                           .is_retry = x->is_retry,
-                          .stop = open_txns_interrupt_flag(&b->txn->listed),
                           .preferred = agents,
                           .n_preferred = x->is_drained ? exec_list_agents(b->txn, agents) : 0};
 
     x->again_ms = 0;
-    x->is_drained = false;
     x->first = x->first || l->agent == NULL;
     if (l->agent == NULL) {
-        x->rc = directory_join(&b->txn->client->directory, &p, x->deadline_ms, &x->error);
-        if (x->rc == TX_EROLLBACK && open_txns_victim(&b->txn->listed) != NULL)
-            x->rc = txn_check(b->txn, &x->error);
+        x->rc = directory_join(&b->txn->client->directory, &p, &l->question, x->deadline_ms, &x->error);
+        if (exec_awaits(x, x->rc, NEED_AGENT))
+            return;
+        x->is_drained = false;
         if (x->rc != TX_OK)
             return;
         l->agent = p.connection;
@@ -211,9 +234,10 @@ static void exec_place(struct execution *x)
     b->agent = server_address(l->agent);
     x->move_ms = x->first ? clock_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
     x->can_end = remote_can_end_branch(b, x->statement->text);
-    /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
-    if (x->can_end)
-        rpcs_wait(b->txn->client->rpcs, x->waiter, NULL, 0, 0);
+    /* Notice a connection that is already lost. A statement that was sent on it would count as executed. For
+     * steps, the poller's thread does that all the time. */
+    if (x->can_end && x->run->is_blocking)
+        rpcs_wait(b->txn->client->rpcs, x->run->waiter, NULL, 0, 0);
     exec_set_epoch(x);
     exec_send(x);
 }
@@ -318,56 +342,98 @@ static void exec_send_plain(struct execution *x)
     exec_send(x);
 }
 
-/* Returns true when the statement is answered or has failed. */
-static bool exec_step(struct execution *x)
+static void exec_send_untyped(struct execution *x)
 {
-    bool late;
+    x->rc = exec_drop_types(x, &x->error);
+    if (!exec_awaits(x, x->rc, NEED_KIND_TO_RETRY) && x->rc == TX_OK)
+        exec_send(x);
+}
 
-    if (x->rc != TX_OK || x->reply != NULL)
-        return true;
-    if (open_txns_victim(&x->branch->txn->listed) != NULL) {
-        x->rc = txn_check(x->branch->txn, &x->error);
-        return true;
-    }
-    if (x->again_ms != 0) {
-        if (clock_now_ms() >= x->again_ms)
-            exec_place(x);
-        return x->rc != TX_OK;
-    }
-    late = clock_now_ms() >= x->move_ms && !rpc_has_left(&x->rpc);
-    if (!late && !rpc_step(&x->rpc)) {
-        exec_watch(x);
-        return x->rc != TX_OK;
-    }
+/* Follows TX_EUNREACHABLE and TX_EDENIED. */
+static void exec_move_if_unsent(struct execution *x)
+{
+    if (x->first && !x->rpc.sent && !exec_link(x)->is_suspect && (!x->has_left || x->request.exec.epoch == 0))
+        exec_place_elsewhere(x);
+}
+
+/* x->error keeps the denial meanwhile. */
+static void exec_renew_key(struct execution *x)
+{
+    struct remote_link *l = exec_link(x);
+
+    x->rc = directory_renew_key(&x->branch->txn->client->directory, x->branch->resource, l->agent, &l->question,
+                                &x->denied_ms, x->deadline_ms);
+    if (exec_awaits(x, x->rc, NEED_KEY))
+        return;
+    if (x->rc == TX_OK)
+        exec_send(x);
+    else
+        exec_move_if_unsent(x);
+}
+
+/* Calls the function again that waits for the leader. */
+static void exec_resume(struct execution *x)
+{
+    static void (*const functions[])(struct execution *) = {[NEED_AGENT] = exec_place,
+                                                            [NEED_KIND] = exec_send,
+                                                            [NEED_KIND_TO_RETRY] = exec_send_untyped,
+                                                            [NEED_KEY] = exec_renew_key};
+
+    functions[x->need](x);
+}
+
+/* Returns true when the statement is answered or has failed. */
+static bool exec_is_over(const struct execution *x)
+{
+    return x->rc != TX_OK || x->reply != NULL;
+}
+
+/* The call is over, or `late`: it is still unsent at move_ms. */
+static void exec_take_result(struct execution *x, bool late)
+{
     x->rc = late ? err_set(&x->error, TX_EUNREACHABLE, "%s: its agent cannot be reached", x->branch->resource)
                  : rpc_result(&x->rpc, &x->reply, &x->error);
     if (x->rc == TX_OK && x->reply->rows.is_declined) {
         exec_declined(x);
-        return x->rc != TX_OK;
+        return;
     }
     if (x->rc == TX_OK) {
         exec_answered(x);
-        return true;
+        return;
     }
     rpc_end(&x->rpc);
     x->is_unread = x->rc == TX_EPROTO && !x->rpc.sent_before;
-    if (late && x->rpc.sent) { /* the request was sent after all, so it must stay with this agent */
+    if (late && x->rpc.sent) /* the request was sent after all, so it must stay with this agent */
         exec_send(x);
-    } else if (x->rc == TX_EPROTO && x->request.exec.types != NULL) {
-        x->rc = exec_drop_types(x, &x->error);
-        if (x->rc == TX_OK)
-            exec_send(x);
-    } else if (x->rc == TX_EPROTO && !x->old) {
+    else if (x->rc == TX_EPROTO && x->request.exec.types != NULL)
+        exec_send_untyped(x);
+    else if (x->rc == TX_EPROTO && !x->old)
         exec_send_plain(x);
-    } else if (x->rc == TX_EDENIED &&
-               directory_renew_key(&x->branch->txn->client->directory, x->branch->resource, exec_link(x)->agent,
-                                   &x->denied_ms, x->deadline_ms)) {
-        exec_send(x);
-    } else if (x->first && !x->rpc.sent && !exec_link(x)->is_suspect &&
-               (!x->has_left || x->request.exec.epoch == 0) &&
-               (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
-        exec_place_elsewhere(x);
-    return x->rc != TX_OK;
+    else if (x->rc == TX_EDENIED)
+        exec_renew_key(x);
+    else if (x->rc == TX_EUNREACHABLE)
+        exec_move_if_unsent(x);
+}
+
+static void exec_step(struct execution *x)
+{
+    if (exec_is_over(x))
+        return;
+    if (open_txns_victim(&x->branch->txn->listed) != NULL) {
+        x->rc = txn_check(x->branch->txn, &x->error);
+    } else if (x->need != NEED_NOTHING) {
+        exec_resume(x);
+    } else if (x->again_ms != 0) {
+        if (clock_now_ms() >= x->again_ms)
+            exec_place(x);
+    } else {
+        bool late = clock_now_ms() >= x->move_ms && !rpc_has_left(&x->rpc);
+
+        if (late || rpc_step(&x->rpc))
+            exec_take_result(x, late);
+        else
+            exec_watch(x);
+    }
 }
 
 static uint64_t exec_due_ms(const struct execution *x)
@@ -376,38 +442,58 @@ static uint64_t exec_due_ms(const struct execution *x)
 
     if (x->again_ms != 0)
         return x->again_ms;
-    due = rpc_due_ms(&x->rpc);
+    due = rpc_next_ms(x->need != NEED_NOTHING ? &exec_link(x)->question.rpc : &x->rpc);
+    if (open_txns_must_poll(&x->branch->txn->listed, x->run->waiter) && check_ms < due)
+        due = check_ms;
+    if (x->need != NEED_NOTHING)
+        return due;
     if (exec_link(x)->watch.due_ms < due)
         due = exec_link(x)->watch.due_ms;
-    if (open_txns_is_watched(&x->branch->txn->listed) && check_ms < due)
-        due = check_ms;
     return x->move_ms < due && !rpc_has_left(&x->rpc) ? x->move_ms : due;
 }
 
-static void exec_run(struct rpcs *rpcs, struct waiter *w, struct execution *x, size_t n)
+/* While a statement waits for the leader, the others pause. They would often ask the same question. */
+static void exec_note_asking(struct remote_exec *r, struct execution *x)
 {
-    size_t under_way;
+    r->asking = x->rc == TX_OK && x->need != NEED_NOTHING ? x : NULL;
+}
 
-    for (size_t i = 0; i < n; i++) {
-        if (x[i].rc == TX_OK)
-            exec_place(&x[i]);
+static void exec_place_all(struct remote_exec *r)
+{
+    while (r->asking == NULL && r->n_placed < r->n) {
+        struct execution *x = &r->executions[r->n_placed++];
+
+        if (x->rc == TX_OK)
+            exec_place(x);
+        exec_note_asking(r, x);
     }
-    do {
-        uint64_t until_ms = UINT64_MAX;
+}
 
-        under_way = 0;
-        for (size_t i = 0; i < n; i++) {
-            uint64_t due;
+/* Returns true when all are over. The times come last, because exec_place() may read another statement's
+ * answer. */
+static bool exec_step_all(struct remote_exec *r, uint64_t *due_ms)
+{
+    bool are_over = true;
 
-            if (exec_step(&x[i]))
-                continue;
-            under_way++;
-            due = exec_due_ms(&x[i]); /* UINT64_MAX if another thread has just read the answer */
-            until_ms = due < until_ms ? due : until_ms;
-        }
-        if (under_way > 0)
-            rpcs_wait(rpcs, w, NULL, 0, until_ms);
-    } while (under_way > 0);
+    if (r->asking != NULL) {
+        exec_step(r->asking);
+        exec_note_asking(r, r->asking);
+    }
+    exec_place_all(r);
+    for (size_t i = 0; i < r->n && r->asking == NULL; i++) {
+        exec_step(&r->executions[i]);
+        exec_note_asking(r, &r->executions[i]);
+    }
+    for (const struct execution *x = r->executions; x < r->executions + r->n; x++) {
+        uint64_t due;
+
+        if (exec_is_over(x) || (r->asking != NULL && r->asking != x))
+            continue;
+        are_over = false;
+        due = exec_due_ms(x);
+        *due_ms = due < *due_ms ? due : *due_ms;
+    }
+    return are_over;
 }
 
 /* the result */
@@ -435,6 +521,7 @@ static void exec_end(struct execution *x)
     struct remote_link *l = exec_link(x);
 
     rpc_end(&x->rpc);
+    rpc_end(&l->question.rpc);
     buf_release(&x->cells);
     exec_note_sent(x);
     l->is_suspect = l->is_suspect && !exec_is_explained(x);
@@ -452,7 +539,7 @@ static struct tx_cause exec_cause(const struct execution *x)
     return txn_fit_cause(t, cause_blame(cause, x->branch->resource));
 }
 
-/* Passes the rows to the caller: all or none. */
+/* Passes the rows to the caller, and returns the first error. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 {
     int rc = TX_OK;
@@ -474,82 +561,133 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
             *e = x[i].error;
         rc = rc == TX_OK ? x[i].rc : rc;
     }
-    for (size_t i = 0; i < n && rc != TX_OK; i++) {
-        if (x[i].statement->rows == NULL)
+    return rc;
+}
+
+/* The state machine */
+
+void remote_exec_drop_rows(const struct remote_exec *r)
+{
+    for (size_t i = 0; i < r->n; i++) {
+        if (r->statements[i].rows == NULL)
             continue;
-        txn_rows_free(*x[i].statement->rows);
-        *x[i].statement->rows = NULL;
+        txn_rows_free(*r->statements[i].rows);
+        *r->statements[i].rows = NULL;
     }
-    return rc;
 }
 
-static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, struct tx_error *error)
+void remote_exec_init(struct remote_exec *r, struct txn *t, const struct txn_typed_statement *statements,
+                      size_t n, bool last)
 {
-    uint64_t deadline_ms = clock_now_ms() + t->client->transaction_timeout_ms;
-    struct waiter *w = rpcs_waiter_take(t->client->rpcs);
-    int rc = w == NULL ? err_set(error, TX_ENOMEM, "out of memory or file descriptors")
-                       : exec_enlist(t, x, n, error);
-
-    if (rc == TX_OK) {
-        for (size_t i = 0; i < n; i++) {
-            x[i].waiter = w;
-            x[i].deadline_ms = deadline_ms;
-            x[i].last = exec_link(&x[i])->last = last;
-            txn_list_branch(x[i].branch, 0, 0);
-            exec_encode(&x[i]);
-        }
-        open_txns_begin_wait(&t->listed, 0);
-        exec_run(t->client->rpcs, w, x, n);
-        open_txns_end_wait(&t->listed);
-        rc = exec_result(x, n, error);
-        for (size_t i = 0; i < n; i++)
-            exec_end(&x[i]);
-    }
-    rpcs_waiter_give(t->client->rpcs, w);
-    return rc;
-}
-
-/* Follows an error: see remote_abort(). Returns `rc`, or TX_EHEURISTIC or TX_EHAZARD if a branch has or may
- * have committed, because the application must not run the transaction again then. */
-static int exec_failed(struct txn *t, int rc, struct tx_error *e)
-{
-    remote_abort(t);
-    return txn_is_damaged(t) ? err_set(e, t->failure.code, "%s", t->failure.msg) : rc;
-}
-
-static int exec_statements(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
-                           struct tx_error *error)
-{
-    struct execution *x;
-    int rc;
-
+    *r = (struct remote_exec){.txn = t, .statements = statements, .n = n, .last = last};
     for (size_t i = 0; i < n; i++) {
         if (statements[i].rows != NULL)
             *statements[i].rows = NULL;
     }
-    rc = t->operation != NULL ? txn_check_idle(t, error) : client_check_process(t->client, error);
-    if (rc == TX_OK)
-        rc = exec_check(statements, n, error);
-    if (rc != TX_OK || n == 0)
-        return rc;
-    x = calloc(n, sizeof *x);
-    if (x == NULL)
-        return err_set(error, TX_ENOMEM, "out of memory");
-    for (size_t i = 0; i < n; i++)
-        x[i].statement = &statements[i];
-    rc = exec_all(t, x, n, last != 0, error);
-    if (rc != TX_OK && !t->over)
-        rc = exec_failed(t, rc, error);
-    free(x);
-    return rc;
+    r->rc = t->operation != NULL ? txn_check_idle(t, &r->error) : client_check_process(t->client, &r->error);
+    if (r->rc == TX_OK)
+        r->rc = exec_check(statements, n, &r->error);
+    if (r->rc != TX_OK || n == 0)
+        return;
+    r->executions = calloc(n, sizeof *r->executions);
+    if (r->executions == NULL)
+        r->rc = err_set(&r->error, TX_ENOMEM, "out of memory");
+    else
+        r->state = REMOTE_EXEC_RUNNING;
 }
+
+static void exec_leave_running(struct remote_exec *r)
+{
+    free(r->executions);
+    r->executions = NULL;
+    r->state = r->rc != TX_OK && !r->txn->over ? REMOTE_EXEC_ABORTING : REMOTE_EXEC_OVER;
+}
+
+void remote_exec_start(struct remote_exec *r, struct waiter *w, uint64_t thread)
+{
+    uint64_t deadline_ms = clock_now_ms() + r->txn->client->transaction_timeout_ms;
+    struct execution *x = r->executions;
+
+    if (r->state == REMOTE_EXEC_OVER)
+        return;
+    r->waiter = w;
+    for (size_t i = 0; i < r->n; i++)
+        x[i].statement = &r->statements[i];
+    r->rc = w == NULL ? err_set(&r->error, TX_ENOMEM, "out of memory or file descriptors")
+                      : exec_enlist(r->txn, x, r->n, &r->error);
+    if (r->rc != TX_OK) {
+        exec_leave_running(r);
+        return;
+    }
+    for (size_t i = 0; i < r->n; i++) {
+        x[i].run = r;
+        x[i].deadline_ms = deadline_ms;
+        x[i].last = exec_link(&x[i])->last = r->last;
+        exec_link(&x[i])->question.waiter = w;
+        txn_list_branch(x[i].branch, 0, 0);
+        exec_encode(&x[i]);
+    }
+    open_txns_begin_wait(&r->txn->listed, thread, 0);
+    exec_place_all(r);
+}
+
+static void exec_finish(struct remote_exec *r)
+{
+    open_txns_end_wait(&r->txn->listed);
+    r->rc = exec_result(r->executions, r->n, &r->error);
+    if (r->rc != TX_OK)
+        remote_exec_drop_rows(r);
+    for (size_t i = 0; i < r->n; i++)
+        exec_end(&r->executions[i]);
+    exec_leave_running(r);
+}
+
+/* The result becomes TX_EHEURISTIC or TX_EHAZARD if a branch has or may have committed, because the application
+ * must not run the transaction again then. */
+static void exec_abort(struct remote_exec *r, uint64_t *due_ms)
+{
+    struct txn *t = r->txn;
+
+    for (; r->n_aborted < t->n_branches; r->n_aborted++) {
+        if (!remote_abort(t->branches[r->n_aborted], r->waiter, due_ms))
+            return;
+    }
+    if (txn_is_damaged(t))
+        r->rc = err_set(&r->error, t->failure.code, "%s", t->failure.msg);
+    r->state = REMOTE_EXEC_OVER;
+}
+
+bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms)
+{
+    if (r->state == REMOTE_EXEC_RUNNING && exec_step_all(r, due_ms))
+        exec_finish(r);
+    if (r->state == REMOTE_EXEC_ABORTING)
+        exec_abort(r, due_ms);
+    return r->state == REMOTE_EXEC_OVER;
+}
+
+int remote_exec_result(struct remote_exec *r, struct tx_error *out)
+{
+    return txn_end_call(r->txn, r->rc, &r->error, out);
+}
+
+/* The blocking loop */
 
 int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
                        struct tx_error *error)
 {
-    struct tx_error e;
+    struct rpcs *rpcs = t->client->rpcs;
+    struct remote_exec r;
 
-    return txn_end_call(t, exec_statements(t, statements, n, last, &e), &e, error);
+    remote_exec_init(&r, t, statements, n, last != 0);
+    if (r.state == REMOTE_EXEC_OVER) /* a forked child must not touch the client's mutex */
+        return remote_exec_result(&r, error);
+    r.is_blocking = true;
+    remote_exec_start(&r, rpcs_waiter_take(rpcs), open_txns_thread());
+    for (uint64_t due_ms = UINT64_MAX; !remote_exec_step(&r, &due_ms); due_ms = UINT64_MAX)
+        rpcs_wait(rpcs, r.waiter, NULL, 0, due_ms);
+    rpcs_waiter_give(rpcs, r.waiter);
+    return remote_exec_result(&r, error);
 }
 
 int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,

@@ -137,34 +137,40 @@ static enum harm untyped_harm(const struct txn_value *v)
     return HARM_ANYWHERE;
 }
 
-/* MariaDB accepts values only for a statement with a question mark. A named statement hides its text. */
-static bool untyped_may_reach_mariadb(struct tx_client *client, struct rpc_server *agent,
-                                      const struct txn_typed_statement *s, uint64_t deadline_ms)
+/* Returns TX_EREFUSED if the values may reach MariaDB. It accepts values only for a statement with a question
+ * mark. A named statement hides its text. */
+static int untyped_rule_out_mariadb(struct tx_client *client, struct rpc_server *agent,
+                                    const struct txn_typed_statement *s, struct question *q,
+                                    uint64_t deadline_ms)
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {.resource = s->resource}};
     const struct wire_message *reply;
-    struct rpc rpc;
-    unsigned generation;
     bool is_pg;
+    int rc;
 
     if (s->text[0] != '@' && strchr(s->text, '?') == NULL)
-        return false;
-    if (directory_has_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent))
-        return false;
-    generation = rpcs_generation(client->rpcs, agent);
-    is_pg = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, deadline_ms, &reply, NULL) == TX_OK &&
-            reply->identity.identity != NULL && identity_is_pg(reply->identity.identity);
-    rpc_end(&rpc);
+        return TX_OK;
+    if (!rpc_is_open(&q->rpc)) {
+        if (directory_has_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent))
+            return TX_OK;
+        q->generation = rpcs_generation(client->rpcs, agent);
+    }
+    rc = rpc_try(&q->rpc, client->rpcs, q->waiter, &m, NULL, WIRE_IDENTITY, deadline_ms, &reply, NULL);
+    if (rc == RPC_PENDING)
+        return rc;
+    is_pg = rc == TX_OK && reply->identity.identity != NULL && identity_is_pg(reply->identity.identity);
+    rpc_end(&q->rpc);
     if (is_pg)
-        directory_note_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent, generation);
-    return !is_pg;
+        directory_note_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent, q->generation);
+    return is_pg ? TX_OK : TX_EREFUSED;
 }
 
 int remote_check_untyped(struct tx_client *client, struct rpc_server *agent,
-                         const struct txn_typed_statement *s, uint64_t deadline_ms, struct tx_error *e)
+                         const struct txn_typed_statement *s, struct question *q, uint64_t deadline_ms,
+                         struct tx_error *e)
 {
     enum harm worst = HARM_NOWHERE;
-    int number = 0;
+    int number = 0, rc;
 
     for (int i = 0; i < s->n_values; i++) {
         enum harm harm = untyped_harm(&s->values[i]);
@@ -174,9 +180,11 @@ int remote_check_untyped(struct tx_client *client, struct rpc_server *agent,
             number = i + 1;
         }
     }
-    if (worst == HARM_NOWHERE ||
-        (worst == HARM_IN_MARIADB && !untyped_may_reach_mariadb(client, agent, s, deadline_ms)))
+    if (worst == HARM_NOWHERE)
         return TX_OK;
+    if (worst == HARM_IN_MARIADB &&
+        (rc = untyped_rule_out_mariadb(client, agent, s, q, deadline_ms)) != TX_EREFUSED)
+        return rc;
     if (s->values[number - 1].type == TXN_BYTES)
         return err_set(
             e, TX_EREFUSED,

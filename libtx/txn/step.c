@@ -40,15 +40,15 @@ void steps_free(struct txn *t)
     free(t->steps);
 }
 
-static bool steps_has_worker(const struct txn *t)
+static bool steps_is_working(const struct txn *t)
 {
-    return t->operation != NULL && t->operation->has_worker && !t->steps->is_done;
+    return t->operation != NULL && t->operation->is_work && !t->steps->is_done;
 }
 
 void steps_fail(struct txn *t, const struct tx_error *e)
 {
     (void)txn_note_code(t, e->code);
-    if (steps_has_worker(t))
+    if (steps_is_working(t))
         t->steps->misuse = *e;
     else
         txn_fail(t, e);
@@ -93,7 +93,7 @@ static int steps_patience_ms(const struct steps *s)
 
 static bool steps_take_request(struct txn *t, struct tx_request *r)
 {
-    for (size_t i = 0; !steps_has_worker(t) && i < t->n_branches; i++) {
+    for (size_t i = 0; !steps_is_working(t) && i < t->n_branches; i++) {
         if (!conn_take_request(t->branches[i], r))
             continue;
         r->wait_ms = r->action != TX_CLOSE ? steps_patience_ms(t->steps) : 0;
@@ -151,7 +151,7 @@ enum tx_action txn_step(txn *t, struct tx_request *request)
 
 static bool steps_take_reply(struct txn *t, uint64_t id, const struct tx_reply *reply)
 {
-    for (size_t i = 0; !steps_has_worker(t) && i < t->n_branches; i++) {
+    for (size_t i = 0; !steps_is_working(t) && i < t->n_branches; i++) {
         if (conn_take_reply(t->branches[i], id, reply))
             return true;
     }
@@ -204,7 +204,7 @@ void steps_stop(struct txn *t)
 {
     static const struct tx_error freed = {TX_EINVAL, "the transaction was freed before it was over"};
 
-    if (steps_has_worker(t)) {
+    if (steps_is_working(t)) {
         open_txns_interrupt(&t->listed, freed.msg);
         steps_finish(t);
     }

@@ -4,10 +4,9 @@
 #ifndef ASSENT_LIBTX_TXN_STEP_H
 #define ASSENT_LIBTX_TXN_STEP_H
 
-#include <pthread.h>
-#include <stdatomic.h>
-
 #include "libtx/txn/conn.h"
+#include "libtx/txn/locking.h"
+#include "libtx/txn/remote_exec.h"
 #include "libtx/txn/txn_end.h"
 
 #define INTERRUPTED_TEXT "the transaction was interrupted"
@@ -20,20 +19,7 @@ struct operation {
     void (*give_up)(struct txn *t);
     /* Helps the operation to end soon after txn_interrupt(). NULL: it cannot be interrupted. */
     void (*interrupt)(struct txn *t);
-    bool has_worker; /* another thread owns the transaction until the operation is over */
-};
-
-/* What a worker thread does, and its borrowed arguments. */
-struct work {
-    int (*call)(struct txn *t, const struct work *w, struct tx_error *e);
-    const struct txn_typed_statement *statements;
-    size_t n_statements;
-    int last;
-    const char *name;
-    enum tx_lock_mode mode;
-    int wait_ms;
-    const struct tx_lock *lock;
-    uint64_t owner; /* see tx_set_owner() */
+    bool is_work; /* a statement or a lock request, which needs none of the caller's connections */
 };
 
 /* The state of a transaction that has used the step-wise interface. It lives as long as the transaction. */
@@ -41,7 +27,7 @@ struct steps {
     struct waiter *waiter; /* see poller.h */
     bool is_done;          /* the operation is over, but the caller does not have its result yet */
     struct tx_error result;
-    struct tx_error misuse; /* must forbid the commit as soon as no worker owns the transaction; code 0: none */
+    struct tx_error misuse; /* forbids the commit once the work has its own result; code 0: none */
     uint64_t deadline_ms;   /* when the operation gives up its open requests */
     bool is_interrupted;    /* txn_interrupt() has hit this operation */
 
@@ -54,16 +40,17 @@ struct steps {
     bool has_begun_end;
 
     /* step_work.c */
-    struct work work;
-    pthread_t worker;
-    atomic_bool has_worked;
+    union {
+        struct remote_exec exec;
+        struct locking locking;
+    };
 };
 
 /* Creates t->steps if necessary. TX_ENOMEM. */
 int steps_prepare(struct txn *t, struct tx_error *e);
 /* Makes `operation` the one that txn_step() advances. */
 void steps_start(struct txn *t, const struct operation *operation);
-/* Forbids the commit, as txn_fail() does, even while a worker owns the transaction. */
+/* Forbids the commit, as txn_fail() does, but leaves the result of work in progress as it is. */
 void steps_fail(struct txn *t, const struct tx_error *e);
 /* Makes TX_EROLLBACK the result of an interrupted operation that is over, unless that would hide damage. */
 void steps_end_interrupted(struct txn *t);

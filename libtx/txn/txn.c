@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "libtx/client/lock.h"
 #include "libtx/client/stats.h"
 #include "libtx/shared/util/clock.h"
 
@@ -64,18 +63,11 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
     return TX_OK;
 }
 
-static _Thread_local const struct txn *worked_on;
-
-void txn_become_worker(const struct txn *t)
-{
-    worked_on = t;
-}
-
 int txn_check_idle(const struct txn *t, struct tx_error *e)
 {
     if (client_check_process(t->client, e) != TX_OK)
         return TX_EINVAL;
-    if (t->operation != NULL && worked_on != t)
+    if (t->operation != NULL)
         return err_set(
             e, TX_EINVAL,
             "the transaction has an operation in progress; call txn_step() until it returns TX_DONE");
@@ -252,8 +244,7 @@ int txn_note_code(const struct txn *t, int code)
     return code;
 }
 
-/* A call returns the error that forbids the commit either because it has just failed, or to repeat it. */
-static void txn_note_failed_call(struct txn *t, int code)
+void txn_note_failed_call(struct txn *t, int code)
 {
     txn_note_cause(t, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
 }
@@ -270,8 +261,6 @@ static bool txn_forbids_retry(const struct txn *t)
 {
     if (t->may_be_committed || open_txns_is_interrupted(&t->listed))
         return true;
-    if (t->operation != NULL) /* a worker may own the rest */
-        return false;
     for (size_t i = 0; i < t->n_branches; i++) {
         if (t->branches[i]->was_ended)
             return true;
@@ -298,82 +287,4 @@ int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_erro
     txn_fail(t, e);
     txn_note_failed_call(t, rc);
     return err_set(out, rc, "%s", e->msg);
-}
-
-/* A transaction's locks. commit.c releases them. */
-
-static int txn_may_lock(const struct txn *t, struct tx_error *e)
-{
-    if (txn_check_idle(t, e) != TX_OK)
-        return TX_EINVAL;
-    if (t->failure.code != TX_OK)
-        return txn_check_failure(t, e);
-    if (open_txns_victim(&t->listed) != NULL)
-        return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(&t->listed));
-    return TX_OK;
-}
-
-static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_ms, struct tx_error *e)
-{
-    struct wire_lock m = {t->id, *r};
-    uint64_t until_ms = lock_ask_until(wait_ms);
-    int rc;
-
-    t->logged = true; /* ◆ a one-phase commit would bypass the ledger's check for lost locks */
-    m.request.number = t->lock_requests;
-    rc = lock_ask_take(t->client, &m, &t->listed,
-                       MIN(until_ms, t->begun_ms + t->client->transaction_timeout_ms), NULL, e);
-    t->lock_requests = m.request.number;
-    if ((rc == TX_ELOCKED || open_txns_victim(&t->listed) != NULL) && r->op == LOCK_ACQUIRE)
-        (void)lock_ask_undo(t->client, &m, LOCK_WITHDRAW, LOCK_UNDO_MS, NULL);
-    return lock_ask_result(rc, r->name, e);
-}
-
-/* Returns the lock error. Any error but TX_ELOCKED also forbids the commit, so that a program that overlooks it
- * cannot commit without its lock. */
-static int txn_lock_failed(struct txn *t, struct tx_error *e, struct tx_error *out)
-{
-    if (e->code == TX_EDEADLOCK && open_txns_is_interrupted(&t->listed))
-        e->code = TX_EROLLBACK;
-    if (e->code != TX_ELOCKED)
-        txn_fail(t, e);
-    txn_note_failed_call(t, e->code);
-    return err_set(out, e->code, "%s", e->msg);
-}
-
-int txn_lock(txn *t, const char *name, enum tx_lock_mode mode, int wait_ms, struct tx_error *error)
-{
-    struct lock_request r;
-    struct tx_error e;
-
-    if (txn_may_lock(t, &e) == TX_OK && lock_ask_init(&r, name, mode, wait_ms, &e) == TX_OK &&
-        txn_take_lock(t, &r, wait_ms, &e) == TX_OK)
-        return TX_OK;
-    if (e.code == TX_ELOCKLOST) /* the next run takes the lock anew, unlike that of a handle */
-        txn_fail_with(t, &e, cause_of_code(TX_ESESSION));
-    return txn_lock_failed(t, &e, error);
-}
-
-static int txn_join_lock(struct txn *t, const struct tx_lock *lock, struct tx_error *e)
-{
-    struct lock_request r;
-
-    if (lock == NULL || lock->client != t->client)
-        return err_set(e, TX_EINVAL, "the lock does not belong to the transaction's client");
-    if (lock->granted.id.session != t->id.session)
-        return err_set(e, TX_ELOCKLOST, "lock \"%s\": the session has expired", lock->name);
-    (void)lock_ask_init(&r, lock->name, lock->granted.request.is_shared ? TX_LOCK_SHARED : TX_LOCK_EXCLUSIVE, 0,
-                        e);
-    r.op = LOCK_REQUIRE;
-    r.handle = lock->granted.id.sequence;
-    return txn_take_lock(t, &r, 0, e);
-}
-
-int txn_require_lock(txn *t, const tx_lock *lock, struct tx_error *error)
-{
-    struct tx_error e;
-
-    if (txn_may_lock(t, &e) != TX_OK || txn_join_lock(t, lock, &e) != TX_OK)
-        return txn_lock_failed(t, &e, error);
-    return TX_OK;
 }

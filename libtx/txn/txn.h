@@ -26,8 +26,8 @@ struct txn {
     uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
     struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
     struct tx_cause failure_cause;
-    /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because txn_check() and
-     * txn_reply() can fail while a worker owns the rest. */
+    /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because any thread may
+     * call txn_check(). */
     struct tx_cause cause;
     atomic_int bare_code;
     size_t n_branches;
@@ -38,8 +38,6 @@ struct txn {
 int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
 /* Call this once the transaction has its id. */
 void txn_note_begun(struct txn *t);
-/* Lets the calling thread use the transaction during its step-wise operation, until the thread ends. */
-void txn_become_worker(const struct txn *t);
 /* Returns TX_EINVAL if the transaction belongs to another process, is over, or is busy with a step-wise
  * operation. */
 int txn_check_idle(const struct txn *t, struct tx_error *e);
@@ -71,6 +69,9 @@ struct tx_cause txn_cause_of_code(const struct txn *t, int code);
 void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause);
 /* Sets what txn_cause() reports for the error that the caller is about to return. */
 void txn_note_cause(struct txn *t, struct tx_cause cause);
+/* The same for a call that returns `code`. If that forbids the commit, the call may have just failed, or may
+ * repeat the earlier error. */
+void txn_note_failed_call(struct txn *t, int code);
 /* The same if only the code is known; does nothing for TX_OK. Any thread may call it. Returns `code`. */
 int txn_note_code(const struct txn *t, int code);
 /* Returns the cause as it is for the kind of its resource; see cause_for_mariadb(). */

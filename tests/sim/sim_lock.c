@@ -36,9 +36,10 @@ static bool uses_locks(void)
                : (s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_OVERTAKES) || s == SABOTAGE_MIXED_UNSEEN;
 }
 
-__typeof__(open_txns_thread) __wrap_open_txns_thread;
+__typeof__(open_txns_thread) __wrap_open_txns_thread, __wrap_open_txns_task;
 __typeof__(open_txns_begin_wait) __real_open_txns_begin_wait, __wrap_open_txns_begin_wait;
 __typeof__(lock_ask_undo) __real_lock_ask_undo, __wrap_lock_ask_undo;
+__typeof__(lock_withdraw_step) __real_lock_withdraw_step, __wrap_lock_withdraw_step;
 
 /* The result of the last undo. No other fiber runs between it and the end of the failed request. */
 static bool was_undo_logged;
@@ -52,18 +53,29 @@ int __wrap_lock_ask_undo(struct tx_client *client, const struct wire_lock *m, en
     return rc;
 }
 
+int __wrap_lock_withdraw_step(struct lock_ask *a, uint64_t *due_ms)
+{
+    int rc = __real_lock_withdraw_step(a, due_ms);
+
+    was_undo_logged = rc == TX_OK;
+    return rc;
+}
+
 /* libtx numbers its callers with a thread-local variable, which all fibers share. */
 uint64_t __wrap_open_txns_thread(void)
 {
     return fiber_current()->number;
 }
 
-void __wrap_open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request)
+uint64_t __wrap_open_txns_task(void)
 {
-    __real_open_txns_begin_wait(t, lock_request);
+    return fiber_current()->number;
+}
+
+void __wrap_open_txns_begin_wait(struct open_txn_entry *t, uint64_t thread, uint64_t lock_request)
+{
+    __real_open_txns_begin_wait(t, thread, lock_request);
     deadlock_note_waiter(&t->id);
-    if (t->thread != 0)
-        t->thread = fiber_current()->number;
 }
 
 static int take_through_handle(txn *t, struct seen_grant *g, int wait_ms)
@@ -91,10 +103,9 @@ static struct lock_wish draw_wish(void)
     return w;
 }
 
-/* In the step-wise interface, other fibers run before the result arrives. */
 static bool is_undone(const struct lock_wish *w)
 {
-    return (was_undo_logged && !sim_steps_are_used()) || (w->wait_ms == 0 && !w->by_handle);
+    return was_undo_logged || (w->wait_ms == 0 && !w->by_handle);
 }
 
 static void take_one_lock(txn *t)
@@ -189,12 +200,12 @@ void sim_lock_check(void)
 
 /* Sabotage */
 
-__typeof__(resends_await) __real_resends_await, __wrap_resends_await;
+__typeof__(resends_are_answered) __real_resends_are_answered, __wrap_resends_are_answered;
 
-bool __wrap_resends_await(struct resends *all, bool only_undos, uint64_t until_ms, const atomic_bool *stop)
+bool __wrap_resends_are_answered(struct resends *all, bool only_undos, uint64_t *last)
 {
     return sim_options.sabotage == SABOTAGE_LOCK_OVERTAKES ||
-           __real_resends_await(all, only_undos, until_ms, stop);
+           __real_resends_are_answered(all, only_undos, last);
 }
 
 const char *__real_ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);

@@ -76,7 +76,7 @@ class LibtxCore(Core):
                              array, len(array), last)
             return {name: read_rows(statement.rows[0]) for name, statement in statements.items()}
         finally:
-            if self._steps.is_done:  # Otherwise libtx's thread may still be writing them.
+            if self._steps.is_done:  # Otherwise libtx may still write them.
                 for statement in statements.values():
                     self._libtx.txn_rows_free(statement.rows[0])
 
@@ -98,7 +98,7 @@ class LibtxCore(Core):
             await holder.handle.release(self.runtime)
 
     async def _work(self, blocking: Any, starting: Any, *arguments: object) -> None:
-        """Call the one form of a function that suits the caller. The blocking one saves a thread."""
+        """Call the one form of a function that suits the caller. The blocking one saves the steps."""
         def start(error: TxError) -> int:
             try:
                 self._libtx.tx_set_owner(owner)

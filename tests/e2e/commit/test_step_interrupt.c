@@ -119,7 +119,7 @@ static void test_owner_waits_for_itself(void **state)
     assert_int_equal(tx_lock_release(lock, &e), TX_OK);
 }
 
-/* This thread has the handle. Neither a worker nor an owner with the same number counts as this thread. */
+/* This thread has the handle. Neither an operation nor an owner with the same number counts as this thread. */
 static void test_others_wait_for_a_thread(void **state)
 {
     const uint64_t owners[] = {0, open_txns_thread()};
@@ -138,7 +138,7 @@ static void test_others_wait_for_a_thread(void **state)
     }
 }
 
-static void test_owner_is_not_the_worker(void **state)
+static void test_owner_cannot_start_a_second_operation(void **state)
 {
     tx_lock *lock = acquire(OTHER_TASK);
     txn *t = begin(0);
@@ -378,7 +378,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(test_owner_waits_for_itself),
         TEST(test_others_wait_for_a_thread),
-        TEST(test_owner_is_not_the_worker),
+        TEST(test_owner_cannot_start_a_second_operation),
         TEST(test_interrupted_acquire_withdraws),
         TEST(test_interrupt_hits_only_its_owner),
         TEST(test_interrupted_acquire_without_coordinator),

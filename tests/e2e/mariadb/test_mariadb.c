@@ -11,6 +11,7 @@
 #include "libtx/shared/db/mariadb.h"
 #include "tests/lib/client_kit.h"
 #include "tests/lib/commit_kit.h"
+#include "tests/lib/directory_kit.h"
 
 static int open_group(void **state)
 {
@@ -234,7 +235,7 @@ static void test_binary_value_for_an_old_program(void **state)
 
     (void)state;
     assert_true(txid_parse(txn_id(t), &m.exec.id));
-    assert_int_equal(directory_join(&client->directory, &p, until_ms, &e), TX_OK);
+    assert_int_equal(directory_kit_join(client, &p, until_ms), TX_OK);
     if (rpc_sync(&rpc, client->rpcs, &m, p.connection, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
         fail_msg("%s", e.msg);
     cur_init(&c, reply->rows.cells, reply->rows.cells_len);

@@ -317,6 +317,7 @@ static void test_interrupt_does_not_hide_a_hazard(void **state)
                           "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'") == 0;
          ms += 10) {
         assert_true(ms < KIT_SETTLE_MS);
+        assert_int_equal(txn_step(t, &(struct tx_request){0}), TX_WAIT);
         world_sleep_ms(10);
     }
     world_process_signal(kit.agent[1], SIGSTOP);

@@ -1,5 +1,6 @@
 /* test_statements: who may execute what through an agent. It covers named statements, agents that allow none,
  * access to another client's branch, and added and revoked keys. */
+#include "tests/lib/directory_kit.h"
 #include "tests/lib/keys_kit.h"
 
 #include "libtx/client/client.h"
@@ -245,7 +246,7 @@ static struct rpc_server *agent_of_any(tx_client *other)
 {
     struct placement p = {.resource = "any", .id = &(struct txid){0}};
 
-    assert_int_equal(directory_join(&other->directory, &p, clock_now_ms() + SETTLE_MS, NULL), TX_OK);
+    assert_int_equal(directory_kit_join(other, &p, clock_now_ms() + SETTLE_MS), TX_OK);
     return p.connection;
 }
 

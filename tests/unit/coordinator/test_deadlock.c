@@ -397,7 +397,7 @@ static void wait_for_named_lock(void)
     s.waits[0] = "";
     ask_for_lock(0, 1, LOCK_ACQUIRE, "x");
     ask_for_lock(1, 1, LOCK_ACQUIRE, "x");
-    open_txns_begin_wait(&s.txn[1], 1);
+    open_txns_begin_wait(&s.txn[1], open_txns_thread(), 1);
 }
 
 static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
