@@ -39,7 +39,7 @@ export function isTemporary(sqlstate: string | undefined, number: number | undef
 function isTemporaryDriverError(error: DriverError): boolean {
   if (error.severity) return isTemporary(error.code, 0);
   if (error.sqlMessage !== undefined) return isTemporary(undefined, error.errno);
-  const isLost = !!(error.errors?.[0] ?? error).syscall || LOSS.test(error.message ?? '');
+  const isLost = !!(error.errors?.[0] ?? error).syscall || error.code === 'EPIPE' || LOSS.test(error.message ?? '');
   return isLost && isTemporary(CONNECTION_FAILURE, 0);
 }
 

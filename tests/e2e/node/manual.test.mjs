@@ -31,7 +31,8 @@ test('the page has no code that is not run', () => assert.equal(blocks.length, p
 
 for (const { 1: code, index } of blocks) {
   test(`the block under "${page.slice(0, index).match(/^#.*/gm).at(-1).replace(/#+ /, '')}"`, () => {
-    const body = code.replace(/^import (\{.*\}) from (.*);/gm, (_, names, from) => `const ${names.replaceAll(' as ', ': ')} = await load(${from});`);
+    const toCall = (_, names, from) => `const ${names.replaceAll(' as ', ': ')} = await load(${from});`;
+    const body = code.replace(/^import (\{.*\}) from (.*);/gm, toCall);
     const run = new Function('load', ...Object.keys(given), `return (async () => {\n${body}})();`);
     return assertTransfer(() => run(name => import(name), ...Object.values(given)));
   });

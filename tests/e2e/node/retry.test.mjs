@@ -1,5 +1,6 @@
 // retry(), with the real client.
 import assert from 'node:assert/strict';
+import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { HeuristicError, LockedError, retry, RolledBackError, UsageError } from 'assent';
 import { add, assertChange, bankA, bankM, makeClient, makeGate } from './banks.mjs';
@@ -40,7 +41,7 @@ for (const bank of [bankA, bankM]) {
         }))));
 
   test(`${bank.driver}: a server that cannot be reached is retried, but another socket's error is not`, async () => {
-    const missing = `${import.meta.url.slice('file://'.length)}.missing`;
+    const missing = `${tmpdir()}/no-server`;
     const pool = bank.makePool(bank === bankA ? { host: missing } : { socketPath: missing });
     await assertRuns(2, () => client.transaction(t => t.connect(bank.resource, pool)), { syscall: 'connect' }, { attempts: 2 });
     await assertRuns(1, () => client.transaction(() => pool.query('SELECT 1')), { syscall: 'connect' });
