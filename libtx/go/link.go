@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"assent/internal/pgxlink"
 	"assent/internal/seam"
 )
 
@@ -16,7 +17,7 @@ type sqlLink struct {
 	conn     *sql.Conn
 	handle   *Conn
 	key      any
-	pgConn   pgConn // nil unless the driver is pgx
+	pgConn   pgxlink.PgConn // nil unless the driver is pgx
 	isPQ     bool
 	isSoiled bool // a statement could not be closed
 
@@ -48,7 +49,7 @@ func (l *sqlLink) Key() any { return l.key }
 
 func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 	if l.pgConn != nil {
-		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(l.pgConn.PID())}, nil
+		return pgxlink.Describe(l.pgConn), nil
 	}
 	if l.isPQ {
 		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true}, nil
@@ -66,7 +67,7 @@ func (l *sqlLink) Run(ctx context.Context, text string, isScript bool) (reply se
 	switch {
 	case l.pgConn != nil:
 		reply.Err = l.conn.Raw(func(any) (err error) {
-			reply.Value, err = runOnPgConn(ctx, l.pgConn, text)
+			reply.Value, err = pgxlink.Run(ctx, l.pgConn, text)
 			return err
 		})
 	case isScript && !l.isPQ:
@@ -151,30 +152,13 @@ func (l *sqlLink) Release(mustClose bool) {
 	_ = l.conn.Close()
 }
 
-// pgConn is a *pgconn.PgConn of pgx 4 or 5. Through database/sql, pgx would prepare and cache each of libtx's
+// findPgConn returns nil unless the driver is pgx. Through database/sql, pgx would prepare and cache each of libtx's
 // queries, and could not return a script's value. Reflection reaches its public methods without an import.
-type pgConn interface{ PID() uint32 }
-
-func findPgConn(raw any) pgConn {
+func findPgConn(raw any) pgxlink.PgConn {
 	value := reflect.ValueOf(raw)
 	if path := value.Type().Elem().PkgPath(); path != "github.com/jackc/pgx/v4/stdlib" &&
 		path != "github.com/jackc/pgx/v5/stdlib" {
 		return nil
 	}
-	return value.MethodByName("Conn").Call(nil)[0].MethodByName("PgConn").Call(nil)[0].Interface().(pgConn)
-}
-
-func runOnPgConn(ctx context.Context, conn pgConn, text string) (sql.NullString, error) {
-	args := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(text)}
-	out := reflect.ValueOf(conn).MethodByName("Exec").Call(args)[0].MethodByName("ReadAll").Call(nil)
-	if err, _ := out[1].Interface().(error); err != nil {
-		return sql.NullString{}, err
-	}
-	for i := 0; i < out[0].Len(); i++ {
-		rows := out[0].Index(i).Elem().FieldByName("Rows").Interface().([][][]byte)
-		if len(rows) > 0 && len(rows[0]) > 0 {
-			return sql.NullString{String: string(rows[0][0]), Valid: rows[0][0] != nil}, nil
-		}
-	}
-	return sql.NullString{}, nil
+	return value.MethodByName("Conn").Call(nil)[0].MethodByName("PgConn").Call(nil)[0].Interface().(pgxlink.PgConn)
 }

@@ -52,6 +52,7 @@ func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (
 		holder, err := c.backend.Lock(ctx, makeLockRequest(name, options))
 		if err != nil {
 			c.release()
+			findRetryRun(ctx).noteFailure(err)
 			return nil, err
 		}
 		return &Lock{client: c, token: holder.Token(), holder: holder}, nil

@@ -60,7 +60,11 @@ type branch struct {
 //
 // An error of work is returned as it is, or wrapped in an *Error if Assent has more to say: that another run can
 // succeed, or that the rollback has failed.
-func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options ...TxOption) (err error) {
+func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options ...TxOption) error {
+	return findRetryRun(ctx).watch(func() error { return c.transact(ctx, work, options) })
+}
+
+func (c *Client) transact(ctx context.Context, work func(t *Tx) error, options []TxOption) (err error) {
 	t := &Tx{client: c, ctx: ctx, waits: true}
 	t.gate = newGate(t, "")
 	for _, option := range options {

@@ -102,6 +102,14 @@ build-go: deps go-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-s
 test-node test-go: test-%: build-%
 	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/$*/run $(ARGS)
 
+# The Go module with conda-forge's Go and newer drivers, above all pgx 5. They are installed in GO_NEWEST_PREFIX once.
+GO_NEWEST_PREFIX ?= build/go-newest
+go-newest: ; @tests/tools/install-deps go-newest $(abspath $(GO_NEWEST_PREFIX))
+test-go-newest: deps go-newest
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
+	@GO_NEWEST=$(abspath $(GO_NEWEST_PREFIX)) PARTS='$(or $(PARTS),tests $(if $(ARGS),,scenarios))' \
+	  tests/tools/in-temporary tests/e2e/go/run $(ARGS)
+
 # The status page, the alert rules and the dashboard
 
 $(B)/tests/e2e/page/scene $(B)/tests/e2e/admin/test_prometheus: %: %.o $(B)/tests/lib/filter.o $(B)/tests/all.a
@@ -162,5 +170,6 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
+.PHONY: go-newest test-go-newest
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

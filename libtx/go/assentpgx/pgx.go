@@ -1,0 +1,110 @@
+// Package assentpgx runs a branch of a transaction on a pool of pgx 5.
+package assentpgx
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"assent"
+	"assent/internal/pgxlink"
+	"assent/internal/seam"
+)
+
+// A Conn is a transaction's branch. It fits the interface DBTX of sqlc, and its methods are like those of pgx.Tx.
+//
+// The transaction's end closes its rows and batches, and all later calls fail with assent.ErrInvalid.
+type Conn struct{ branch pgxlink.Branch[*pgx.Conn] }
+
+// Connect takes a connection from the pool, and begins the transaction's branch on resource there. A second call for
+// the resource returns the same branch. The transaction's end returns the connection to the pool.
+func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.Pool) (*Conn, error) {
+	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn](ctx, t, resource, pool)
+	if err != nil {
+		return nil, err
+	}
+	return &Conn{branch}, nil
+}
+
+// Exec executes a statement.
+func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
+	return pgxlink.Do(ctx, c.branch.Gate, func(ctx context.Context) (pgconn.CommandTag, error) {
+		return c.branch.Conn.Exec(ctx, sql, args...)
+	})
+}
+
+// Query executes a query. Read or close its rows before the next statement. Their method Conn returns nil.
+func (c *Conn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return query(ctx, c.branch.Gate, func(ctx context.Context) (pgx.Rows, error) {
+		return c.branch.Conn.Query(ctx, sql, args...)
+	})
+}
+
+// QueryRow executes a query whose row must be scanned. pgx.ErrNoRows does not forbid the commit.
+func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
+	return pgxlink.QueryRow(ctx, c.branch.Gate, pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
+		return c.branch.Conn.QueryRow(ctx, sql, args...)
+	})
+}
+
+// CopyFrom inserts rows with COPY.
+func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
+	return pgxlink.Do(ctx, c.branch.Gate, func(ctx context.Context) (int64, error) {
+		return c.branch.Conn.CopyFrom(ctx, table, columns, source)
+	})
+}
+
+// SendBatch sends several statements at once. Close the results before the next statement.
+func (c *Conn) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
+	b := &batchResults{ctx: ctx}
+	b.gate = pgxlink.SendBatch(ctx, c.branch.Gate, func(ctx context.Context) func() error {
+		b.BatchResults = c.branch.Conn.SendBatch(ctx, batch)
+		return b.BatchResults.Close
+	})
+	return b
+}
+
+// pgx may add methods to its interfaces in a minor version. These types embed its own values, and so still compile then.
+type (
+	batchResults struct {
+		pgx.BatchResults
+		ctx  context.Context
+		gate *pgxlink.Batch
+	}
+	rows struct {
+		*pgxlink.Rows[pgconn.CommandTag, pgconn.FieldDescription]
+		fallback
+	}
+	fallback struct{ pgx.Rows }
+	rawRows  = pgxlink.RawRows[pgconn.CommandTag, pgconn.FieldDescription]
+)
+
+func query(ctx context.Context, gate seam.Gate, call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
+	r := &rows{}
+	r.Rows = pgxlink.Query(ctx, gate, func(ctx context.Context) (_ rawRows, err error) {
+		r.fallback.Rows, err = call(ctx)
+		return r.fallback.Rows, err
+	})
+	return r, r.Err()
+}
+
+// Conn hides the connection, which would bypass the gate.
+func (*rows) Conn() *pgx.Conn { return nil }
+
+func (b *batchResults) Close() error { return b.gate.Close() }
+
+func (b *batchResults) Exec() (pgconn.CommandTag, error) {
+	return pgxlink.Do(b.ctx, b.gate, func(context.Context) (pgconn.CommandTag, error) { return b.BatchResults.Exec() })
+}
+
+func (b *batchResults) Query() (pgx.Rows, error) {
+	return query(b.ctx, b.gate, func(context.Context) (pgx.Rows, error) { return b.BatchResults.Query() })
+}
+
+func (b *batchResults) QueryRow() pgx.Row {
+	return pgxlink.QueryRow(b.ctx, b.gate, pgx.ErrNoRows, func(context.Context) pgxlink.Scanner {
+		return b.BatchResults.QueryRow()
+	})
+}

@@ -1,0 +1,58 @@
+package assenttest
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+
+	"assent"
+	"assent/internal/seam"
+)
+
+// The codes of tx_is_temporary(), which is out of reach without cgo. A test compares the two.
+const temporaryCodes = " 08000 08001 08003 08006 25P03 40001 40P01 53300 55P03 57P01 57P02 57P03 57P05" +
+	" 1020 1040 1053 1152 1205 1213 1402 1613 1614 1927 2002 2003 2006 2013 2055 3058 3101 3169 3572 4031 "
+
+var outcomes sync.Map // by id, of all clients
+
+type backend struct{ fake *Fake }
+
+func newError(code assent.Code, format string, args ...any) *assent.Error {
+	return &assent.Error{Code: code, Message: fmt.Sprintf(format, args...),
+		Retryable: code == assent.ErrDeadlock || code == assent.ErrLocked}
+}
+
+func (b backend) Begin(context.Context, string) (seam.Txn, error) {
+	var random [12]byte // The tests of several packages may share a server, where XA needs unique names.
+	if _, err := rand.Read(random[:]); err != nil {
+		return nil, newError(assent.ErrIO, "cannot make a transaction id: %v", err)
+	}
+	t := &txn{backend: b, id: fmt.Sprintf("testing-%x", random), owners: []*owner{newOwner()}, isRemote: map[string]bool{}}
+	outcomes.Store(t.id, assent.Pending)
+	return t, nil
+}
+
+func (backend) Lock(ctx context.Context, request seam.LockRequest) (seam.Holder, error) {
+	o := newOwner()
+	return o, o.take(ctx, request)
+}
+
+func (backend) Outcome(id string) (int, error) {
+	outcome, ok := outcomes.Load(id)
+	if !ok {
+		return 0, newError(assent.ErrNotFound, "outcome of %q: assenttest has not issued this id", id)
+	}
+	return int(outcome.(assent.Outcome)), nil
+}
+
+func (backend) IsTemporary(sqlstate string, number int) bool {
+	if sqlstate == "" {
+		sqlstate = strconv.Itoa(number)
+	}
+	return strings.Contains(temporaryCodes, " "+sqlstate+" ")
+}
+
+func (backend) Close() {}

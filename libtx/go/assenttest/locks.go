@@ -1,0 +1,116 @@
+package assenttest
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"assent"
+	"assent/internal/seam"
+)
+
+const maxLockNameBytes = 127
+
+// All clients of the process share the names, as the clients of one group do.
+var (
+	locksMu   sync.Mutex
+	holders   = map[*owner]bool{}
+	lastToken uint64
+	released  = make(chan struct{}) // closed and replaced whenever a lock becomes free
+)
+
+// An owner is a transaction, or a call of Client.Lock. It implements seam.Holder. Its fields need locksMu.
+type owner struct {
+	isShared map[string]bool // by the name of each lock that it holds
+	awaited  *seam.LockRequest
+	token    uint64
+	users    int
+}
+
+func newOwner() *owner { return &owner{isShared: map[string]bool{}, users: 1} }
+
+func (o *owner) findRivals() (rivals []*owner) {
+	if o.awaited == nil {
+		return nil
+	}
+	for other := range holders {
+		if isShared, holds := other.isShared[o.awaited.Name]; holds && other != o && !(isShared && o.awaited.IsShared) {
+			rivals = append(rivals, other)
+		}
+	}
+	return rivals
+}
+
+func (o *owner) waitsFor(target *owner, seen map[*owner]bool) bool {
+	seen[o] = true
+	for _, rival := range o.findRivals() {
+		if rival == target || !seen[rival] && rival.waitsFor(target, seen) {
+			return true
+		}
+	}
+	return false
+}
+
+func (o *owner) take(ctx context.Context, request seam.LockRequest) error {
+	name := request.Name
+	if name == "" || len(name) > maxLockNameBytes || !utf8.ValidString(name) || strings.IndexFunc(name, unicode.IsControl) >= 0 {
+		return newError(assent.ErrInvalid, "lock %q: write 1 to %d bytes of UTF-8 without control characters", name,
+			maxLockNameBytes)
+	}
+	wait, cancel := ctx, func() {}
+	if request.WaitMs >= 0 {
+		wait, cancel = context.WithTimeout(ctx, time.Duration(request.WaitMs)*time.Millisecond)
+	}
+	defer cancel()
+	locksMu.Lock()
+	defer locksMu.Unlock()
+	o.awaited = &request
+	defer func() { o.awaited = nil }()
+	for len(o.findRivals()) > 0 {
+		switch {
+		case ctx.Err() != nil:
+			return &assent.Error{Code: assent.ErrRolledBack, Message: "the wait for a lock was interrupted", Err: ctx.Err()}
+		case wait.Err() != nil:
+			return newError(assent.ErrLocked, "lock %q: somebody else holds it", name)
+		case o.waitsFor(o, map[*owner]bool{}):
+			return newError(assent.ErrDeadlock, "lock %q: the wait could never end", name)
+		}
+		change := released
+		locksMu.Unlock()
+		select {
+		case <-change:
+		case <-wait.Done():
+		}
+		locksMu.Lock()
+	}
+	wasShared, held := o.isShared[name]
+	o.isShared[name] = request.IsShared && (wasShared || !held)
+	lastToken++
+	o.token, holders[o] = lastToken, true
+	return nil
+}
+
+// keep makes the locks outlast one more Release.
+func (o *owner) keep() *owner {
+	locksMu.Lock()
+	defer locksMu.Unlock()
+	o.users++
+	return o
+}
+
+func (o *owner) Token() uint64 { return o.token }
+func (o *owner) Check() error  { return nil }
+
+func (o *owner) Release() error {
+	locksMu.Lock()
+	defer locksMu.Unlock()
+	if o.users--; o.users == 0 {
+		delete(holders, o)
+		close(released)
+		released = make(chan struct{})
+	}
+	return nil
+}

@@ -1,0 +1,173 @@
+package assenttest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"assent"
+	"assent/internal/seam"
+)
+
+const (
+	maxBranches          = 64
+	transactionTimeoutMs = 60_000 // ends a wait for a lock, as with the real client's default
+)
+
+var (
+	resourceName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,63}$`)
+	commandName  = regexp.MustCompile(`^[a-zA-Z]+$`)
+)
+
+// txn implements seam.Txn. assent.Tx forbids the commit after an error, so this type need not remember any.
+type txn struct {
+	backend  backend
+	id       string
+	isRemote map[string]bool // by resource
+	branches []*branch
+	commands []Command
+	owners   []*owner // its own, then those of required locks
+	exports  int
+}
+
+func (t *txn) ID() string   { return t.id }
+func (t *txn) Check() error { return nil }
+
+func (t *txn) addResource(resource string, isRemote bool) error {
+	wasRemote, isKnown := t.isRemote[resource]
+	switch {
+	case !resourceName.MatchString(resource):
+		return newError(assent.ErrInvalid, "resource %q: write 1 to 63 of a-z A-Z 0-9 _ . -", resource)
+	case isKnown && !(wasRemote && isRemote):
+		return newError(assent.ErrInvalid, "%s has a branch in this transaction already", resource)
+	case !isKnown && len(t.isRemote) == maxBranches:
+		return newError(assent.ErrRefused, "a transaction has at most %d branches; use fewer resources", maxBranches)
+	}
+	t.isRemote[resource] = isRemote
+	return nil
+}
+
+func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) error {
+	if err := t.addResource(resource, false); err != nil {
+		link.Release(false)
+		return err
+	}
+	b := &branch{resource: resource, link: link, mark: fmt.Sprintf("%s-%d", t.id, len(t.branches))}
+	if err := b.begin(ctx); err != nil {
+		link.Release(true)
+		return t.blame(assent.ErrStatement, b, "cannot begin", err)
+	}
+	t.branches = append(t.branches, b)
+	return nil
+}
+
+func (t *txn) Exec(_ context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
+	if err := t.addResource(resource, true); err != nil {
+		return seam.Result{}, err
+	}
+	if !commandName.MatchString(text) {
+		return seam.Result{}, newError(assent.ErrRefused, "%s: assenttest has no agent that could execute the statement; "+
+			"test this code with real daemons, or execute the statement on a connection", resource)
+	}
+	command := Command{Resource: resource, Name: text}
+	for i, value := range values {
+		if value.IsNull {
+			return seam.Result{}, newError(assent.ErrStatement, "%s: argument %d is NULL, which Redis lacks", resource, i+1)
+		}
+		command.Args = append(command.Args, value.Data)
+	}
+	t.commands = append(t.commands, command)
+	return seam.Result{}, nil
+}
+
+func (t *txn) Export(resource string) (string, error) {
+	if err := t.addResource(resource, true); err != nil {
+		return "", err
+	}
+	t.exports++
+	return fmt.Sprintf("%s/%s/%d", t.id, resource, t.exports), nil
+}
+
+func (t *txn) Lock(ctx context.Context, request seam.LockRequest) error {
+	if request.WaitMs < 0 || request.WaitMs > transactionTimeoutMs {
+		request.WaitMs = transactionTimeoutMs
+	}
+	return t.owners[0].take(ctx, request)
+}
+
+func (t *txn) RequireLock(_ context.Context, holder seam.Holder) error {
+	t.owners = append(t.owners, holder.(*owner).keep())
+	return nil
+}
+
+func (t *txn) End(commit, _ bool) (err error) {
+	outcome := assent.Aborted
+	if commit {
+		outcome, err = t.commit()
+	}
+	for _, b := range t.branches {
+		if b.end() == errEnded {
+			outcome, err = assent.Forgotten, t.blame(assent.ErrHazard, b, "the outcome is unknown", errEnded)
+		}
+	}
+	if outcome == assent.Committed {
+		t.backend.fake.record(t.commands)
+	}
+	outcomes.Store(t.id, outcome)
+	for _, o := range t.owners {
+		_ = o.Release()
+	}
+	return err
+}
+
+// commit leaves the rollback of the remaining branches to its caller.
+func (t *txn) commit() (assent.Outcome, error) {
+	for _, b := range t.branches {
+		if err := b.vote(); err != nil {
+			return assent.Aborted, t.blame(assent.ErrRolledBack, b, "rolled back", err)
+		}
+	}
+	failure := t.backend.fake.takeFailure()
+	if failure != 0 && failure != InDoubtCommitted {
+		return assent.Aborted, t.explain(failure)
+	}
+	for i, b := range t.branches {
+		if err := b.commit(); i == 0 && strings.HasPrefix(findSQLState(err), "40") { // a serialization failure
+			return assent.Aborted, t.blame(assent.ErrRolledBack, b, "rolled back", err)
+		} else if err != nil {
+			return assent.Forgotten, t.blame(assent.ErrHazard, b, "assenttest is not atomic, and this commit has failed", err)
+		}
+	}
+	if failure != 0 {
+		return assent.Committed, t.explain(failure)
+	}
+	return assent.Committed, nil
+}
+
+func (t *txn) explain(failure Failure) error {
+	e := &assent.Error{Code: assent.ErrInDoubt, Message: "the test has asked for this failure of the commit",
+		Retryable: failure == Retryable || failure == Deadlock, TransactionID: t.id}
+	switch failure {
+	case RolledBack, Retryable:
+		e.Code = assent.ErrRolledBack
+	case Deadlock:
+		e.Code = assent.ErrDeadlock
+	}
+	return e
+}
+
+func (t *txn) blame(code assent.Code, b *branch, what string, cause error) error {
+	sqlstate := findSQLState(cause)
+	return &assent.Error{Code: code, Message: b.resource + ": " + what, Resource: b.resource, SQLState: sqlstate,
+		Retryable: code != assent.ErrHazard && t.backend.IsTemporary(sqlstate, 0), TransactionID: t.id, Err: cause}
+}
+
+func findSQLState(err error) string {
+	var e interface{ SQLState() string }
+	if errors.As(err, &e) {
+		return e.SQLState()
+	}
+	return ""
+}

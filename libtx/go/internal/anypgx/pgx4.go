@@ -1,0 +1,34 @@
+//go:build !pgx5
+
+// Package anypgx lets the same tests use pgx 4 or, with the tag pgx5, pgx 5. It registers database/sql's driver "pgx".
+package anypgx
+
+import (
+	"github.com/jackc/pgconn"
+	"github.com/jackc/pgx/v4"
+	"github.com/jackc/pgx/v4/pgxpool"
+	"github.com/jackc/pgx/v4/stdlib"
+
+	"assent/assentpgx4"
+)
+
+type (
+	Batch          = pgx.Batch
+	BatchResults   = pgx.BatchResults
+	CommandTag     = pgconn.CommandTag
+	Conn           = assentpgx4.Conn
+	CopyFromSource = pgx.CopyFromSource
+	Identifier     = pgx.Identifier
+	PgError        = pgconn.PgError
+	Pool           = pgxpool.Pool
+	Row            = pgx.Row
+	Rows           = pgx.Rows
+)
+
+var (
+	Connect          = assentpgx4.Connect
+	CopyFromRows     = pgx.CopyFromRows
+	ErrNoRows        = pgx.ErrNoRows
+	GetDefaultDriver = stdlib.GetDefaultDriver
+	NewPool          = pgxpool.Connect
+)

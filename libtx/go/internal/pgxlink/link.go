@@ -1,0 +1,97 @@
+// Package pgxlink has the logic for pgx 4 and 5. It imports neither, so a program needs only the version that it uses.
+package pgxlink
+
+import (
+	"context"
+	"database/sql"
+	"reflect"
+	"time"
+
+	"assent/internal/seam"
+)
+
+const closeTimeout = 5 * time.Second
+
+// PgConn is a *pgconn.PgConn.
+type PgConn interface {
+	PID() uint32
+	Close(context.Context) error
+}
+
+// Describe describes a session whose requests go through Run. Warnings are visible only to a handler that the program
+// sets before it connects, so the agent confirms a synchronous standby.
+func Describe(conn PgConn) seam.Session {
+	return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(conn.PID())}
+}
+
+// Run executes text with the simple protocol, and returns its first value. The result's types differ between the
+// versions, so reflection calls the public methods.
+func Run(ctx context.Context, conn PgConn, text string) (sql.NullString, error) {
+	args := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(text)}
+	out := reflect.ValueOf(conn).MethodByName("Exec").Call(args)[0].MethodByName("ReadAll").Call(nil)
+	if err, _ := out[1].Interface().(error); err != nil {
+		return sql.NullString{}, err
+	}
+	for i := 0; i < out[0].Len(); i++ {
+		rows := out[0].Index(i).Elem().FieldByName("Rows").Interface().([][][]byte)
+		if len(rows) > 0 && len(rows[0]) > 0 {
+			return sql.NullString{String: string(rows[0][0]), Valid: rows[0][0] != nil}, nil
+		}
+	}
+	return sql.NullString{}, nil
+}
+
+// Pooled is a *pgxpool.Conn, and C a *pgx.Conn.
+type Pooled[C any] interface {
+	Conn() C
+	Release()
+}
+
+// A Branch is an enlisted *pgx.Conn, which may be used only through the gate.
+type Branch[C any] struct {
+	Conn C
+	Gate seam.Gate
+}
+
+type link[C any] struct {
+	Branch[C]
+	pgConn  PgConn
+	release func()
+}
+
+// Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource.
+func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Context, tx any, resource string,
+	pool interface {
+		Acquire(context.Context) (P, error)
+	}) (Branch[C], error) {
+	l, err := seam.Enlist(ctx, tx, resource, pool, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
+		pooled, err := pool.Acquire(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return &link[C]{Branch[C]{pooled.Conn(), gate}, pooled.Conn().PgConn(), pooled.Release}, nil
+	})
+	if err != nil {
+		return Branch[C]{}, err
+	}
+	return l.(*link[C]).Branch, nil
+}
+
+func (l *link[C]) Key() any                                       { return l.pgConn }
+func (l *link[C]) Describe(context.Context) (seam.Session, error) { return Describe(l.pgConn), nil }
+func (l *link[C]) Tidy() error                                    { return nil }
+
+func (l *link[C]) Run(ctx context.Context, text string, _ bool) seam.Reply {
+	value, err := Run(ctx, l.pgConn, text)
+	return seam.Reply{Value: value, Err: err}
+}
+
+// Release relies on the pool to drop a closed connection.
+func (l *link[C]) Release(mustClose bool) {
+	if mustClose {
+		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+		defer cancel()
+		_ = l.pgConn.Close(ctx)
+	}
+	l.release()
+}

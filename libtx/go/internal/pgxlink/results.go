@@ -1,0 +1,230 @@
+package pgxlink
+
+// pgx's own results would read from the connection after it has gone to another transaction. These pass every call
+// through the gate. Tag stands for pgconn.CommandTag, and Field for the description of a column.
+
+import (
+	"context"
+	"errors"
+
+	"assent/internal/seam"
+)
+
+// Do runs a call that leaves the connection idle.
+func Do[T any](ctx context.Context, gate seam.Gate, call func(context.Context) (T, error)) (value T, err error) {
+	err = gate.Do(ctx, func(ctx context.Context) (err error) {
+		value, err = call(ctx)
+		return err
+	})
+	return value, err
+}
+
+// A reader is a stream that keeps its first error, as pgx's results do.
+type reader struct {
+	stream   seam.Stream
+	err      error
+	isClosed bool
+}
+
+func open(ctx context.Context, gate seam.Gate, call func(context.Context) (func() error, error)) reader {
+	stream, err := gate.Open(ctx, call)
+	return reader{stream, err, err != nil}
+}
+
+func (r *reader) do(call func() error) error {
+	if r.err == nil {
+		if r.err = r.stream.Do(call); r.err != nil {
+			_ = r.close()
+		}
+	}
+	return r.err
+}
+
+func (r *reader) close() error {
+	if !r.isClosed {
+		r.isClosed = true
+		if err := r.stream.Close(); r.err == nil {
+			r.err = err
+		}
+	}
+	return r.err
+}
+
+// RawRows is what both versions' pgx.Rows have.
+type RawRows[Tag, Field any] interface {
+	Scanner
+	Close()
+	Err() error
+	CommandTag() Tag
+	FieldDescriptions() []Field
+	Next() bool
+	Values() ([]any, error)
+	RawValues() [][]byte
+}
+
+// Rows implements RawRows.
+type Rows[Tag, Field any] struct {
+	reader
+	raw    RawRows[Tag, Field]
+	fields []Field
+	tag    Tag
+}
+
+// Query returns rows even if the query fails, as pgx does.
+func Query[Tag, Field any](ctx context.Context, gate seam.Gate,
+	query func(context.Context) (RawRows[Tag, Field], error)) *Rows[Tag, Field] {
+	r := &Rows[Tag, Field]{}
+	r.reader = open(ctx, gate, func(ctx context.Context) (_ func() error, err error) {
+		if r.raw, err = query(ctx); err != nil {
+			return nil, err
+		}
+		r.fields = append(r.fields, r.raw.FieldDescriptions()...) // The connection reuses its slice.
+		return func() error {
+			r.raw.Close()
+			r.tag = r.raw.CommandTag()
+			return r.raw.Err()
+		}, nil
+	})
+	return r
+}
+
+func (r *Rows[Tag, Field]) Close()                     { _ = r.close() }
+func (r *Rows[Tag, Field]) Err() error                 { return r.err }
+func (r *Rows[Tag, Field]) CommandTag() Tag            { return r.tag }
+func (r *Rows[Tag, Field]) FieldDescriptions() []Field { return r.fields }
+
+func (r *Rows[Tag, Field]) Next() (hasRow bool) {
+	if !r.isClosed && r.do(func() error { hasRow = r.raw.Next(); return nil }) == nil && !hasRow {
+		r.Close()
+	}
+	return hasRow
+}
+
+func (r *Rows[Tag, Field]) Scan(targets ...any) error {
+	return r.do(func() error { return r.raw.Scan(targets...) })
+}
+
+func (r *Rows[Tag, Field]) Values() (values []any, err error) {
+	err = r.do(func() error { values, err = r.raw.Values(); return err })
+	return values, err
+}
+
+func (r *Rows[Tag, Field]) RawValues() (values [][]byte) {
+	if !r.isClosed {
+		_ = r.do(func() error { values = r.raw.RawValues(); return nil })
+	}
+	return values
+}
+
+// Scanner is pgx.Row.
+type Scanner interface{ Scan(targets ...any) error }
+
+type row struct {
+	reader
+	raw       Scanner
+	noRows    error
+	isScanned bool
+}
+
+var errNotScanned = errors.New("nobody has seen the result of QueryRow; call its Scan")
+
+// QueryRow gets pgx.ErrNoRows, which is an answer and must not forbid the commit.
+func QueryRow(ctx context.Context, gate seam.Gate, noRows error, query func(context.Context) Scanner) Scanner {
+	r := &row{noRows: noRows}
+	r.reader = open(ctx, gate, func(ctx context.Context) (func() error, error) {
+		r.raw = query(ctx)
+		return func() error {
+			if r.isScanned {
+				return nil
+			}
+			_ = r.raw.Scan() // Nothing else frees the connection.
+			return errNotScanned
+		}, nil
+	})
+	return r
+}
+
+func (r *row) Scan(targets ...any) (answer error) {
+	_ = r.do(func() error {
+		r.isScanned = true
+		if answer = r.raw.Scan(targets...); errors.Is(answer, r.noRows) {
+			return nil
+		}
+		return answer
+	})
+	if err := r.close(); err != nil {
+		return err
+	}
+	return answer
+}
+
+// A Batch is the gate for the results of a batch, so Do, Query and QueryRow work for them too.
+type Batch struct {
+	reader
+	finishPart func() error // of the result that is being read; needs the gate's turn
+}
+
+// SendBatch needs the Close of pgx.BatchResults from send.
+func SendBatch(ctx context.Context, gate seam.Gate, send func(context.Context) (close func() error)) *Batch {
+	b := &Batch{}
+	b.reader = open(ctx, gate, func(ctx context.Context) (func() error, error) {
+		closeResults := send(ctx)
+		return func() error {
+			partErr := b.closePart()
+			if err := closeResults(); partErr == nil {
+				return err
+			}
+			return partErr
+		}, nil
+	})
+	return b
+}
+
+func (b *Batch) Close() error { return b.close() }
+
+func (b *Batch) Do(ctx context.Context, call func(context.Context) error) error {
+	_, err := b.Open(ctx, func(ctx context.Context) (func() error, error) { return nil, call(ctx) })
+	return err
+}
+
+func (b *Batch) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
+	p := &part{batch: b}
+	return p, b.do(func() error {
+		if err := b.closePart(); err != nil {
+			return err
+		}
+		finish, err := call(ctx)
+		if err == nil && finish != nil {
+			b.finishPart = func() error { p.isFinished = true; return finish() }
+		}
+		return err
+	})
+}
+
+func (b *Batch) closePart() error {
+	finish := b.finishPart
+	if b.finishPart = nil; finish == nil {
+		return nil
+	}
+	return finish()
+}
+
+// A part is one result of a batch. pgx's own rows stay closed after the batch has moved on.
+type part struct {
+	batch      *Batch
+	isFinished bool
+}
+
+func (p *part) Do(call func() error) error { return p.batch.do(call) }
+
+func (p *part) Close() error {
+	if p.batch.isClosed {
+		return p.batch.err
+	}
+	return p.batch.do(func() error {
+		if p.isFinished {
+			return nil
+		}
+		return p.batch.closePart()
+	})
+}
