@@ -75,7 +75,7 @@ const inPackage = (app, name) => path.join(app, 'node_modules/assent', name);
 const ADDON = 'build/node/assent.node';
 
 const TRANSFER = `
-const bank = Object.fromEntries(process.env.STAGE_BANK_A.split(' ').map(word => word.split('=')));
+const bank = Object.fromEntries(String(process.env.STAGE_BANK_A).split(' ').map(word => word.split('=')));
 const a = new pg.Pool({ host: bank.host, port: Number(bank.port), user: 'app', database: 'bank' });
 const m = mysql.createPool({ host: '127.0.0.1', port: Number(process.env.STAGE_BANK_M_PORT), user: 'app', database: 'bank' });
 const BALANCE = 'SELECT balance FROM accounts WHERE id = 1';
