@@ -231,6 +231,10 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 }
 
 func explainConnect(backend seam.Backend, resource string, err error) error {
+	var own *Error
+	if errors.As(err, &own) {
+		return err
+	}
 	found, isServers := findServerError(err)
 	return &Error{Code: ErrIO, Message: resource + ": cannot get a connection", Resource: resource, Err: err,
 		SQLState: found.sqlstate, Number: found.number,

@@ -55,8 +55,8 @@ func TestRemoteErrors(t *testing.T) {
 		return client.Transact(ctx, func(tx *assent.Tx) error { return second(tx.Exec(ctx, resource, text, args...)) })
 	}
 	e := as[*assent.Error](t, execute("bank_a", failing))
-	equal(t, *e, assent.Error{Code: assent.ErrStatement, Resource: "bank_a", SQLState: "23505", Message: e.Message,
-		TransactionID: e.TransactionID})
+	is(t, e, assent.ErrStatement)
+	equal(t, fmt.Sprintf("%s %s %v", e.Resource, e.SQLState, e.Retryable), "bank_a 23505 false")
 	equal(t, as[*assent.Error](t, execute("bank_m", failing)).Number, 1062)
 	is(t, execute("bank_a", "SELECT 1\x00; SELECT 2"), assent.ErrInvalid)
 	is(t, execute("bank_a", "SELECT $1", "a\x00b"), assent.ErrInvalid)

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	patience = 3 * time.Minute
+	patience = 15 * time.Second
 	debit    = "UPDATE accounts SET balance = balance - 10 WHERE id = 1"
 	credit   = "UPDATE accounts SET balance = balance + 10 WHERE id = 1"
 	selected = "SELECT id FROM accounts WHERE id > 50 ORDER BY id"
