@@ -38,7 +38,7 @@ func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Resu
 		result, err = t.txn.Exec(ctx, resource, text, values)
 		return err
 	})
-	return Result(result), err
+	return Result{Columns: result.Columns, Rows: result.Rows, Affected: result.Affected}, err
 }
 
 func encodeArgument(arg any) (seam.Value, error) {

@@ -136,7 +136,8 @@ func main() {
 		var err error
 		switch command, words := read(); command {
 		case "open":
-			client, err = assent.NewClient(assent.Options{SessionTimeout: time.Duration(number(words[0])) * time.Millisecond})
+			timeout := time.Duration(number(words[0])) * time.Millisecond
+			client, err = assent.NewClient(assent.Options{SessionTimeout: timeout})
 		case "connect":
 			if old := pools[words[0]]; old != nil {
 				old.close()

@@ -154,7 +154,7 @@ type Value struct {
 	IsNull bool
 }
 
-// Result converts to assent.Result.
+// A Result has the fields of assent.Result.
 type Result struct {
 	Columns  []string
 	Rows     [][]sql.NullString

@@ -266,7 +266,7 @@ func (r recycler) Connect(context.Context) (driver.Conn, error) {
 }
 
 func TestClosedConnectionsAreForgotten(t *testing.T) {
-	client, connector := newClient(t, assent.Options{}), connect("pq", "bank_a")
+	client, connector := newClient(t, assent.Options{}), connect("pq", "bank_a", false)
 	r := recycler{connector, must(connector.Connect(ctx)).(fullConn), new(atomic.Int32)}
 	defer r.real.Close()
 	db := sql.OpenDB(r)

@@ -64,7 +64,7 @@ func TestContextWithdrawsLockRequest(t *testing.T) {
 	until(t, "nobody waits", func() bool { return countWaiters("busy") == 0 })
 }
 
-// Many goroutines take turns on a few threads, so a thread's identity would show deadlocks that do not exist.
+// The limit is generous: on a busy machine, Go adds threads for calls of C that are merely slow.
 func TestWaitingTransactionsOccupyNoThreads(t *testing.T) {
 	const n = 300
 	client := newClient(t, assent.Options{})

@@ -73,6 +73,7 @@ func askStock(request string) string {
 func TestRowJobAndServiceCommitTogether(t *testing.T) {
 	s, job := newScene(t, "mysql"), []byte("a\x00\xff")
 	var bolts int
+	askStock("put bolt 2")
 	must(fmt.Sscanf(askStock("count bolt"), "ok %d", &bolts))
 	for _, end := range []error{errUser, nil} {
 		end := end

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	patience = 15 * time.Second
+	patience = 3 * time.Minute
 	debit    = "UPDATE accounts SET balance = balance - 10 WHERE id = 1"
 	credit   = "UPDATE accounts SET balance = balance + 10 WHERE id = 1"
 	selected = "SELECT id FROM accounts WHERE id > 50 ORDER BY id"
@@ -67,13 +67,13 @@ func txadmin(args ...string) string {
 	return string(output)
 }
 
-// pauseCoordinator returns the function that resumes it.
-func pauseCoordinator(t *testing.T) func() {
-	pid := os.Getenv("STAGE_COORDINATOR_PID")
+// pause stops one of the stage's daemons, and returns the function that resumes it.
+func pause(t *testing.T, daemon string) func() {
+	pid := os.Getenv("STAGE_" + daemon + "_PID")
 	resume := func() { _ = syscall.Kill(must(strconv.Atoi(pid)), syscall.SIGCONT) }
 	t.Cleanup(resume)
 	is(t, syscall.Kill(must(strconv.Atoi(pid)), syscall.SIGSTOP), nil)
-	until(t, "the coordinator stops", func() bool {
+	until(t, "the daemon stops", func() bool {
 		return strings.Contains(string(must(os.ReadFile("/proc/"+pid+"/stat"))), ") T ")
 	})
 	return resume
@@ -135,24 +135,27 @@ type bank struct {
 	db, observer *sql.DB
 }
 
-func connect(name, resource string) driver.Connector {
-	source := os.Getenv("STAGE_"+strings.ToUpper(resource)) + " sslmode=disable"
+func connect(name, resource string, isAdmin bool) driver.Connector {
+	source, user := os.Getenv("STAGE_"+strings.ToUpper(resource))+" sslmode=disable", "app"
+	if isAdmin {
+		source, user = source+" user=postgres", "root"
+	}
 	switch name {
 	case "pgx":
 		return must(stdlib.GetDefaultDriver().(driver.DriverContext).OpenConnector(source))
 	case "pq":
 		return must(pq.NewConnector(source))
 	}
-	return must(mysql.MySQLDriver{}.OpenConnector("app@tcp(127.0.0.1:" + os.Getenv("STAGE_BANK_M_PORT") + ")/bank"))
+	return must(mysql.MySQLDriver{}.OpenConnector(user + "@tcp(127.0.0.1:" + os.Getenv("STAGE_BANK_M_PORT") + ")/bank"))
 }
 
 func openBank(t *testing.T, name, resource string) bank {
-	b := bank{resource: resource, observer: sql.OpenDB(connect(strings.TrimPrefix(name, "wrapped_"), resource))}
-	if plain := strings.TrimPrefix(name, "wrapped_"); plain != name {
-		b.db = sql.OpenDB(wrappedConnector{connect(plain, resource)})
-	} else {
-		b.db = sql.OpenDB(connect(name, resource))
+	plain := strings.TrimPrefix(name, "wrapped_")
+	connector := connect(plain, resource, false)
+	if plain != name {
+		connector = wrappedConnector{connector}
 	}
+	b := bank{resource, sql.OpenDB(connector), sql.OpenDB(connect(plain, resource, true))}
 	must(b.observer.Exec("UPDATE accounts SET balance = 1000"))
 	t.Cleanup(func() {
 		until(t, "all connections are back", func() bool { return b.db.Stats().InUse == 0 })

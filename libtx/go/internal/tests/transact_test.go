@@ -115,7 +115,7 @@ func TestTemporaryErrorIsRetryable(t *testing.T) {
 
 func TestRefusedPrepareWrapsDriversError(t *testing.T) {
 	s := newScene(t, "pq")
-	must(s.bank.observer.Exec("CREATE TABLE go_checked (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)"))
+	must(s.bank.db.Exec("CREATE TABLE go_checked (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)"))
 	defer s.bank.observer.Exec("DROP TABLE go_checked")
 	err := s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
 		return second(conn.ExecContext(ctx, "INSERT INTO go_checked VALUES (1), (1)"))
@@ -204,7 +204,7 @@ func TestContextDoesNotStopCommit(t *testing.T) {
 	isPaused := make(chan struct{})
 	result := inBackground(func() error {
 		return s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
-			resume = pauseCoordinator(t)
+			resume = pause(t, "COORDINATOR")
 			close(isPaused)
 			return nil
 		})
@@ -219,7 +219,7 @@ func TestContextDoesNotStopCommit(t *testing.T) {
 
 func TestContextEndsWaitForSessionAndPool(t *testing.T) {
 	s := newScene(t, "pq")
-	resume := pauseCoordinator(t)
+	resume := pause(t, "COORDINATOR")
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	is(t, s.transfer(short, nothing), context.DeadlineExceeded)
@@ -234,13 +234,40 @@ func TestContextEndsWaitForSessionAndPool(t *testing.T) {
 	}), context.DeadlineExceeded)
 }
 
+// On a slow machine the time can run out before the decision, so the outcome may also be unknown or a rollback.
+func TestCommitThatAnAgentMustFinishIsNoError(t *testing.T) {
+	s := newScene(t, "pgx")
+	s.client = newClient(t, assent.Options{CommitTimeout: 2 * time.Second})
+	resume := make(chan func(), 2)
+	var pid int
+	result := inBackground(func() error {
+		return s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+			defer func() { resume <- pause(t, "COORDINATOR") }()
+			return conn.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&pid)
+		})
+	})
+	resumeCoordinator := <-resume
+	const prepared = "SELECT count(*) FROM pg_prepared_xacts"
+	until(t, "both are prepared", func() bool { return len(result) > 0 || s.bank.ask(prepared)+s.other.ask(prepared) == 2 })
+	resumeAgent := pause(t, "AGENT")
+	must(s.bank.observer.Exec("SELECT pg_terminate_backend($1)", pid))
+	resumeCoordinator()
+	err := <-result
+	resumeAgent()
+	if err == nil {
+		s.expectTransfers(1)
+	} else if !errors.Is(err, assent.ErrInDoubt) {
+		is(t, err, assent.ErrRolledBack)
+	}
+}
+
 func TestInDoubtAndOutcome(t *testing.T) {
 	s := newScene(t, "pgx")
 	s.client = newClient(t, assent.Options{CommitTimeout: 200 * time.Millisecond})
 	var resume func()
 	err := s.client.Transact(ctx, func(tx *assent.Tx) error {
 		must(tx.Export("stock"))
-		resume = pauseCoordinator(t)
+		resume = pause(t, "COORDINATOR")
 		return nil
 	})
 	is(t, err, assent.ErrInDoubt)
@@ -258,14 +285,14 @@ func TestInDoubtAndOutcome(t *testing.T) {
 }
 
 func TestNameAndID(t *testing.T) {
-	client := newClient(t, assent.Options{ApplicationName: "go-shop"})
+	client, b := newClient(t, assent.Options{ApplicationName: "go-shop"}), openBank(t, "pgx", "bank_a")
 	var kept *assent.Tx
 	var id string
 	is(t, client.Transact(ctx, func(tx *assent.Tx) error {
 		kept, id = tx, tx.ID()
 		equal(t, must(client.Outcome(ctx, id)).String(), "pending")
-		is(t, tx.Lock(ctx, "named"), nil)
-		until(t, "txadmin shows the name", func() bool { return strings.Contains(txadmin("show", id), "checkout 4711") })
+		must(b.conn(tx).ExecContext(ctx, debit))
+		until(t, "txadmin shows the name", func() bool { return strings.Contains(txadmin("transactions"), "checkout 4711") })
 		equal(t, strings.Contains(txadmin("sessions"), "go-shop"), true)
 		return nil
 	}, assent.Name("checkout 4711")), nil)
