@@ -86,13 +86,27 @@ func (l *sqlLink) queryValue(ctx context.Context, text string) (value sql.NullSt
 	for hasValue, hasSet := false, true; hasSet; hasSet = rows.Err() == nil && rows.NextResultSet() {
 		for rows.Next() {
 			if !hasValue {
-				hasValue, err = true, rows.Scan(&value)
+				hasValue = true
+				value, err = scanFirstColumn(rows)
 			}
 		}
 	}
 	if closeErr := closeRows(rows); closeErr != nil {
 		return value, closeErr
 	}
+	return value, err
+}
+
+func scanFirstColumn(rows *sql.Rows) (value sql.NullString, err error) {
+	columns, err := rows.Columns()
+	if err != nil {
+		return value, err
+	}
+	targets := []any{&value}
+	for len(targets) < len(columns) {
+		targets = append(targets, new(any))
+	}
+	err = rows.Scan(targets...)
 	return value, err
 }
 
