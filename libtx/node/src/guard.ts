@@ -22,7 +22,7 @@ class Watched<T> extends Promise<T> {
     return super.then(onValue, onError);
   }
 
-  /** The transaction reports an unawaited failure, so Node need not end the process for it. */
+  /** The guard reports an unawaited failure. Node would end the process, perhaps during the commit. */
   silence(): void {
     super.then(undefined, () => {});
   }
@@ -72,16 +72,21 @@ export class Guard {
     };
     const call: Call = { what, link, fail };
     const onError = (error: unknown) => this.end(call) && fail(this.#explain(call, error));
+    this.#unawaited.add(call);
+    promise.onAwait = () => this.#unawaited.delete(call);
+    if (!this.isOpen) setImmediate(() => this.#warnIfUnawaited(call));
     try {
       this.begin(call);
-      this.#unawaited.add(call);
-      promise.onAwait = () => this.#unawaited.delete(call);
       run().then(value => this.end(call) && resolve(value), onError);
     } catch (error) {
       this.end(call);
       fail(error);
     }
     return promise;
+  }
+
+  #warnIfUnawaited(call: Call): void {
+    if (this.#unawaited.delete(call)) process.emitWarning(String(call.error), 'AssentWarning');
   }
 
   /** Runs a call that takes a callback. */

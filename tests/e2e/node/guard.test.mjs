@@ -1,0 +1,179 @@
+// Calls that are not awaited, come too late, or are cancelled.
+import assert from 'node:assert/strict';
+import { getEventListeners, once } from 'node:events';
+import { createServer } from 'node:net';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { HeuristicError, UsageError } from 'assent';
+import QueryStream from 'pg-query-stream';
+import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate, until } from './banks.mjs';
+
+const client = makeClient({ transactionTimeoutMs: 3_600_000 });
+const MANY_ROWS = { pg: 'SELECT generate_series(1, 30000)', mysql2: 'SELECT a.id, b.id, REPEAT("x", 200) FROM accounts a, accounts b' };
+
+for (const bank of [bankA, bankM]) {
+  const { resource, driver } = bank;
+  const pool = bank.makePool({}, 1);
+  const awaitSleepers = count => until(async () => (await bank.value(bank.sleepers)) === count);
+  const openStream = (connection, sql) =>
+    driver === 'pg' ? connection.query(new QueryStream(sql)) : connection.connection.query(sql).stream();
+
+  /** Deposits 1 in this bank and in bank_b, and then does `work`. */
+  function deposit(work, options) {
+    return client.transaction(async t => {
+      const connection = await t.connect(resource, pool);
+      await connection.query(add(10, 1));
+      await (await t.connect('bank_b', bankB.pool)).query(add(10, 1));
+      return work(connection, t);
+    }, options);
+  }
+
+  /** The second deposit shows that the row is free, and the pool fit for work. */
+  function assertRollsBack(expected, work, options) {
+    return assertChange([bank, bankB], 10, [1, 1], async () => {
+      await assert.rejects(deposit(work, options), expected);
+      await deposit(() => {});
+    });
+  }
+
+  test(`${driver}: an unawaited query rolls back, whether it has succeeded or failed`, async () => {
+    for (const [sql, hasCause] of [[add(10, 5), false], ['INSERT INTO accounts VALUES (1, 0)', true]]) {
+      await assertRollsBack(
+        error => /query\(\) was not awaited/.test(error.message) && !error.retryable && 'cause' in error === hasCause,
+        async connection => {
+          connection.query(sql);
+          await connection.query('SELECT 1').catch(() => {});
+        },
+      );
+    }
+  });
+
+  test(`${driver}: a query that is still running rolls back, and is cancelled`, async () => {
+    await assertRollsBack({ name: 'RolledBackError', message: /still running/ }, async connection => {
+      connection.query(bank.sleep);
+      await awaitSleepers(1);
+    });
+    await awaitSleepers(0);
+  });
+
+  test(`${driver}: a failure cancels the other queries of Promise.all()`, async () => {
+    const fail = () => Promise.reject(new RangeError());
+    await assertRollsBack(RangeError, connection => Promise.all([connection.query(bank.sleep), awaitSleepers(1).then(fail)]));
+    await awaitSleepers(0);
+  });
+
+  test(`${driver}: a query that the driver has given up cannot commit`, async () => {
+    const slow = { text: bank.sleep, sql: bank.sleep, query_timeout: 1, timeout: 1 };
+    await assertRollsBack({ message: /time limit/ }, async connection => {
+      await assert.rejects(connection.query(slow));
+      await awaitSleepers(1);
+    });
+    await awaitSleepers(0);
+  });
+
+  test(`${driver}: an old connection does not reach the next transaction`, async () => {
+    const [old, oldT] = await deposit((...both) => both);
+    await assertChange([bank], 10, [1], () =>
+      deposit(async () => {
+        const withCallback = old.connection ?? old;
+        await assert.rejects(old.query(add(10, 5)), UsageError);
+        assert.ok((await new Promise(resolve => withCallback.query(add(10, 5), resolve))) instanceof UsageError);
+        assert.throws(() => openStream(old, 'SELECT 1'), UsageError);
+        await assert.rejects(oldT.connect(resource, pool), UsageError);
+        await assert.rejects(oldT.execute(resource, 'SELECT 1'), UsageError);
+        assert.throws(() => oldT.export('stock'), UsageError);
+      }),
+    );
+  });
+
+  test(`${driver}: a stray query during the commit gives a warning, and changes nothing`, async () => {
+    const warned = once(process, 'warning');
+    await assertChange([bank], 10, [1], () => deposit(connection => void setImmediate(() => connection.query('ROLLBACK'))));
+    assert.match((await warned)[0].message, /the transaction is over/);
+  });
+
+  test(`${driver}: a stream commits if it was read or ended, but not if it is open`, async () => {
+    await assertChange([bank], 10, [2], async () => {
+      await deposit(async connection => assert.equal((await openStream(connection, 'SELECT id FROM accounts').toArray()).length, 100));
+      await deposit(async connection => {
+        for await (const row of openStream(connection, MANY_ROWS[driver])) return row;
+      });
+    });
+    await assertRollsBack({ message: /still running/ }, async connection => {
+      await once(openStream(connection, MANY_ROWS[driver]).on('error', () => {}), 'readable');
+    });
+  });
+
+  test(`${driver}: a signal cancels a running query`, async () => {
+    const controller = new AbortController(), reason = new Error('enough');
+    const work = connection => Promise.all([connection.query(bank.sleep), awaitSleepers(1).then(() => controller.abort(reason))]);
+    await assertRollsBack(error => error === reason, work, { signal: controller.signal });
+    await awaitSleepers(0);
+  });
+
+  test(`${driver}: a signal cancels a remote statement`, async () => {
+    const controller = new AbortController();
+    const work = t => Promise.all([t.execute(resource, bank.sleep), awaitSleepers(1).then(() => controller.abort())]);
+    await assert.rejects(client.transaction(work, { signal: controller.signal }), { name: 'AbortError' });
+    await awaitSleepers(0);
+  });
+
+  test(`${driver}: a signal ends the wait for a pool, which keeps its connection`, async () => {
+    await deposit(async () => {
+      const controller = new AbortController();
+      const work = t => Promise.all([t.connect(resource, pool), nextTurn().then(() => controller.abort())]);
+      await assert.rejects(client.transaction(work, { signal: controller.signal }), { name: 'AbortError' });
+    });
+    await assertChange([bank], 10, [1], () => deposit(() => {}));
+  });
+
+  test(`${driver}: a signal during the commit changes nothing`, async () => {
+    const controller = new AbortController(), { signal } = controller;
+    const work = () => setImmediate(() => controller.abort()) && 'value';
+    await assertChange([bank, bankB], 10, [1, 1], async () => assert.equal(await deposit(work, { signal }), 'value'));
+    assert.ok(signal.aborted);
+    assert.deepEqual(getEventListeners(signal, 'abort'), []);
+    await assert.rejects(client.transaction(assert.fail, { signal }), { name: 'AbortError' });
+  });
+}
+
+test('unawaited calls on the transaction roll back', async () => {
+  for (const call of [t => t.connect('bank_a', bankA.pool), t => t.execute('bank_a', add(10, 1)), t => t.lock('guard')]) {
+    await assert.rejects(client.transaction(t => void call(t)), { name: 'RolledBackError' });
+  }
+  await until(() => bankA.pool.idleCount === bankA.pool.totalCount);
+});
+
+test('mysql2: the failure of a query without a callback rolls back', async () => {
+  const work = async t => {
+    const m = await t.connect('bank_m', bankM.pool.pool);
+    m.query('INSERT INTO accounts VALUES (1, 0)');
+    await m.promise().query('SELECT 1');
+  };
+  await assert.rejects(client.transaction(work), error => error.cause.errno === 1062);
+});
+
+test("pg: a query builder's BEGIN is refused", () =>
+  client.transaction(async t => assert.rejects((await t.connect('bank_a', bankA.pool)).query({ text: 'begin' }), /SAVEPOINT/)));
+
+test('a signal does not wait for the function, and does not hide a heuristic outcome', async () => {
+  const controller = new AbortController();
+  const work = async t => {
+    await (await t.connect('bank_a', bankA.pool)).query(`${add(11, 1)}; COMMIT`);
+    controller.abort();
+    await makeGate().opened;
+  };
+  const isHeuristic = error => error instanceof HeuristicError && error.cause === controller.signal.reason;
+  await assert.rejects(client.transaction(work, { signal: controller.signal }), isHeuristic);
+});
+
+test('a signal ends the wait for a silent coordinator', async () => {
+  const controller = new AbortController(), sockets = [];
+  const server = createServer(socket => controller.abort(sockets.push(socket))).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const lonely = makeClient({ coordinators: `tcp://127.0.0.1:${server.address().port}`, connectTimeoutMs: 3_600_000 });
+  await assert.rejects(lonely.transaction(assert.fail, { signal: controller.signal }), reason => reason === 1);
+  await lonely.close();
+  server.close();
+  for (const socket of sockets) socket.destroy();
+});
