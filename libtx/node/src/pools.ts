@@ -24,7 +24,7 @@ type MysqlConnection<C> = MysqlMethods<C> & (C extends { promise(): infer P } ? 
 /** The part of the pool's own connections that a transaction offers. Its `release()` does nothing. */
 export type Connection<P extends Pool> = P extends { getConnection(): Promise<infer C> }
   ? MysqlMethods<C>
-  : P extends { getConnection(callback: (error: never, connection: infer C) => unknown): void }
+  : P extends { getConnection(callback: (error: unknown, connection: infer C) => unknown): void }
     ? MysqlConnection<C>
     : P extends { connect(): Promise<infer C>; connect(callback: never): void }
       ? Keep<C, 'query' | 'escapeIdentifier' | 'escapeLiteral' | 'release'>

@@ -1,7 +1,9 @@
 // The stage's databases: bank_a and bank_b on PostgreSQL, and bank_m on MariaDB.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { after } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { Client } from 'assent';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
@@ -58,6 +60,11 @@ export async function assertChange(banks, id, amounts, action) {
   const before = await read();
   await action();
   assert.deepEqual((await read()).map((balance, i) => balance - before[i]), amounts);
+}
+
+export async function txadmin(...words) {
+  const env = { ...process.env, ASSENT_IDENTITY: process.env.STAGE_OPERATOR_KEY };
+  return (await promisify(execFile)(`${process.env.ASSENT_BUILD}/txadmin`, words, { env })).stdout;
 }
 
 export async function until(condition) {

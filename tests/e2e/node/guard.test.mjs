@@ -1,7 +1,8 @@
 // Calls that are not awaited, come too late, or are cancelled.
 import assert from 'node:assert/strict';
 import { getEventListeners, once } from 'node:events';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HeuristicError, UsageError } from 'assent';
@@ -173,7 +174,11 @@ test('a signal ends the wait for a silent coordinator', async () => {
   await once(server, 'listening');
   const lonely = makeClient({ coordinators: `tcp://127.0.0.1:${server.address().port}`, connectTimeoutMs: 3_600_000 });
   await assert.rejects(lonely.transaction(assert.fail, { signal: controller.signal }), reason => reason === 1);
+  // close() waits for the attempt to open a session, so let that succeed.
+  const { hostname, port } = new URL(process.env.ASSENT_COORDINATORS);
+  const forward = socket => pipeline(socket, connect(Number(port), hostname), socket, () => {});
+  sockets.forEach(forward);
+  server.on('connection', forward);
   await lonely.close();
   server.close();
-  for (const socket of sockets) socket.destroy();
 });

@@ -1,19 +1,12 @@
 // Named locks.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
 import { test } from 'node:test';
-import { promisify } from 'node:util';
 import { DeadlockError, LockedError, LockLostError, RolledBackError, UsageError } from 'assent';
-import { add, assertChange, bankA, makeClient, makeGate, until } from './banks.mjs';
+import { add, assertChange, bankA, makeClient, makeGate, txadmin, until } from './banks.mjs';
 
 const client = makeClient({ transactionTimeoutMs: 3_600_000 });
-
-async function txadmin(...words) {
-  const env = { ...process.env, ASSENT_IDENTITY: process.env.STAGE_OPERATOR_KEY };
-  return (await promisify(execFile)(`${process.env.ASSENT_BUILD}/txadmin`, words, { env })).stdout;
-}
 
 test('a handle excludes others until its release', async () => {
   const lock = await client.lock('handle'), { signal } = lock;
@@ -94,9 +87,3 @@ test('close() ends waits, lets a transaction finish, and releases the locks', as
   assert.ok(lock.signal.aborted);
   await (await client.lock('closing')).release();
 });
-
-test('txadmin shows the name of a transaction', () =>
-  client.transaction(async t => {
-    await t.lock('named');
-    await until(async () => (await txadmin('locks', '--json')).includes('checkout 4711'));
-  }, { name: 'checkout 4711' }));

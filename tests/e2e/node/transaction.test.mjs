@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { AssentError, Client, DeadlockError, NotFoundError, RolledBackError, StatementError, UsageError } from 'assent';
-import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate, until } from './banks.mjs';
+import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate, txadmin, until } from './banks.mjs';
 
 const client = makeClient();
 
@@ -64,7 +64,7 @@ test('an error has its class and its cause', async () => {
   await assert.rejects(execute('nowhere', 'SELECT 1'), NotFoundError);
 });
 
-test('the victim of a deadlock gets DeadlockError, even through a wrapper', async () => {
+test('the victim of a deadlock gets DeadlockError, even through a wrapper, and txadmin shows its name', async () => {
   const gates = [makeGate(), makeGate()];
   const run = (i, first, second) =>
     client.transaction(async t => {
@@ -73,12 +73,13 @@ test('the victim of a deadlock gets DeadlockError, even through a wrapper', asyn
       await gates[1 - i].opened;
       const connection = await t.connect(second.resource, second.pool);
       await connection.query(add(2, 1)).catch(cause => Promise.reject(new Error('wrapped', { cause })));
-    });
+    }, { name: 'checkout 4711' });
   await assertChange([bankA, bankB], 2, [1, 1], async () => {
     const { reason } = (await Promise.allSettled([run(0, bankA, bankB), run(1, bankB, bankA)])).find(r => r.reason);
     assert.ok(reason instanceof DeadlockError && reason.retryable);
     assert.equal(reason.cause.cause.cause.code, '57014');
   });
+  await until(async () => (await txadmin('deadlocks', '--json')).includes('checkout 4711'));
 });
 
 test('remote statements take typed parameters', () =>

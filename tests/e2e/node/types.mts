@@ -1,0 +1,20 @@
+// The compiler checks this file: a transaction's connections have their drivers' types.
+import type { Client } from 'assent';
+import type * as callbacks from 'mysql2';
+import type * as promises from 'mysql2/promise';
+import type pg from 'pg';
+
+export function check(client: Client, a: pg.Pool, b: promises.Pool, c: callbacks.Pool, single: pg.Client): Promise<number> {
+  return client.transaction(async t => {
+    const onPg = await t.connect('a', a), promised = await t.connect('b', b), calling = await t.connect('c', c);
+    const { rows } = await onPg.query<{ n: number }>('SELECT 1 n');
+    const [header] = await promised.execute<promises.ResultSetHeader>('DO 1');
+    calling.query<callbacks.ResultSetHeader>('DO 1', (error, result) => error ?? result.affectedRows);
+    await calling.promise().query('DO 1');
+    // @ts-expect-error Only Assent ends a branch.
+    await promised.commit();
+    // @ts-expect-error A client is no pool.
+    await t.connect('d', single);
+    return rows[0].n + header.affectedRows;
+  });
+}
