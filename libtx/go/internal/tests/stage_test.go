@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v4/stdlib"
 	"github.com/lib/pq"
 
 	"assent"
+	"assent/internal/anypgx"
 )
 
 const (
@@ -142,7 +142,7 @@ func connect(name, resource string, isAdmin bool) driver.Connector {
 	}
 	switch name {
 	case "pgx":
-		return must(stdlib.GetDefaultDriver().(driver.DriverContext).OpenConnector(source))
+		return must(anypgx.GetDefaultDriver().(driver.DriverContext).OpenConnector(source))
 	case "pq":
 		return must(pq.NewConnector(source))
 	}
