@@ -9,18 +9,25 @@ import (
 	_ "github.com/lib/pq"
 
 	"assent"
+	"assent/internal/anypgx"
 )
 
 func init() {
 	const postgreSQL = "postgres://app@127.0.0.1:%s/bank?sslmode=disable"
-	drivers["pgx"] = openSQL("pgx", postgreSQL)
-	drivers["pq"] = openSQL("postgres", postgreSQL)
-	drivers["mysql"] = openSQL("mysql", "app@tcp(127.0.0.1:%s)/bank")
+	drivers["pgx"] = openSQL(anypgx.OpenDB, postgreSQL)
+	drivers["pq"] = openSQL(byName("postgres"), postgreSQL)
+	drivers["mysql"] = openSQL(byName("mysql"), "app@tcp(127.0.0.1:%s)/bank")
 }
 
-func openSQL(driver, format string) func(port string) (pool, error) {
+type opener func(source string) (*sql.DB, error)
+
+func byName(driver string) opener {
+	return func(source string) (*sql.DB, error) { return sql.Open(driver, source) }
+}
+
+func openSQL(open opener, format string) func(port string) (pool, error) {
 	return func(port string) (pool, error) {
-		db, err := sql.Open(driver, fmt.Sprintf(format, port))
+		db, err := open(fmt.Sprintf(format, port))
 		if err != nil {
 			return nil, err
 		}

@@ -1,9 +1,11 @@
 //go:build !pgx5
 
-// Package anypgx lets the same tests use pgx 4 or, with the tag pgx5, pgx 5. It registers database/sql's driver "pgx".
+// Package anypgx lets the same tests use pgx 4 or, with the tag pgx5, pgx 5.
 package anypgx
 
 import (
+	"database/sql"
+
 	"github.com/jackc/pgconn"
 	"github.com/jackc/pgx/v4"
 	"github.com/jackc/pgx/v4/pgxpool"
@@ -32,3 +34,5 @@ var (
 	GetDefaultDriver = stdlib.GetDefaultDriver
 	NewPool          = pgxpool.Connect
 )
+
+func OpenDB(source string) (*sql.DB, error) { return sql.Open("pgx", source) }

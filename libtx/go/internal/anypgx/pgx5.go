@@ -3,6 +3,9 @@
 package anypgx
 
 import (
+	"context"
+	"database/sql"
+
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -29,5 +32,25 @@ var (
 	CopyFromRows     = pgx.CopyFromRows
 	ErrNoRows        = pgx.ErrNoRows
 	GetDefaultDriver = stdlib.GetDefaultDriver
-	NewPool          = pgxpool.New
 )
+
+// NewPool turns off the ping of an idle connection. The pool would otherwise replace one that a scenario has cut, but
+// only on a slow machine.
+func NewPool(ctx context.Context, source string) (*Pool, error) {
+	config, err := pgxpool.ParseConfig(source)
+	if err != nil {
+		return nil, err
+	}
+	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+	return pgxpool.NewWithConfig(ctx, config)
+}
+
+// OpenDB does the same for database/sql.
+func OpenDB(source string) (*sql.DB, error) {
+	config, err := pgx.ParseConfig(source)
+	if err != nil {
+		return nil, err
+	}
+	never := func(context.Context, stdlib.ShouldPingParams) bool { return false }
+	return stdlib.OpenDB(*config, stdlib.OptionShouldPing(never)), nil
+}

@@ -1,0 +1,205 @@
+package tests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"assent"
+	"assent/assenttest"
+)
+
+func (s *scene) useFake() *assenttest.Fake {
+	fake := assenttest.New(s.T)
+	s.client = fake.Client
+	return fake
+}
+
+func TestFakeFailsCommitsAsPlanned(t *testing.T) {
+	withDrivers(t, func(t *testing.T, s scene) {
+		fake, commits := s.useFake(), 0
+		for _, c := range []struct {
+			failure     assenttest.Failure
+			code        error
+			isRetryable bool
+			outcome     assent.Outcome
+		}{
+			{assenttest.RolledBack, assent.ErrRolledBack, false, assent.Aborted},
+			{assenttest.Retryable, assent.ErrRolledBack, true, assent.Aborted},
+			{assenttest.Deadlock, assent.ErrDeadlock, true, assent.Aborted},
+			{assenttest.InDoubtAborted, assent.ErrInDoubt, false, assent.Aborted},
+			{assenttest.InDoubtCommitted, assent.ErrInDoubt, false, assent.Committed},
+		} {
+			fake.FailNextCommit(c.failure)
+			is(t, s.transfer(ctx, func(*assent.Tx, *assent.Conn) error { return errUser }), errUser) // is no commit
+			err := s.transfer(ctx, func(tx *assent.Tx, _ *assent.Conn) error {
+				equal(t, must(s.client.Outcome(ctx, tx.ID())), assent.Pending)
+				return second(tx.Exec(ctx, "jobs", "LPUSH", "mail", 4711))
+			})
+			is(t, err, c.code)
+			e := as[*assent.Error](t, err)
+			equal(t, e.Retryable, c.isRetryable)
+			equal(t, must(s.client.Outcome(ctx, e.TransactionID)), c.outcome)
+			if c.outcome == assent.Committed {
+				commits++
+			}
+			s.expectTransfers(commits)
+		}
+		is(t, s.transfer(ctx, nothing), nil)
+		s.expectTransfers(2)
+		equal(t, fmt.Sprint(fake.RedisCommands()), "[{jobs LPUSH [mail 4711]}]")
+		is(t, second(s.client.Outcome(ctx, "other")), assent.ErrNotFound)
+	})
+}
+
+func TestFakeAnswersLikeTheRealClient(t *testing.T) {
+	run := func(statements ...string) func(*assent.Tx, *assent.Conn) error {
+		return func(_ *assent.Tx, conn *assent.Conn) error {
+			for _, statement := range statements {
+				_, _ = conn.ExecContext(ctx, statement)
+			}
+			return nil
+		}
+	}
+	describe := func(err error) string {
+		if errors.Is(err, assent.ErrHeuristic) || errors.Is(err, assent.ErrHazard) {
+			return "needs a person"
+		}
+		if e := new(assent.Error); errors.As(err, &e) {
+			return fmt.Sprintln(int(e.Code), e.SQLState, e.Number, e.Retryable)
+		}
+		return fmt.Sprint(err)
+	}
+	withDrivers(t, func(t *testing.T, s scene) {
+		fake := s
+		fake.useFake()
+		cases := []func(*assent.Tx, *assent.Conn) error{
+			run(failing), run("COMMIT"), run("SAVEPOINT s", failing, "ROLLBACK TO SAVEPOINT s"), s.bank.failTemporarily,
+			func(tx *assent.Tx, _ *assent.Conn) error { return second(tx.Conn(ctx, "no name", s.bank.db)) },
+			func(tx *assent.Tx, _ *assent.Conn) error { return second(tx.Exec(ctx, s.bank.resource, "PING")) },
+			func(tx *assent.Tx, _ *assent.Conn) error { return second(tx.Export("no name")) },
+			func(tx *assent.Tx, _ *assent.Conn) error { return tx.Lock(ctx, "") },
+		}
+		if !s.bank.isMySQL() {
+			must(s.bank.db.Exec("CREATE TABLE late (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)"))
+			defer func() { must(s.bank.db.Exec("DROP TABLE late")) }()
+			cases = append(cases, run("INSERT INTO late VALUES (1), (1)"))
+		}
+		for i, work := range cases {
+			if got, want := fake.transfer(ctx, work), s.transfer(ctx, work); describe(got) != describe(want) {
+				t.Errorf("case %d: got %s(%v), want %s(%v)", i, describe(got), got, describe(want), want)
+			}
+		}
+	})
+}
+
+func TestFakeTakesPgxPool(t *testing.T) {
+	s := newPgxScene(t)
+	s.useFake()
+	is(t, s.transfer(func(pgxDBTX) error { return errUser }), errUser)
+	is(t, s.transfer(func(pgxDBTX) error { return nil }), nil)
+	s.expectTransfers(1)
+}
+
+type stateError string
+
+func (e stateError) Error() string    { return string(e) }
+func (e stateError) SQLState() string { return string(e) }
+
+// The binding knows the error of go-sql-driver by this name.
+type MySQLError struct{ Number uint16 }
+
+func (e MySQLError) Error() string { return fmt.Sprint(e.Number) }
+
+func TestFakeKnowsTheTemporaryErrors(t *testing.T) {
+	var causes []error
+	for number := uint16(1000); number < 4200; number++ {
+		causes = append(causes, MySQLError{number})
+	}
+	for _, class := range []string{"08", "23", "25", "40", "53", "55", "57", "58"} {
+		for _, group := range []string{"00", "P0", "10", "20", "30", "40"} {
+			for digit := 0; digit < 10; digit++ {
+				causes = append(causes, stateError(fmt.Sprint(class, group, digit)))
+			}
+		}
+	}
+	real, fake := newClient(t, assent.Options{}), assenttest.New(t).Client
+	for _, cause := range causes {
+		work := func(*assent.Tx) error { return cause }
+		if got, want := fake.Transact(ctx, work), real.Transact(ctx, work); (got == cause) != (want == cause) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+func TestFakeRefusesRemoteSQL(t *testing.T) {
+	is(t, assenttest.New(t).Client.Transact(ctx, func(tx *assent.Tx) error {
+		return second(tx.Exec(ctx, "bank_a", debit))
+	}), assent.ErrRefused)
+}
+
+func TestFakeLocks(t *testing.T) {
+	one, other := assenttest.New(t).Client, assenttest.New(t).Client
+	try := func(options ...assent.LockOption) error {
+		return other.Transact(ctx, func(tx *assent.Tx) error { return tx.Lock(ctx, "l", append(options, assent.MaxWait(0))...) })
+	}
+	first := must(one.Lock(ctx, "l", assent.Shared()))
+	is(t, try(assent.Shared()), nil)
+	is(t, try(), assent.ErrLocked)
+	short, cancel := context.WithCancel(ctx)
+	is(t, other.Transact(ctx, func(tx *assent.Tx) error { go cancel(); return tx.Lock(short, "l") }), context.Canceled)
+	is(t, one.Transact(ctx, func(tx *assent.Tx) error {
+		is(t, tx.RequireLock(ctx, first), nil)
+		is(t, first.Release(), nil)
+		is(t, try(), assent.ErrLocked)
+		return nil
+	}), nil)
+	next := must(other.Lock(ctx, "l"))
+	equal(t, next.Token() > first.Token(), true)
+	is(t, try(assent.Shared()), assent.ErrLocked)
+	is(t, next.Release(), nil)
+}
+
+func TestFakeEndsADeadlockOfLocks(t *testing.T) {
+	client := assenttest.New(t).Client
+	holds := map[string]chan bool{"x": make(chan bool), "y": make(chan bool)}
+	cross := func(mine, theirs string) <-chan error {
+		return inBackground(func() error {
+			return client.Transact(ctx, func(tx *assent.Tx) error {
+				is(t, tx.Lock(ctx, mine), nil)
+				close(holds[mine])
+				<-holds[theirs]
+				return tx.Lock(ctx, theirs)
+			})
+		})
+	}
+	a, b := cross("x", "y"), cross("y", "x")
+	winner, victim := <-a, <-b
+	if winner != nil {
+		winner, victim = victim, winner
+	}
+	is(t, winner, nil)
+	is(t, victim, assent.ErrDeadlock)
+}
+
+type watchedTest struct {
+	testing.TB
+	errors int
+}
+
+func (w *watchedTest) Error(...any) { w.errors++ }
+
+func TestFakeReportsAnUnusedFailure(t *testing.T) {
+	var w watchedTest
+	t.Run("user", func(t *testing.T) {
+		w.TB = t
+		assenttest.New(&w).FailNextCommit(assenttest.RolledBack)
+	})
+	equal(t, w.errors, 1)
+}
+
+func TestFakeBuildsWithoutCgo(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "0")
+	equal(t, runGo(t, "vet", "assent/assenttest"), "")
+}
