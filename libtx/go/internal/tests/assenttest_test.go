@@ -102,10 +102,10 @@ func TestFakeTakesPgxPool(t *testing.T) {
 	s.expectTransfers(1)
 }
 
-type stateError string
+type stateError struct{ code string }
 
-func (e stateError) Error() string    { return string(e) }
-func (e stateError) SQLState() string { return string(e) }
+func (e stateError) Error() string    { return e.code }
+func (e stateError) SQLState() string { return e.code }
 
 // The binding knows the error of go-sql-driver by this name.
 type MySQLError struct{ Number uint16 }
@@ -120,7 +120,7 @@ func TestFakeKnowsTheTemporaryErrors(t *testing.T) {
 	for _, class := range []string{"08", "23", "25", "40", "53", "55", "57", "58"} {
 		for _, group := range []string{"00", "P0", "10", "20", "30", "40"} {
 			for digit := 0; digit < 10; digit++ {
-				causes = append(causes, stateError(fmt.Sprint(class, group, digit)))
+				causes = append(causes, stateError{fmt.Sprint(class, group, digit)})
 			}
 		}
 	}
