@@ -97,15 +97,17 @@ napi_value addon_throw_no_memory(struct addon *a)
 
 void addon_call_back(struct addon *a, napi_ref function, napi_value (*make_argument)(void *data), void *data)
 {
-    napi_value callee = NULL, argument, ignored;
+    napi_value callee = NULL, argument, result;
     napi_handle_scope scope;
 
     if (napi_open_handle_scope(a->env, &scope) != napi_ok)
         return;
     argument = make_argument != NULL ? make_argument(data) : NULL;
     napi_get_reference_value(a->env, function, &callee);
-    if (napi_make_callback(a->env, NULL, callee, callee, argument != NULL, &argument, &ignored) != napi_ok)
-        napi_get_and_clear_last_exception(a->env, &ignored);
+    /* Node also runs the application's next ticks in this call, so an exception may be the application's. */
+    if (napi_make_callback(a->env, NULL, callee, callee, argument != NULL, &argument, &result) != napi_ok &&
+        napi_get_and_clear_last_exception(a->env, &result) == napi_ok)
+        napi_fatal_exception(a->env, result);
     napi_close_handle_scope(a->env, scope);
 }
 

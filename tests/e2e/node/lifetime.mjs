@@ -42,6 +42,17 @@ const programs = {
     while (countThreads() > busy - 5) await sleep(10, globalThis.gc());
   },
 
+  async throwing() {
+    const client = new Client();
+    process.on('uncaughtException', error => console.log(error.message));
+    for (const call of [() => client.transaction(t => t.lock('throwing')), () => client.lock('throwing'), () => client.close()]) {
+      await call();
+      process.nextTick(() => {
+        throw new Error('mine');
+      });
+    }
+  },
+
   async stuck() {
     const client = new Client(FOREVER), deposit = makeDirectDeposit();
     await client.lock('lifetime');

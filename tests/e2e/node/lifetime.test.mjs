@@ -31,6 +31,9 @@ test('a commit keeps the process alive, but an idle client and its lock do not',
 test('the garbage collector closes a forgotten client, but not a busy one', () =>
   assertChange([bankA, bankB], 30, [3, 3], () => run('collected')));
 
+test("the application's uncaught exceptions reach the process", async () =>
+  assert.equal((await run('throwing')).stdout, 'mine\n'.repeat(3)));
+
 test('a terminated worker rolls back, and frees its locks', async () => {
   const banks = [bankA, bankB, bankM], hasSleepers = async count => (await bankB.value(bankB.sleepers)) === count;
   await assertChange(banks, 30, [0, 0, 0], () => terminate('stuck', () => hasSleepers(1)).then(() => awaitRow(banks)));
