@@ -28,17 +28,13 @@ class Watched<T> extends Promise<T> {
   }
 }
 
-export interface Call {
+interface Call {
   readonly what: string;
   readonly link?: Link;
   /** Reports an error to the application. */
   readonly fail: (error: unknown) => void;
-  /** For a stream: the application has ended it, although the driver may still be busy. */
-  readonly isDropped?: () => boolean;
   error?: unknown;
 }
-
-type Callback = (error: unknown, ...results: unknown[]) => void;
 
 export class Guard {
   isOpen = true;
@@ -61,8 +57,16 @@ export class Guard {
     this.#veto ??= new RolledBackError(`rolled back, because ${why}`, cause === undefined ? undefined : { cause });
   }
 
-  /** Runs a call that returns a promise. */
-  promise<T>(what: string, link: Link | undefined, run: () => Promise<T>): Promise<T> {
+  /** Runs a method of a driver. A stream or an emitter would keep a way to the connection that no guard sees. */
+  query(what: string, link: Link, args: unknown[], run: () => Promise<unknown>): Promise<unknown> {
+    const { submit, callback } = Object(args[0]) as Record<string, unknown>;
+    if ([...args, submit, callback].some(argument => typeof argument === 'function')) {
+      throw new UsageError(`${what} returns a promise in a transaction, and takes no callback, cursor or stream. Await it`);
+    }
+    return this.track(what, link, run);
+  }
+
+  track<T>(what: string, link: Link | undefined, run: () => Promise<T>): Promise<T> {
     let resolve!: (value: T) => void, reject!: (error: unknown) => void;
     const promise = new Watched<T>((...settle) => ([resolve, reject] = settle));
     const fail = (error: unknown) => {
@@ -71,15 +75,16 @@ export class Guard {
       reject(error);
     };
     const call: Call = { what, link, fail };
-    const onError = (error: unknown) => this.end(call) && fail(this.#explain(call, error));
+    const onError = (error: unknown) => this.#end(call) && fail(this.#explain(call, error));
     this.#unawaited.add(call);
     promise.onAwait = () => this.#unawaited.delete(call);
     if (!this.isOpen) setImmediate(() => this.#warnIfUnawaited(call));
     try {
-      this.begin(call);
-      run().then(value => this.end(call) && resolve(value), onError);
+      this.checkOpen(what);
+      this.#running.add(call);
+      run().then(value => this.#end(call) && resolve(value), onError);
     } catch (error) {
-      this.end(call);
+      this.#end(call);
       fail(error);
     }
     return promise;
@@ -89,29 +94,8 @@ export class Guard {
     if (this.#unawaited.delete(call)) process.emitWarning(String(call.error), 'AssentWarning');
   }
 
-  /** Runs a call that takes a callback. */
-  callback<T>(what: string, link: Link, callback: Callback, run: (callback: Callback) => T): T | undefined {
-    const call: Call = { what, link, fail: error => process.nextTick(callback, error) };
-    try {
-      this.begin(call);
-    } catch (error) {
-      return void call.fail(error);
-    }
-    try {
-      return run((error, ...results) => this.end(call) && callback(error && this.#explain(call, error), ...results));
-    } catch (error) {
-      this.end(call);
-      throw error;
-    }
-  }
-
-  begin(call: Call): void {
-    this.checkOpen(call.what);
-    this.#running.add(call);
-  }
-
   /** Returns whether the application still waits for the result. */
-  end(call: Call): boolean {
+  #end(call: Call): boolean {
     const wasRunning = this.#running.delete(call);
     if (this.#running.size === 0) this.#onIdle?.();
     return wasRunning && this.isOpen;
@@ -132,10 +116,7 @@ export class Guard {
 
   /** Returns the reason why the transaction must not commit now, if there is one. */
   findVeto(): AssentError | undefined {
-    for (const call of this.#running) {
-      if (call.isDropped?.()) this.#running.delete(call);
-      else this.veto(`${call.what} was still running when the transaction's function returned. Await it`);
-    }
+    for (const call of this.#running) this.veto(`${call.what} was still running when the transaction's function returned. Await it`);
     for (const call of this.#unawaited) this.veto(`${call.what} was not awaited`, call.error);
     return this.#veto;
   }

@@ -1,5 +1,6 @@
 /** One session of a driver, with what Assent needs from it. */
 import type { Guard } from './guard';
+import { outsideRuns } from './retry';
 
 /** The kinds of `enum tx_reply_kind`. */
 export const LOST = 0, ERROR = 1, OK = 2;
@@ -24,7 +25,7 @@ export abstract class Link {
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
-  /** Returns the connection that the application gets. */
+  /** Returns the connection that the application gets. Its `release()` does nothing. */
   abstract wrap(guard: Guard): object;
   /** Whether the driver has given up on a statement that the server may still be running. */
   abstract isTimeout(error: unknown): boolean;
@@ -74,7 +75,7 @@ export abstract class Link {
   /** An exception of the application's listeners on the pool must not hide the transaction's outcome. */
   #callPool(call: () => void): void {
     try {
-      call();
+      outsideRuns(call);
     } catch (error) {
       process.emitWarning(`cannot return a connection to its pool: ${String(error)}`, 'AssentWarning');
     }

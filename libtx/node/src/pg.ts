@@ -1,10 +1,8 @@
 /** node-postgres. */
 import { connect } from 'node:net';
 import { UsageError } from './errors';
-import type { Call, Guard } from './guard';
+import type { Guard } from './guard';
 import { CANCEL_TIMEOUT_MS, ERROR, Link, LOST, OK, type Reply } from './link';
-
-type Method = (...args: unknown[]) => unknown;
 
 interface ServerMessage {
   message: string;
@@ -17,26 +15,24 @@ interface PgClient {
   port: number;
   processID: number;
   secretKey: number;
-  query: Method;
+  connection: { prependListener(event: 'readyForQuery', listener: (message: { status: string }) => void): void };
+  query(...args: unknown[]): unknown;
   escapeIdentifier(text: string): string;
   escapeLiteral(text: string): string;
   release(destroy?: boolean): void;
   on(event: 'error' | 'notice', listener: (message: ServerMessage) => void): void;
 }
 
-/** A cursor or a stream: pg calls these methods as the server answers. */
-interface Submittable extends Record<'handleCommandComplete' | 'handleError' | 'handleReadyForQuery', Method> {
-  destroyed?: boolean;
-}
-
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
 const BEGIN = /^\s*(begin|start\s+transaction)\b/i;
+const END = /^\s*(commit|end|abort|prepare\s+transaction|rollback(?!\s+((work|transaction)\s+)?to\b))\b/i;
 
 class PgLink extends Link {
   readonly dialect = 'postgresql';
   readonly backend: number;
   #hasWarned = false;
+  #isInTransaction = false;
 
   constructor(readonly client: PgClient) {
     super();
@@ -45,10 +41,29 @@ class PgLink extends Link {
     client.on('error', () => (this.isBroken = true));
     // The severity is translated. Lesser notices have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
+    client.connection.prependListener('readyForQuery', ({ status }) => (this.#isInTransaction = status !== 'I'));
   }
 
   wrap(guard: Guard): object {
-    return new PgConnection(guard, this);
+    return {
+      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#query(guard, args)),
+      escapeIdentifier: (text: string) => this.client.escapeIdentifier(text),
+      escapeLiteral: (text: string) => this.client.escapeLiteral(text),
+      release() {},
+    };
+  }
+
+  /** Stops the usual ways out of the branch. libtx detects the others, but only after the damage. */
+  #query(guard: Guard, args: unknown[]): Promise<unknown> {
+    const text = typeof args[0] === 'string' ? args[0] : ((args[0] as { text?: string } | undefined)?.text ?? '');
+    if (BEGIN.test(text)) throw new UsageError('query(): the connection is in a transaction already. Use SAVEPOINT instead of BEGIN');
+    if (END.test(text)) {
+      const error = new UsageError('query(): only Assent ends the transaction. Return from its function to commit, or throw to roll back');
+      guard.veto('a query has tried to end it', error);
+      throw error;
+    }
+    if (!this.#isInTransaction) throw new UsageError('query(): the connection has ended its transaction, so this would commit alone');
+    return this.client.query(...args) as Promise<unknown>;
   }
 
   isTimeout(error: unknown): boolean {
@@ -86,56 +101,6 @@ class PgLink extends Link {
   protected giveBack(): void {
     this.client.release();
   }
-}
-
-class PgConnection {
-  readonly #guard: Guard;
-  readonly #link: PgLink;
-
-  constructor(guard: Guard, link: PgLink) {
-    this.#guard = guard;
-    this.#link = link;
-  }
-
-  query(query: string | { text?: string; submit?: unknown; callback?: unknown }, ...rest: unknown[]): unknown {
-    const config = typeof query === 'string' ? undefined : query;
-    if (typeof config?.submit === 'function') return this.#submit(config as Submittable, rest);
-    const send = (...args: unknown[]) => {
-      // A query builder's own transaction would go on to commit this branch alone.
-      if (BEGIN.test(config?.text ?? (query as string))) {
-        throw new UsageError('query(): the connection is in a transaction already. Use SAVEPOINT instead of BEGIN');
-      }
-      return this.#link.client.query(query, ...args);
-    };
-    const callback = rest.find(argument => typeof argument === 'function') ?? config?.callback;
-    if (!callback) return this.#guard.promise('query()', this.#link, () => send(rest[0]) as Promise<unknown>);
-    const values = rest[0] === callback ? undefined : rest[0];
-    return this.#guard.callback('query()', this.#link, callback as Method, done => send(values, done));
-  }
-
-  #submit(stream: Submittable, rest: unknown[]): unknown {
-    const call: Call = { what: 'a cursor or stream', link: this.#link, fail: () => {}, isDropped: () => !!stream.destroyed };
-    this.#guard.begin(call);
-    for (const name of ['handleCommandComplete', 'handleError', 'handleReadyForQuery'] as const) {
-      const handle = stream[name];
-      stream[name] = (...args) => {
-        this.#guard.end(call);
-        return handle.apply(stream, args);
-      };
-    }
-    return this.#link.client.query(stream, ...rest);
-  }
-
-  escapeIdentifier(text: string): string {
-    return this.#link.client.escapeIdentifier(text);
-  }
-
-  escapeLiteral(text: string): string {
-    return this.#link.client.escapeLiteral(text);
-  }
-
-  /** Does nothing: the end of the transaction releases the connection. */
-  release(): void {}
 }
 
 const links = new WeakMap<PgClient, PgLink>();

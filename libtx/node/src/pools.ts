@@ -19,13 +19,12 @@ export type Pool = PgPool | MysqlPool;
 
 type Keep<C, Names> = Pick<C, Extract<keyof C, Names>>;
 type MysqlMethods<C> = Keep<C, 'query' | 'execute' | 'escape' | 'escapeId' | 'format' | 'threadId' | 'release'>;
-type MysqlConnection<C> = MysqlMethods<C> & (C extends { promise(): infer P } ? { promise(): MysqlMethods<P> } : unknown);
 
-/** The part of the pool's own connections that a transaction offers. Its `release()` does nothing. */
+/** The part of the pool's own connections that a transaction offers. Its queries return promises, and `release()` does nothing. */
 export type Connection<P extends Pool> = P extends { getConnection(): Promise<infer C> }
   ? MysqlMethods<C>
   : P extends { getConnection(callback: (error: unknown, connection: infer C) => unknown): void }
-    ? MysqlConnection<C>
+    ? MysqlMethods<C extends { promise(): infer Promised } ? Promised : never>
     : P extends { connect(): Promise<infer C>; connect(callback: never): void }
       ? Keep<C, 'query' | 'escapeIdentifier' | 'escapeLiteral' | 'release'>
       : never;

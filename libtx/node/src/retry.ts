@@ -48,6 +48,11 @@ export async function traceTransaction<T>(transact: () => Promise<T>): Promise<T
   }
 }
 
+/** For calls that may open a pool's connection. Its callbacks would belong to the current run for as long as it lives. */
+export function outsideRuns<T>(call: () => T): T {
+  return scopes.run(NO_SCOPE, call);
+}
+
 /** Whether the error says that some work is or may be committed, as that of a nested transaction can. */
 export function isFinal(error: unknown): boolean {
   return error instanceof InDoubtError || error instanceof HeuristicError || error instanceof HazardError;

@@ -5,7 +5,7 @@ import { Guard } from './guard';
 import type { Link } from './link';
 import { Lock } from './lock';
 import { type Connection, type Pool, takeLink } from './pools';
-import { isFinal } from './retry';
+import { isFinal, outsideRuns } from './retry';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
@@ -46,7 +46,7 @@ export class Transaction {
 
   /** Takes a connection from the pool, as the branch on `resource`. A second call returns the same connection. */
   connect<P extends Pool>(resource: string, pool: P): Promise<Connection<P>> {
-    return this.#guard.promise('t.connect()', undefined, () => {
+    return this.#guard.track('t.connect()', undefined, () => {
       let branch = this.#branches.get(checkText('the resource', resource));
       if (!branch) {
         branch = { pool, connection: this.#takeTurn(() => this.#enlist(resource, pool)) };
@@ -60,7 +60,7 @@ export class Transaction {
   async #enlist(resource: string, pool: Pool): Promise<object> {
     let link;
     try {
-      link = await takeLink(pool);
+      link = await outsideRuns(() => takeLink(pool));
       if (!this.#guard.isOpen) link.release();
     } catch (error) {
       this.#branches.delete(resource);
@@ -80,7 +80,7 @@ export class Transaction {
 
   /** Has the resource's agent execute a statement, or a command of Redis. */
   execute<Row = Result['rows'][0]>(resource: string, text: string, parameters: readonly Parameter[] = []): Promise<Result<Row>> {
-    return this.#guard.promise('t.execute()', undefined, () => {
+    return this.#guard.track('t.execute()', undefined, () => {
       checkText('the resource', resource);
       checkText('the statement', text);
       const values = encodeValues(parameters);
@@ -112,7 +112,7 @@ export class Transaction {
 
   /** Forbids the commit if a lock's arguments are refused. libtx does so for the errors that it sees. */
   #protect(what: string, run: () => Promise<void>): Promise<void> {
-    return this.#guard.promise(what, undefined, async () => {
+    return this.#guard.track(what, undefined, async () => {
       try {
         await run();
       } catch (error) {
@@ -169,7 +169,8 @@ export class Transaction {
   async #rollBack(error: unknown, isAborted: boolean): Promise<unknown> {
     const deadlock = isAborted || error instanceof DeadlockError ? undefined : this.#backend.findDeadlock();
     this.#backend.interrupt();
-    await this.#guard.close(isAborted ? error : new RolledBackError('cancelled, because the transaction is rolled back'));
+    const cancelled = new RolledBackError('cancelled, because the transaction is rolled back', { cause: error });
+    await this.#guard.close(isAborted ? error : cancelled);
     await this.#operation?.catch(() => {});
     try {
       await this.#backend.rollback();

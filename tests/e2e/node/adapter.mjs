@@ -56,8 +56,9 @@ const commands = {
   },
 
   async sql(resource, ...words) {
-    const sql = words.join(' '); // The guard refuses BEGIN, but libtx must cope with one too.
-    await (sql === 'BEGIN' ? sendRaw(banks.get(resource), sql) : connections.get(resource).query(sql)).catch(failWith(TX_ESTATEMENT));
+    const sql = words.join(' '); // The guard refuses these, but libtx must cope with them too.
+    const isRefused = /^(BEGIN|COMMIT.*|ROLLBACK)$/.test(sql);
+    await (isRefused ? sendRaw(banks.get(resource), sql) : connections.get(resource).query(sql)).catch(failWith(TX_ESTATEMENT));
   },
 
   id: () => t.id,

@@ -6,18 +6,15 @@ import { pipeline } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HeuristicError, UsageError } from 'assent';
-import QueryStream from 'pg-query-stream';
+import pg from 'pg';
 import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate, until } from './banks.mjs';
 
 const client = makeClient({ transactionTimeoutMs: 3_600_000 });
-const MANY_ROWS = { pg: 'SELECT generate_series(1, 30000)', mysql2: 'SELECT a.id, b.id, REPEAT("x", 200) FROM accounts a, accounts b' };
 
 for (const bank of [bankA, bankM]) {
   const { resource, driver } = bank;
   const pool = bank.makePool({}, 1);
   const awaitSleepers = count => until(async () => (await bank.value(bank.sleepers)) === count);
-  const openStream = (connection, sql) =>
-    driver === 'pg' ? connection.query(new QueryStream(sql)) : connection.connection.query(sql).stream();
 
   /** Deposits 1 in this bank and in bank_b, and then does `work`. */
   function deposit(work, options) {
@@ -76,10 +73,7 @@ for (const bank of [bankA, bankM]) {
     const [old, oldT] = await deposit((...both) => both);
     await assertChange([bank], 10, [1], () =>
       deposit(async () => {
-        const withCallback = old.connection ?? old;
         await assert.rejects(old.query(add(10, 5)), UsageError);
-        assert.ok((await new Promise(resolve => withCallback.query(add(10, 5), resolve))) instanceof UsageError);
-        assert.throws(() => openStream(old, 'SELECT 1'), UsageError);
         await assert.rejects(oldT.connect(resource, pool), UsageError);
         await assert.rejects(oldT.execute(resource, 'SELECT 1'), UsageError);
         assert.throws(() => oldT.export('stock'), UsageError);
@@ -93,17 +87,14 @@ for (const bank of [bankA, bankM]) {
     assert.match((await warned)[0].message, /the transaction is over/);
   });
 
-  test(`${driver}: a stream commits if it was read or ended, but not if it is open`, async () => {
-    await assertChange([bank], 10, [2], async () => {
-      await deposit(async connection => assert.equal((await openStream(connection, 'SELECT id FROM accounts').toArray()).length, 100));
-      await deposit(async connection => {
-        for await (const row of openStream(connection, MANY_ROWS[driver])) return row;
-      });
-    });
-    await assertRollsBack({ message: /still running/ }, async connection => {
-      await once(openStream(connection, MANY_ROWS[driver]).on('error', () => {}), 'readable');
-    });
-  });
+  test(`${driver}: callbacks and streams are refused`, () =>
+    assertChange([bank], 10, [1], () =>
+      deposit(connection => {
+        const sql = add(10, 5), callback = assert.fail;
+        for (const args of [[sql, callback], [sql, [], callback], [{ text: sql, sql, callback }], [new pg.Query(sql)]]) {
+          assert.throws(() => connection.query(...args), /returns a promise/);
+        }
+      })));
 
   test(`${driver}: a signal cancels a running query`, async () => {
     const controller = new AbortController(), reason = new Error('enough');
@@ -145,17 +136,25 @@ test('unawaited calls on the transaction roll back', async () => {
   await until(() => bankA.pool.idleCount === bankA.pool.totalCount);
 });
 
-test('mysql2: the failure of a query without a callback rolls back', async () => {
-  const work = async t => {
-    const m = await t.connect('bank_m', bankM.pool.pool);
-    m.query('INSERT INTO accounts VALUES (1, 0)');
-    await m.promise().query('SELECT 1');
-  };
-  await assert.rejects(client.transaction(work), error => error.cause.errno === 1062);
-});
-
 test("pg: a query builder's BEGIN is refused", () =>
   client.transaction(async t => assert.rejects((await t.connect('bank_a', bankA.pool)).query({ text: 'begin' }), /SAVEPOINT/)));
+
+test('pg: a statement that would end the branch is refused, and nothing commits', async () => {
+  const run = sql =>
+    client.transaction(async t => {
+      const a = await t.connect('bank_a', bankA.pool);
+      await a.query(`${add(11, 1)}; SAVEPOINT s`);
+      await a.query(sql).catch(() => {});
+      await a.query(add(11, 1));
+    });
+  await assertChange([bankA], 11, [0], async () => {
+    for (const sql of ['COMMIT', ' end;', 'ROLLBACK', 'rollback work', 'ABORT', "PREPARE TRANSACTION 'x'"]) {
+      await assert.rejects(run(sql), { name: 'RolledBackError', retryable: false });
+    }
+    await assert.rejects(run('SELECT 1; ROLLBACK'), /has ended its transaction/);
+  });
+  for (const sql of ['ROLLBACK TO s', 'rollback  work\n to savepoint s']) await assertChange([bankA], 11, [2], () => run(sql));
+});
 
 test('a signal does not wait for the function, and does not hide a heuristic outcome', async () => {
   const controller = new AbortController();

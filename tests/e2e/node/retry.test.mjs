@@ -69,7 +69,7 @@ test('a run that has committed is not repeated', () =>
   assertChange([bankA], ID, [1], () => assertRuns(1, () => transact(bankA, add(ID, 1)).then(conflict), { code: '40001' })));
 
 test('a run that has caught a heuristic outcome is not repeated', () =>
-  assertRuns(1, () => assert.rejects(transact(bankA, add(ID, 1), 'COMMIT'), HeuristicError).then(conflict), { code: '40001' }));
+  assertRuns(1, () => assert.rejects(transact(bankA, `${add(ID, 1)}; COMMIT`), HeuristicError).then(conflict), { code: '40001' }));
 
 test('a run with an open transaction is not repeated', async () => {
   const gate = makeGate();
@@ -91,6 +91,12 @@ test('leftover work of a replaced run cannot commit', () =>
     gate.open();
     await assert.rejects(leftover, UsageError);
   }));
+
+test('a connection that a replaced run has opened can begin transactions from its callbacks', async () => {
+  const bank = { ...bankA, pool: bankA.makePool({}, 1) };
+  await assertRuns(2, run => transact(bank, run < 2 ? CONFLICT.pg : 'SELECT 1'));
+  await new Promise(resolve => bank.pool.query('SELECT 1', () => resolve(transact(bank))));
+});
 
 test('inside an open transaction the function runs once', () => client.transaction(() => assertRuns(1, conflict, { code: '40001' })));
 

@@ -50,7 +50,7 @@ test('a lost connection rolls back, and is retryable', async () => {
 
 test('COMMIT as text has the same effect as with the real client', async () => {
   await assertMoved(0, () => assert.rejects(deposit(({ m }) => m.query('COMMIT')), { errno: 1399 }));
-  await assertChange(banks, ID, [0, 1], () => assert.rejects(deposit(({ a }) => a.query('COMMIT')), HeuristicError));
+  await assertChange(banks, ID, [0, 1], () => assert.rejects(deposit(({ a }) => a.query('SELECT 1; COMMIT')), HeuristicError));
 });
 
 test('a commit that fails after another one is heuristic', () =>

@@ -27,14 +27,7 @@ test('a transfer commits, and its outcome can be looked up', async () => {
   await assert.rejects(client.outcome('nonsense'), UsageError);
 });
 
-test("mysql2's callback pool gives a connection with callbacks", () =>
-  assertChange([bankM], 1, [3], () =>
-    client.transaction(async t => {
-      const m = await t.connect('bank_m', bankM.pool.pool);
-      const result = await new Promise((resolve, reject) => m.execute(add(1, '?'), [1], (e, r) => (e ? reject(e) : resolve(r))));
-      assert.equal(result.affectedRows, 1);
-      await m.promise().query(add(1, 2));
-    })));
+test("mysql2's callback pool works too", () => assertTransfer(bankA.pool, bankM.pool.pool));
 
 test('an exception rolls back, and is passed on', () =>
   assertChange([bankA, bankM], 1, [0, 0], async () => {

@@ -9,8 +9,7 @@ export function check(client: Client, a: pg.Pool, b: promises.Pool, c: callbacks
     const onPg = await t.connect('a', a), promised = await t.connect('b', b), calling = await t.connect('c', c);
     const { rows } = await onPg.query<{ n: number }>('SELECT 1 n');
     const [header] = await promised.execute<promises.ResultSetHeader>('DO 1');
-    calling.query<callbacks.ResultSetHeader>('DO 1', (error, result) => error ?? result.affectedRows);
-    await calling.promise().query('DO 1');
+    await calling.query<promises.ResultSetHeader>('DO 1').then(([result]) => result.affectedRows);
     // @ts-expect-error Only Assent ends a branch.
     await promised.commit();
     // @ts-expect-error A client is no pool.
