@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "libtx/shared/net/keys.h"
+#include "libtx/txn/remote.h"
 #include "tests/lib/kit.h"
+#include "tests/lib/step_kit.h"
 
 enum { NODES = 3, STRANGER_MS = 500 /* enough for the agent to start while its coordinator is stopped */ };
 
@@ -27,6 +29,7 @@ static tx_client *open_client(const char *coordinators)
 {
     struct tx_client_options options = {.coordinators = coordinators,
                                         .application_name = "quiet",
+                                        .commit_timeout_ms = 60000,
                                         .session_timeout_ms = 60000,
                                         .transaction_timeout_ms = 60000};
     struct tx_error e;
@@ -63,7 +66,6 @@ static void rotate_agent(void)
     assert_int_equal(rename(old, aside), 0);
     world_identity_make(kit.world, "agent", text);
     kit_assert_admin(&kit, WORLD_ARGS("key", "add", "agent", "agent", text, "*"), 0, "agent");
-    assert_int_equal(world_process_stop(kit.agent[0]), 0);
 }
 
 /* The application knows only the agent's old key. When it asks for the new one, the coordinator still has the
@@ -79,6 +81,7 @@ static void test_an_agent_has_a_new_key(void **state)
     assert_int_equal(w.rc, TX_OK);
     kit_commit(w.txn, TXN_COMPLETED);
     rotate_agent();
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
     w.txn = kit_begin(client);
     world_process_signal(kit.node[1], SIGSTOP);
     world_process_start(kit.agent[0], NULL);
@@ -89,6 +92,67 @@ static void test_an_agent_has_a_new_key(void **state)
     if (w.rc != TX_OK)
         fail_msg("txn_exec: %s", w.error.msg);
     kit_commit(w.txn, TXN_COMPLETED);
+    tx_client_close(client);
+}
+
+static void step_once(txn *t)
+{
+    struct tx_request r;
+
+    if (txn_step(t, &r) != TX_WAIT)
+        fail_msg("the operation is over: %d %s", r.result.code, r.result.msg);
+    step_serve(t, &r);
+}
+
+/* Starts a one-phase commit whose agent commits, crashes, and comes back with another key. Returns while the
+ * client waits for that key, because the coordinator is stopped. */
+static txn *commit_until_key_is_asked(tx_client *client)
+{
+    struct work w = {NULL, TX_OK, {0}};
+
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_process_start_ready(kit.agent[0], "ASSENT_CRASH=agent.committed=kill");
+    kit_await_agents(&kit);
+    rotate_agent();
+    w.txn = kit_begin(client);
+    execute(&w);
+    assert_int_equal(w.rc, TX_OK);
+    assert_int_equal(txn_start_commit(w.txn, TXN_COMPLETED, NULL), TX_OK);
+    while (world_process_running(kit.agent[0]))
+        step_once(w.txn);
+    world_process_start_ready(kit.agent[0], NULL);
+    kit_await_agents(&kit);
+    world_process_signal(kit.node[1], SIGSTOP);
+    while (!world_process_stopped(kit.node[1]))
+        world_sleep_ms(1);
+    while (!rpc_is_open(&remote_link_of(w.txn->branches[0])->question.rpc))
+        step_once(w.txn);
+    return w.txn;
+}
+
+static void test_a_commit_needs_the_new_key(void **state)
+{
+    tx_client *client = open_client(world_node_address(kit.world, 1));
+    txn *t = commit_until_key_is_asked(client);
+    struct tx_error e;
+
+    (void)state;
+    world_process_signal(kit.node[1], SIGCONT);
+    if (step_run(t, &e) != TX_OK)
+        fail_msg("commit: %s", e.msg);
+    txn_free(t);
+    tx_client_close(client);
+}
+
+/* The answer arrives after the transaction is gone. */
+static void test_a_commit_is_freed_while_it_asks_for_the_key(void **state)
+{
+    tx_client *client = open_client(world_node_address(kit.world, 1));
+
+    (void)state;
+    txn_free(commit_until_key_is_asked(client));
+    world_process_signal(kit.node[1], SIGCONT);
+    kit_transfer(&kit, client);
     tx_client_close(client);
 }
 
@@ -157,6 +221,8 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_agent_has_a_new_key),
+        cmocka_unit_test(test_a_commit_needs_the_new_key),
+        cmocka_unit_test(test_a_commit_is_freed_while_it_asks_for_the_key),
         cmocka_unit_test(test_a_group_that_grows),
         cmocka_unit_test(test_dead_addresses),
         cmocka_unit_test(test_spare_keys),
