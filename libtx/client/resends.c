@@ -41,18 +41,13 @@ void resends_close(struct resends *all)
     pthread_mutex_destroy(&all->mutex);
 }
 
-static bool resend_is_answered(const struct resend *r)
-{
-    return rpc_due_ms(&r->rpc) == UINT64_MAX;
-}
-
 /* Removes the oldest requests as long as they are answered or the limits are exceeded. */
 static void resends_trim(struct resends *all)
 {
     struct resend *r;
 
     while ((r = TAILQ_FIRST(&all->requests)) != NULL &&
-           (all->n > RESENDS_LIMIT || all->bytes > RESENDS_BYTES || resend_is_answered(r)))
+           (all->n > RESENDS_LIMIT || all->bytes > RESENDS_BYTES || rpc_is_over(&r->rpc)))
         resend_remove(all, r);
 }
 
@@ -155,7 +150,7 @@ static uint64_t resends_newest(struct resends *all, bool only_undos, uint64_t la
     pthread_mutex_lock(&all->mutex);
     TAILQ_FOREACH(r, &all->requests, link)
     {
-        if (r->number <= last && (r->is_undo || !only_undos) && !resend_is_answered(r))
+        if (r->number <= last && (r->is_undo || !only_undos) && !rpc_is_over(&r->rpc))
             newest = r->number;
     }
     pthread_mutex_unlock(&all->mutex);

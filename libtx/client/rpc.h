@@ -187,6 +187,12 @@ static inline bool rpc_is_open(const struct rpc *c)
     return c->rpcs != NULL;
 }
 
+/* Like rpc_step(), but sends nothing and ignores the deadline. */
+static inline bool rpc_is_over(const struct rpc *c)
+{
+    return rpc_due_ms(c) == UINT64_MAX;
+}
+
 /* Like rpc_due_ms(), but returns 0 if the RPC is over, because its result is waiting to be taken. */
 uint64_t rpc_next_ms(const struct rpc *c);
 

@@ -382,7 +382,7 @@ static void exec_resume(struct execution *x)
     functions[x->need](x);
 }
 
-/* Returns true when the statement is answered or has failed. */
+/* Returns true if the statement is answered or has failed. */
 static bool exec_is_over(const struct execution *x)
 {
     return x->rc != TX_OK || x->reply != NULL;
@@ -415,12 +415,29 @@ static void exec_take_result(struct execution *x, bool late)
         exec_move_if_unsent(x);
 }
 
+/* Ends a victim's statement. After an interrupt, an answer that has arrived still counts, because it shows what
+ * the statement did to the branch. In a deadlock the answer may only report that the statement was cancelled.
+ */
+static void exec_stop(struct execution *x)
+{
+    struct txn *t = x->branch->txn;
+    const struct wire_message *reply;
+
+    if (open_txns_is_interrupted(&t->listed) && rpc_is_open(&x->rpc) && rpc_is_over(&x->rpc) &&
+        rpc_result(&x->rpc, &reply, NULL) == TX_OK && !reply->rows.is_declined) {
+        x->reply = reply;
+        exec_answered(x);
+    } else {
+        x->rc = txn_check(t, &x->error);
+    }
+}
+
 static void exec_step(struct execution *x)
 {
     if (exec_is_over(x))
         return;
     if (open_txns_victim(&x->branch->txn->listed) != NULL) {
-        x->rc = txn_check(x->branch->txn, &x->error);
+        exec_stop(x);
     } else if (x->need != NEED_NOTHING) {
         exec_resume(x);
     } else if (x->again_ms != 0) {
@@ -566,7 +583,7 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 
 /* The state machine */
 
-void remote_exec_drop_rows(const struct remote_exec *r)
+static void exec_drop_rows(const struct remote_exec *r)
 {
     for (size_t i = 0; i < r->n; i++) {
         if (r->statements[i].rows == NULL)
@@ -635,8 +652,10 @@ static void exec_finish(struct remote_exec *r)
 {
     open_txns_end_wait(&r->txn->listed);
     r->rc = exec_result(r->executions, r->n, &r->error);
+    if (r->rc == TX_OK && open_txns_is_interrupted(&r->txn->listed))
+        r->rc = txn_check(r->txn, &r->error);
     if (r->rc != TX_OK)
-        remote_exec_drop_rows(r);
+        exec_drop_rows(r);
     for (size_t i = 0; i < r->n; i++)
         exec_end(&r->executions[i]);
     exec_leave_running(r);

@@ -42,7 +42,5 @@ void remote_exec_start(struct remote_exec *r, struct waiter *w, uint64_t thread)
 bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms);
 /* Call it once, at the end. Returns what txn_exec_all_typed() does. */
 int remote_exec_result(struct remote_exec *r, struct tx_error *out);
-/* Takes back the rows that the statements have got. */
-void remote_exec_drop_rows(const struct remote_exec *r);
 
 #endif

@@ -32,10 +32,8 @@ static bool work_advance_exec(struct txn *t, uint64_t *until_ms)
     if (!remote_exec_step(&s->exec, until_ms))
         return false;
     (void)remote_exec_result(&s->exec, &s->result);
-    if (s->is_interrupted) {
-        remote_exec_drop_rows(&s->exec);
+    if (s->is_interrupted)
         steps_end_interrupted(t);
-    }
     return true;
 }
 

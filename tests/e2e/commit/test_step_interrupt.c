@@ -241,16 +241,17 @@ static void test_interrupted_statement_lets_go(void **state)
 static void test_interrupt_after_the_statement(void **state)
 {
     txn_rows *rows = NULL;
-    const struct txn_typed_statement read = {"bank_b", "SELECT 1", 0, NULL, &rows};
+    const struct txn_typed_statement read = {"bank_b", "SELECT pg_advisory_xact_lock(1)", 0, NULL, &rows};
     struct tx_request r;
     txn *t = begin(0);
 
     (void)state;
-    freeze_coordinator();
+    assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
+    kit_exec(conns[1].pg, "SELECT pg_advisory_lock(1)");
     assert_int_equal(txn_start_exec(t, &read, 1, 0, &e), TX_OK);
     assert_int_equal(txn_step(t, &r), TX_WAIT);
-    world_process_signal(kit.coordinator, SIGCONT);
-    step_serve(t, &r);
+    kit_exec(conns[1].pg, "SELECT pg_advisory_unlock(1)");
+    assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, KIT_SETTLE_MS), 1);
     interrupt(t);
     assert_null(rows);
     assert_error(commit(t), TX_EROLLBACK, "interrupted");

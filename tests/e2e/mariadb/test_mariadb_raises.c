@@ -1,5 +1,6 @@
 /* test_mariadb_raises: MariaDB branches of a driver with TX_RAISES_ERRORS, and the causes of MariaDB's errors.
  * TX_MYSQL must fit both servers. The server rolls back a whole transaction whose wait for a lock times out. */
+#include <poll.h>
 #include <signal.h>
 
 #include "libtx/txn/txn.h"
@@ -301,6 +302,13 @@ static void test_cause_of_a_remote_statement(void **state)
     }
 }
 
+static void freeze_agent(void)
+{
+    world_process_signal(kit.agent[1], SIGSTOP);
+    while (!world_process_stopped(kit.agent[1]))
+        world_sleep_ms(1);
+}
+
 /* A procedure could end its branch, and the frozen agent cannot confirm the rollback. */
 static void test_interrupt_does_not_hide_a_hazard(void **state)
 {
@@ -320,9 +328,7 @@ static void test_interrupt_does_not_hide_a_hazard(void **state)
         assert_int_equal(txn_step(t, &(struct tx_request){0}), TX_WAIT);
         world_sleep_ms(10);
     }
-    world_process_signal(kit.agent[1], SIGSTOP);
-    while (!world_process_stopped(kit.agent[1]))
-        world_sleep_ms(1);
+    freeze_agent();
     txn_interrupt(t);
     (void)step_run(t, &e);
     world_process_signal(kit.agent[1], SIGCONT);
@@ -331,6 +337,29 @@ static void test_interrupt_does_not_hide_a_hazard(void **state)
     assert_cause(0, 0);
     mysql_close(root);
     assert_ends(t, TX_EHAZARD, 0);
+}
+
+/* The answer shows that the branch is intact. It has arrived, but no step has taken it yet. */
+static void test_interrupt_after_the_answer_is_no_hazard(void **state)
+{
+    txn_rows *rows = NULL;
+    const struct txn_typed_statement call = {"bank_b", "CALL hide_error()", 0, NULL, &rows};
+    txn *t = kit_begin(client);
+
+    (void)state;
+    assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
+    freeze_agent();
+    assert_int_equal(txn_start_exec(t, &call, 1, 0, &e), TX_OK);
+    assert_int_equal(txn_step(t, &(struct tx_request){0}), TX_WAIT);
+    world_process_signal(kit.agent[1], SIGCONT);
+    assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, KIT_SETTLE_MS), 1);
+    freeze_agent();
+    txn_interrupt(t);
+    (void)step_run(t, &e);
+    world_process_signal(kit.agent[1], SIGCONT);
+    assert_int_equal(e.code, TX_EROLLBACK);
+    assert_null(rows);
+    assert_ends(t, TX_EROLLBACK, 0);
 }
 
 #define RAISES_TEST(f) cmocka_unit_test_setup_teardown(f, open_raises, close_raises)
@@ -348,6 +377,7 @@ int main(int argc, char **argv)
         RAISES_TEST(test_cause_of_a_lost_connection),
         RAISES_TEST(test_cause_of_a_remote_statement),
         RAISES_TEST(test_interrupt_does_not_hide_a_hazard),
+        RAISES_TEST(test_interrupt_after_the_answer_is_no_hazard),
         RAISES_TEST(test_no_retry_after_a_heuristic_outcome),
         RAISES_TEST(test_failed_bulk_load_never_commits),
     };
