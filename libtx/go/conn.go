@@ -14,7 +14,7 @@ import (
 // close the rows of one query before the next statement.
 type Conn struct {
 	link *sqlLink
-	gate seam.Gate
+	gate *gate
 
 	mu     sync.Mutex
 	isOver bool
@@ -26,7 +26,7 @@ type Conn struct {
 //
 // If db limits its connections, take them from the pools in the same order everywhere.
 func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, error) {
-	link, err := seam.Enlist(ctx, t, resource, db, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
+	link, err := seam.Enlist(ctx, t, resource, db, func(ctx context.Context, g seam.Gate) (seam.Link, error) {
 		if db == nil {
 			return nil, invalid("%s: the *sql.DB is nil", resource)
 		}
@@ -34,7 +34,7 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 		if err != nil {
 			return nil, err
 		}
-		link.handle = &Conn{link: link, gate: gate}
+		link.handle = &Conn{link: link, gate: g.(*gate)}
 		return link, nil
 	})
 	if err != nil {

@@ -70,8 +70,18 @@ func (e *Error) Is(target error) bool {
 	return target == e.Code || target == ErrRolledBack && e.Code == ErrDeadlock
 }
 
-// Unwrap returns the cause.
-func (e *Error) Unwrap() error { return e.Err }
+// Unwrap returns the cause, unless something may be committed. Programs take an error such as context.Canceled or
+// driver.ErrBadConn to mean that the work was not done.
+func (e *Error) Unwrap() error {
+	if mayBeCommitted(e.Code) {
+		return nil
+	}
+	return e.Err
+}
+
+func mayBeCommitted(err error) bool {
+	return errors.Is(err, ErrInDoubt) || errors.Is(err, ErrHeuristic) || errors.Is(err, ErrHazard)
+}
 
 func invalid(format string, args ...any) *Error {
 	return &Error{Code: ErrInvalid, Message: fmt.Sprintf(format, args...)}
@@ -84,19 +94,8 @@ func withCause(err, cause error) error {
 		return err
 	}
 	wrapper := *e
-	wrapper.Err = overruled{cause}
+	wrapper.Err = cause
 	return &wrapper
-}
-
-// overruled hides the codes in an error. A transaction that ends with ErrHeuristic must not also match the
-// ErrRolledBack of an earlier statement.
-type overruled struct{ error }
-
-func (o overruled) As(target any) bool { return errors.As(o.error, target) }
-
-func (o overruled) Is(target error) bool {
-	_, isCode := target.(Code)
-	return !isCode && errors.Is(o.error, target)
 }
 
 // interrupted is the error of a driver that does not mention the context that has stopped it.

@@ -10,10 +10,11 @@ import (
 
 // A gate implements seam.Gate for a connection, or for the transaction's own calls.
 type gate struct {
-	tx       *Tx
-	resource string
-	turn     chan struct{} // full while a goroutine is inside
-	stream   *stream       // the open result; needs the turn
+	tx          *Tx
+	resource    string
+	turn        chan struct{} // full while a goroutine is inside
+	stream      *stream       // the open result; needs the turn
+	hasPanicked bool          // a call has not returned; needs the turn
 
 	mu       sync.Mutex
 	calls    int                // inside, or waiting for the turn
@@ -44,6 +45,8 @@ func (g *gate) count(n int) bool {
 	return !g.isSealed
 }
 
+var errPanicked = errors.New("a call on the transaction has panicked")
+
 // pass runs call in its turn.
 func (g *gate) pass(ctx context.Context, call func() error) error {
 	defer g.count(-1)
@@ -60,7 +63,16 @@ func (g *gate) pass(ctx context.Context, call func() error) error {
 	if !g.count(0) {
 		return errOver()
 	}
-	return g.tx.noteError(ctx, g.resource, call())
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			g.hasPanicked = true
+			g.tx.forbidCommit(g.resource, errPanicked)
+		}
+	}()
+	err := call()
+	hasReturned = true
+	return g.tx.noteError(ctx, g.resource, err)
 }
 
 func (g *gate) Do(ctx context.Context, call func(context.Context) error) error {

@@ -120,7 +120,7 @@ func newLibtxClient(o Options) (seam.Backend, error) {
 		C.tx_client_close(handle)
 		return nil, &Error{Code: ErrIO, Message: "cannot create an epoll descriptor", Err: err}
 	}
-	return &libtxClient{handle: handle, poller: poller}, nil
+	return &libtxClient{handle: handle, poller: poller, sessions: sessionCache{byKey: map[any]session{}}}, nil
 }
 
 func (c *libtxClient) Close() {

@@ -33,12 +33,6 @@ type answer struct {
 	reply seam.Reply
 }
 
-func newPeer(resource string, s session, link seam.Link) *peer {
-	p := &peer{resource: resource, session: s, link: link}
-	p.ctx, p.cancel = context.WithCancel(context.Background())
-	return p
-}
-
 // close does not wait, because a driver may be stuck on a dead network.
 func (p *peer) close() {
 	if p.isClosed {
@@ -153,9 +147,6 @@ func (t *libtxTxn) reply(a answer) {
 			sqlstate: texts.option(found.sqlstate), number: C.uint(found.number)}
 	} else {
 		reply.text = texts.bytes(a.reply.Err.Error())
-	}
-	if a.reply.HasWarned {
-		reply.warned = 1
 	}
 	if a.peer.isBusy = false; a.peer.err == nil {
 		a.peer.err = a.reply.Err

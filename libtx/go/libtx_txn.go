@@ -70,17 +70,16 @@ func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) 
 		facts, err := link.Describe(ctx)
 		if err != nil {
 			link.Release(true)
-			if ctx.Err() != nil {
-				err = interrupted{err, ctx.Err()}
-			}
-			return explainConnect(t.client, resource, err)
+			return explainConnect(ctx, t.client, resource, err)
 		}
 		if s, err = newSession(link.Key(), facts); err != nil {
 			link.Release(false)
 			return err
 		}
 	}
-	t.peers = append(t.peers, newPeer(resource, s, link))
+	p := &peer{resource: resource, session: s, link: link}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	t.peers = append(t.peers, p)
 	var a arena
 	name := a.text(resource)
 	return t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, 0, e) })

@@ -160,6 +160,12 @@ func (l *sqlLink) Tidy() error {
 }
 
 func (l *sqlLink) Release(mustClose bool) {
+	if l.handle.gate.hasPanicked { // A panic in a driver.Valuer can leave the sql.Conn locked, and its Close never returns.
+		go func() {
+			_ = l.conn.Raw(func(raw any) error { _ = raw.(driver.Conn).Close(); return driver.ErrBadConn })
+		}()
+		return
+	}
 	if mustClose || l.isSoiled {
 		_ = l.conn.Raw(func(any) error { return driver.ErrBadConn })
 	}

@@ -96,7 +96,7 @@ func (r *retryRun) watch(transact func() error) error {
 			"wait for it inside the function of Retry")
 	}
 	err := transact()
-	if err != nil && !errors.Is(err, ErrInDoubt) && !errors.Is(err, ErrHeuristic) && !errors.Is(err, ErrHazard) {
+	if err != nil && !mayBeCommitted(err) {
 		r.count(-1)
 		r.noteFailure(err)
 	}

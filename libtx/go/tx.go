@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"assent/internal/seam"
 )
 
-// MariaDB and MySQL refuse COMMIT and ROLLBACK in a branch with this error. No work is missing after it.
+// MariaDB and MySQL refuse COMMIT, ROLLBACK and statements that imply a commit with this error. The branch goes on.
 const numberRefusedInBranch = 1399
 
 // A TxOption is an option of Client.Transact.
@@ -27,7 +28,8 @@ func NoWait() TxOption {
 // A Tx is a transaction. It is valid only inside the function that Client.Transact calls.
 //
 // An error of a Tx or its connections forbids the commit, so it cannot be overlooked. The exceptions are ErrLocked,
-// and an error of PostgreSQL that the program undoes with ROLLBACK TO SAVEPOINT.
+// an error of PostgreSQL that the program undoes with ROLLBACK TO SAVEPOINT, error 1399 of MariaDB and MySQL, and
+// errors that database/sql raises without calling a driver.
 type Tx struct {
 	client   *Client
 	ctx      context.Context
@@ -132,12 +134,12 @@ func (t *Tx) end(workErr error) error {
 
 const sqlstateInFailedTransaction = "25P02"
 
+// commit adds the statement's error that explains a failed transaction. Whether a retry is safe stays as libtx says.
 func (t *Tx) commit(refusal failure) error {
 	err := t.txn.End(true, t.waits)
 	var e *Error
-	if refusal.err != nil && errors.As(err, &e) && e.Code == ErrRolledBack && e.Resource == refusal.resource &&
-		e.SQLState == sqlstateInFailedTransaction {
-		return t.explainRollback(refusal)
+	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == sqlstateInFailedTransaction {
+		return withCause(err, refusal.err)
 	}
 	return err
 }
@@ -219,7 +221,7 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 		}
 		g := newGate(t, resource)
 		if link, err = open(ctx, g); err != nil {
-			return explainConnect(t.client.backend, resource, err)
+			return explainConnect(ctx, t.client.backend, resource, err)
 		}
 		if err := t.txn.Enlist(ctx, resource, link); err != nil {
 			return err
@@ -230,10 +232,17 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 	return link, err
 }
 
-func explainConnect(backend seam.Backend, resource string, err error) error {
+func explainConnect(ctx context.Context, backend seam.Backend, resource string, err error) error {
 	var own *Error
 	if errors.As(err, &own) {
 		return err
+	}
+	reason := ctx.Err()
+	if deadline, ok := ctx.Deadline(); ok && reason == nil && !time.Now().Before(deadline) {
+		reason = context.DeadlineExceeded // The socket's copy of the deadline can fire first.
+	}
+	if reason != nil && !errors.Is(err, reason) {
+		err = interrupted{err, reason}
 	}
 	found, isServers := findServerError(err)
 	return &Error{Code: ErrIO, Message: resource + ": cannot get a connection", Resource: resource, Err: err,

@@ -53,15 +53,13 @@ const (
 type Session struct {
 	Kind           Kind
 	HasScriptValue bool
-	HasWarnings    bool
 	Backend        uint64
 }
 
 // A Reply answers Link.Run. Err is the driver's error, unchanged.
 type Reply struct {
-	Value     sql.NullString // the first value of the first row
-	HasWarned bool
-	Err       error
+	Value sql.NullString // the first value of the first row
+	Err   error
 }
 
 // A Link is a connection that a transaction has taken from a pool. Its methods are called one at a time.

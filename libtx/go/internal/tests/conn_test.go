@@ -275,7 +275,7 @@ func TestClosedConnectionsAreForgotten(t *testing.T) {
 	for i := 0; i < 300; i++ {
 		is(t, client.Transact(ctx, func(tx *assent.Tx) error { return second(tx.Conn(ctx, "bank_a", db)) }), nil)
 	}
-	until(t, "the oldest are collected", func() bool {
+	until(t, "some are collected", func() bool {
 		runtime.GC()
 		return r.collected.Load() >= 40
 	})

@@ -2,9 +2,13 @@ package tests
 
 import (
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
 	"os"
+	"path"
 	"runtime"
 	"strings"
 	"testing"
@@ -54,6 +58,24 @@ func TestPanicAndGoexitRollBack(t *testing.T) {
 		}
 		s.expectTransfers(0)
 	}
+}
+
+type faultyValuer struct{}
+
+func (faultyValuer) Value() (driver.Value, error) { panic(errUser) }
+
+// Such a panic leaves the sql.Conn locked, so its Close would never return.
+func TestPanicInsideDatabaseSQL(t *testing.T) {
+	withDrivers(t, func(t *testing.T, s scene) {
+		s.bank.db = sql.OpenDB(connect(path.Base(t.Name()), s.bank.resource, false))
+		defer s.bank.db.Close()
+		is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+			defer func() { equal(t, recover() == errUser, true) }()
+			return second(conn.QueryContext(ctx, s.bank.choose("SELECT $1::text", "SELECT ?"), faultyValuer{}))
+		}), assent.ErrRolledBack)
+		is(t, s.transfer(ctx, nothing), nil)
+		s.expectTransfers(1)
+	})
 }
 
 func TestOverlookedErrorForbidsCommit(t *testing.T) {
@@ -107,8 +129,9 @@ func TestTemporaryErrorIsRetryable(t *testing.T) {
 			})
 			is(t, err, assent.ErrRolledBack, cause)
 			e := as[*assent.Error](t, err)
+			want := map[bool]string{false: "true bank_a 400010", true: "false bank_a 25P020"}[isOverlooked]
 			equal(t, fmt.Sprint(e.Retryable, " ", e.Resource, " ", e.SQLState, e.Number),
-				s.bank.choose("true bank_a 400010", "true bank_m 1213"))
+				s.bank.choose(want, "true bank_m 1213"))
 		}
 	})
 }
@@ -137,8 +160,38 @@ func TestHeuristicOutcomeOverrulesEarlierErrors(t *testing.T) {
 		must(conn.ExecContext(ctx, "COMMIT"))
 		return &assent.Error{Code: assent.ErrDeadlock, Retryable: true, Err: errUser}
 	})
-	is(t, err, assent.ErrHeuristic, errUser)
+	is(t, err, assent.ErrHeuristic)
+	is(t, as[*assent.Error](t, err).Err, errUser)
 	equal(t, errors.Is(err, assent.ErrRolledBack) || as[*assent.Error](t, err).Retryable, false)
+}
+
+// Programs take a context's error, or a driver's, to mean that nothing has happened.
+func TestPossibleCommitMatchesNoCause(t *testing.T) {
+	s := newScene(t, "pq")
+	ctx, cancel := context.WithCancel(ctx)
+	err := s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+		defer cancel()
+		return second(conn.ExecContext(ctx, "COMMIT"))
+	})
+	is(t, err, assent.ErrHeuristic)
+	equal(t, errors.Is(err, context.Canceled), false)
+	for _, code := range []assent.Code{assent.ErrInDoubt, assent.ErrHazard} {
+		equal(t, errors.Is(&assent.Error{Code: code, Err: driver.ErrBadConn}, driver.ErrBadConn), false)
+	}
+}
+
+// After the program's own ROLLBACK, its statements commit by themselves.
+func TestNoRetryOfCommitThatLibtxRefuses(t *testing.T) {
+	s, runs := newScene(t, "pgx"), 0
+	is(t, assent.Retry(ctx, func(ctx context.Context) error {
+		return s.client.Transact(ctx, func(tx *assent.Tx) error {
+			runs++
+			_, _ = s.other.conn(tx).ExecContext(ctx, "DO $$BEGIN RAISE serialization_failure; END$$")
+			must(s.bank.conn(tx).ExecContext(ctx, "ROLLBACK"))
+			return second(s.bank.conn(tx).ExecContext(ctx, debit))
+		})
+	}), assent.ErrRolledBack)
+	equal(t, runs, 1)
 }
 
 func TestDeadlockVictim(t *testing.T) {
@@ -232,6 +285,26 @@ func TestContextEndsWaitForSessionAndPool(t *testing.T) {
 		defer cancel()
 		return second(tx.Conn(short, s.bank.resource, s.bank.db))
 	}), context.DeadlineExceeded)
+}
+
+// A stalledConnector reports the end of its context as a socket does.
+type stalledConnector struct{ driver.Connector }
+
+func (stalledConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	<-ctx.Done()
+	return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
+}
+
+func TestContextEndsDial(t *testing.T) {
+	db := sql.OpenDB(stalledConnector{})
+	defer db.Close()
+	err := newClient(t, assent.Options{}).Transact(ctx, func(tx *assent.Tx) error {
+		short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		defer cancel()
+		return second(tx.Conn(short, "bank_a", db))
+	})
+	is(t, err, context.DeadlineExceeded)
+	equal(t, as[*assent.Error](t, err).Retryable, false)
 }
 
 // On a slow machine the time can run out before the decision, so the outcome may also be unknown or a rollback.
