@@ -1,6 +1,6 @@
 import { unlessAborted } from './abort';
 import type { Backend, Outcome } from './backend';
-import { UsageError } from './errors';
+import { AssentError, UsageError } from './errors';
 import { Lock } from './lock';
 import { traceTransaction } from './retry';
 import { Transaction, type TransactionOptions } from './transaction';
@@ -10,6 +10,16 @@ const TRANSACTION_OPTIONS = ['name', 'signal', 'wait'];
 
 /** The garbage collector must not close a client that holds a lock. */
 const heldLocks = new Map<Lock, BaseClient>();
+
+/** libtx's errors arise in the event loop. This appends the functions that await the failed call to their stack. */
+function addCallers(error: unknown): unknown {
+  if (error instanceof AssentError) {
+    const here = { stack: '' };
+    Error.captureStackTrace(here, addCallers);
+    Reflect.set(error, 'stack', error.stack + String(here.stack).replace(/^.*/, ''));
+  }
+  return error;
+}
 
 /** The methods of `Client`, and of the client for tests. */
 export class BaseClient {
@@ -53,7 +63,7 @@ export class BaseClient {
       return await unlessAborted(unlessAborted(taken, wait.signal, discard), options.signal, discard);
     } catch (error) {
       wait.abort(error);
-      throw error;
+      throw addCallers(error);
     }
   }
 
@@ -80,6 +90,8 @@ export class BaseClient {
     this.#callCount++;
     try {
       return await call();
+    } catch (error) {
+      throw addCallers(error);
     } finally {
       if (--this.#callCount === 0) this.#onIdle?.();
     }
