@@ -1,4 +1,5 @@
 /** One session of a driver, with what Assent needs from it. */
+import { UsageError } from './errors';
 import type { Guard } from './guard';
 import { outsideRuns } from './retry';
 
@@ -15,6 +16,23 @@ export interface Reply {
 }
 
 export const CANCEL_TIMEOUT_MS = 5000;
+
+export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
+export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
+
+/** Returns a prototype that refuses each method of a driver's connection. The type of `t.connect()` promises them all. */
+export function refuseMethods(connection: object): object {
+  const refusals: Record<string, () => never> = {};
+  for (let owner = connection; owner !== Object.prototype && owner; owner = Object.getPrototypeOf(owner) as object) {
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      if (typeof value !== 'function' || name in refusals || name.startsWith('_')) continue;
+      refusals[name] = () => {
+        throw new UsageError(`${name}() is not available in a transaction. Use query(), or a connection that you take from the pool`);
+      };
+    }
+  }
+  return refusals;
+}
 
 export abstract class Link {
   abstract readonly dialect: 'postgresql' | 'mysql';

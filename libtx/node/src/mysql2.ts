@@ -1,7 +1,8 @@
 /** mysql2, for MariaDB and MySQL. */
 import type { EventEmitter } from 'node:events';
+import { UsageError } from './errors';
 import type { Guard } from './guard';
-import { CANCEL_TIMEOUT_MS, ERROR, Link, LOST, OK, type Reply } from './link';
+import { CANCEL_TIMEOUT_MS, ERROR, HOW_TO_END, HOW_TO_NEST, Link, LOST, OK, refuseMethods, type Reply } from './link';
 
 type Method = (...args: unknown[]) => unknown;
 
@@ -40,27 +41,45 @@ function sendPlain(connection: Connection, sql: string, done: (error: MysqlError
   }
 }
 
+const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
+
+/** Forbids the commit, because a helper may ignore the error and assume that its work is undone. */
+function refuseEnd(guard: Guard, what: string): Promise<never> {
+  return guard.track(what, undefined, () => {
+    const error = new UsageError(`${what}: ${HOW_TO_END}`);
+    guard.veto(`${what} has tried to end it`, error);
+    throw error;
+  });
+}
+
 class MysqlLink extends Link {
   readonly dialect = 'mysql';
   readonly backend: number;
   readonly #promised: ReturnType<Connection['promise']>;
+  readonly #refusals: object;
 
   constructor(readonly connection: Connection) {
     super();
     this.backend = connection.threadId;
     this.#promised = connection.promise();
+    this.#refusals = refuseMethods(this.#promised);
     connection.on('error', () => (this.isBroken = true));
   }
 
   wrap(guard: Guard): object {
     return {
+      __proto__: this.#refusals,
       query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#promised.query(...args)),
       execute: (...args: unknown[]) => guard.query('execute()', this, args, () => this.#promised.execute(...args)),
       escape: (...args: unknown[]) => this.connection.escape(...args),
       escapeId: (...args: unknown[]) => this.connection.escapeId(...args),
       format: (...args: unknown[]) => this.connection.format(...args),
       threadId: this.backend,
+      beginTransaction: () => guard.track('beginTransaction()', undefined, refuseBegin),
+      commit: () => refuseEnd(guard, 'commit()'),
+      rollback: () => refuseEnd(guard, 'rollback()'),
       release() {},
+      async [Symbol.asyncDispose]() {},
     };
   }
 

@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { UsageError } from './errors';
 import type { Guard } from './guard';
-import { CANCEL_TIMEOUT_MS, ERROR, Link, LOST, OK, type Reply } from './link';
+import { CANCEL_TIMEOUT_MS, ERROR, HOW_TO_END, HOW_TO_NEST, Link, LOST, OK, refuseMethods, type Reply } from './link';
 
 interface ServerMessage {
   message: string;
@@ -31,12 +31,14 @@ const END = /^\s*(commit|end|abort|prepare\s+transaction|rollback(?!\s+((work|tr
 class PgLink extends Link {
   readonly dialect = 'postgresql';
   readonly backend: number;
+  readonly #refusals: object;
   #hasWarned = false;
   #isInTransaction = false;
 
   constructor(readonly client: PgClient) {
     super();
     this.backend = client.processID;
+    this.#refusals = refuseMethods(client);
     // The pool does not listen while a client is checked out, so a lost connection would end the process.
     client.on('error', () => (this.isBroken = true));
     // The severity is translated. Lesser notices have codes of class 00.
@@ -46,6 +48,7 @@ class PgLink extends Link {
 
   wrap(guard: Guard): object {
     return {
+      __proto__: this.#refusals,
       query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#query(guard, args)),
       escapeIdentifier: (text: string) => this.client.escapeIdentifier(text),
       escapeLiteral: (text: string) => this.client.escapeLiteral(text),
@@ -56,9 +59,9 @@ class PgLink extends Link {
   /** Stops the usual ways out of the branch. libtx detects the others, but only after the damage. */
   #query(guard: Guard, args: unknown[]): Promise<unknown> {
     const text = typeof args[0] === 'string' ? args[0] : ((args[0] as { text?: string } | undefined)?.text ?? '');
-    if (BEGIN.test(text)) throw new UsageError('query(): the connection is in a transaction already. Use SAVEPOINT instead of BEGIN');
+    if (BEGIN.test(text)) throw new UsageError(`query(): ${HOW_TO_NEST}`);
     if (END.test(text)) {
-      const error = new UsageError('query(): only Assent ends the transaction. Return from its function to commit, or throw to roll back');
+      const error = new UsageError(`query(): ${HOW_TO_END}`);
       guard.veto('a query has tried to end it', error);
       throw error;
     }

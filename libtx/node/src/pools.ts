@@ -17,16 +17,16 @@ export interface MysqlPool {
 
 export type Pool = PgPool | MysqlPool;
 
-type Keep<C, Names> = Pick<C, Extract<keyof C, Names>>;
-type MysqlMethods<C> = Keep<C, 'query' | 'execute' | 'escape' | 'escapeId' | 'format' | 'threadId' | 'release'>;
-
-/** The part of the pool's own connections that a transaction offers. Its queries return promises, and `release()` does nothing. */
+/**
+ * The type of the pool's own connections, which query builders and helpers ask for. Queries return promises, `release()`
+ * does nothing, and the methods that neither query nor escape fail with `UsageError`.
+ */
 export type Connection<P extends Pool> = P extends { getConnection(): Promise<infer C> }
-  ? MysqlMethods<C>
+  ? C
   : P extends { getConnection(callback: (error: unknown, connection: infer C) => unknown): void }
-    ? MysqlMethods<C extends { promise(): infer Promised } ? Promised : never>
+    ? (C extends { promise(): infer Promised } ? Promised : never)
     : P extends { connect(): Promise<infer C>; connect(callback: never): void }
-      ? Keep<C, 'query' | 'escapeIdentifier' | 'escapeLiteral' | 'release'>
+      ? C
       : never;
 
 export function takeLink(pool: Pool): Promise<Link> {

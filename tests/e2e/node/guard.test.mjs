@@ -96,6 +96,14 @@ for (const bank of [bankA, bankM]) {
         }
       })));
 
+  test(`${driver}: the driver's other methods are refused`, () =>
+    assertChange([bank], 10, [1], () =>
+      deposit(connection => {
+        for (const name of ['end', 'connect', 'on', ...(bank === bankM ? ['destroy', 'changeUser', 'prepare'] : ['setTypeParser'])]) {
+          assert.throws(() => connection[name](), { name: 'UsageError', message: new RegExp(`^${name}\\(\\).*Use query`) });
+        }
+      })));
+
   test(`${driver}: a signal cancels a running query`, async () => {
     const controller = new AbortController(), reason = new Error('enough');
     const work = connection => Promise.all([connection.query(bank.sleep), awaitSleepers(1).then(() => controller.abort(reason))]);
@@ -129,12 +137,46 @@ for (const bank of [bankA, bankM]) {
   });
 }
 
-test('unawaited calls on the transaction roll back', async () => {
-  for (const call of [t => t.connect('bank_a', bankA.pool), t => t.execute('bank_a', add(10, 1)), t => t.lock('guard')]) {
-    await assert.rejects(client.transaction(t => void call(t)), { name: 'RolledBackError' });
+test('unawaited calls on the transaction roll back, and leave no unhandled rejection', async () => {
+  const unhandled = [], note = error => unhandled.push(error);
+  process.on('unhandledRejection', note);
+  const calls = [
+    t => t.connect('bank_a', bankA.pool),
+    t => t.execute('bank_a', add(10, 1)),
+    t => t.execute('jobs', 'LPUSH', ['guard', 'x']),
+    t => t.lock('guard'),
+  ];
+  for (const call of calls) {
+    for (const work of [t => void call(t), async t => void (await t.connect('bank_b', bankB.pool), call(t))]) {
+      await assert.rejects(client.transaction(work), { name: 'RolledBackError' });
+    }
   }
   await until(() => bankA.pool.idleCount === bankA.pool.totalCount);
+  await nextTurn();
+  process.off('unhandledRejection', note);
+  assert.deepEqual(unhandled, []);
 });
+
+test('mysql2: beginTransaction() is refused, and commit() and rollback() also forbid the commit', async () => {
+  const run = (method, message) =>
+    client.transaction(async t => {
+      const m = await t.connect('bank_m', bankM.pool);
+      await m.query(add(11, 1));
+      await assert.rejects(m[method](), { name: 'UsageError', message });
+    });
+  await assertChange([bankM], 11, [1], () => run('beginTransaction', /Use SAVEPOINT/));
+  for (const method of ['commit', 'rollback']) {
+    await assertChange([bankM], 11, [0], () => assert.rejects(run(method, /throw to roll back/), { name: 'RolledBackError' }));
+  }
+});
+
+test('mysql2: `await using` leaves the connection in its transaction', () =>
+  assertChange([bankM], 11, [1], () =>
+    client.transaction(async t => {
+      const m = await t.connect('bank_m', bankM.pool);
+      await m[Symbol.asyncDispose]();
+      await m.query(add(11, 1));
+    })));
 
 test("pg: a query builder's BEGIN is refused", () =>
   client.transaction(async t => assert.rejects((await t.connect('bank_a', bankA.pool)).query({ text: 'begin' }), /SAVEPOINT/)));

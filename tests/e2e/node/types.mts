@@ -1,8 +1,12 @@
 // The compiler checks this file: a transaction's connections have their drivers' types.
 import type { Client } from 'assent';
+import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
+import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres';
 import type * as callbacks from 'mysql2';
 import type * as promises from 'mysql2/promise';
 import type pg from 'pg';
+
+declare function help(a: pg.PoolClient, ...others: promises.PoolConnection[]): Promise<void>;
 
 export function check(client: Client, a: pg.Pool, b: promises.Pool, c: callbacks.Pool, single: pg.Client): Promise<number> {
   return client.transaction(async t => {
@@ -10,8 +14,12 @@ export function check(client: Client, a: pg.Pool, b: promises.Pool, c: callbacks
     const { rows } = await onPg.query<{ n: number }>('SELECT 1 n');
     const [header] = await promised.execute<promises.ResultSetHeader>('DO 1');
     await calling.query<promises.ResultSetHeader>('DO 1').then(([result]) => result.affectedRows);
-    // @ts-expect-error Only Assent ends a branch.
-    await promised.commit();
+    await help(onPg, promised, calling);
+    await drizzlePg(await t.connect('a', a)).execute('SELECT 1');
+    await drizzleMysql(await t.connect('b', b)).execute('DO 1');
+    await drizzleMysql(await t.connect('c', c)).execute('DO 1');
+    // @ts-expect-error Each connection has the type of its own driver.
+    await help(promised, onPg);
     // @ts-expect-error A client is no pool.
     await t.connect('d', single);
     return rows[0].n + header.affectedRows;
