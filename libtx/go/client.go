@@ -72,6 +72,9 @@ func (c *Client) Close() error {
 func (c *Client) acquire() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.backend == nil {
+		return invalid("the client is not initialized; make it with NewClient")
+	}
 	if c.isClosed {
 		return invalid("the client is closed")
 	}

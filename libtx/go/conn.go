@@ -27,9 +27,6 @@ type Conn struct {
 // If db limits its connections, take them from the pools in the same order everywhere.
 func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, error) {
 	link, err := seam.Enlist(ctx, t, resource, db, func(ctx context.Context, g seam.Gate) (seam.Link, error) {
-		if db == nil {
-			return nil, invalid("%s: the *sql.DB is nil", resource)
-		}
 		link, err := openSQLLink(ctx, db)
 		if err != nil {
 			return nil, err

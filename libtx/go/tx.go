@@ -3,6 +3,7 @@ package assent
 import (
 	"context"
 	"errors"
+	"reflect"
 	"sync"
 	"time"
 
@@ -211,6 +212,9 @@ func init() {
 
 func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLink) (link seam.Link, err error) {
 	err = t.gate.Do(ctx, func(ctx context.Context) error {
+		if reflect.ValueOf(pool).IsNil() {
+			return invalid("%s: the pool is nil", resource)
+		}
 		for _, b := range t.branches {
 			if b.resource == resource && b.pool != pool {
 				return invalid("%s: the transaction already has a connection from another pool", resource)

@@ -14,7 +14,7 @@ var (
 
 	// Enlist begins the branch of an *assent.Tx on a resource, and returns the link that open has returned. A
 	// second call with the same resource and pool returns the first link. open must take the connection from
-	// the pool itself, and pass all of the application's calls through the gate.
+	// the pool itself, and pass all of the application's calls through the gate. pool is a pointer.
 	Enlist func(ctx context.Context, tx any, resource string, pool any,
 		open func(context.Context, Gate) (Link, error)) (Link, error)
 )

@@ -90,3 +90,10 @@ func TestWaitingTransactionsOccupyNoThreads(t *testing.T) {
 		is(t, <-result, nil)
 	}
 }
+
+func TestZeroClientIsRefused(t *testing.T) {
+	var client assent.Client
+	is(t, client.Transact(ctx, func(*assent.Tx) error { return nil }), assent.ErrInvalid)
+	is(t, second(client.Lock(ctx, "a")), assent.ErrInvalid)
+	is(t, client.Close(), nil)
+}

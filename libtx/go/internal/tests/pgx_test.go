@@ -188,3 +188,11 @@ func TestPgxIsNoDependencyOfTheCore(t *testing.T) {
 	equal(t, strings.Contains(dependencies, "assent/internal/pgxlink"), true)
 	equal(t, strings.Contains(dependencies, "github.com"), false)
 }
+
+func TestPgxRefusesNilPool(t *testing.T) {
+	err := newClient(t, assent.Options{}).Transact(ctx, func(tx *assent.Tx) error {
+		return second(anypgx.Connect(ctx, tx, "bank_a", nil))
+	})
+	is(t, err, assent.ErrInvalid)
+	equal(t, err.Error(), "assent: bank_a: the pool is nil")
+}
