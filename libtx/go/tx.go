@@ -126,11 +126,22 @@ func (t *Tx) end(workErr error) error {
 		return withCause(deadlock, cause.err)
 	}
 	rolledBack := t.explainRollback(cause)
+	if workErr == nil && deadlock == nil && cause.err != t.ctx.Err() && cause.err != errStillRunning {
+		rolledBack.Message = describeIgnored(rolledBack.Resource)
+	}
 	var own *Error
 	if workErr != nil && (!rolledBack.Retryable || errors.As(workErr, &own)) {
 		return workErr
 	}
 	return rolledBack
+}
+
+func describeIgnored(resource string) string {
+	const text = "rolled back, because the function ignored an error"
+	if resource == "" {
+		return text
+	}
+	return text + " on " + resource
 }
 
 const sqlstateInFailedTransaction = "25P02"
@@ -140,6 +151,9 @@ func (t *Tx) commit(refusal failure) error {
 	err := t.txn.End(true, t.waits)
 	var e *Error
 	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == sqlstateInFailedTransaction {
+		if e.Code == ErrRolledBack && refusal.err != nil {
+			e.Message = describeIgnored(e.Resource)
+		}
 		return withCause(err, refusal.err)
 	}
 	return err
@@ -151,7 +165,10 @@ func (t *Tx) explainRollback(cause failure) *Error {
 		Err: cause.err}
 	var own *Error
 	if errors.As(cause.err, &own) {
-		e.Resource, e.SQLState, e.Number, e.Retryable = own.Resource, own.SQLState, own.Number, own.Retryable
+		e.SQLState, e.Number, e.Retryable = own.SQLState, own.Number, own.Retryable
+		if own.Resource != "" {
+			e.Resource = own.Resource
+		}
 		if own.Code == ErrDeadlock {
 			e.Code = ErrDeadlock
 		}

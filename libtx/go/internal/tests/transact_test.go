@@ -99,6 +99,14 @@ func TestOverlookedErrorForbidsCommit(t *testing.T) {
 			if overlooked == nil || !errors.Is(err, assent.ErrRolledBack) || !errors.Is(err, overlooked) {
 				t.Errorf("%s: got %v after %v", name, err, overlooked)
 			}
+			resource := s.bank.resource
+			if name == "remote" {
+				resource = "jobs"
+			}
+			want := "because the function ignored an error on " + resource + ": "
+			if e := as[*assent.Error](t, err); !strings.Contains(e.Error(), want) || e.Resource != resource {
+				t.Errorf("%s: got %v from %q, want %q", name, err, e.Resource, want)
+			}
 			s.expectTransfers(0)
 		}
 	})
@@ -221,8 +229,9 @@ func TestDeadlockVictim(t *testing.T) {
 func TestContextEndsBeforeCommit(t *testing.T) {
 	s := newScene(t, "mysql")
 	ctx, cancel := context.WithCancel(ctx)
-	is(t, s.transfer(ctx, func(*assent.Tx, *assent.Conn) error { cancel(); return nil }),
-		context.Canceled, assent.ErrRolledBack)
+	err := s.transfer(ctx, func(*assent.Tx, *assent.Conn) error { cancel(); return nil })
+	is(t, err, context.Canceled, assent.ErrRolledBack)
+	equal(t, as[*assent.Error](t, err).Message, "rolled back")
 	is(t, s.transfer(ctx, nothing), context.Canceled)
 	s.expectTransfers(0)
 }
