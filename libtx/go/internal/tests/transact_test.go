@@ -366,6 +366,15 @@ func TestInDoubtAndOutcome(t *testing.T) {
 	is(t, second(s.client.Outcome(ctx, "nonsense")), assent.ErrInvalid)
 }
 
+func TestOutcomeOfWrongIDNamesTheRemedy(t *testing.T) {
+	for _, id := range []string{"", "nonsense"} {
+		err := second(newClient(t, assent.Options{}).Outcome(ctx, id))
+		is(t, err, assent.ErrInvalid)
+		equal(t, err.Error(), fmt.Sprintf("assent: %q is not a transaction id; pass the result of Tx.ID, "+
+			"or an error's TransactionID", id))
+	}
+}
+
 func TestNameAndID(t *testing.T) {
 	client, b := newClient(t, assent.Options{ApplicationName: "go-shop"}), openBank(t, "pgx", "bank_a")
 	var kept *assent.Tx
