@@ -17,6 +17,7 @@ const maxIdleSessions = 256
 type session struct {
 	key    any
 	handle *C.tx_conn
+	tag    string // see kill.go; "" if it has none
 }
 
 // sessionCache holds the sessions that are in no transaction.
@@ -35,7 +36,7 @@ func newSession(key any, facts seam.Session) (session, error) {
 	if C.tx_conn_new(&handle, C.enum_tx_kind(facts.Kind), abilities, C.uint64_t(facts.Backend), nil, &e) != 0 {
 		return session{}, convertError(&e)
 	}
-	return session{key, handle}, nil
+	return session{key: key, handle: handle}, nil
 }
 
 func (s session) free() { C.tx_conn_free(s.handle) }

@@ -76,6 +76,9 @@ func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) 
 			link.Release(false)
 			return err
 		}
+		if l, ok := link.(*sqlLink); ok && facts.Kind == seam.MySQL && s.key != nil {
+			s.tag = l.tagSession(ctx)
+		}
 	}
 	p := &peer{resource: resource, session: s, link: link}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -186,6 +189,11 @@ func (t *libtxTxn) End(commit, wait bool) error {
 		code = err.(*Error).Code
 	}
 	t.free(code != ErrInvalid && code != C.TX_ENOMEM)
+	for _, p := range t.peers {
+		if !commit && p.isClosed && p.session.tag != "" { // Without a commit, no branch is prepared.
+			go p.link.(*sqlLink).killSession(p.session.tag)
+		}
+	}
 	if commit && code == ErrTimeout { // It is committed, and an error would invite a second run.
 		return nil
 	}

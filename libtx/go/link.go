@@ -14,6 +14,7 @@ import (
 
 // sqlLink implements seam.Link for database/sql. An sql.Conn never repeats a call on another connection.
 type sqlLink struct {
+	db       *sql.DB
 	conn     *sql.Conn
 	handle   *Conn
 	key      any
@@ -30,7 +31,7 @@ func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &sqlLink{conn: conn}
+	l := &sqlLink{db: db, conn: conn}
 	return l, conn.Raw(func(raw any) error {
 		if wrapper, ok := raw.(interface{ Raw() driver.Conn }); ok { // otelsql
 			raw = wrapper.Raw()

@@ -215,7 +215,10 @@ func TestLostConnectionIsNeitherRetriedNorPooled(t *testing.T) {
 		})
 		equal(t, as[*assent.Error](t, err).Retryable, true)
 		s.expectTransfers(0)
-		until(t, "the connection is closed", func() bool { return s.bank.db.Stats().OpenConnections == 0 })
+		until(t, "the connection is closed", func() bool {
+			stats := s.bank.db.Stats() // On MariaDB and MySQL a new one looks for the lost session.
+			return stats.InUse == 0 && (stats.Idle == 0 || s.bank.isMySQL())
+		})
 		is(t, s.transfer(ctx, nothing), nil)
 	})
 }
