@@ -1,4 +1,5 @@
 /** mysql2, for MariaDB and MySQL. */
+import { randomUUID } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
 import { UsageError } from './errors';
 import type { Guard } from './guard';
@@ -57,6 +58,8 @@ class MysqlLink extends Link {
   readonly backend: number;
   readonly #promised: ReturnType<Connection['promise']>;
   readonly #refusals: object;
+  /** A lock that the session holds. Its number could be a stranger's, behind a load balancer or after a restart. */
+  readonly #tag = `assent.${randomUUID()}`;
 
   constructor(readonly connection: Connection) {
     super();
@@ -64,6 +67,7 @@ class MysqlLink extends Link {
     this.#promised = connection.promise();
     this.#refusals = refuseMethods(this.#promised);
     connection.on('error', () => (this.isBroken = true));
+    sendPlain(connection, `DO GET_LOCK('${this.#tag}', 0)`, () => {}); // Without it, a cancel only closes the socket.
   }
 
   wrap(guard: Guard): object {
@@ -107,7 +111,7 @@ class MysqlLink extends Link {
         resolve();
       };
       const timer = setTimeout(finish, CANCEL_TIMEOUT_MS);
-      sendPlain(killer.on('error', finish), `KILL ${this.backend}`, finish);
+      sendPlain(killer.on('error', finish), `KILL IS_USED_LOCK('${this.#tag}')`, finish);
     });
   }
 

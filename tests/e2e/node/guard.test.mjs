@@ -223,3 +223,25 @@ test('a signal ends the wait for a silent coordinator', async () => {
   await lonely.close();
   server.close();
 });
+
+test('mysql2: a cancel kills no session that it cannot recognize, as behind a load balancer', async () => {
+  const controller = new AbortController(), blocker = await bankM.admin.getConnection();
+  let session;
+  const waiting = () => bankM.value(
+    `SELECT count(*) FROM information_schema.processlist WHERE id = ${session} AND command = 'Query' AND info LIKE 'UPDATE%'`);
+  await blocker.query('BEGIN');
+  await blocker.query(add(10, 1));
+  const work = async t => {
+    const connection = await t.connect('bank_m', bankM.pool);
+    session = await bankM.value(bankM.session, connection);
+    await connection.query('DO RELEASE_ALL_LOCKS()');
+    await Promise.all([connection.query(add(10, 1)), until(waiting).then(() => controller.abort())]);
+  };
+  try {
+    await assert.rejects(client.transaction(work, { signal: controller.signal }), { name: 'AbortError' });
+    assert.equal(await waiting(), 1);
+  } finally {
+    await blocker.query('ROLLBACK');
+    blocker.release();
+  }
+});
