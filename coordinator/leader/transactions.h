@@ -38,7 +38,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
                          const struct reply_to *to);
 
 /* Returns the resource of a branch that a commit in this turn must wait for, or NULL. An operator's decision
- * may lack branches, so those that scans have discovered since count too. Frees nothing. */
+ * may not list all branches, so this also checks the ones that scans discovered later. Frees nothing. */
 const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_turn turn);
 /* Queues this task on the branch for an agent, unless that happened recently. Frees nothing. */
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind);

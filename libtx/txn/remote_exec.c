@@ -469,7 +469,7 @@ static uint64_t exec_due_ms(const struct execution *x)
     return x->move_ms < due && !rpc_has_left(&x->rpc) ? x->move_ms : due;
 }
 
-/* While a statement waits for the leader, the others pause. They would often ask the same question. */
+/* Only one statement at a time asks the leader, because the others often need the same answer. */
 static void exec_note_asking(struct remote_exec *r, struct execution *x)
 {
     r->asking = x->rc == TX_OK && x->need != NEED_NOTHING ? x : NULL;

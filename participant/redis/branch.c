@@ -1,5 +1,5 @@
-/* branch: running branches, which exist only in the agent's memory; see driver.h. So they survive a reconnect.
- */
+/* branch: running branches; see driver.h. They exist only in the agent's memory, so they survive a reconnect to
+ * Redis. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

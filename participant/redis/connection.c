@@ -230,8 +230,8 @@ static void redis_fail(struct redis_rm *rm, const char *cause)
     redis_disconnect(rm, why);
 }
 
-/* hiredis on the loop. Its own adapter for libuv is not used, because that of 0.14 ignores a socket's errors,
- * so it would notice neither a refused nor a reset connection. */
+/* hiredis on the loop. These hooks replace its libuv adapter, which in version 0.14 ignores socket errors and
+ * so misses a refused or reset connection. */
 
 static void redis_link_polled(uv_poll_t *poll, int status, int events)
 {

@@ -9,7 +9,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/redis/driver.h"
 
-/* What a state in the reply of finish.lua means. The last row has no state, and covers all others. */
+/* Maps a state from finish.lua to an outcome. A table's last row has no state, and is the default. */
 struct redis_meaning {
     const char *state;
     enum rm_outcome outcome;
@@ -80,8 +80,7 @@ void redis_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb do
         {"forbidden", RM_FAILED, NULL},
         {NULL, RM_HAZARD,
          "the server has neither the branch nor a receipt of its commit, as after a failover or FLUSHALL; "
-         "check "
-         "whether its commands took effect"},
+         "check whether its commands took effect"},
     };
 
     (void)redis_finish(rm, (const char *[]){"commit", what->gid, NULL}, meanings, done, arg);

@@ -49,6 +49,6 @@ export interface BackendLock {
   readonly token: bigint;
   /** Rejects if the lock is lost or unconfirmed. */
   check(): Promise<void>;
-  /** Called once, when no other call uses the lock. */
+  /** The client calls this once, after all other calls on the lock have ended. */
   release(): Promise<void>;
 }

@@ -72,7 +72,7 @@ export class NotFoundError extends AssentError {
   override code = -15;
 }
 
-/** The resource refused a statement of its agent or of libtx. */
+/** The database refused a remote statement, or one that Assent sent to begin or end the branch. */
 export class StatementError extends AssentError {
   override code = -16;
 }

@@ -38,7 +38,7 @@ export abstract class Link {
   abstract readonly dialect: 'postgresql' | 'mysql';
   /** The server's number for the session, or 0. */
   abstract readonly backend: number;
-  /** It gets no more statements, and never returns to its pool. */
+  /** A broken connection gets no more statements, and is closed instead of returned to its pool. */
   isBroken = false;
   #isClosed = false;
   #onReply?: (reply: Reply) => void;

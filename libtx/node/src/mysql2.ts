@@ -13,7 +13,7 @@ interface MysqlError extends Error {
   sqlMessage?: string;
 }
 
-/** A connection of the callback interface, which is also inside each one of the promise interface. */
+/** mysql2's callback connection. Its promise connections wrap one of these. */
 interface Connection extends EventEmitter, Record<'query' | 'escape' | 'escapeId' | 'format', Method> {
   threadId: number;
   config: { queryFormat?: unknown };

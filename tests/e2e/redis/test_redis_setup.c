@@ -49,7 +49,7 @@ static int open_server(void **state)
     return 0;
 }
 
-/* The daemons are not the world's processes. */
+/* Setup has started these daemons, so the test's world does not stop them. */
 static int end_node(void **state)
 {
     (void)state;

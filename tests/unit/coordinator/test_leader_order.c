@@ -73,7 +73,7 @@ static struct wire_decided commit(const struct branch_ref *branches)
     return kit_expect_decided(k, asked, VERDICT_COMMIT);
 }
 
-/* The Redis branch waits, whatever time and scans do, until the other one is reported. */
+/* Checks that neither time nor a scan releases the Redis branch before the other branch is reported. */
 static void expect_jobs_after(uint16_t branch, enum report_kind kind)
 {
     pass(2 * GRACE_MS);
