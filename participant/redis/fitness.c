@@ -34,21 +34,27 @@ static bool redis_info_is(const char *info, const char *name, const char *value)
     return strcmp(redis_info_field(info, name, field, sizeof field), value) == 0;
 }
 
+/* Returns a sentence to append to the server's error, or "". */
+static const char *redis_find_remedy(const char *error)
+{
+    if (redis_error_is(error, "NOPERM") || strstr(error, "ACL") != NULL ||
+        strstr(error, "The user executing") != NULL)
+        return ". Give the user the ACL rules in docs/redis.md";
+    if (strstr(error, "DB index") != NULL)
+        return ". Correct db in the resource's settings";
+    return "";
+}
+
 /* Ends a check in which the server refused a request. */
 static void redis_check_refused(struct redis_rm *rm, const char *request, const char *error)
 {
     struct tx_error e;
-    bool is_acl = redis_error_is(error, "NOPERM") || strstr(error, "ACL") != NULL ||
-                  strstr(error, "The user executing") != NULL;
 
     if (redis_error_is(error, "NOAUTH")) {
         redis_disconnect(rm, "the server requires a password. Add password_file to the resource's settings");
         return;
     }
-    (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error,
-                  is_acl                              ? ". Give the user the ACL rules in docs/redis.md"
-                  : strstr(error, "DB index") != NULL ? ". Correct db in the resource's settings"
-                                                      : "");
+    (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error, redis_find_remedy(error));
     redis_set_fitness(rm, e.msg);
 }
 
