@@ -302,7 +302,7 @@ static void redis_attach(struct redis_rm *rm, redisAsyncContext *context)
     if (context->err != 0)
         rc = err_set(&e, TX_EUNREACHABLE, "%s", context->errstr);
     else if (rm->settings.tls)
-        rc = redis_tls_start(&rm->settings, &context->c, &e);
+        rc = redis_tls_start(&rm->settings, rm->settings.host, &context->c, &e);
     if (rc == TX_OK && uv_poll_init(rm->options.loop, &link->poll, context->c.fd) != 0)
         rc = err_set(&e, TX_EIO, "its socket cannot be polled");
     if (rc != TX_OK) {

@@ -11,7 +11,7 @@ static int redis_open(struct rm **out, const struct rm_options *options, struct 
     int rc = redis_settings_parse(&settings, options->settings, e);
 
     if (rc == TX_OK && settings.tls)
-        rc = redis_tls_start(&settings, NULL, e);
+        rc = redis_tls_start(&settings, NULL, NULL, e);
     if (rc == TX_OK)
         rm = calloc(1, sizeof *rm);
     if (rm == NULL) {

@@ -133,9 +133,9 @@ void redis_set_fitness(struct redis_rm *rm, const char *problem);
 
 /* TLS: tls.c */
 
-/* Makes a new connection use TLS. With a NULL `context`, it only checks that the settings can be used.
+/* Makes a new connection to `host` use TLS. With a NULL `host` and `context`, it only checks that the settings can be used.
  * TX_EINVAL: a file is unusable, or this build has no TLS. */
-int redis_tls_start(const struct redis_settings *s, redisContext *context, struct tx_error *e);
+int redis_tls_start(const struct redis_settings *s, char *host, redisContext *context, struct tx_error *e);
 
 /* Fitness: fitness.c */
 

@@ -10,7 +10,7 @@
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/secret_file.h"
 
-enum { REDIS_RECEIPTS_MIN_MS = 3600000, REDIS_RECEIPTS_MS = 86400000 };
+enum { REDIS_RECEIPTS_MIN_MS = 3600000, REDIS_RECEIPTS_MS = 86400000, REDIS_PORT = 6379, REDIS_SENTINEL_PORT = 26379 };
 
 static int redis_settings_set(const struct conf_key *k, const char *keyword, const char *value,
                               bool is_after_password, struct tx_error *e)
@@ -30,8 +30,52 @@ static int redis_settings_set(const struct conf_key *k, const char *keyword, con
             "quotes or into a password_file");
     return err_set(e, TX_EINVAL,
                    "\"%s\" is not a keyword; write host, port, unix_socket, db, user, password, password_file, "
-                   "assume_durable, receipts, ssl, ssl-ca, ssl-cert, ssl-key or ssl-verify",
+                   "sentinels, master_name, sentinel_user, sentinel_password_file, "
+"assume_durable, receipts, ssl, ssl-ca, ssl-cert, ssl-key or ssl-verify",
                    keyword);
+}
+
+/* Reads HOST, HOST:PORT, [IPV6] or [IPV6]:PORT, and advances *text past it. */
+static bool redis_settings_read_sentinel(const char **text, struct redis_address *a)
+{
+    bool has_brackets = **text == '[';
+    const char *host = *text + has_brackets;
+    size_t n = strcspn(host, has_brackets ? "], \t" : ":, \t/@=;");
+    unsigned long port = REDIS_SENTINEL_PORT;
+
+    if (n == 0 || n >= sizeof a->host || (has_brackets && host[n] != ']'))
+        return false;
+    *text = host + n + has_brackets;
+    if (**text == ':') {
+        port = strtoul(++*text, NULL, 10);
+        *text += strspn(*text, "0123456789");
+    }
+    snprintf(a->host, sizeof a->host, "%.*s", (int)n, host);
+    a->port = (unsigned)port;
+    return port >= 1 && port <= 65535 && strchr(", \t", **text) != NULL;
+}
+
+static int redis_settings_read_sentinels(struct redis_settings *s, struct tx_error *e)
+{
+    const char *text = s->sentinel_list != NULL ? s->sentinel_list : "";
+    char password[REDIS_PASSWORD_SIZE];
+
+    if (s->sentinel_list == NULL && s->master_name == NULL && s->sentinel_user == NULL &&
+        s->sentinel_password_file == NULL)
+        return TX_OK;
+    while (*(text += strspn(text, ", \t")) != '\0') {
+        if (s->n_sentinels == REDIS_SENTINEL_LIMIT)
+            return err_set(e, TX_EINVAL, "sentinels: name at most %d", REDIS_SENTINEL_LIMIT);
+        if (!redis_settings_read_sentinel(&text, &s->sentinels[s->n_sentinels++]))
+            return err_set(e, TX_EINVAL, "sentinels: address %u is invalid; write HOST, HOST:PORT or [IPV6]:PORT, with commas between them", s->n_sentinels);
+    }
+    if (s->n_sentinels == 0 || s->master_name == NULL || *s->master_name == '\0')
+        return err_set(e, TX_EINVAL, "to use Sentinel, write both sentinels=HOST:PORT,… and master_name=…");
+    if (s->host != NULL || s->port != 0 || s->unix_socket != NULL)
+        return err_set(e, TX_EINVAL, "the Sentinels name the server; remove host, port and unix_socket");
+    if (s->sentinel_user != NULL && s->sentinel_password_file == NULL)
+        return err_set(e, TX_EINVAL, "sentinel_user needs a password; add sentinel_password_file");
+    return redis_settings_sentinel_password(s, password, e);
 }
 
 static int redis_settings_check(const struct redis_settings *s, struct tx_error *e)
@@ -39,8 +83,8 @@ static int redis_settings_check(const struct redis_settings *s, struct tx_error 
     char password[REDIS_PASSWORD_SIZE];
     struct sockaddr_un address;
 
-    if ((s->host == NULL) == (s->unix_socket == NULL))
-        return err_set(e, TX_EINVAL, "write either host=… port=… or unix_socket=…");
+    if (s->n_sentinels == 0 && (s->host == NULL) == (s->unix_socket == NULL))
+        return err_set(e, TX_EINVAL, "write either host=… port=… or unix_socket=…, or sentinels=… master_name=…");
     if (s->unix_socket != NULL && strlen(s->unix_socket) >= sizeof address.sun_path)
         return err_set(e, TX_EINVAL, "unix_socket: the path is too long for a socket; choose a shorter one");
     if (s->unix_socket != NULL && s->tls)
@@ -63,6 +107,10 @@ int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_e
         {.name = "user", .type = CONF_STRING, .target = &s->user},
         {.name = "password", .type = CONF_STRING, .target = &s->password},
         {.name = "password_file", .type = CONF_STRING, .target = &s->password_file},
+        {.name = "sentinels", .type = CONF_STRING, .target = &s->sentinel_list},
+        {.name = "master_name", .type = CONF_STRING, .target = &s->master_name},
+        {.name = "sentinel_user", .type = CONF_STRING, .target = &s->sentinel_user},
+        {.name = "sentinel_password_file", .type = CONF_STRING, .target = &s->sentinel_password_file},
         {.name = "assume_durable", .type = CONF_BOOL, .target = &s->assume_durable},
         {.name = "receipts", .type = CONF_DURATION, .target = &s->receipts_ms, .min = REDIS_RECEIPTS_MIN_MS},
         {.name = "ssl", .type = CONF_BOOL, .target = &s->tls},
@@ -74,11 +122,11 @@ int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_e
     };
     char keyword[PAIR_KEYWORD_SIZE] = "", value[PAIR_VALUE_SIZE];
     bool implies_tls = false;
+    int rc;
 
-    *s = (struct redis_settings){.port = 6379, .ssl_verify = true, .receipts_ms = REDIS_RECEIPTS_MS};
+    *s = (struct redis_settings){.ssl_verify = true, .receipts_ms = REDIS_RECEIPTS_MS};
     while (text[strspn(text, " \t\n")] != '\0') {
         bool is_after_password = strcmp(keyword, "password") == 0;
-        int rc;
 
         /* A URL can hold a password, and an equals sign that would make it a keyword. */
         if (!pair_read(&text, keyword, value) || strchr(keyword, ':') != NULL)
@@ -91,7 +139,10 @@ int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_e
         implies_tls = implies_tls || strncmp(keyword, "ssl-", strlen("ssl-")) == 0;
     }
     s->tls = s->tls || implies_tls;
-    return redis_settings_check(s, e);
+    rc = redis_settings_read_sentinels(s, e);
+    if (s->port == 0)
+        s->port = REDIS_PORT;
+    return rc == TX_OK ? redis_settings_check(s, e) : rc;
 }
 
 void redis_settings_release(struct redis_settings *s)
@@ -104,6 +155,10 @@ void redis_settings_release(struct redis_settings *s)
     free(s->ssl_ca);
     free(s->ssl_cert);
     free(s->ssl_key);
+    free(s->sentinel_list);
+    free(s->master_name);
+    free(s->sentinel_user);
+    free(s->sentinel_password_file);
 }
 
 int redis_settings_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE], struct tx_error *e)
@@ -115,4 +170,15 @@ int redis_settings_password(const struct redis_settings *s, char out[REDIS_PASSW
     else
         snprintf(out, REDIS_PASSWORD_SIZE, "%s", s->password != NULL ? s->password : "");
     return rc == TX_OK ? rc : err_wrap(e, rc, "password_file");
+}
+
+int redis_settings_sentinel_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE],
+                                     struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    *out = '\0';
+    if (s->sentinel_password_file != NULL)
+        rc = secret_file_read_password(s->sentinel_password_file, out, REDIS_PASSWORD_SIZE, e);
+    return rc == TX_OK ? rc : err_wrap(e, rc, "sentinel_password_file");
 }

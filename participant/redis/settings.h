@@ -7,7 +7,12 @@
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/err.h"
 
-enum { REDIS_PASSWORD_SIZE = PAIR_VALUE_SIZE };
+enum { REDIS_PASSWORD_SIZE = PAIR_VALUE_SIZE, REDIS_HOST_SIZE = 256, REDIS_SENTINEL_LIMIT = 9 };
+
+struct redis_address {
+    char host[REDIS_HOST_SIZE];
+    unsigned port;
+};
 
 struct redis_settings {
     char *host, *unix_socket, *user, *password, *password_file; /* each is NULL if the settings omit it */
@@ -16,6 +21,10 @@ struct redis_settings {
     bool tls, ssl_verify; /* TLS is required if any setting is about it */
     bool assume_durable;  /* the operator vouches for the settings that the server hides */
     unsigned receipts_ms; /* receipts older than this are deleted */
+    /* Sentinels take the place of `host` and `port`. The TLS settings apply to them too. */
+    struct redis_address sentinels[REDIS_SENTINEL_LIMIT];
+    unsigned n_sentinels;
+    char *sentinel_list, *master_name, *sentinel_user, *sentinel_password_file;
 };
 
 /* Reads keyword=value, as in libpq's settings. Release `s` also after an error. TX_EINVAL: the message names
@@ -25,5 +34,8 @@ void redis_settings_release(struct redis_settings *s);
 /* Finds the password, in the settings or in the first line of the password file; "": there is none. TX_EINVAL:
  * the file cannot be read; TX_EREFUSED: others may read it. */
 int redis_settings_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE], struct tx_error *e);
+/* The same for the Sentinels' password. */
+int redis_settings_sentinel_password(const struct redis_settings *s, char out[REDIS_PASSWORD_SIZE],
+                                     struct tx_error *e);
 
 #endif

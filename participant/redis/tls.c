@@ -33,7 +33,7 @@ static bool redis_tls_expect_host(SSL *session, char *host)
     return SSL_set1_host(session, host) == 1 && SSL_set_tlsext_host_name(session, host) == 1;
 }
 
-int redis_tls_start(const struct redis_settings *s, redisContext *context, struct tx_error *e)
+int redis_tls_start(const struct redis_settings *s, char *host, redisContext *context, struct tx_error *e)
 {
     SSL_CTX *tls = SSL_CTX_new(TLS_client_method());
     const char *unusable = tls != NULL ? redis_tls_load(s, tls) : NULL;
@@ -45,8 +45,8 @@ int redis_tls_start(const struct redis_settings *s, redisContext *context, struc
         rc = err_set(e, TX_EINVAL, "%s: cannot use the file; name a readable PEM file without a passphrase",
                      unusable);
     else if (session == NULL || SSL_set_min_proto_version(session, TLS1_2_VERSION) != 1 ||
-             !redis_tls_expect_host(session, s->host))
-        rc = err_set(e, TX_EINVAL, "cannot set up TLS for host %s", s->host);
+             (context != NULL && !redis_tls_expect_host(session, host)))
+        rc = err_set(e, TX_EINVAL, "cannot set up TLS for this host");
     ERR_clear_error();
     if (rc == TX_OK && context != NULL) {
         SSL_set_verify(session, s->ssl_verify ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, NULL);
@@ -60,9 +60,10 @@ int redis_tls_start(const struct redis_settings *s, redisContext *context, struc
 
 #else
 
-int redis_tls_start(const struct redis_settings *s, redisContext *context, struct tx_error *e)
+int redis_tls_start(const struct redis_settings *s, char *host, redisContext *context, struct tx_error *e)
 {
     (void)s;
+    (void)host;
     (void)context;
     return err_set(
         e, TX_EINVAL,
