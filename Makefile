@@ -67,7 +67,7 @@ $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
 $(B)/txadmin: $(ADMIN) $(call tree,libtx/client) $(SHARED) \
-              $(call obj,participant/mariadb/settings.c participant/postgresql/settings.c participant/redis/settings.c)
+              $(call obj,$(wildcard participant/*/settings*.c))
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -lcjson $(MSG_LIBS)
 $(B)/txbench: $(BENCH) $(LIBTX)

@@ -261,7 +261,7 @@ static void maria_conn_connect_to(struct maria_conn *c, const char *host)
     c->my = mysql_init(NULL);
     if (c->my == NULL)
         memory_exhausted("a connection");
-    if (rm_mariadb_settings_password(s, c->password, &e) != TX_OK) {
+    if (rm_mariadb_settings_load(s, c->password, &e) != TX_OK) {
         snprintf(c->why, sizeof c->why, "%.*s", TEXT_LIMIT, e.msg);
         rm_conn_break(&c->base);
         return;

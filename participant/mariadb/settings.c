@@ -78,7 +78,7 @@ static int maria_settings_check(const struct maria_settings *s, struct tx_error 
         return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
     if (s->password != NULL && s->passfile != NULL)
         return err_set(e, TX_EINVAL, "password and %s; one of them is enough", maria_settings_file_keyword(s));
-    return rm_mariadb_settings_password(s, password, e);
+    return rm_mariadb_settings_load(s, password, e);
 }
 
 int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e)
@@ -119,6 +119,14 @@ int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_
         return TX_OK;
     rc = secret_file_read_password(s->passfile, out, MARIA_USER_SIZE, e);
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", maria_settings_file_keyword(s));
+}
+
+int rm_mariadb_settings_load(const struct maria_settings *s, char password[MARIA_USER_SIZE], struct tx_error *e)
+{
+    if (textfile_check_rereadable(s->ssl_ca, e) != TX_OK ||
+        textfile_check_rereadable(s->ssl_cert, e) != TX_OK || textfile_check_rereadable(s->ssl_key, e) != TX_OK)
+        return TX_EINVAL;
+    return rm_mariadb_settings_password(s, password, e);
 }
 
 bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s)

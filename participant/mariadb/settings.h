@@ -24,6 +24,9 @@ void rm_mariadb_settings_release(struct maria_settings *s);
 /* Finds the password: in the settings, in the first line of the password file, or in MYSQL_PWD in the
  * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */
 int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e);
+/* The same, for a new connection. It also refuses a file on which the client library would block. */
+int rm_mariadb_settings_load(const struct maria_settings *s, char password[MARIA_USER_SIZE],
+                             struct tx_error *e);
 /* Whether the first line of the password file ends with a blank, which then belongs to the password. */
 bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s);
 

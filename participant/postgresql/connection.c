@@ -529,22 +529,13 @@ static void session_resolved(struct rm_conn *conn, const struct rm_addresses *a)
     session_connect_to((struct pg_conn *)conn, hosts, addresses);
 }
 
-static const char *option_value(const PQconninfoOption *options, const char *keyword)
-{
-    for (; options->keyword != NULL; options++) {
-        if (strcmp(options->keyword, keyword) == 0)
-            return options->val == NULL || *options->val == '\0' ? NULL : options->val;
-    }
-    return NULL;
-}
-
 /* The host that the agent looks up, or NULL. Socket directories need no look-up. Lists of hosts, and hosts from
  * a service file, are left to libpq. */
 static const char *session_host(const PQconninfoOption *options)
 {
-    const char *host = options == NULL ? NULL : option_value(options, "host");
+    const char *host = rm_pg_settings_value(options, "host");
 
-    if (host == NULL || option_value(options, "hostaddr") != NULL || *host == '/' || *host == '@')
+    if (host == NULL || rm_pg_settings_value(options, "hostaddr") != NULL || *host == '/' || *host == '@')
         return NULL;
     return strchr(host, ',') == NULL && strlen(host) < PG_HOST_SIZE ? host : NULL;
 }

@@ -1,12 +1,9 @@
 /* settings: see settings.h. */
 #include "participant/postgresql/settings.h"
 
-#include <libpq-fe.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "libtx/shared/util/secret_file.h"
 
 static void split_pairs(struct pg_settings *s, const char *text)
 {
@@ -78,16 +75,13 @@ int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_erro
     return TX_OK;
 }
 
-int rm_pg_settings_load(struct pg_settings *s, const char *text, struct tx_error *e)
+const char *rm_pg_settings_value(const PQconninfoOption *options, const char *keyword)
 {
-    int rc = rm_pg_settings_split(s, text, e);
-
-    if (rc != TX_OK || *s->password_file == '\0')
-        return rc;
-    rc = secret_file_read_password(s->password_file, s->password, sizeof s->password, e);
-    if (rc == TX_OK && *s->password == '\0')
-        rc = err_set(e, TX_EINVAL, "%.100s is empty; write the password into its first line", s->password_file);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "password_file");
+    for (; options != NULL && options->keyword != NULL; options++) {
+        if (strcmp(options->keyword, keyword) == 0)
+            return options->val == NULL || *options->val == '\0' ? NULL : options->val;
+    }
+    return NULL;
 }
 
 void rm_pg_settings_release(struct pg_settings *s)

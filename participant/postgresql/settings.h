@@ -3,6 +3,8 @@
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
 
+#include <libpq-fe.h>
+
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/err.h"
 
@@ -18,8 +20,10 @@ struct pg_settings {
  * rm_pg_settings_release() in either case. */
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e);
 /* Like rm_pg_settings_split(), and reads the password. Errors as for secret_file_read_password(); an empty
- * password is TX_EINVAL. */
+ * password is TX_EINVAL, and so is a file on which libpq would block. */
 int rm_pg_settings_load(struct pg_settings *s, const char *text, struct tx_error *e);
+/* Returns NULL if the value is missing or empty, or if `options` is NULL. */
+const char *rm_pg_settings_value(const PQconninfoOption *options, const char *keyword);
 /* Frees the text and wipes the password. */
 void rm_pg_settings_release(struct pg_settings *s);
 

@@ -171,7 +171,8 @@ static void http_tls_refresh(struct http_tls *t)
 
     if (memcmp(&now, &t->loaded, sizeof now) == 0)
         return;
-    if (http_tls_load(t, now, &e) == TX_OK) {
+    if (textfile_check_rereadable(t->cert_path, &e) == TX_OK &&
+        textfile_check_rereadable(t->key_path, &e) == TX_OK && http_tls_load(t, now, &e) == TX_OK) {
         log_line(LOG_INFO, "http_certificate", "state=renewed file=%s", t->cert_path);
     } else if (!t->has_refused || memcmp(&now, &t->refused, sizeof now) != 0) {
         log_line(LOG_WARN, "http_certificate", "state=kept error=\"%s\"", e.msg);

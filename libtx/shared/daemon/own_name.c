@@ -8,6 +8,7 @@
 #include "libtx/shared/daemon/process.h"
 #include "libtx/shared/net/listener.h"
 #include "libtx/shared/util/log.h"
+#include "libtx/shared/util/textfile.h"
 
 enum {
     NAME_TICK_MS = 20,
@@ -65,12 +66,21 @@ static void serve_unready(void *arg, const struct http_request *request)
     http_answer_text(request, 503, "This daemon waits for its host name to resolve.\n");
 }
 
+/* A pipe can be read only once, and the daemon's own endpoint needs it later. */
+static bool can_open_twice(const struct http_settings *s)
+{
+    return textfile_check_rereadable(s->token_file, NULL) == TX_OK &&
+           textfile_check_rereadable(s->tls_cert, NULL) == TX_OK &&
+           textfile_check_rereadable(s->tls_key, NULL) == TX_OK;
+}
+
 static void wait_report(struct name_wait *w, const char *why)
 {
     if (w->is_reported)
         return;
     w->is_reported = true;
-    w->rc = http_open(&w->http, &w->loop, w->settings, w->error);
+    if (can_open_twice(w->settings))
+        w->rc = http_open(&w->http, &w->loop, w->settings, w->error);
     if (w->rc != TX_OK) {
         wait_end(w);
         return;

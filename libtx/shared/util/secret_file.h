@@ -21,7 +21,8 @@ int secret_file_explain(const char *path, int failure, int code, struct tx_error
 int secret_file_each_line(const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 
 /* Copies the file's first line to `out`, with its blanks. The password of an empty file is empty. TX_EINVAL:
- * the file cannot be read, or the password is too long or not in the first line; TX_EREFUSED; TX_ENOMEM. */
+ * the file cannot be read or is a pipe, or the password is too long or not in the first line; TX_EREFUSED;
+ * TX_ENOMEM. */
 int secret_file_read_password(const char *path, char *out, size_t size, struct tx_error *e);
 
 #endif

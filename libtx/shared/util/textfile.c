@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 enum { FIRST_SIZE = 4096 };
 
@@ -95,13 +96,28 @@ int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *a
     return rc;
 }
 
+int textfile_check_rereadable(const char *path, struct tx_error *e)
+{
+    struct stat st, null;
+
+    if (path == NULL || stat(path, &st) != 0 || !(S_ISFIFO(st.st_mode) || S_ISCHR(st.st_mode)))
+        return TX_OK;
+    if (stat("/dev/null", &null) == 0 && st.st_rdev == null.st_rdev)
+        return TX_OK;
+    return err_set(e, TX_EINVAL, "%.100s is a %s, but it must be read again and again; use a regular file",
+                   path, S_ISFIFO(st.st_mode) ? "pipe" : "device");
+}
+
 int textfile_check_plain(const char *path, struct tx_error *e)
 {
     const size_t n = strlen(byte_order_mark);
     char first[sizeof byte_order_mark] = "";
-    FILE *f = fopen(path, "re");
+    FILE *f;
     size_t got;
 
+    if (textfile_check_rereadable(path, e) != TX_OK)
+        return TX_EINVAL;
+    f = fopen(path, "re");
     if (f == NULL)
         return TX_OK;
     got = fread(first, 1, n, f);

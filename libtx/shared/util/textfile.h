@@ -16,8 +16,13 @@ typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct t
  * text, or larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 
+/* Call this before a daemon's loop, or a library on it, opens a file. TX_EINVAL: it is a pipe or a device other
+ * than /dev/null, so reading it could wait forever. A NULL path and a missing file pass. */
+int textfile_check_rereadable(const char *path, struct tx_error *e);
+
 /* Checks the encoding of a file before another library reads it. TX_EINVAL: it is in UTF-16 or begins with a
- * byte-order mark. Returns TX_OK if it cannot open the file, because that library reports this itself. */
+ * byte-order mark, or is not rereadable. Returns TX_OK if it cannot open the file, because that library reports
+ * this itself. */
 int textfile_check_plain(const char *path, struct tx_error *e);
 
 /* Removes blanks, tabs and no-break spaces from both ends, in place. */

@@ -110,6 +110,22 @@ static void test_renewal_needs_no_restart(void **state)
     close(older);
 }
 
+static void test_a_pipe_is_read_only_at_the_start(void **state)
+{
+    struct monitored m;
+
+    (void)state;
+    monitored_init(&m, world);
+    assert_prints(&m, "mkfifo pipe && echo ok", "ok");
+    m.process = agent_new("piped", &m, "first/crt", "pipe");
+    world_process_start(m.process, NULL);
+    assert_prints(&m, "cat first/key >pipe && touch pipe && echo ok", "ok");
+    world_process_await(m.process, "event=ready", KIT_SETTLE_MS);
+    assert_prints(&m, "touch first/crt; get /healthz wrong", "subject=CN=first");
+    assert_true(world_process_logged(m.process, "is a pipe"));
+    assert_int_equal(world_process_stop(m.process), 0);
+}
+
 static void test_unusable_files(void **state)
 {
     static const char *const cases[][3] = {
@@ -175,6 +191,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_the_coordinator_answers_only_with_tls),
         cmocka_unit_test(test_the_agent_with_one_file_from_windows),
         cmocka_unit_test(test_renewal_needs_no_restart),
+        cmocka_unit_test(test_a_pipe_is_read_only_at_the_start),
         cmocka_unit_test(test_unusable_files),
         cmocka_unit_test(test_unfinished_handshakes_are_limited_and_ended),
     };
