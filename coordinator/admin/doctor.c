@@ -435,7 +435,7 @@ static void check_agents_in(enum agent_state state, const char *resource, const 
     else
         add_finding(findings, "warning", "agents",
                     "start it, or check its connection to the leader. If it is "
-                    "gone for good, this warning ends after an hour",
+                    "gone for good, this warning ends when a new agent joins, or after an hour",
                     "agent %s%s has been silent for %" PRIu64 " s", first->name, more, first->heard_ms / 1000);
 }
 

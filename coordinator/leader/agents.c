@@ -462,6 +462,7 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
     a = leader_alloc(1, sizeof *a);
     snprintf(a->name, sizeof a->name, "%s", m->name);
     a->instance = m->instance;
+    a->joined_awake_ms = ld->loop.awake_ms;
     HASH_ADD_STR(ld->agents, name, a);
     return a;
 }

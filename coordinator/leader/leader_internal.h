@@ -217,6 +217,7 @@ struct known_agent {
     uint64_t keys_version, keys_sent;
     uint64_t node_keys_sent; /* version of the coordinators' keys that the agent was last sent */
     uint64_t heard_ms;
+    uint64_t joined_awake_ms;              /* leader.loop.awake_ms at the first PULL under this name */
     uint64_t heard_awake_ms;               /* leader.loop.awake_ms at its newest PULL */
     struct wire_availability availability; /* from its newest PULL */
     bool introduced;                       /* the agent has sent its list of resources */

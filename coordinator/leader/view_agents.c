@@ -34,23 +34,33 @@ static struct agent_view describe_agent(const struct leader *ld, const struct bi
     return v;
 }
 
-static bool has_left(const struct binding *binding, const struct agent_view *v)
+/* Appends the agent to the `n` in `out`, unless it has exited in good order. Returns the new number. */
+static size_t append_agent(const struct leader *ld, const struct binding *binding, struct agent_view *out,
+                           size_t n)
 {
-    return binding->agent->availability.stopping ? v->state >= AGENT_SILENT : v->heard_ms > VIEW_SILENT_MS;
+    if (n == VIEW_AGENT_LIMIT)
+        return n;
+    out[n] = describe_agent(ld, binding);
+    return binding->agent->availability.stopping && out[n].state >= AGENT_SILENT ? n : n + 1;
 }
 
-/* Appends either the live agents or the dead ones to the `n` in `out`. Returns the new number. */
-static size_t append_agents(const struct leader *ld, const struct served_resource *s, bool alive,
-                            struct agent_view *out, size_t n)
+/* An orchestrator replaces a dead agent with one of another name. So each agent takes the place of the last one
+ * that fell silent before it joined. Removes that one from `dead`, and returns how many are left. */
+static size_t drop_predecessor(const struct known_agent *successor, const struct binding **dead, size_t n)
 {
-    for (const struct binding *b = s->bindings; b != NULL && n < VIEW_AGENT_LIMIT; b = b->resource_next) {
-        if (leader_agent_is_alive(ld, b->agent) != alive)
-            continue;
-        out[n] = describe_agent(ld, b);
-        if (!has_left(b, &out[n]))
-            n++;
+    size_t last = n;
+
+    for (size_t i = 0; i < n; i++) {
+        uint64_t heard_ms = dead[i]->agent->heard_awake_ms;
+
+        if (heard_ms < successor->joined_awake_ms &&
+            (last == n || heard_ms > dead[last]->agent->heard_awake_ms))
+            last = i;
     }
-    return n;
+    if (last == n)
+        return n;
+    dead[last] = dead[n - 1];
+    return n - 1;
 }
 
 static int compare_agents(const void *a, const void *b)
@@ -62,13 +72,24 @@ size_t view_agents(struct leader *ld, uint64_t now, const char *resource,
                    struct agent_view out[VIEW_AGENT_LIMIT])
 {
     const struct served_resource *s = resources_find(ld, resource);
-    size_t n;
+    const struct binding **dead;
+    size_t n = 0, n_dead = 0;
 
-    if (s == NULL)
+    if (s == NULL || s->bindings == NULL)
         return 0;
     ld->now = now;
-    n = append_agents(ld, s, true, out, 0);
-    n = append_agents(ld, s, false, out, n);
+    dead = leader_alloc(HASH_COUNT(ld->agents), sizeof(const struct binding *));
+    for (const struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
+        if (leader_agent_is_alive(ld, b->agent))
+            n = append_agent(ld, b, out, n);
+        else if (now - b->agent->heard_ms <= VIEW_SILENT_MS)
+            dead[n_dead++] = b;
+    }
+    for (const struct binding *b = s->bindings; b != NULL; b = b->resource_next)
+        n_dead = drop_predecessor(b->agent, dead, n_dead);
+    for (size_t i = 0; i < n_dead; i++)
+        n = append_agent(ld, dead[i], out, n);
+    free(dead);
     qsort(out, n, sizeof *out, compare_agents);
     return n;
 }

@@ -21,7 +21,8 @@ struct agent_view {
 };
 
 /* Lists the resource's agents by name, and returns their number. Leaves out those that announced their stop and
- * have exited. If there are too many, the live ones take precedence. */
+ * have exited, and dead ones that a new agent has replaced. If there are too many, the live ones take
+ * precedence. */
 size_t view_agents(struct leader *ld, uint64_t now, const char *resource,
                    struct agent_view out[VIEW_AGENT_LIMIT]);
 /* Returns the word for the state in JSON and in metrics. */

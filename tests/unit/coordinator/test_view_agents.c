@@ -73,6 +73,7 @@ static void test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves(void **
     (void)state;
     report("dead", &reached, 1, false);
     report("stopped", &reached, 1, true);
+    report("live", &reached, 1, false);
     for (size_t i = 0; i < 2; i++) {
         kit_pass(k, steps_ms[i]);
         report("live", &reached, 1, false);
@@ -81,6 +82,36 @@ static void test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves(void **
     k->now += VIEW_SILENT_MS;
     report("live", &reached, 1, false);
     assert_string_equal(listed(), "live serving 1 100;");
+}
+
+/* The pods of a Deployment come back under new names. */
+static void test_each_new_agent_replaces_one_dead_agent(void **state)
+{
+    (void)state;
+    report("a", &reached, 1, false);
+    report("b", &reached, 1, false);
+    kit_pass(k, DEAD_MS);
+    assert_string_equal(listed(), "a silent 1 0;b silent 1 0;");
+    report("c", &reached, 1, false);
+    assert_string_equal(listed(), "b silent 1 0;c serving 1 100;");
+    report("d", &unreached, 1, false);
+    assert_string_equal(listed(), "c serving 1 100;d down 1 0;");
+    kit_pass(k, DEAD_MS);
+    assert_string_equal(listed(), "c silent 1 0;d silent 1 0;");
+    report("a", &reached, 1, false); /* it was only cut off */
+    assert_string_equal(listed(), "a serving 1 100;c silent 1 0;d silent 1 0;");
+}
+
+static void test_the_successor_of_a_stopped_agent_hides_no_dead_one(void **state)
+{
+    (void)state;
+    report("dead", &reached, 1, false);
+    report("old", &reached, 1, false);
+    kit_pass(k, DEAD_MS);
+    report("old", &reached, 1, true);
+    kit_pass(k, DEAD_MS);
+    report("new", &reached, 1, false);
+    assert_string_equal(listed(), "dead silent 1 0;new serving 1 100;");
 }
 
 static void test_dead_agents_do_not_displace_a_live_one(void **state)
@@ -143,6 +174,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_LEADER(test_states_weights_and_shares),
         WITH_LEADER(test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves),
+        WITH_LEADER(test_each_new_agent_replaces_one_dead_agent),
+        WITH_LEADER(test_the_successor_of_a_stopped_agent_hides_no_dead_one),
         WITH_LEADER(test_dead_agents_do_not_displace_a_live_one),
         WITH_LEADER(test_one_healthy_agent_keeps_a_resource_up),
         WITH_LEADER(test_a_stopped_agent_is_not_counted),
