@@ -108,6 +108,16 @@ static void print_node_list(const struct arguments *a, cJSON *answer)
     cJSON_Delete(answer);
 }
 
+static void complain_of_wait(unsigned count, unsigned wanted, unsigned timeout_ms)
+{
+    if (wanted == 0 || count == wanted)
+        complain("not all nodes are up and caught up within %s", age_text(timeout_ms));
+    else
+        complain("after %s, the number of nodes is %u, not %u. %s", age_text(timeout_ms), count, wanted,
+                 count < wanted ? "Add the missing ones with txadmin node form"
+                                : "Remove the others with txadmin node remove");
+}
+
 /* Runs node list --wait. Returns EXIT_REFUSED if not all nodes are up and caught up within a->timeout_ms, or
  * within two minutes if no timeout was given. */
 static enum exit_status nodes_wait(const struct arguments *a)
@@ -121,6 +131,7 @@ static enum exit_status nodes_wait(const struct arguments *a)
         enum exit_status status;
         uint64_t now = clock_now_ms();
         cJSON *answer;
+        unsigned count;
         bool is_ready;
 
         with_timeout.timeout_ms = now + NODES_REQUEST_MS < end ? (unsigned)(end - now) : NODES_REQUEST_MS;
@@ -130,11 +141,12 @@ static enum exit_status nodes_wait(const struct arguments *a)
         now = clock_now_ms();
         first = first == 0 ? now : first;
         index = index > 0 ? index : max_index(answer);
-        is_ready = all_caught_up(answer, index, now - first);
+        count = (unsigned)cJSON_GetArraySize(json_member(answer, "nodes"));
+        is_ready = (a->nodes == 0 || count == a->nodes) && all_caught_up(answer, index, now - first);
         if (is_ready || now >= end) {
             print_node_list(a, answer);
             if (!is_ready)
-                complain("not all nodes are up and caught up within %s", age_text(timeout_ms));
+                complain_of_wait(count, a->nodes, timeout_ms);
             return is_ready ? EXIT_DONE : EXIT_REFUSED;
         }
         cJSON_Delete(answer);
@@ -324,6 +336,10 @@ enum exit_status cmd_node(const struct arguments *a)
 
     if (a->wait && strcmp(a->operands[0], "list") != 0) {
         complain("--wait applies only to node list");
+        return EXIT_USAGE;
+    }
+    if (a->nodes != 0 && !a->wait) {
+        complain("--nodes applies only to node list --wait");
         return EXIT_USAGE;
     }
     if (a->create && strcmp(a->operands[0], "form") != 0) {

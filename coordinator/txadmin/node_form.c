@@ -264,15 +264,22 @@ static enum progress form_create(struct form *f)
     return progress;
 }
 
+static enum progress form_check_newcomer(struct form *f, const struct listed_node *n)
+{
+    if (n->status == NULL)
+        return form_await_node(f, n);
+    if (form_check_version(f, n) == FORM_FAILED)
+        return FORM_FAILED;
+    if (*json_text(n->status, "peer_address") == '\0')
+        return form_report(f, FORM_FAILED, "%s has no peer_listen; set it, and restart txcoordd", n->address);
+    return FORM_DONE;
+}
+
 static enum progress form_add(struct form *f, const struct listed_node *n, const char *address)
 {
     enum progress progress;
     cJSON *question;
 
-    if (form_check_version(f, n) == FORM_FAILED)
-        return FORM_FAILED;
-    if (*json_text(n->status, "peer_address") == '\0')
-        return form_report(f, FORM_FAILED, "%s has no peer_listen; set it, and restart txcoordd", n->address);
     question = request_question("node_add");
     json_add_number(question, "node", n->id);
     cJSON_AddStringToObject(question, "address", json_text(n->status, "peer_address"));
@@ -370,9 +377,28 @@ static enum progress form_await_addresses(struct form *f)
     return FORM_DONE;
 }
 
+/* Adds a node only if all missing ones are ready. A deployment tool stops the new nodes when a growth fails,
+ * and one that had joined would still count for the majority. */
+static enum progress form_add_next(struct form *f, const char *leader)
+{
+    const struct listed_node *next = NULL;
+
+    for (const struct listed_node *n = f->nodes; n < f->nodes + f->n; n++) {
+        enum progress progress;
+
+        if (form_find_voter(f, n) != NULL)
+            continue;
+        progress = form_check_newcomer(f, n);
+        if (progress != FORM_DONE)
+            return progress;
+        if (next == NULL)
+            next = n;
+    }
+    return next != NULL ? form_add(f, next, leader) : form_await_addresses(f);
+}
+
 static enum progress form_complete(struct form *f)
 {
-    const struct listed_node *missing = NULL;
     const char *leader = NULL;
     enum progress progress = form_find_leader(f, &leader);
     char address[ADDRESS_LIMIT + 1];
@@ -386,12 +412,8 @@ static enum progress form_complete(struct form *f)
 
         if (member != NULL && is_empty(n) && form_check_empty_voter(f, n, member) == FORM_FAILED)
             return FORM_FAILED;
-        if (member == NULL && (missing == NULL || missing->status == NULL))
-            missing = n;
     }
-    if (missing == NULL)
-        return form_await_addresses(f);
-    return missing->status != NULL ? form_add(f, missing, address) : form_await_node(f, missing);
+    return form_add_next(f, address);
 }
 
 static enum progress form_round(struct form *f)
@@ -498,6 +520,16 @@ static enum exit_status form_print_result(const struct form *f)
     return EXIT_DONE;
 }
 
+static void form_warn_of_added(const struct form *f)
+{
+    for (size_t i = 0; i < f->n; i++) {
+        if (f->added[i] != 0)
+            complain("node %" PRIu64 " has joined, and counts for the majority. Keep it running, or run "
+                                     "txadmin node remove %" PRIu64,
+                     f->added[i], f->added[i]);
+    }
+}
+
 static int form_read_addresses(struct form *f, struct tx_error *e)
 {
     for (int i = 1; i < f->arguments->n_operands; i++) {
@@ -525,6 +557,8 @@ enum exit_status node_form(const struct arguments *a)
     if (form_read_addresses(&f, &e) != TX_OK)
         return request_report_error(a, EXIT_USAGE, &e);
     progress = form_run(&f);
+    if (progress != FORM_DONE)
+        form_warn_of_added(&f);
     if (progress == FORM_DONE)
         f.status = form_print_result(&f);
     else if (progress == FORM_FAILED)

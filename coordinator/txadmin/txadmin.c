@@ -128,7 +128,7 @@ static const struct command commands[] = {
      "serve, or *. Separate several with commas. Revoking a client's key rolls back its undecided\n"
      "transactions. To replace a coordinator's key, add the new key under the same name, restart the\n"
      "node with it, and then revoke the old key."},
-    {"node", "list|form|add|...", 1, 7, "wait create ", "manage the nodes of the group", cmd_node,
+    {"node", "list|form|add|...", 1, 7, "wait nodes create ", "manage the nodes of the group", cmd_node,
      "node list [--wait]             list the nodes, the leader, and how far the others lag\n"
      "node form ADDRESS...           make these nodes members of one group; safe to repeat\n"
      "node init                      start a new group on the waiting node that --coordinators names\n"
@@ -137,7 +137,7 @@ static const struct command commands[] = {
      "node transfer [ID]             make this node the leader, or else the most up-to-date one\n"
      "node replace OLD NEW ADDRESS   add a node in place of another, even a dead one\n"
      "\n"
-     "node form takes the nodes' listen addresses, waits for them, and adds those that are missing. It never\n"
+     "node form takes the nodes' listen addresses, waits for all missing nodes, and then adds them. It never\n"
      "removes a node. It starts a new group only with --create, and only if all nodes are empty.\n"
      "If a node has lost its data, remove it, start it with an empty data directory, and add it again.\n"
      "Run 1, 3 or 5 nodes: a group of 2 or 4 survives no more failures than one of 1 or 3."},
@@ -188,6 +188,8 @@ static const struct conf_key options[] = {
     {"max-pause", CONF_DURATION, &parsed.max_pause_ms, NULL, "TIME",
      "give up rather than hold commits for longer [1s]", 10, 5000, NULL},
     {"wait", CONF_BOOL, &parsed.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0, NULL},
+    {"nodes", CONF_UINT, &parsed.nodes, NULL, "N", "with --wait: also until the group has exactly N nodes", 1,
+     5, NULL},
     {"shared", CONF_BOOL, &parsed.lock.shared, NULL, NULL, "share the lock with other shared owners", 0, 0,
      NULL},
     {"wait", CONF_DURATION, &parsed.lock.wait_ms, NULL, "TIME", "wait at most this long for the lock [forever]",

@@ -55,7 +55,7 @@ struct arguments {
     bool insecure;
     /* Options of individual commands. */
     bool all, in_doubt, yes, force, wait, create;
-    unsigned older_ms, limit;
+    unsigned older_ms, limit, nodes;
     char *resource, *resources, *name, *role, *kubernetes;
     struct setup_options setup;
     struct lock_options lock;

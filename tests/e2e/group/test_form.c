@@ -103,16 +103,52 @@ static void test_an_interrupted_run_is_continued(void **state)
     (void)state;
     world_node_begin(kit.world, kit.node[2], 2);
     start_empty(1);
+    start_empty(3);
     form = start_form("form", 1, 2, 3);
     world_process_await(form, "adding node 1", KIT_SETTLE_MS);
     world_process_kill(form);
-    start_empty(3);
     assert_result(FORM("--create", AT(1), AT(2), AT(3)), "created", "false");
     start_empty(4);
     start_empty(5);
     assert_result(FORM(AT(1), AT(2), AT(3), AT(4), AT(5)), "added", "[4,5]");
     assert_result(FORM(AT(4), AT(1), AT(5)), "unlisted", "[2,3]");
     kit_assert_admin(&kit, FORM(AT(4)), DONE, "node 3 is a member, but you did not list it");
+}
+
+/* A deployment tool stops the new nodes after a failure. A fourth member would then count as down. */
+static void test_a_growth_begins_only_if_all_new_nodes_answer(void **state)
+{
+    const char *const *grow = FORM("--timeout=1ms", AT(1), AT(2), AT(3), AT(4), AT(5));
+
+    (void)state;
+    start_group();
+    start_empty(4);
+    kit_assert_admin(&kit, grow, SILENCE, "gave up");
+    assert_has_no_group(4);
+}
+
+static void test_a_growth_that_fails_halfway_names_the_new_member(void **state)
+{
+    (void)state;
+    start_group();
+    start_empty(4);
+    kit.node[6] =
+        world_node_new(kit.world, 6, false, WORLD_ARGS("--peer_advertise", world_node_peer(kit.world, 4)));
+    start_empty(6);
+    kit_assert_admin(&kit, FORM(AT(1), AT(2), AT(3), AT(4), AT(6)), REFUSED, "txadmin node remove 4");
+}
+
+static void test_waiting_for_a_number_of_nodes(void **state)
+{
+    (void)state;
+    start_group();
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=3"), DONE, "   3  ");
+    kit_await_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=5", "--timeout=500ms"), REFUSED,
+                    "is 3, not 5. Add the missing");
+    kit_await_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=1", "--timeout=500ms"), REFUSED,
+                    "is 3, not 1. Remove");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--nodes=3"), USAGE, "only to node list --wait");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=0"), USAGE, "nodes");
 }
 
 static void test_refusals(void **state)
@@ -335,6 +371,9 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(test_two_runs_wait_and_create_one_group),
         TEST(test_an_interrupted_run_is_continued),
+        TEST(test_a_growth_begins_only_if_all_new_nodes_answer),
+        TEST(test_a_growth_that_fails_halfway_names_the_new_member),
+        TEST(test_waiting_for_a_number_of_nodes),
         TEST(test_refusals),
         TEST(test_two_nodes_with_one_number),
         TEST(test_a_member_is_down_and_loses_its_data),
