@@ -114,15 +114,14 @@ static void agent_note_backend(struct agent_branch *branch, const char *backend)
         branch_table_set_text(&branch->backend, backend == NULL ? "" : backend);
 }
 
-/* Remembers a decision, unless the coordinator has only repeated it. */
-static void agent_note_verdict(struct agent_branch *branch, enum task_kind kind)
+/* Returns the decision that a task proves. The leader also asks to roll back a discovered branch whose
+ * transaction it has forgotten, and after a late scan that transaction may be committed. Such a task has
+ * nothing that only a record knows: neither evidence nor that the branch is remote. */
+static enum verdict agent_task_verdict(const struct wire_task *task)
 {
-    enum verdict verdict = kind == TASK_COMMIT ? VERDICT_COMMIT : VERDICT_ABORT;
-
-    if ((kind != TASK_COMMIT && kind != TASK_ROLLBACK) || branch->verdict == verdict)
-        return;
-    branch->verdict = verdict;
-    decision_cache_note(&branch->agent->decisions, &branch->key.id, verdict);
+    if (task->kind == TASK_ROLLBACK && (task->evidence != NULL || task->branch_kind == BRANCH_REMOTE))
+        return VERDICT_ABORT;
+    return task->kind == TASK_COMMIT ? VERDICT_COMMIT : VERDICT_NONE;
 }
 
 /* Refuses to prepare or commit a Redis branch for a leader that does not know the order. A prepared branch
@@ -164,7 +163,7 @@ static void agent_take_task(struct agent *a, const struct wire_task *task)
     branch->asked = true;
     if (task->label != NULL)
         branch_table_set_text(&branch->txn_name, task->label);
-    agent_note_verdict(branch, (enum task_kind)task->kind);
+    agent_note_verdict(branch, agent_task_verdict(task));
     branch->by_application =
         branch->by_application || (branch->state == AT_NONE && task->branch_kind == BRANCH_DIRECT);
     if (task->kind == TASK_PREPARE && !agent_exec_may_prepare(branch, task->owner)) {

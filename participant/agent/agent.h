@@ -126,6 +126,8 @@ void agent_report_resources(struct agent *a);
  * left to the caller. Returns NULL if the event came from the wire and isn't allowed in this state; then
  * nothing has changed. */
 const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event);
+/* Remembers the decision for the branch's transaction. Ignores VERDICT_NONE and repetitions. */
+void agent_note_verdict(struct agent_branch *branch, enum verdict verdict);
 
 /* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
  * the same reason, so each tick retries only a few while retries fail. */

@@ -135,6 +135,27 @@ static bool agent_needs_rm_branch(enum agent_branch_state s)
            s == AT_PREPARING || s == AT_LOOKING || s == AT_ROLLBACK_PENDING || s == AT_COMMIT_PENDING;
 }
 
+void agent_note_verdict(struct agent_branch *branch, enum verdict verdict)
+{
+    if (verdict == VERDICT_NONE || branch->verdict == verdict)
+        return;
+    branch->verdict = verdict;
+    decision_cache_note(&branch->agent->decisions, &branch->key.id, verdict);
+}
+
+/* If the agent knows of no abort, only the leader can judge whether a commit was against the decision. */
+static void agent_log_heuristic(const struct agent_branch *branch, enum agent_branch_state before)
+{
+    bool is_aborted =
+        branch->verdict == VERDICT_ABORT || (branch->statements != NULL && branch->statements->finish_asked);
+
+    if (before == AT_ROLLING_BACK && !is_aborted)
+        agent_log(branch, LOG_INFO, "already_committed",
+                  "committed since a scan saw it; the leader raises an alarm if it had decided otherwise");
+    else
+        agent_log(branch, LOG_WARN, "heuristic", branch->text);
+}
+
 static void agent_entered(struct agent_branch *branch, enum agent_branch_state before)
 {
     if (branch->rm_branch != NULL && !agent_needs_rm_branch(branch->state)) {
@@ -159,7 +180,7 @@ static void agent_entered(struct agent_branch *branch, enum agent_branch_state b
     branch_table_set_text(&branch->stuck, NULL);
     if (branch->state == AT_HEURISTIC_COMMIT || branch->state == AT_HEURISTIC_ROLLBACK ||
         branch->state == AT_HAZARD)
-        agent_log(branch, LOG_WARN, "heuristic", branch->text);
+        agent_log_heuristic(branch, before);
 }
 
 static bool agent_is_in_phase_two(const struct agent_branch *branch)
@@ -191,6 +212,9 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }
+    /* The branch was still prepared after the leader's request, so the scan was not late. */
+    if (before == AT_ROLLING_BACK && branch->asked && (event == ON_DONE || event == ON_FAILED))
+        agent_note_verdict(branch, VERDICT_ABORT);
     branch->state = rule->next;
     if (event == ON_INCOMPLETE && branch->text == NULL)
         branch_table_set_text(&branch->text,

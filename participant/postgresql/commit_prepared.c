@@ -47,12 +47,22 @@ enum pg_commit_prepared_phase {
     PHASE_STANDBY,    /* waits until the standby has the result, too */
 };
 
+/* How the agent chose the role in which it sends the command. */
+enum pg_owner_source {
+    OWNER_GUESSED,
+    OWNER_CACHED, /* the role recently owned all applications' branches; this one may be newer, or the agent's
+                   */
+    OWNER_READ,
+    OWNER_MISSING, /* pg_prepared_xacts did not list the branch */
+};
+
 struct pg_commit_prepared {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL until the pool starts the job */
     enum pg_commit_prepared_phase phase;
-    bool commit, looked_up, by_application;
+    enum pg_owner_source owner_source;
+    bool commit, by_application;
     enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other jobs */
     bool sets;           /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;          /* the branch failed in a batch, so it is retried alone */
@@ -231,7 +241,6 @@ static void commit_prepared_ask_owner(struct pg_commit_prepared *p)
     if (commit_prepared_reset_role(p, commit_prepared_ask_owner))
         return;
     p->phase = PHASE_OWNER;
-    p->looked_up = true;
     p->owner[0] = '\0';
     snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", p->gid);
     rm_pg_send_batch(p->conn, batch, 2);
@@ -256,6 +265,7 @@ static void commit_prepared_take_owner(struct pg_commit_prepared *p, const struc
     const PGresult *r = rm_pg_result(reply, 0);
     const char *owner = rm_pg_value(r, 0), *superuser = owner != NULL ? rm_pg_value(r, 4) : NULL;
 
+    p->owner_source = owner != NULL ? OWNER_READ : OWNER_MISSING;
     p->by_superuser = superuser != NULL && strcmp(superuser, "t") == 0;
     commit_prepared_note_sole_owner(p->rm, owner, p->by_superuser,
                                     reply->n == 2 ? rm_pg_value(reply->results[1], 0) : NULL);
@@ -278,16 +288,22 @@ static void commit_prepared_refused(struct pg_commit_prepared *p, const PGresult
 {
     char error[TEXT_LIMIT + 1], sql[COMMAND_SQL_SIZE];
 
-    if (!p->looked_up && p->rm->sole_owner[0] != '\0' &&
+    if (p->owner_source == OWNER_GUESSED && p->rm->sole_owner[0] != '\0' &&
         rm_pool_now(&p->rm->pool) - p->rm->sole_owner_ms < SOLE_OWNER_MS) {
         snprintf(p->owner, sizeof p->owner, "%s", p->rm->sole_owner);
         p->by_superuser = p->rm->by_superuser;
-        p->looked_up = true;
+        p->owner_source = OWNER_CACHED;
         commit_prepared_send_commands(p);
         return;
     }
-    if (!p->looked_up) {
+    /* If the server refuses although the agent has taken the cached role, that role is not the owner. */
+    if (p->owner_source == OWNER_GUESSED ||
+        (p->owner_source == OWNER_CACHED && strcmp(p->conn->role, p->owner) == 0)) {
         commit_prepared_ask_owner(p);
+        return;
+    }
+    if (p->owner_source == OWNER_MISSING) {
+        commit_prepared_end(p, RM_UNKNOWN, "it was prepared while the agent looked for its owner");
         return;
     }
     rm_pg_error_text(r, error, sizeof error);

@@ -95,6 +95,7 @@ static void test_committed_by_hand(void **state)
     assert_int_equal(commit_against("COMMIT", t), TX_EHEURISTIC);
     assert_int_equal(kit_receipts(&kit, txn_id(t)), 1);
     kit_assert_admin(&kit, WORLD_ARGS("show", txn_id(t)), 0, "heuristic commit");
+    assert_true(world_process_logged(kit.agent[0], "event=heuristic"));
     kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, txn_id(t));
     kit_move(conn[1], txn_id(t), 1);
     kit_assert_admin(&kit, WORLD_ARGS("forget", txn_id(t), "--yes"), 0, "");

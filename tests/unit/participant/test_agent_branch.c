@@ -22,7 +22,8 @@ static struct {
     void *arg;
     rm_list_cb listed;
     void *list_arg;
-    bool stopped;
+    bool stopped, has_logged_heuristic;
+    enum verdict remembered; /* after the last step */
     char log[LOG];
 } x;
 
@@ -311,6 +312,7 @@ static void assert_situation(const struct situation *s)
     for (int i = 0; i < STEPS; i++)
         take_step(&s->steps[i]);
     assert_string_equal(x.log, s->expected);
+    x.remembered = decision_cache_find(&x.agent.decisions, &id);
     x.agent.coordinator.leader = NULL;
     agent_stop(&x.agent, stopped, NULL);
     uv_run(&x.loop, UV_RUN_DEFAULT);
@@ -512,9 +514,48 @@ static void test_every_answer(void **state)
         assert_situation(&situations[i]);
 }
 
+static void note_heuristic(void *arg, const char *line)
+{
+    (void)arg;
+    x.has_logged_heuristic |= strstr(line, "event=heuristic") != NULL;
+}
+
+/* The leader gets the report in every case. */
+static void test_a_commit_is_heuristic_only_against_a_known_abort(void **state)
+{
+    const struct step discovered = {DIRECT, TASK_ROLLBACK, NULL, NULL};
+    const struct step committed = ANSWERS(HEURISTIC_COMMIT, NULL, NULL);
+    const struct {
+        bool is_aborted;
+        struct situation situation;
+    } cases[] = {
+        {false, {{discovered, committed}, "rollback -, the application's\nHEURISTIC_COMMIT, -, -, for 0 ms\n"}},
+        {true, {{ROLLBACK, committed}, "rollback -\nHEURISTIC_COMMIT, -, -, for 0 ms\n"}},
+        {true,
+         {{{DIRECT, TASK_ROLLBACK, NULL, "xid=8"}, committed},
+          "rollback xid=8, the application's\nHEURISTIC_COMMIT, -, xid=8, for 0 ms\n"}},
+        {true,
+         {{discovered, ANSWERS(FAILED, "denied", NULL), PASSES(100), committed},
+          "rollback -, the application's\nSTUCK, denied, -, for 0 ms\n"
+          "after 100 ms: rollback -, the application's\nHEURISTIC_COMMIT, -, -, for 0 ms\n"}},
+    };
+
+    (void)state;
+    log_divert(note_heuristic, NULL);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_situation(&cases[i].situation);
+        assert_int_equal(x.has_logged_heuristic, cases[i].is_aborted);
+        assert_int_equal(x.remembered, cases[i].is_aborted ? VERDICT_ABORT : VERDICT_NONE);
+    }
+    log_divert(NULL, NULL);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_every_answer)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_answer),
+        cmocka_unit_test(test_a_commit_is_heuristic_only_against_a_known_abort),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

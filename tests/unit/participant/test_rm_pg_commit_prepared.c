@@ -60,6 +60,7 @@ static const struct kit_question situations[] = {
      {"!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501"},
      COMMITS ASKS_OWNER "SET ROLE \"boss\"\n" COMMITS "FAILED xid=7 sys=71 tli=1, why\n"},
     {COMMIT, NULL, {"!42501", "()", "(0)", "!42704"}, COMMITS ASKS_OWNER COMMITS "HAZARD, why\n"},
+    {COMMIT, NULL, {"!42501", "()", "(0)", "!42501"}, COMMITS ASKS_OWNER COMMITS "UNKNOWN, why\n"},
     {COMMIT, NULL, {"!42501", "!57014", "(0)"}, COMMITS ASKS_OWNER "FAILED, as the server says\n"},
     {COMMIT_APPLICATIONS,
      NULL,

@@ -1,0 +1,76 @@
+/* test_false_alarms: recovery does not call for an operator when nothing is wrong. */
+#include <signal.h>
+
+#include "libtx/shared/protocol/txid.h"
+#include "participant/rm/rm.h"
+#include "tests/lib/client_kit.h"
+
+static int open_group(void **state)
+{
+    (void)state;
+    kit_open(&kit, "false_alarms", &(struct kit_options){.mariadb = true});
+    return 0;
+}
+
+static bool is_stopped(void *process)
+{
+    return world_process_stopped(process);
+}
+
+/* The agent's report of a prepared branch arrives after the ledger has forgotten the commit. */
+static void test_late_scan(void **state)
+{
+    struct world_process *agent = kit.agent[1];
+    struct world_process *application = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=stop");
+
+    (void)state;
+    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, application));
+    world_process_stop(agent);
+    world_sleep_ms(RM_YOUNG_MS);
+    world_process_start(agent, "ASSENT_CRASH=agent.scanned=stop");
+    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, agent));
+    world_process_signal(application, SIGCONT);
+    assert_int_equal(world_process_wait(application, KIT_SETTLE_MS), 0);
+    world_process_signal(agent, SIGCONT);
+    world_process_await(agent, "event=already_committed", KIT_SETTLE_MS);
+    assert_false(world_process_logged(agent, "event=heuristic"));
+    assert_false(world_process_logged(agent, "by hand"));
+    kit_assert_sound(&kit);
+}
+
+/* Prepares a branch of an aborted transaction as this role, and waits until the agent has rolled it back. */
+static void leave_branch(const char *role)
+{
+    txn *t = kit_begin(client);
+    char gid[GID_SIZE];
+    struct txid id;
+
+    assert_true(txid_parse(txn_id(t), &id));
+    txn_free(t);
+    gid_format(&id, 1, gid);
+    world_sql(kit.bank[0], "BEGIN; SET LOCAL ROLE %s; PREPARE TRANSACTION '%s'", role, gid);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+}
+
+static void test_branches_of_changing_owners(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "CREATE ROLE billing; GRANT billing TO assent_agent");
+    leave_branch("app");
+    leave_branch("billing");
+    leave_branch("assent_agent");
+    assert_false(world_process_logged(kit.agent[0], "GRANT"));
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_late_scan),
+        TEST(test_branches_of_changing_owners),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
