@@ -32,6 +32,19 @@ SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');
 
+-- Without a locale, as under cron or in a container, the client declares its input as Latin-1. GRANT would accept a
+-- garbled database name. So such input is taken as UTF-8 if its bytes are valid UTF-8.
+SET NAMES utf8mb4;
+SET @assent_typed = @agent, @assent_utf8 = CONVERT(CAST(@agent AS BINARY) USING utf8mb4);
+SET @agent = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
+                @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
+SET @assent_typed = @applications, @assent_utf8 = CONVERT(CAST(@applications AS BINARY) USING utf8mb4);
+SET @applications = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
+                       @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
+SET @assent_typed = @databases, @assent_utf8 = CONVERT(CAST(@databases AS BINARY) USING utf8mb4);
+SET @databases = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
+                    @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
+
 CREATE DATABASE IF NOT EXISTS assent;
 CREATE TABLE IF NOT EXISTS assent.receipt (
     gid VARBINARY(64) NOT NULL PRIMARY KEY, -- gtrid and bqual

@@ -32,7 +32,7 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
 /* The client. It must not read option files: they can name another server, or change how the script runs. */
 
 struct client_options {
-    const char *argv[32];
+    const char *argv[40];
     size_t n;
     bool is_oracles;
     char port[8], password[SETUP_TEXT_SIZE], certificate[SETUP_TEXT_SIZE], key[SETUP_TEXT_SIZE];
@@ -155,6 +155,7 @@ static int run_client(const struct setup *s, const char *kind, const struct mari
     read_option_files(&c, NULL);
     if (strcmp(c.password, "*****") == 0) /* Oracle's my_print_defaults hides it */
         read_option_files(&c, "--show");
+    pass_option(&c, "--default-character-set", "utf8mb4"); /* as in the agent, whatever the locale */
     pass_option(&c, "--user", s->options->admin != NULL ? s->options->admin : "root");
     pass_option(&c, "--database", m->dbname);
     if (by_socket) {

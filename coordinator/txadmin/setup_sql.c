@@ -100,7 +100,8 @@ static void put_mariadb_applications(FILE *f, const struct setup *s)
 static const char create_mariadb_user[] =
     "DELIMITER //\n"
     "BEGIN NOT ATOMIC\n"
-    "    DECLARE statement TEXT DEFAULT CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ');\n"
+    "    DECLARE statement TEXT CHARACTER SET utf8mb4\n"
+    "        DEFAULT CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ');\n"
     "    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
     "        'The server''s password validation rejects the agent''s password. Write one that it accepts into "
     "'\n"

@@ -370,6 +370,19 @@ static void test_every_form_of_mariadb_settings(void **state)
     }
 }
 
+/* In the locale C, the clients of MariaDB and MySQL announce Latin-1. */
+static void test_names_do_not_depend_on_the_locale(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "CREATE DATABASE café");
+    world_sql(kit.bank[0], "CREATE ROLE касса");
+    world_sql(kit.bank[1], "SET NAMES utf8mb4; CREATE DATABASE café CHARACTER SET latin1; CREATE USER касса");
+    assert_command("export LC_ALL=C; setup --applications касса"
+                   " --database \"cafe_a postgresql ${A/bank/café} user=агент\""
+                   " --database \"cafe_b $K ${B/bank/café} user=агент\"",
+                   0, "The node is running");
+}
+
 static void test_validates_passwords_only_mysql(void **state)
 {
     (void)state;
@@ -459,6 +472,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
         cmocka_unit_test(test_every_form_of_postgresql_settings),
         cmocka_unit_test(test_every_form_of_mariadb_settings),
+        cmocka_unit_test(test_names_do_not_depend_on_the_locale),
         cmocka_unit_test(test_validates_passwords_only_mysql),
         cmocka_unit_test(test_validates_passwords_only_mariadb),
         cmocka_unit_test(test_a_new_shell_finds_the_operators_key),

@@ -37,6 +37,7 @@ static unsigned try_as(const char *user, const char *database, const char *sql)
     MYSQL *my = mysql_init(NULL);
     unsigned number;
 
+    mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
     if (mysql_real_connect(my, "127.0.0.1", user, "", database, world_server_port(bank), NULL, 0) != NULL)
         mysql_query(my, sql);
     number = mysql_errno(my);
@@ -46,14 +47,13 @@ static unsigned try_as(const char *user, const char *database, const char *sql)
 
 static void assert_names_are_literal(const char *agent, const char *mode)
 {
-    static const char *const granted[] = {"my_shop", "5%", "a`b", "c\\d", "caf\xc3\xa9"};
+    static const char *const granted[] = {"my_shop", "5%", "a`b", "c\\d"};
     char variables[256];
 
     world_sql(bank, "CREATE USER %s@'127.0.0.1'", agent);
     snprintf(variables, sizeof variables,
-             "SET NAMES utf8mb4, sql_mode = '%s', @agent = '%s@127.0.0.1',"
-             " @databases = CONCAT('my_shop, 5%%,a`b, caf\xc3\xa9, c', CHAR(92 USING utf8mb4), 'd')",
-             mode, agent);
+             "SET sql_mode = '%s', @agent = '%s@127.0.0.1', @databases = 'my_shop, 5%%,a`b, c\\\\d'", mode,
+             agent);
     assert_script("root", "setup", variables, "ready");
     for (size_t i = 0; i < sizeof granted / sizeof *granted; i++) {
         world_sql(bank, "CREATE DATABASE IF NOT EXISTS `%s`",
@@ -69,6 +69,34 @@ static void test_a_database_name_is_no_pattern(void **state)
     (void)state;
     assert_names_are_literal("plain", "");
     assert_names_are_literal("ansi", "ANSI,NO_BACKSLASH_ESCAPES");
+}
+
+/* `typed` is `name` as a terminal sends it. It names the database, the agent and the application. */
+static void assert_granted_in_locale(const char *locale, const char *typed, const char *name)
+{
+    char variables[256], application[64];
+
+    snprintf(application, sizeof application, "%s_app", name);
+    world_sql(bank, "SET NAMES utf8mb4; CREATE DATABASE %s; CREATE USER %s@'127.0.0.1', %s@'127.0.0.1'", name,
+              name, application);
+    snprintf(variables, sizeof variables,
+             "SET @agent = '%s@127.0.0.1', @applications = '%s_app@127.0.0.1', @databases = '%s'", typed, typed,
+             typed);
+    setenv("LC_ALL", locale, 1);
+    assert_script("root", "setup", variables, "ready");
+    unsetenv("LC_ALL");
+    assert_int_equal(try_as(name, name, "DO 0"), 0);
+    assert_int_equal(try_as(application, "assent", "SELECT 1 FROM receipt"), 0);
+}
+
+/* In the locale C, the clients announce Latin-1. */
+static void test_names_do_not_depend_on_the_locale(void **state)
+{
+    (void)state;
+    assert_granted_in_locale("C.UTF-8", "thé茶", "thé茶");
+    assert_granted_in_locale("C", "café", "café");
+    assert_granted_in_locale("C", "магазин", "магазин");
+    assert_granted_in_locale("C", "cr\xe8me", "crème");
 }
 
 static void test_a_log_that_is_not_forced_is_reported(void **state)
@@ -179,6 +207,7 @@ int main(void)
 {
     const struct CMUnitTest both[] = {
         cmocka_unit_test(test_a_database_name_is_no_pattern),
+        cmocka_unit_test(test_names_do_not_depend_on_the_locale),
         cmocka_unit_test(test_a_log_that_is_not_forced_is_reported),
         cmocka_unit_test(test_a_branch_in_doubt_is_shown_with_its_waiter),
     };
