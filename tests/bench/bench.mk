@@ -60,7 +60,8 @@ bench-node: deps node-tools ## the same in Node
 	@$(MAKE) --no-print-directory -j$(JOBS) V=release node-files >&2
 	@$(call released,e2e/stage/stage) bench node tests/bench/node/bench.mjs $(BENCH_ARGS)
 bench-go: deps go-tools ## the same in Go
-	@set -- build/release && . tests/e2e/go/env.sh && $(call released,e2e/stage/stage) bench go run bench $(BENCH_ARGS)
+	@set -- build/release && . tests/e2e/go/env.sh && $(call released,e2e/stage/stage) bench \
+	  env -C "$$GO_MODULE" go run "$$PWD"/tests/bench/go/*.go $(BENCH_ARGS)
 bench-mysql: deps ## a transfer between PostgreSQL and MySQL, beside hand-written XA and Bitronix
 	@tests/tools/install-deps peers && tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) >&2
 	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/bench_mysql) $(BENCH_ARGS)

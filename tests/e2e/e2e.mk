@@ -30,17 +30,16 @@ MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_st
 MYSQL_TESTS += drivers:*_mariadb.*
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
 MYSQL_TESTS += soak
-# The newest mysqlclient has Oracle's library, and runs the shared scenarios. Only Debian has aiomysql.
+# The newest mysqlclient has Oracle's library, and runs the shared scenarios.
 MYSQL_PYTEST_ARGS := -m 'not debian_only' \
-  -k '(mysql or maria or bank_m or django_requests) and not (test_scenario and pymysql or without_an_answer)'
-MYSQL_DEBIAN_PYTEST_ARGS := -k 'aiomysql and not test_scenario'
+  -k '(mysql or maria or bank_m or django_requests) and not (test_scenario and not mysqlclient or without_an_answer)'
 MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
 build-mysql: deps python-newest
-	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) && tests/tools/install-deps python
+	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python build/test/tests/soak/soak $(MYSQL_PROGRAMS)
 test-mysql: build-mysql
 	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) \
-	  $(abspath $(NEWEST))/bin/python "$(MYSQL_PYTEST_ARGS)" "$(MYSQL_DEBIAN_PYTEST_ARGS)" \
+	  $(abspath $(NEWEST))/bin/python "$(MYSQL_PYTEST_ARGS)" \
 	  $(MYSQL_TESTS:%='build/test/tests/e2e/test_%')
 
 # Valkey
@@ -82,9 +81,9 @@ python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$
              PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)
 test-python: deps ; @$(call python_run,test) test $(PYTEST_ARGS)
 
-# The same tests with conda-forge's newest Python, drivers and frameworks, which are installed in NEWEST once.
+# The same tests with a new Python and the versions in python/requirements.txt. They are installed in NEWEST once.
 NEWEST ?= build/python-newest
-python-newest: ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
+python-newest: deps ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
 test-python-newest: deps python-newest
 	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) test -m 'not debian_only' $(PYTEST_ARGS)
 
@@ -102,12 +101,13 @@ build-go: deps go-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-s
 test-node test-go: test-%: build-%
 	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/$*/run $(ARGS)
 
-# The Go module with conda-forge's Go and newer drivers, above all pgx 5. They are installed in GO_NEWEST_PREFIX once.
-GO_NEWEST_PREFIX ?= build/go-newest
-go-newest: ; @tests/tools/install-deps go-newest $(abspath $(GO_NEWEST_PREFIX))
+# The Go module with the Go in PATH and the drivers of go/newest/go.mod, above all pgx 5.
+go-newest:
+	@cd tests/e2e/go/newest && go list -m >/dev/null || \
+	  { echo "Put a Go into PATH that is as new as tests/e2e/go/newest/go.mod requires." >&2; false; }
 test-go-newest: deps go-newest
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
-	@GO_NEWEST=$(abspath $(GO_NEWEST_PREFIX)) PARTS='$(or $(PARTS),tests $(if $(ARGS),,scenarios))' \
+	@GO_VERSIONS=newest PARTS='$(or $(PARTS),tests $(if $(ARGS),,scenarios))' \
 	  tests/tools/in-temporary tests/e2e/go/run $(ARGS)
 
 # The status page, the alert rules and the dashboard

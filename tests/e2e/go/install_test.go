@@ -19,6 +19,14 @@ func run(t *testing.T, folder string, command ...string) string {
 	return string(output)
 }
 
+// A requirement, or a newer Go, would stop an application's build until it has upgraded too.
+func TestModuleRequiresOnlyGo119(t *testing.T) {
+	module := filepath.Join(os.Getenv("ASSENT_ROOT"), "libtx/go")
+	if output := run(t, module, "go", "list", "-m", "-f", "{{.Path}} {{.GoVersion}}", "all"); output != "assent 1.19\n" {
+		t.Errorf("the module and its requirements are:\n%s", output)
+	}
+}
+
 func TestModuleOutsideTheCheckoutUsesTheInstalledLibrary(t *testing.T) {
 	root, temporary := os.Getenv("ASSENT_ROOT"), t.TempDir()
 	prefix, app, module := filepath.Join(temporary, "prefix"), filepath.Join(temporary, "app"), filepath.Join(temporary, "module")
@@ -30,17 +38,11 @@ func TestModuleOutsideTheCheckoutUsesTheInstalledLibrary(t *testing.T) {
 	run(t, root, "cp", "-r", "libtx/go", module)
 	run(t, root, "cp", "-r", "tests/e2e/go/testdata/app", app)
 
-	t.Setenv("GO111MODULE", "on")
-	t.Setenv("GOPROXY", "off")
-	t.Setenv("GOPATH", filepath.Join(temporary, "gopath"))
 	t.Setenv("PKG_CONFIG_PATH", filepath.Join(prefix, "lib/pkgconfig"))
 	t.Setenv("LD_LIBRARY_PATH", filepath.Join(prefix, "lib"))
-	run(t, app, "go", "mod", "init", "app")
+	run(t, os.Getenv("GO_MODULE"), "cp", "go.mod", "go.sum", app)
 	run(t, app, "go", "mod", "edit", "-require=assent@v0.0.0", "-replace=assent="+module)
-	for _, driver := range []string{"github.com/lib/pq", "github.com/go-sql-driver/mysql"} {
-		run(t, app, "go", "mod", "edit", "-require="+driver+"@v0.0.0", "-replace="+driver+"=/usr/share/gocode/src/"+driver)
-	}
-	run(t, app, "go", "build")
+	run(t, app, "go", "build", "-o", "app")
 
 	if output := run(t, app, "./app"); output != "-10 10 <nil>\n" {
 		t.Errorf("the transfer printed %q", output)

@@ -1,12 +1,7 @@
-"""adapter.py DRIVER [LIBPQ]: runs the commands of ../drivers/README.md with the package's public interface.
-
-LIBPQ is the renamed copy that the driver must use, as its -binary build would.
-"""
+"""adapter.py DRIVER: runs the commands of ../drivers/README.md with the package's public interface."""
 
 import asyncio
 import contextlib
-import ctypes.util
-import pathlib
 import re
 import sys
 from unittest import mock
@@ -118,14 +113,5 @@ class Adapter:
         await done(self.client.close())
 
 
-def load_with(driver, libpq):
-    """Loading binds the driver to libpq. At that moment the process has no other copy."""
-    with mock.patch.object(ctypes.util, "find_library", {"pq": libpq, "c": "libc.so.6"}.get):
-        assert driver.module
-    assert set(re.findall(r"\S*/libpq[^/\s]*$", pathlib.Path("/proc/self/maps").read_text(), re.M)) == {libpq}
-
-
 if __name__ == "__main__":
-    if sys.argv[2:]:
-        load_with(DRIVERS[sys.argv[1]], sys.argv[2])
     asyncio.run(Adapter(DRIVERS[sys.argv[1]]).serve())

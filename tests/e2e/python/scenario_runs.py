@@ -1,48 +1,24 @@
 """Runs the shared scenarios of ../drivers. They mostly wait, so they run beside the other tests."""
 
 import contextlib
-import importlib.util
 import os
 import pathlib
-import re
-import shutil
 import subprocess
 import sys
 
-from banks import BUILD, run
+from banks import BUILD
 from drivers import DRIVERS
 
 HARNESS = BUILD / "tests/e2e/test_drivers"
 ADAPTERS_PER_LANE = 5  # A lane is a process of the harness, with its own servers.
-BINARY = "_binary"
 
 
 def kind_of(adapter):
-    return "mariadb-raising" if DRIVERS[adapter.removesuffix(BINARY)].is_mariadb else "postgresql"
+    return "mariadb-raising" if DRIVERS[adapter].is_mariadb else "postgresql"
 
 
-def make_binary_build(package, folder):
-    """Return a renamed copy of libpq. A package with a C module gets a copy that is linked to it."""
-    source = pathlib.Path(importlib.util.find_spec("psycopg2").origin).parent
-    [module] = source.glob("_psycopg*.so")
-    libpq = folder / "libpq-bundled.so.5"
-    shutil.copy(re.search(r"libpq\.so\.5 => (\S+)", run("ldd", module))[1], libpq)
-    run("patchelf", "--set-soname", libpq.name, libpq)
-    if package == "psycopg2":
-        module = shutil.copytree(source, folder / package) / module.name
-        run("patchelf", "--replace-needed", "libpq.so.5", libpq.name, module)
-        run("patchelf", "--set-rpath", folder, module)
-    return libpq
-
-
-def make_arguments(adapter, temporary):
-    driver = adapter.removesuffix(BINARY)
-    command = [sys.executable, pathlib.Path(__file__).with_name("adapter.py"), driver]
-    if adapter != driver:
-        (folder := temporary / adapter).mkdir()
-        path = f"PYTHONPATH={folder}:{os.environ['PYTHONPATH']}"
-        command = [shutil.which("env"), path, *command, make_binary_build(driver, folder)]
-    return [adapter, kind_of(adapter), *command]
+def make_arguments(adapter):
+    return [adapter, kind_of(adapter), sys.executable, pathlib.Path(__file__).with_name("adapter.py"), adapter]
 
 
 def stop(harness):
@@ -68,7 +44,7 @@ def start_scenarios(selected, temporary):
     runs, n_lanes = {}, -(-len(adapters) // ADAPTERS_PER_LANE)
     with contextlib.ExitStack() as stack:
         for lane in (adapters[i::n_lanes] for i in range(n_lanes)):
-            arguments = [word for adapter in lane for word in ["--", *make_arguments(adapter, temporary)]]
+            arguments = [word for adapter in lane for word in ["--", *make_arguments(adapter)]]
             with open(log := temporary / f"{lane[0]}.log", "w") as file:
                 harness = subprocess.Popen([HARNESS, *arguments[1:]], env=environment, stdout=file, stderr=file)
             stack.callback(stop, harness)

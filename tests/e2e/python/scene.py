@@ -9,8 +9,6 @@ import pytest
 from banks import BANK_A, BANK_B, BANK_M, MOVED, UNCHANGED, admin, balances, kill_session, sql, wait_until
 from drivers import DRIVERS, done, entered
 
-# conda-forge has no aiomysql for the newest Python.
-MARKS = {"aiomysql": pytest.mark.debian_only}
 MARIADB = "pymysql", "mysqlclient", "aiomysql"
 DEBIT = "UPDATE accounts SET balance = balance - 10 WHERE id = 1"
 CREDIT = "UPDATE accounts SET balance = balance + 10 WHERE id = 1"
@@ -92,7 +90,7 @@ def port_of(bank):
 def with_drivers(*names):
     """Run an asynchronous test once for each of these drivers, or of all. Its argument `s` is a `Scene`."""
     def decorate(test):
-        @pytest.mark.parametrize("s", [pytest.param(n, marks=MARKS.get(n, ())) for n in names or DRIVERS])
+        @pytest.mark.parametrize("s", names or list(DRIVERS))
         @functools.wraps(test)
         def run(s, **arguments):
             asyncio.run(Scene.play(s, test, **arguments))

@@ -90,7 +90,6 @@ def test_rq(site, r):
 
 
 @once
-@pytest.mark.debian_only  # conda-forge has no django-rq.
 @override_settings(RQ_QUEUES={"default": {"URL": URL}})
 def test_django_rq(site, r):
     import django_rq

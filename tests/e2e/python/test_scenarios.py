@@ -4,17 +4,12 @@ import re
 
 import pytest
 from banks import run
+from drivers import DRIVERS
 from scenario_runs import HARNESS, kind_of
-
-ADAPTERS = "psycopg", "psycopg_async", "psycopg2", "psycopg_binary", "psycopg2_binary", "asyncpg", \
-    "pymysql", "mysqlclient", "aiomysql"
-# Their newest versions have other code under the link: psycopg's is in C, and mysqlclient's is MySQL's library.
-NEWEST = "psycopg", "asyncpg", "pymysql", "mysqlclient"
 
 
 @pytest.mark.parametrize("adapter, scenario", [
-    pytest.param(adapter, scenario, marks=() if adapter in NEWEST else pytest.mark.debian_only)
-    for adapter in ADAPTERS for scenario in run(HARNESS, "--list", kind_of(adapter)).split()])
+    (adapter, scenario) for adapter in DRIVERS for scenario in run(HARNESS, "--list", kind_of(adapter)).split()])
 def test_scenario(read_scenarios, adapter, scenario):
     output, name = read_scenarios(adapter), f"{adapter}.{scenario}\n"
     if f"[       OK ] {name}" not in output:
