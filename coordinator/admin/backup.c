@@ -10,11 +10,12 @@
 #include "coordinator/admin/restore_point.h"
 #include "coordinator/leader/transient.h"
 #include "coordinator/ledger/backup.h"
+#include "coordinator/ledger/salvage.h"
 
 enum {
     BACKUP_PIECE = 192 << 10, /* bytes of a backup in one answer, before hexadecimal encoding doubles them */
     POINT_PIECE = 64 << 10,   /* bytes of a restore point in one answer, which also lists the resources */
-    LAG_ENTRIES = 1000,       /* a follower may be this far behind under load without a warning */
+    UNCONFIRMED_LIMIT = 500,  /* decisions that a salvage lists, which share an answer with the first piece */
 };
 
 /* A JSON number is a double, which holds 48 bits without rounding. */
@@ -26,17 +27,13 @@ static uint64_t random_48_bits(void)
     return le_get(bytes, sizeof bytes);
 }
 
-/* Makes a backup of the state that this node has applied. */
-static int make_node_backup(struct admin_request *rq, struct kept_backup *b, struct tx_error *e)
+static int keep_backup(struct kept_backup *b, const struct ledger *l, uint64_t index, struct tx_error *e)
 {
-    struct replog_status log;
-
-    replog_get_status(rq->with->replog, &log);
     buf_release(&b->file);
     buf_init(&b->file);
     b->number = random_48_bits(); /* random, so that backups of different nodes get different numbers */
-    b->index = log.applied_index;
-    backup_make(leader_ledger(rq->with->leader), b->index, &b->file);
+    b->index = index;
+    backup_make(l, index, &b->file);
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
 }
 
@@ -55,43 +52,72 @@ static int add_piece(cJSON *to, const struct kept_backup *b, size_t at, size_t m
     return TX_OK;
 }
 
-static void warn_of_lag(struct admin_request *rq)
-{
-    const struct group_node *leader = group_find(rq->with->group, leader_node_id(rq->with->leader));
-    uint64_t index = rq->admin->backup.index;
-    char text[TEXT_LIMIT + 1];
-
-    if (leader == NULL || leader->last_index <= index + LAG_ENTRIES)
-        return;
-    snprintf(text, sizeof text,
-             "this node is behind: decisions after index %" PRIu64
-             " are not in the backup, and the leader's log reaches index %" PRIu64 "; ask the leader",
-             index, leader->last_index);
-    cJSON_AddStringToObject(rq->answer, "warning", text);
-}
-
-/* Without a leader, this node does not know how much of its log is committed, so the backup may lack committed
- * entries. */
-static void add_warning(struct admin_request *rq)
+static int make_from_ledger(struct admin_request *rq, struct tx_error *e)
 {
     struct replog_status log;
-    char text[TEXT_LIMIT + 1];
 
-    if (*leader_address(rq->with->leader) != '\0') {
-        warn_of_lag(rq);
-        return;
-    }
     replog_get_status(rq->with->replog, &log);
-    snprintf(text, sizeof text,
-             "node %" PRIu64 " has no leader: decisions after index %" PRIu64
-             " are not in the backup, and the node's log reaches index %" PRIu64 " at least",
-             log.node_id, rq->admin->backup.index, log.last_index);
-    cJSON_AddStringToObject(rq->answer, "warning", text);
+    return keep_backup(&rq->admin->backup, leader_ledger(rq->with->leader), log.applied_index, e);
 }
 
-/* backup: {at, number} -> number, index, size, data (hexadecimal), warning. `at` 0 begins a new backup; its
- * answer has the `number` that fetches the other pieces. */
-int admin_backup(struct admin_request *rq, struct tx_error *e)
+struct unconfirmed {
+    const struct salvage *salvage;
+    cJSON *list;
+    uint64_t total;
+};
+
+static bool add_unconfirmed(void *arg, const struct decision *d)
+{
+    struct unconfirmed *u = arg;
+    char id[TXID_TEXT_SIZE];
+    cJSON *item;
+
+    if (!salvage_leaves_out(u->salvage, d) || ++u->total > UNCONFIRMED_LIMIT)
+        return true;
+    txid_format(&d->id, id);
+    item = cJSON_CreateObject();
+    cJSON_AddStringToObject(item, "id", id);
+    cJSON_AddStringToObject(item, "decision", verdict_name(d->verdict));
+    if (!cJSON_AddItemToArray(u->list, item))
+        cJSON_Delete(item);
+    return true;
+}
+
+static void describe_salvage(cJSON *to, const struct salvage *s)
+{
+    struct unconfirmed u = {.salvage = s, .list = cJSON_AddArrayToObject(to, "unconfirmed")};
+
+    ledger_each_decision(s->whole, add_unconfirmed, &u);
+    json_add_number(to, "unconfirmed_total", u.total);
+    json_add_number(to, "confirmed_index", s->confirmed_index);
+}
+
+static void each_unapplied(const void *replog, salvage_entry_cb f, void *arg)
+{
+    replog_each_ahead(replog, f, arg);
+}
+
+static int make_from_log(struct admin_request *rq, struct tx_error *e)
+{
+    struct salvage_source from = {
+        .applied = leader_ledger(rq->with->leader), .each_entry = each_unapplied, .log = rq->with->replog};
+    struct replog_status log;
+    struct salvage s;
+    int rc;
+
+    replog_get_status(rq->with->replog, &log);
+    from.applied_index = log.applied_index;
+    rc = salvage_run(&s, &from, e);
+    if (rc == TX_OK)
+        rc = keep_backup(&rq->admin->backup, s.safe, log.last_index, e);
+    if (rc == TX_OK)
+        describe_salvage(cJSON_AddObjectToObject(rq->answer, "salvage"), &s);
+    salvage_release(&s);
+    return rc;
+}
+
+/* Answers with one piece of the kept backup. Calls `make` before the first. */
+static int serve_backup(struct admin_request *rq, admin_run make, struct tx_error *e)
 {
     struct kept_backup *b = &rq->admin->backup;
     uint64_t at = admin_request_number(rq, "at", 0);
@@ -102,7 +128,7 @@ int admin_backup(struct admin_request *rq, struct tx_error *e)
     if (outside != NULL)
         return err_set(e, TX_EREFUSED, "%s: %s", outside, remedy);
     if (at == 0)
-        rc = make_node_backup(rq, b, e);
+        rc = make(rq, e);
     else if (admin_request_number(rq, "number", 0) != b->number || at >= b->file.len)
         rc =
             err_set(e, TX_EREFUSED,
@@ -112,8 +138,22 @@ int admin_backup(struct admin_request *rq, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     json_add_number(rq->answer, "index", b->index);
-    add_warning(rq);
     return TX_OK;
+}
+
+/* backup: {at, number} -> number, index, size, data (hexadecimal). `at` 0 begins a new backup; its answer has
+ * the `number` that fetches the other pieces. Only the leader answers: another node's ledger may be of any age.
+ */
+int admin_backup(struct admin_request *rq, struct tx_error *e)
+{
+    return serve_backup(rq, make_from_ledger, e);
+}
+
+/* salvage: like backup, from any node's log. The first answer also has salvage: {confirmed_index, unconfirmed:
+ * [{id, decision}], unconfirmed_total}. */
+int admin_salvage(struct admin_request *rq, struct tx_error *e)
+{
+    return serve_backup(rq, make_from_log, e);
 }
 
 /* Restore points and snapshots */

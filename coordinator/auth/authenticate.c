@@ -97,11 +97,14 @@ static bool authenticator_find_caller(const struct authenticator *auth, const ui
     return entry != NULL;
 }
 
+/* After a restart without a leader, the applied ledger may lack a revocation that was committed long ago. */
 static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
 {
+    const struct authenticator *auth = ctx;
+    const struct ledger_key *ahead = auth->ahead != NULL ? ledger_get_key(auth->ahead, key) : NULL;
     struct caller caller;
 
-    return authenticator_find_caller(ctx, key, &caller);
+    return (ahead == NULL || !ahead->revoked) && authenticator_find_caller(auth, key, &caller);
 }
 
 /* Returns the ledger in which to look up a node's key: `ahead` if it is set, otherwise the applied one. A
@@ -171,8 +174,8 @@ static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
     struct authenticator *auth = ctx;
     struct caller caller = {.name = NULL};
     struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED, .locked_out = true};
-    bool has_other_role =
-        authenticator_find_caller(auth, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
+    bool has_other_role = accept_everybody(auth, key) && authenticator_find_caller(auth, key, &caller) &&
+                          (caller.roles & ROLE_COORDINATOR) == 0;
 
     if (!has_other_role && uv_now(auth->loop) < auth->grace_end_ms)
         return false;

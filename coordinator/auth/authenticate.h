@@ -74,7 +74,7 @@ bool authenticator_one_node(const struct authenticator *auth, const uint8_t a[KE
                             const uint8_t b[KEY_SIZE]);
 
 /* Call this while there is no leader. From then on the authenticator also trusts coordinators' keys from log
- * entries that are not applied yet, so that a leader can be elected. */
+ * entries that are not applied yet, so that a leader can be elected. It refuses all keys that they revoke. */
 void authenticator_look_ahead(struct authenticator *auth, const struct replog *log);
 /* Call this after log entries were applied. Once all entries that authenticator_look_ahead() has read are
  * applied, the authenticator goes back to using the applied ledger. */

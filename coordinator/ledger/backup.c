@@ -3,6 +3,7 @@
 
 #define XXH_INLINE_ALL
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <xxhash.h>
@@ -40,25 +41,6 @@ void backup_make(const struct ledger *l, uint64_t index, struct buf *out)
     buf_release(&snapshot);
 }
 
-static int backup_read_file(struct buf *to, const char *path, struct tx_error *e)
-{
-    FILE *f = fopen(path, "r");
-    char block[65536];
-    size_t n;
-    int rc = TX_OK;
-
-    if (f == NULL)
-        return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
-    while ((n = fread(block, 1, sizeof block, f)) > 0)
-        buf_put_bytes(to, block, n);
-    if (ferror(f))
-        rc = err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
-    else if (to->failed)
-        rc = err_set(e, TX_ENOMEM, "%s: out of memory", path);
-    fclose(f);
-    return rc;
-}
-
 static int parse(struct backup *b, const char *path, struct tx_error *e)
 {
     uint32_t magic, version;
@@ -89,11 +71,18 @@ static int parse(struct backup *b, const char *path, struct tx_error *e)
     return TX_OK;
 }
 
+/* The caller frees *l in any case. */
+static int open_ledger(const struct backup *b, struct ledger **l, struct tx_error *e)
+{
+    *l = ledger_new(b->group);
+    return *l == NULL ? err_set(e, TX_ENOMEM, "out of memory") : ledger_restore(*l, b->ledger, b->len, e);
+}
+
 /* A backup that cannot be restored must be refused now, before the new group's log begins. */
 static int try_restore(const struct backup *b, const char *path, struct tx_error *e)
 {
-    struct ledger *l = ledger_new(b->group);
-    int rc = l == NULL ? err_set(e, TX_ENOMEM, "out of memory") : ledger_restore(l, b->ledger, b->len, e);
+    struct ledger *l;
+    int rc = open_ledger(b, &l, e);
 
     if (rc == TX_OK && !ledger_may_begin(l))
         rc = err_set(e, TX_ECORRUPT, "its counters are out of range");
@@ -101,16 +90,115 @@ static int try_restore(const struct backup *b, const char *path, struct tx_error
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", path);
 }
 
-int backup_load(struct backup *b, const char *path, struct tx_error *e)
+static void backup_init(struct backup *b)
 {
-    int rc;
-
     memset(b, 0, sizeof *b);
     buf_init(&b->file);
-    rc = backup_read_file(&b->file, path, e);
+}
+
+static int check_file(struct backup *b, const char *name, struct tx_error *e)
+{
+    int rc = b->file.failed ? err_set(e, TX_ENOMEM, "%s: out of memory", name) : parse(b, name, e);
+
+    return rc == TX_OK ? try_restore(b, name, e) : rc;
+}
+
+int backup_decode(struct backup *b, const void *data, size_t len, const char *name, struct tx_error *e)
+{
+    backup_init(b);
+    buf_put_bytes(&b->file, data, len);
+    return check_file(b, name, e);
+}
+
+int backup_read(struct backup *b, FILE *f, const char *name, struct tx_error *e)
+{
+    char block[65536];
+    size_t n;
+
+    backup_init(b);
+    while ((n = fread(block, 1, sizeof block, f)) > 0)
+        buf_put_bytes(&b->file, block, n);
+    return ferror(f) ? err_set(e, TX_EIO, "%s: %s", name, strerror(errno)) : check_file(b, name, e);
+}
+
+int backup_load(struct backup *b, const char *path, struct tx_error *e)
+{
+    FILE *f;
+    int rc;
+
+    backup_init(b);
+    f = fopen(path, "r");
+    if (f == NULL)
+        return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
+    rc = backup_read(b, f, path, e);
+    fclose(f);
+    return rc;
+}
+
+struct succession {
+    struct ledger *old, *fresh;
+    const struct ledger_key *revived; /* a key that is revoked in `old` and works in `fresh` */
+};
+
+static bool find_revived(void *arg, const struct ledger_key *k)
+{
+    struct succession *s = arg;
+    const struct ledger_key *now = ledger_get_key(s->fresh, k->key);
+
+    if (k->revoked && now != NULL && !now->revoked)
+        s->revived = now;
+    return s->revived == NULL;
+}
+
+/* A restore begins a new log, so indexes are comparable only within one generation. */
+static int check_order(struct succession *s, uint64_t old_index, uint64_t fresh_index, struct tx_error *e)
+{
+    char key[KEY_TEXT_SIZE];
+
+    if (ledger_generation(s->old) > ledger_generation(s->fresh))
+        return err_set(
+            e, TX_EREFUSED,
+            "this backup is newer: the node's ledger is from before the group's last restore. Keep the "
+            "backup, and ask the restored group");
+    if (ledger_generation(s->old) == ledger_generation(s->fresh) && old_index > fresh_index)
+        return err_set(e, TX_EREFUSED,
+                       "this backup is newer: it has log index %" PRIu64 ", and the node only %" PRIu64
+                       ". Keep the backup, or ask another node",
+                       old_index, fresh_index);
+    ledger_each_key(s->old, find_revived, s);
+    if (s->revived == NULL)
+        return TX_OK;
+    key_format(s->revived->key, key);
+    return err_set(
+        e, TX_EREFUSED,
+        "a key of \"%s\" is revoked in this backup, but not on the node. Keep the backup. If the group "
+        "works, run txadmin key revoke %s",
+        s->revived->name, key);
+}
+
+int backup_check_successor(const struct backup *old, const struct backup *fresh, bool *is_new_log,
+                           struct tx_error *e)
+{
+    struct succession s = {0};
+    int rc;
+
+    if (old->point != NULL)
+        return err_set(e, TX_EREFUSED, "this is the ledger of the restore point %s. Name another file",
+                       old->point);
+    if (old->group != fresh->group)
+        return err_set(e, TX_EREFUSED,
+                       "this backup belongs to another group, %016" PRIx64 ", and the node to %016" PRIx64
+                       ". If the node has lost its data, restore the backup. Otherwise name another file",
+                       old->group, fresh->group);
+    rc = open_ledger(old, &s.old, e);
     if (rc == TX_OK)
-        rc = parse(b, path, e);
-    return rc == TX_OK ? try_restore(b, path, e) : rc;
+        rc = open_ledger(fresh, &s.fresh, e);
+    if (rc == TX_OK)
+        rc = check_order(&s, old->index, fresh->index, e);
+    *is_new_log = rc == TX_OK && ledger_generation(s.old) != ledger_generation(s.fresh);
+    ledger_free(s.old);
+    ledger_free(s.fresh);
+    return rc;
 }
 
 int backup_rewind(struct backup *b, const char *point, const char *path, struct tx_error *e)

@@ -151,6 +151,9 @@ enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id)
 
 /* Returns whether this ledger was ever restored from a backup. */
 bool ledger_was_restored(const struct ledger *l);
+/* Returns a number that rises with each restore, and so orders the logs of a group: the last session number
+ * that the latest restore skipped. 0: never restored. */
+uint64_t ledger_generation(const struct ledger *l);
 /* Returns whether a restore from a backup may have lost decisions of this session. */
 bool ledger_session_lost(const struct ledger *l, uint64_t session);
 

@@ -495,6 +495,11 @@ bool ledger_was_restored(const struct ledger *l)
     return l->lost.n > 0;
 }
 
+uint64_t ledger_generation(const struct ledger *l)
+{
+    return l->lost.n > 0 ? l->lost.items[l->lost.n - 1].to : 0;
+}
+
 bool ledger_session_lost(const struct ledger *l, uint64_t session)
 {
     return ranges_contains(&l->lost, session);

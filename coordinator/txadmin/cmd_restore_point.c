@@ -14,6 +14,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/save.h"
 #include "coordinator/txadmin/table.h"
+#include "coordinator/txadmin/tar.h"
 #include "libtx/client/servers.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
@@ -31,18 +32,40 @@ enum {
 /* The catalog: a directory of restore points. Each has its ledger in TARGET.ledger, and its description in
  * TARGET.json. The description is written last, so every point that has one is complete. */
 
+/* Finds the directory that setup --directory has made next to the node's keys file. */
+static bool catalog_find_in_node(const struct arguments *a, char dir[CATALOG_DIR_SIZE])
+{
+    const char *keys = a->keys != NULL ? a->keys : getenv("ASSENT_KEYS"), *slash;
+
+    if (keys == NULL || *keys == '\0')
+        return false;
+    slash = strrchr(keys, '/');
+    return snprintf(dir, CATALOG_DIR_SIZE, "%.*s" TXADMIN_NODE_POINTS,
+                    slash != NULL ? (int)(slash + 1 - keys) : 0, keys) < CATALOG_DIR_SIZE &&
+           access(dir, X_OK) == 0;
+}
+
+static bool catalog_find(const struct arguments *a, char dir[CATALOG_DIR_SIZE])
+{
+    const char *home = getenv("HOME");
+
+    if (a->dir != NULL)
+        return *a->dir != '\0' && snprintf(dir, CATALOG_DIR_SIZE, "%s", a->dir) < CATALOG_DIR_SIZE;
+    if (catalog_find_in_node(a, dir))
+        return true;
+    return home != NULL && *home != '\0' &&
+           snprintf(dir, CATALOG_DIR_SIZE, "%s/assent-restore-points", home) < CATALOG_DIR_SIZE;
+}
+
 bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_DIR_SIZE])
 {
-    const char *base = a->dir != NULL ? a->dir : getenv("HOME");
-
-    if (base == NULL || *base == '\0' ||
-        snprintf(dir, CATALOG_DIR_SIZE, "%s%s", base, a->dir != NULL ? "" : "/assent-restore-points") >=
-            CATALOG_DIR_SIZE) {
+    if (!catalog_find(a, dir)) {
         complain("name the directory of the restore points with --dir");
         return false;
     }
     if (for_writing && (durable_make_directory(dir, 0700) < 0 || access(dir, W_OK | X_OK) < 0)) {
-        complain("cannot write to %s: %s. Choose another directory with --dir", dir, strerror(errno));
+        complain("cannot write to %s: %s. Choose another directory with --dir, or standard output with --dir=-",
+                 dir, strerror(errno));
         return false;
     }
     return true;
@@ -75,23 +98,12 @@ static void catalog_discard(const char *dir, const cJSON *point)
         complain("no restore point was made, and its files in %s were removed", dir);
 }
 
-/* Saves the restore point that the leader has returned in `point`. Afterwards `point` has the same fields as an
- * item from catalog_read(). The caller sets `arguments` and `deadline_ms` of a zeroed `fetch`. */
+/* Saves a new restore point. Afterwards `point` has the same fields as an item from catalog_read(). */
 static enum exit_status catalog_add(struct ledger_fetch *fetch, const char *dir, cJSON *point)
 {
     char ledger[PATH_MAX], description[PATH_MAX];
-    enum exit_status status;
+    enum exit_status status = save_file(catalog_path(dir, point, "ledger", ledger), save_ledger, fetch);
 
-    if (!wire_name_valid(json_text(point, "target"))) {
-        complain("the coordinator's answer is malformed");
-        return EXIT_REFUSED;
-    }
-    fetch->command = "point_ledger";
-    fetch->answer = cJSON_DetachItemFromObject(point, "backup");
-    status = save_file(catalog_path(dir, point, "ledger", ledger), save_ledger, fetch);
-    cJSON_Delete(fetch->answer);
-    cJSON_DeleteItemFromObject(point, "ok");
-    json_add_number(point, "version", CATALOG_VERSION);
     if (status == EXIT_DONE)
         status = save_file(catalog_path(dir, point, "json", description), description_write, point);
     if (status != EXIT_DONE)
@@ -310,7 +322,68 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
     return EXIT_DONE;
 }
 
-/* Makes a new restore point if a change of leader takes the ledger of the last one away. */
+/* Writes the point's two files to standard output as a tar archive. Writes nothing unless both are complete. */
+static enum exit_status point_export(struct ledger_fetch *fetch, cJSON *point)
+{
+    struct saved_bytes ledger, description = {0};
+    enum exit_status status = save_to_memory(&ledger, save_ledger, fetch);
+    char name[PATH_MAX];
+
+    _Static_assert(NAME_LIMIT + sizeof "./.ledger" <= TAR_NAME_SIZE, "a target must fit into a tar header");
+    if (status == EXIT_DONE)
+        status = save_to_memory(&description, description_write, point);
+    if (status == EXIT_DONE) {
+        tar_add(stdout, catalog_path(".", point, "ledger", name) + strlen("./"), ledger.data, ledger.size);
+        tar_add(stdout, catalog_path(".", point, "json", name) + strlen("./"), description.data,
+                description.size);
+        tar_end(stdout);
+        status = output_finish();
+    }
+    free(ledger.data);
+    free(description.data);
+    return status;
+}
+
+/* Names the target of an exported point, and its warnings, on standard error. Frees the point. */
+static enum exit_status point_announce(cJSON *point)
+{
+    const cJSON *r;
+
+    complain("the restore point's target is %s", json_text(point, "target"));
+    cJSON_ArrayForEach(r, cJSON_GetObjectItem(point, "resources"))
+    {
+        if (cJSON_HasObjectItem(r, "warning"))
+            complain("warning: %s: %s", json_text(r, "resource"), json_text(r, "warning"));
+    }
+    cJSON_ArrayForEach(r, cJSON_GetObjectItem(point, "skipped"))
+    {
+        complain("%s: left out. %s", json_text(r, "resource"), json_text(r, "reason"));
+    }
+    cJSON_Delete(point);
+    return EXIT_DONE;
+}
+
+/* Turns the leader's answer into the point's description, and saves it with its ledger. The caller sets
+ * `arguments` and `deadline_ms` of a zeroed `fetch`. */
+static enum exit_status point_save(struct ledger_fetch *fetch, const char *dir, cJSON *point)
+{
+    enum exit_status status;
+
+    if (!wire_name_valid(json_text(point, "target"))) {
+        complain("the coordinator's answer is malformed");
+        return EXIT_REFUSED;
+    }
+    fetch->command = "point_ledger";
+    fetch->answer = cJSON_DetachItemFromObject(point, "backup");
+    cJSON_DeleteItemFromObject(point, "ok");
+    json_add_number(point, "version", CATALOG_VERSION);
+    status = dir != NULL ? catalog_add(fetch, dir, point) : point_export(fetch, point);
+    cJSON_Delete(fetch->answer);
+    return status;
+}
+
+/* `dir` is NULL for standard output. Makes a new restore point if a change of leader takes the ledger of the
+ * last one away. */
 static enum exit_status point_create(const struct arguments *a, const char *dir)
 {
     uint64_t deadline_ms = clock_now_ms() + points_timeout_ms(a);
@@ -326,8 +399,8 @@ static enum exit_status point_create(const struct arguments *a, const char *dir)
             return status;
         cJSON_AddStringToObject(point, "name", a->operands[0]);
         fetch = (struct ledger_fetch){.arguments = &plain, .deadline_ms = deadline_ms};
-        if (catalog_add(&fetch, dir, point) == EXIT_DONE)
-            return point_print(a, point);
+        if (point_save(&fetch, dir, point) == EXIT_DONE)
+            return dir != NULL ? point_print(a, point) : point_announce(point);
         cJSON_Delete(point);
     } while (fetch.is_dropped);
     return points_fail(a, EXIT_REFUSED);
@@ -392,6 +465,7 @@ enum exit_status cmd_restore_point(const struct arguments *a)
 {
     const char *word = a->operands[0];
     bool lists = strcmp(word, "list") == 0, shows = strcmp(word, "show") == 0;
+    bool is_to_output = a->dir != NULL && strcmp(a->dir, "-") == 0;
     char dir[CATALOG_DIR_SIZE];
 
     if (a->n_operands != (shows ? 2 : 1))
@@ -400,6 +474,10 @@ enum exit_status cmd_restore_point(const struct arguments *a)
         complain("a restore point's name has up to %d letters, digits, \"_\", \".\" and \"-\", and begins with "
                  "a letter or digit",
                  POINT_NAME_LIMIT);
+    else if (is_to_output && (lists || shows))
+        complain("%s needs a directory. Unpack the archive with tar -xf FILE -C DIR, and use --dir DIR", word);
+    else if (is_to_output)
+        return save_may_use_output(a, "a restore point") ? point_create(a, NULL) : EXIT_USAGE;
     else if (catalog_open(a, !lists && !shows, dir))
         return lists ? points_list(a, dir) : shows ? point_show(a, dir) : point_create(a, dir);
     return points_fail(a, EXIT_USAGE);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -99,12 +100,28 @@ static bool may_replace(const char *path)
     return false;
 }
 
+/* Opens the file, and waits for its lock. The lock's last owner may have renamed or removed the file meanwhile.
+ * A file system without locks must still take backups. */
+static int open_locked(const char *path)
+{
+    for (;;) {
+        int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+        struct stat opened, named;
+
+        if (fd < 0 || flock(fd, LOCK_EX) < 0 || fstat(fd, &opened) < 0)
+            return fd;
+        if (stat(path, &named) == 0 ? named.st_ino == opened.st_ino : errno != ENOENT)
+            return fd;
+        close(fd);
+    }
+}
+
 /* Opens a file that only its owner can read: the backup contains enough data to act in a client's session.
  * Returns NULL with errno set if that fails. */
 static FILE *open_private(const char *path)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    FILE *f = fd >= 0 && fchmod(fd, 0600) == 0 ? fdopen(fd, "w") : NULL;
+    int fd = open_locked(path);
+    FILE *f = fd >= 0 && ftruncate(fd, 0) == 0 && fchmod(fd, 0600) == 0 ? fdopen(fd, "w") : NULL;
 
     if (f == NULL && fd >= 0)
         close(fd);
@@ -150,36 +167,58 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
         return EXIT_USAGE;
     }
     status = fill(arg, f);
-    if ((fflush(f) != 0 || fsync(fileno(f)) != 0) && status == EXIT_DONE) {
+    if ((fflush(f) != 0 || ferror(f) || fsync(fileno(f)) != 0) && status == EXIT_DONE) {
         complain("cannot write the file: %s", strerror(errno));
         status = EXIT_REFUSED;
     }
-    fclose(f);
     if (status == EXIT_DONE)
         status = save_rename(part, path);
     if (status == EXIT_REFUSED)
         complain("%s: no backup was made", path);
     if (status != EXIT_DONE)
         unlink(part);
+    fclose(f); /* releases the lock */
     free(part);
     return status == EXIT_DONE ? save_sync_name(path) : status;
 }
 
+enum exit_status save_to_memory(struct saved_bytes *out, enum exit_status (*fill)(void *arg, FILE *f),
+                                void *arg)
+{
+    enum exit_status status = EXIT_DONE;
+    bool is_whole = false;
+    FILE *f;
+
+    *out = (struct saved_bytes){0};
+    f = open_memstream(&out->data, &out->size);
+    if (f != NULL) {
+        status = fill(arg, f);
+        is_whole = !ferror(f);
+        is_whole = fclose(f) == 0 && is_whole && out->data != NULL;
+    }
+    if (is_whole || status != EXIT_DONE)
+        return status;
+    complain("out of memory");
+    return EXIT_REFUSED;
+}
+
+bool save_may_use_output(const struct arguments *a, const char *what)
+{
+    if (!a->json)
+        return output_is_redirected(what, "> FILE");
+    complain("--json and %s cannot share standard output; leave --json out", what);
+    return false;
+}
+
 enum exit_status save_to_output(enum exit_status (*fill)(void *arg, FILE *f), void *arg)
 {
-    char *data = NULL;
-    size_t size = 0;
-    FILE *f = open_memstream(&data, &size);
-    enum exit_status status = f != NULL ? fill(arg, f) : EXIT_DONE;
+    struct saved_bytes bytes;
+    enum exit_status status = save_to_memory(&bytes, fill, arg);
 
-    if ((f == NULL || fclose(f) != 0 || data == NULL) && status == EXIT_DONE) {
-        complain("out of memory");
-        status = EXIT_REFUSED;
-    }
     if (status == EXIT_DONE) {
-        fwrite(data, 1, size, stdout);
+        fwrite(bytes.data, 1, bytes.size, stdout);
         status = output_finish();
     }
-    free(data);
+    free(bytes.data);
     return status;
 }

@@ -8,9 +8,21 @@
 
 /* Lets `fill` write a temporary file, forces it to disk and renames it, so that a file with the given name is
  * always complete. Only its owner can read it. Prints an error if it fails. If only the final sync of the
- * directory fails, the file exists. */
+ * directory fails, the file exists. Processes that save the same file take turns, so `fill` may examine the
+ * file that it replaces. */
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
 
+struct saved_bytes {
+    char *data;
+    size_t size;
+};
+
+/* Like save_file(), into memory. The caller frees out->data in any case. */
+enum exit_status save_to_memory(struct saved_bytes *out, enum exit_status (*fill)(void *arg, FILE *f),
+                                void *arg);
+
+/* Returns whether standard output can take `what`, such as "a backup". Prints an error if not. */
+bool save_may_use_output(const struct arguments *a, const char *what);
 /* Like save_file(), for standard output. It writes nothing unless `fill` succeeds. */
 enum exit_status save_to_output(enum exit_status (*fill)(void *arg, FILE *f), void *arg);
 

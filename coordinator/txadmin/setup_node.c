@@ -191,10 +191,13 @@ static int provide_key(const struct setup *s, const char *name, struct setup_own
 int setup_create_keys(const struct setup *s, struct tx_error *e)
 {
     char node[KEY_TEXT_SIZE], agent[KEY_TEXT_SIZE], ops[KEY_TEXT_SIZE], app[KEY_TEXT_SIZE],
-        text[SETUP_TEXT_SIZE];
+        text[SETUP_TEXT_SIZE], points[PATH_MAX];
 
     if (setup_has_file(s, "keys"))
         return TX_OK;
+    /* Only for a new node: an older one may have restore points in the home directory. */
+    if (!s->is_system && durable_make_directory(setup_path(s, TXADMIN_NODE_POINTS, points), 0700) != 0)
+        return err_set(e, TX_EIO, "cannot create %s: %s", points, strerror(errno));
     fprintf(s->progress, "Creating keys in %s\n", s->directory);
     if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||
         provide_key(s, "agent.key", s->agent, agent, e) != TX_OK ||

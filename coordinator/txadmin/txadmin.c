@@ -91,9 +91,10 @@ static const struct command commands[] = {
     {"doctor", "", 0, 0, "", "find problems and say how to fix them", cmd_doctor,
      "Checks the coordinators and, through the agents, the settings of each resource.\n"
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
-    {"backup", "FILE", 1, 1, "", "save the group's state to a file", cmd_backup,
+    {"backup", "FILE", 1, 1, "previous salvage ", "save the group's state to a file", cmd_backup,
      "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
      "the backup are missing then, so read the manual's backup.md before you restore.\n"
+     "It needs a leader, and refuses to replace a newer backup or one of another group.\n"
      "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
     {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
      "mark a moment to which all databases can be restored", cmd_restore_point,
@@ -102,6 +103,8 @@ static const struct command commands[] = {
      "restore-point show NAME   show what a restore needs, for a target or the newest point of a name\n"
      "\n"
      "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
+     "With --dir=-, the new point's two files go to standard output as a tar archive.\n"
+     "After setup --directory DIR, the default of --dir is DIR/restore-points.\n"
      "Redis is always left out. The manual's restore-points.md describes the restore."},
     {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
      "read or dump all PostgreSQL databases as of one moment", cmd_snapshot,
@@ -181,6 +184,10 @@ static const struct conf_key options[] = {
     {"kubernetes", CONF_STRING, &parsed.kubernetes, NULL, "NAME", "print Secrets for the Helm release NAME", 0,
      0, NULL},
     {"create", CONF_BOOL, &parsed.create, NULL, NULL, "let node form start a new group", 0, 0, NULL},
+    {"previous", CONF_STRING, &parsed.previous, NULL, "FILE",
+     "fail if this backup is newer; - is standard input", 0, 0, NULL},
+    {"salvage", CONF_BOOL, &parsed.salvage, NULL, NULL,
+     "save the log of a node whose majority is lost for good", 0, 0, NULL},
     {"dir", CONF_STRING, &parsed.dir, NULL, "DIR", "where restore points are stored [~/assent-restore-points]",
      0, 0, NULL},
     {"without", CONF_STRING, &parsed.without, NULL, "LIST", "leave out these resources, separated by commas", 0,

@@ -20,6 +20,8 @@ enum {
 };
 
 #define TXADMIN_DEFAULT_COORDINATOR "tcp://127.0.0.1:7401"
+/* The restore points of a node from setup --directory, next to its keys file. */
+#define TXADMIN_NODE_POINTS "restore-points"
 
 enum exit_status {
     EXIT_DONE = 0,
@@ -59,7 +61,8 @@ struct arguments {
     char *resource, *resources, *name, *role, *kubernetes;
     struct setup_options setup;
     struct lock_options lock;
-    char *dir, *without;
+    bool salvage;
+    char *previous, *dir, *without;
     unsigned max_pause_ms;
     char *const *program; /* the program to run: the words after "--"; NULL: there is no "--" */
     /* The words after the command that are not options. */

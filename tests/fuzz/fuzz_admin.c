@@ -167,7 +167,7 @@ static bool is_reading(const char *json)
     static const char *const acts[] = {"add_resource",  "alter_resource", "remove_resource", "accept_resource",
                                        "test_resource", "resolve",        "forget",          "backup",
                                        "node_init",     "node_add",       "node_remove",     "node_transfer",
-                                       "key_add",       "key_revoke",     "unlock"};
+                                       "key_add",       "key_revoke",     "unlock",          "salvage"};
     cJSON *o = cJSON_Parse(json);
     const char *command = cJSON_GetStringValue(member(o, "verb"));
     bool reading = command == NULL, act = false;

@@ -332,12 +332,8 @@ static void test_restart_one_after_the_other(void **state)
     end_work();
 }
 
-/* All nodes lose their data. */
-static void test_restore_from_a_backup(void **state)
+static void restore_group(void)
 {
-    (void)state;
-    follow("docs/backup.md", "## Take a backup", 1);
-    assert_at_work();
     for (unsigned id = 1; id <= NODES; id++)
         world_process_kill(kit.node[id]);
     follow("docs/backup.md", "Start one node from the backup", 1);
@@ -349,6 +345,30 @@ static void test_restore_from_a_backup(void **state)
     kit_await_agents(&kit);
     kit_resolve_all(&kit);
     end_work();
+}
+
+/* All nodes lose their data. */
+static void test_restore_from_a_backup(void **state)
+{
+    (void)state;
+    follow("docs/backup.md", "## Take a backup", 1);
+    assert_at_work();
+    restore_group();
+}
+
+/* The power fails under load, and only one node comes back. */
+static void test_restore_from_a_survivor(void **state)
+{
+    char path[WORLD_PATH_SIZE + 16];
+
+    (void)state;
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_kill(kit.node[id]);
+    world_process_start(kit.node[3], NULL);
+    snprintf(path, sizeof path, "%s/assent.backup", world_dir(kit.world));
+    unlink(path);
+    kit_await_admin(&kit, WORLD_ARGS("backup", "--salvage", path), 0, "may not have been committed");
+    restore_group();
 }
 
 static void test_a_node_has_lost_its_data(void **state)
@@ -413,6 +433,7 @@ int main(int argc, char **argv)
         PROCEDURE(test_restart_one_after_the_other),
         PROCEDURE(test_nodes_move),
         PROCEDURE(test_restore_from_a_backup),
+        PROCEDURE(test_restore_from_a_survivor),
         PROCEDURE(test_a_node_has_lost_its_data),
         PROCEDURE(test_a_node_is_dead_for_good),
     };

@@ -422,7 +422,7 @@ static void test_refused_changes(void **state)
     world_process_kill(kit.node[other]);
     world_process_kill(kit.node[leader]);
     world_process_start(kit.node[leader], NULL);
-    assert_admin_at(leader, WORLD_ARGS("backup", "stale.backup"), 0, "has no leader");
+    assert_admin_at(leader, WORLD_ARGS("backup", "stale.backup", "--timeout", "2s"), 4, "has no leader");
 }
 
 /* The first node in txadmin's list is frozen but still accepts connections. The change must reach the leader.

@@ -105,10 +105,10 @@ static void assert_survivor_is_refused(struct world_process *restored, unsigned 
     kit_add_node(&kit, id);
 }
 
-/* Begins a backup at this node, and returns the number that identifies it in requests for further pieces. */
+/* Begins a salvage at this node, and returns the number that identifies it in requests for further pieces. */
 static double begin_backup_at(unsigned id)
 {
-    struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = "{\"verb\": \"backup\"}"}}, reply;
+    struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = "{\"verb\": \"salvage\"}"}}, reply;
     static struct wire_scratch scratch;
     struct channel_message in;
     struct channel channel;

@@ -110,7 +110,7 @@ static const struct {
     {"key_add", true},        {"key_revoke", true},     {"doctor_page", false},    {"deadlocks", false},
     {"look", false},          {"locks", false},         {"key_untold", false},     {"unlock", true},
     {"point_create", true},   {"point_ledger", true},   {"snapshot_open", true},   {"snapshot_keep", true},
-    {"snapshot_close", true},
+    {"snapshot_close", true}, {"salvage", true},
 };
 
 enum { VERBS = sizeof commands / sizeof *commands };

@@ -1,11 +1,13 @@
 /* test_save: txadmin starts a backup or a restore point again if the coordinator drops the ledger between two
- * pieces, as after a change of leader. The coordinator is scripted. */
+ * pieces, as after a change of leader. It refuses a backup about which an old node warns. The coordinator is
+ * scripted. */
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 static atomic_uint n_begun, n_dropped;
+static atomic_bool is_behind;
 
 /* The ledger has two pieces of one byte. The first is the number of the attempt. */
 static int answer_piece(struct kit *k, const struct wire_message *in, struct wire_message *out)
@@ -16,7 +18,9 @@ static int answer_piece(struct kit *k, const struct wire_message *in, struct wir
     (void)k;
     out->type = WIRE_ADMIN_REPLY;
     out->admin.json = text;
-    if (strstr(in->admin.json, "\"at\":1") == NULL) {
+    if (is_behind) {
+        out->admin.json = "{\"ok\":true,\"size\":1,\"data\":\"21\",\"warning\":\"this node is behind\"}";
+    } else if (strstr(in->admin.json, "\"at\":1") == NULL) {
         n = ++n_begun;
         snprintf(text, sizeof text,
                  "{\"ok\":true,\"size\":2,\"data\":\"3%u\",\"target\":\"p\",\"backup\":{\"size\":2,\"data\":"
@@ -86,12 +90,21 @@ static void the_timeout_ends_the_attempts(void **state)
     assert_string_equal(save_with(cmd_backup, UINT32_MAX, 1500), "");
 }
 
+static void a_warning_of_an_old_node_is_a_refusal(void **state)
+{
+    (void)state;
+    is_behind = true;
+    assert_string_equal(save_with(cmd_backup, 0, 60000), "");
+    is_behind = false;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_backup_starts_again),
         cmocka_unit_test(a_restore_point_starts_again),
         cmocka_unit_test(the_timeout_ends_the_attempts),
+        cmocka_unit_test(a_warning_of_an_old_node_is_a_refusal),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
