@@ -160,10 +160,7 @@ build/wheel/libtx-core.so: CORE_LIBS := $(BUNDLED_LIBS)
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
 MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
-# hiredis has TLS only since 1.0, and as an option.
-REDIS_TLS_LIBS := $(shell pkg-config --libs hiredis_ssl openssl 2>/dev/null)
-$(B)/participant/redis/tls.o: ALL_CFLAGS += $(if $(REDIS_TLS_LIBS),-DASSENT_REDIS_TLS)
-AGENT_LIBS := -lmicrohttpd -lgnutls $(REDIS_TLS_LIBS) -lhiredis $(MARIADB_LIBS) $(TX_LIBS)
+AGENT_LIBS := -lmicrohttpd -lgnutls -lhiredis $(MARIADB_LIBS) $(TX_LIBS)
 
 # Prints one line per file; VERBOSE=1 shows the commands.
 Q    := $(if $(VERBOSE),,@)

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "participant/redis/tls.h"
+
 static int redis_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
     struct redis_settings settings;
@@ -11,7 +13,7 @@ static int redis_open(struct rm **out, const struct rm_options *options, struct 
     int rc = redis_settings_parse(&settings, options->settings, e);
 
     if (rc == TX_OK && settings.tls)
-        rc = redis_tls_start(&settings, NULL, NULL, e);
+        rc = redis_tls_check(&settings, e);
     if (rc == TX_OK)
         rm = calloc(1, sizeof *rm);
     if (rm == NULL) {

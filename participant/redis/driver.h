@@ -2,7 +2,7 @@
  *
  *   driver.c       the table of operations, opening and closing
  *   connection.c   the one connection, and its requests
- *   tls.c          TLS, if hiredis has it
+ *   link.c, tls.c  its socket
  *   fitness.c      whether the server can keep a promise
  *   commands.c     the commands that a branch may contain
  *   branch.c       running branches, which exist only in the agent's memory
@@ -18,7 +18,7 @@
 #ifndef ASSENT_PARTICIPANT_REDIS_DRIVER_H
 #define ASSENT_PARTICIPANT_REDIS_DRIVER_H
 
-#include <hiredis/async.h>
+#include <hiredis/hiredis.h>
 #include <sys/queue.h>
 
 #include "libtx/shared/util/buf.h"
@@ -57,7 +57,6 @@ STAILQ_HEAD(redis_requests, redis_request);
 
 enum redis_state {
     REDIS_DISCONNECTED,
-    REDIS_RESOLVING,  /* the host's name is being looked up */
     REDIS_CONNECTING, /* lasts until the first check has ended */
     REDIS_UNFIT,      /* connected, but no branch may begin or end */
     REDIS_UP,
@@ -70,12 +69,11 @@ struct redis_rm {
 
     enum redis_state state;
     char error[TEXT_LIMIT + 1]; /* why the resource is down */
-    struct redis_link *link;    /* NULL without a socket */
+    struct redis_link *link;    /* NULL while disconnected */
+    struct redis_address address;
     struct redis_requests waiting, sent;
     uv_timer_t tick, soon;
-    uv_getaddrinfo_t lookup;
-    struct addrinfo *addresses, *untried; /* the host's addresses, and the rest of that list */
-    uint64_t attempted_ms, heard_ms, checked_ms;
+    uint64_t attempted_ms, checked_ms;
     bool is_checking;
 
     /* Results of the last check */
@@ -86,7 +84,7 @@ struct redis_rm {
 
     LIST_HEAD(, redis_branch) branches;
     size_t branch_bytes; /* memory of the running branches */
-    unsigned n_closing;  /* handles and look-ups that must end before `closed` is called */
+    unsigned references; /* timers and links that must end before `closed` is called */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -104,6 +102,9 @@ static inline struct redis_rm *redis_rm_of(struct rm *rm)
 void redis_put(struct redis_words *w, const void *word, size_t size);
 void redis_put_text(struct redis_words *w, const char *word);
 void redis_put_number(struct redis_words *w, uint64_t number);
+/* Returns the command that has the words of `head` and then those of `tail`, which may be NULL. Releases
+ * `head`. */
+struct buf redis_pack(struct redis_words *head, const struct redis_words *tail);
 
 enum redis_need {
     REDIS_ANY_SERVER, /* the request also goes to an unfit server */
@@ -126,16 +127,12 @@ uint64_t redis_number_at(const redisReply *reply, size_t i);
 void redis_connection_open(struct redis_rm *rm);
 /* Fails all requests. Later it releases the settings, frees `rm` and calls `rm->closed`. */
 void redis_connection_close(struct redis_rm *rm);
+/* Drops one of `rm->references`. */
+void redis_release(struct redis_rm *rm);
 /* Closes the connection, and fails all requests with this reason. A new connection follows. */
 void redis_disconnect(struct redis_rm *rm, const char *why);
 /* Ends a check. `problem` is NULL if the server is fit. */
 void redis_set_fitness(struct redis_rm *rm, const char *problem);
-
-/* TLS: tls.c */
-
-/* Makes a new connection to `host` use TLS. With a NULL `host` and `context`, it only checks that the settings can be used.
- * TX_EINVAL: a file is unusable, or this build has no TLS. */
-int redis_tls_start(const struct redis_settings *s, char *host, redisContext *context, struct tx_error *e);
 
 /* Fitness: fitness.c */
 

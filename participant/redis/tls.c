@@ -1,74 +1,136 @@
-/* tls: TLS for the connection, if hiredis has it; see driver.h. */
-#include "participant/redis/driver.h"
+/* tls: see tls.h. */
+#include "participant/redis/tls.h"
 
-#ifdef ASSENT_REDIS_TLS
+#include <arpa/inet.h>
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <stdlib.h>
+#include <string.h>
 
-#include <hiredis/hiredis_ssl.h>
-#include <openssl/err.h>
-#include <openssl/ssl.h>
-#include <openssl/x509v3.h>
+#include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/textfile.h"
 
-/* Returns the keyword whose file is unusable, or NULL. Each connection reads the files again, so that a renewed
- * certificate needs no restart. */
-static const char *redis_tls_load(const struct redis_settings *s, SSL_CTX *tls)
+struct redis_tls {
+    gnutls_certificate_credentials_t credentials;
+    gnutls_session_t session;
+};
+
+/* Without ssl-ca, the system's authorities count. OpenSSL's variables replace them, as they do for redis-cli.
+ */
+static void redis_tls_load_default_trust(gnutls_certificate_credentials_t c)
 {
-    static char no_passphrase[] = ""; /* otherwise OpenSSL asks the terminal for one */
+    const char *file = getenv("SSL_CERT_FILE"), *directory = getenv("SSL_CERT_DIR");
 
-    SSL_CTX_set_default_passwd_cb_userdata(tls, no_passphrase);
-    if ((s->ssl_ca != NULL ? SSL_CTX_load_verify_locations(tls, s->ssl_ca, NULL)
-                           : SSL_CTX_set_default_verify_paths(tls)) != 1)
-        return "ssl-ca";
-    if (s->ssl_cert != NULL && SSL_CTX_use_certificate_chain_file(tls, s->ssl_cert) != 1)
-        return "ssl-cert";
-    if (s->ssl_key != NULL && SSL_CTX_use_PrivateKey_file(tls, s->ssl_key, SSL_FILETYPE_PEM) != 1)
-        return "ssl-key";
-    return NULL;
+    if (file != NULL)
+        (void)gnutls_certificate_set_x509_trust_file(c, file, GNUTLS_X509_FMT_PEM);
+    if (directory != NULL)
+        (void)gnutls_certificate_set_x509_trust_dir(c, directory, GNUTLS_X509_FMT_PEM);
+    if (file == NULL || directory == NULL)
+        (void)gnutls_certificate_set_x509_system_trust(c);
 }
 
-/* hiredis's own setup does not compare the certificate with the host's name. */
-static bool redis_tls_expect_host(SSL *session, char *host)
+static int redis_tls_load(gnutls_certificate_credentials_t c, const struct redis_settings *s,
+                          struct tx_error *e)
 {
-    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(session), host) == 1)
-        return true;
-    return SSL_set1_host(session, host) == 1 && SSL_set_tlsext_host_name(session, host) == 1;
-}
+    const char *const files[][2] = {{"ssl-ca", s->ssl_ca}, {"ssl-cert", s->ssl_cert}, {"ssl-key", s->ssl_key}};
 
-int redis_tls_start(const struct redis_settings *s, char *host, redisContext *context, struct tx_error *e)
-{
-    SSL_CTX *tls = SSL_CTX_new(TLS_client_method());
-    const char *unusable = tls != NULL ? redis_tls_load(s, tls) : NULL;
-    SSL *session = tls != NULL ? SSL_new(tls) : NULL;
-    int rc = TX_OK;
-
-    SSL_CTX_free(tls);
-    if (unusable != NULL)
-        rc = err_set(e, TX_EINVAL, "%s: cannot use the file; name a readable PEM file without a passphrase",
-                     unusable);
-    else if (session == NULL || SSL_set_min_proto_version(session, TLS1_2_VERSION) != 1 ||
-             (context != NULL && !redis_tls_expect_host(session, host)))
-        rc = err_set(e, TX_EINVAL, "cannot set up TLS for this host");
-    ERR_clear_error();
-    if (rc == TX_OK && context != NULL) {
-        SSL_set_verify(session, s->ssl_verify ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, NULL);
-        if (redisInitiateSSL(context, session) == REDIS_OK)
-            return TX_OK; /* the context owns the session now */
-        rc = err_set(e, TX_EUNREACHABLE, "%s", context->errstr);
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        if (textfile_check_rereadable(files[i][1], e) != TX_OK)
+            return err_wrap(e, TX_EINVAL, "%s", files[i][0]);
     }
-    SSL_free(session);
+    if (s->ssl_ca == NULL && s->ssl_verify)
+        redis_tls_load_default_trust(c);
+    if (s->ssl_ca != NULL && gnutls_certificate_set_x509_trust_file(c, s->ssl_ca, GNUTLS_X509_FMT_PEM) <= 0)
+        return err_set(e, TX_EINVAL, "ssl-ca: cannot use the file; name a readable PEM file");
+    if (s->ssl_cert != NULL &&
+        gnutls_certificate_set_x509_key_file(c, s->ssl_cert, s->ssl_key, GNUTLS_X509_FMT_PEM) < 0)
+        return err_set(e, TX_EINVAL,
+                       "ssl-cert and ssl-key: name a matching pair of readable PEM files without a passphrase");
+    return TX_OK;
+}
+
+int redis_tls_start(struct redis_tls **out, const struct redis_settings *s, const char *host, int fd,
+                    struct tx_error *e)
+{
+    struct redis_tls *t = *out = memory_require(1, sizeof *t, "a TLS session");
+    struct in6_addr any;
+    bool is_name = inet_pton(AF_INET, host, &any) != 1 && inet_pton(AF_INET6, host, &any) != 1;
+
+    if (gnutls_certificate_allocate_credentials(&t->credentials) < 0 ||
+        gnutls_init(&t->session,
+                    GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_FORCE_CLIENT_CERT) < 0)
+        memory_exhausted("a TLS session");
+    if (redis_tls_load(t->credentials, s, e) != TX_OK)
+        return e->code;
+    if (gnutls_set_default_priority_append(t->session, "-VERS-TLS1.0:-VERS-TLS1.1", NULL, 0) < 0 ||
+        gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, t->credentials) < 0 ||
+        (is_name && gnutls_server_name_set(t->session, GNUTLS_NAME_DNS, host, strlen(host)) < 0))
+        return err_set(e, TX_EINVAL, "cannot set up TLS for host %s", host);
+    if (s->ssl_verify)
+        gnutls_session_set_verify_cert(t->session, host, 0);
+    gnutls_transport_set_int(t->session, fd);
+    return TX_OK;
+}
+
+void redis_tls_end(struct redis_tls *t)
+{
+    if (t == NULL)
+        return;
+    gnutls_deinit(t->session);
+    gnutls_certificate_free_credentials(t->credentials);
+    free(t);
+}
+
+int redis_tls_check(const struct redis_settings *s, struct tx_error *e)
+{
+    struct redis_tls *t;
+    int rc = redis_tls_start(&t, s, "localhost", -1, e);
+
+    redis_tls_end(t);
     return rc;
 }
 
-#else
-
-int redis_tls_start(const struct redis_settings *s, char *host, redisContext *context, struct tx_error *e)
+static ssize_t redis_tls_convert_result(const struct redis_tls *t, ssize_t n, struct tx_error *e)
 {
-    (void)s;
-    (void)host;
-    (void)context;
-    return err_set(
-        e, TX_EINVAL,
-        "this txagentd was built with a hiredis that has no TLS. Build it with hiredis_ssl, or remove "
-        "the ssl settings and connect through a unix_socket or a TLS tunnel");
+    if (n > 0)
+        return n;
+    switch (n) {
+    case 0:
+    case GNUTLS_E_PREMATURE_TERMINATION:
+        return err_set(e, TX_EUNREACHABLE, REDIS_CLOSED_TEXT);
+    case GNUTLS_E_PULL_ERROR:
+    case GNUTLS_E_PUSH_ERROR:
+        return err_set(e, TX_EUNREACHABLE, "%s", strerror(errno));
+    case GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR:
+        return err_set(e, TX_EUNREACHABLE,
+                       "TLS failed; check that the server's certificate matches ssl-ca and the host's name");
+    case GNUTLS_E_FATAL_ALERT_RECEIVED:
+        return err_set(e, TX_EUNREACHABLE, "the server ended TLS with alert %d; check ssl-cert and ssl-key",
+                       (int)gnutls_alert_get(t->session));
+    default:
+        return gnutls_error_is_fatal((int)n)
+                   ? err_set(e, TX_EUNREACHABLE, "TLS failed: %s", gnutls_strerror((int)n))
+                   : 0;
+    }
 }
 
-#endif
+int redis_tls_handshake(struct redis_tls *t, struct tx_error *e)
+{
+    int rc = gnutls_handshake(t->session);
+
+    if (rc == 0)
+        return REDIS_TLS_DONE;
+    if (redis_tls_convert_result(t, rc, e) < 0)
+        return TX_EUNREACHABLE;
+    return gnutls_record_get_direction(t->session) == 0 ? REDIS_TLS_READS : REDIS_TLS_WRITES;
+}
+
+ssize_t redis_tls_send(struct redis_tls *t, const void *bytes, size_t size, struct tx_error *e)
+{
+    return redis_tls_convert_result(t, gnutls_record_send(t->session, bytes, size), e);
+}
+
+ssize_t redis_tls_recv(struct redis_tls *t, void *bytes, size_t size, struct tx_error *e)
+{
+    return redis_tls_convert_result(t, gnutls_record_recv(t->session, bytes, size), e);
+}

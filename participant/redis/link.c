@@ -1,0 +1,347 @@
+/* link: see link.h.
+ *
+ * hiredis only opens the socket and parses the replies. Its own output buffer moves all remaining bytes after
+ * each partial write, which takes quadratic time when large requests queue up. */
+#include "participant/redis/link.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/redis/tls.h"
+
+enum { LINK_CHUNK_BYTES = 64 << 10 }; /* more than a TLS record, so a read leaves nothing behind in GnuTLS */
+
+/* One large command, or several small ones. Those arrive together, so the server forces its log only once. */
+struct link_chunk {
+    struct link_chunk *prev, *next;
+    struct buf bytes;
+};
+
+/* The socket to one of the host's addresses. */
+struct link_socket {
+    uv_poll_t poll; /* must be first, because it is cast to this struct */
+    int events;
+    redisContext *context;
+    struct redis_tls *tls; /* NULL without TLS */
+    bool is_shaking_hands;
+};
+
+struct redis_link {
+    struct redis_rm *rm;
+    const struct redis_link_owner *owner; /* NULL once it is closed */
+    void *arg;
+    unsigned references; /* the timer, the look-up and each socket */
+    uv_timer_t timer;
+
+    struct redis_address address;
+    uv_getaddrinfo_t lookup;
+    bool is_resolving;
+    struct addrinfo *addresses, *untried; /* the host's addresses, and the rest of that list */
+    struct link_socket *socket;           /* NULL between two attempts */
+
+    struct link_chunk *chunks, *unsent; /* the output, and the rest of that list */
+    size_t sent_bytes;                  /* of the first unsent chunk */
+    unsigned n_unanswered;
+};
+
+static void link_connect(uv_timer_t *timer);
+static void link_polled(uv_poll_t *poll, int status, int events);
+
+/* Ending */
+
+static void link_free_chunks(struct redis_link *link, const struct link_chunk *end)
+{
+    while (link->chunks != end) {
+        struct link_chunk *c = link->chunks;
+
+        DL_DELETE(link->chunks, c);
+        buf_release(&c->bytes);
+        free(c);
+    }
+}
+
+static void link_release(struct redis_link *link)
+{
+    if (--link->references > 0)
+        return;
+    link_free_chunks(link, NULL);
+    uv_freeaddrinfo(link->addresses);
+    redis_release(link->rm);
+    free(link);
+}
+
+static void link_free_socket(struct link_socket *s)
+{
+    redis_tls_end(s->tls);
+    redisFree(s->context);
+    free(s);
+}
+
+static void link_socket_closed(uv_handle_t *poll)
+{
+    link_release(poll->data);
+    link_free_socket((struct link_socket *)poll);
+}
+
+static void link_timer_closed(uv_handle_t *timer)
+{
+    link_release(timer->data);
+}
+
+static void link_close_socket(struct redis_link *link)
+{
+    if (link->socket != NULL)
+        uv_close((uv_handle_t *)&link->socket->poll, link_socket_closed);
+    link->socket = NULL;
+}
+
+void redis_link_close(struct redis_link *link)
+{
+    if (link == NULL)
+        return;
+    link->owner = NULL;
+    if (link->is_resolving)
+        (void)uv_cancel((uv_req_t *)&link->lookup);
+    link_close_socket(link);
+    uv_close((uv_handle_t *)&link->timer, link_timer_closed);
+}
+
+static void link_fail(struct redis_link *link, const char *cause)
+{
+    link_close_socket(link);
+    if (link->untried != NULL)
+        uv_timer_start(&link->timer, link_connect, 0, 0);
+    else
+        link->owner->failed(link->arg, cause);
+}
+
+static void link_timed_out(uv_timer_t *timer)
+{
+    struct redis_link *link = timer->data;
+
+    if (link->n_unanswered > 0)
+        link_fail(link, "the server does not answer");
+}
+
+static void link_restart_timeout(struct redis_link *link)
+{
+    uv_timer_start(&link->timer, link_timed_out, link->owner->silence_ms, 0);
+}
+
+/* Reading and writing */
+
+static void link_watch(struct link_socket *s, bool wants_to_write)
+{
+    int events = UV_READABLE | (wants_to_write ? UV_WRITABLE : 0);
+
+    if (events != s->events)
+        uv_poll_start(&s->poll, events, link_polled);
+    s->events = events;
+}
+
+/* Converts the result of send() or recv() into the form that tls.h describes. */
+static ssize_t link_convert_result(ssize_t n, struct tx_error *e)
+{
+    if (n > 0)
+        return n;
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return 0;
+    return err_set(e, TX_EUNREACHABLE, "%s", n == 0 ? REDIS_CLOSED_TEXT : strerror(errno));
+}
+
+static int link_write(struct redis_link *link, struct tx_error *e)
+{
+    struct link_socket *s = link->socket;
+    ssize_t n = 0;
+
+    while (link->unsent != NULL) {
+        const uint8_t *bytes = link->unsent->bytes.data + link->sent_bytes;
+        size_t size = link->unsent->bytes.len - link->sent_bytes;
+
+        n = s->tls != NULL ? redis_tls_send(s->tls, bytes, size, e)
+                           : link_convert_result(send(s->context->fd, bytes, size, MSG_NOSIGNAL), e);
+        if (n <= 0)
+            break;
+        link->sent_bytes += (size_t)n;
+        if ((size_t)n == size) {
+            link->unsent = link->unsent->next;
+            link->sent_bytes = 0;
+        }
+    }
+    if (link->untried == NULL)
+        link_free_chunks(link, link->unsent);
+    link_watch(s, link->unsent != NULL);
+    return n < 0 ? (int)n : TX_OK;
+}
+
+static int link_read(struct redis_link *link, struct tx_error *e)
+{
+    struct link_socket *s = link->socket;
+    redisReader *reader = s->context->reader;
+    char bytes[LINK_CHUNK_BYTES];
+    ssize_t n = s->tls != NULL ? redis_tls_recv(s->tls, bytes, sizeof bytes, e)
+                               : link_convert_result(recv(s->context->fd, bytes, sizeof bytes, 0), e);
+    void *reply;
+
+    if (n <= 0)
+        return (int)n;
+    (void)redisReaderFeed(reader, bytes, (size_t)n); /* the reader keeps its error */
+    while (link->owner != NULL && redisReaderGetReply(reader, &reply) == REDIS_OK && reply != NULL) {
+        if (link->n_unanswered == 0) {
+            freeReplyObject(reply);
+            return err_set(e, TX_EUNREACHABLE, "the server sent a reply without a request");
+        }
+        link->n_unanswered--;
+        link->untried = NULL;
+        link_restart_timeout(link);
+        link->owner->replied(link->arg, reply);
+    }
+    return reader->err == 0 ? TX_OK : err_set(e, TX_EUNREACHABLE, "%s", reader->errstr);
+}
+
+static int link_shake_hands(struct link_socket *s, struct tx_error *e)
+{
+    int rc = redis_tls_handshake(s->tls, e);
+
+    if (rc < 0)
+        return rc;
+    s->is_shaking_hands = rc != REDIS_TLS_DONE;
+    link_watch(s, rc != REDIS_TLS_READS);
+    return TX_OK;
+}
+
+static void link_polled(uv_poll_t *poll, int status, int events)
+{
+    struct redis_link *link = poll->data;
+    struct tx_error e;
+    int rc = TX_OK;
+
+    if (link->socket->is_shaking_hands) {
+        rc = link_shake_hands(link->socket, &e);
+    } else {
+        if (status != 0 || (events & UV_READABLE) != 0) /* after an error, reading reveals the cause */
+            rc = link_read(link, &e);
+        if (rc == TX_OK && link->owner != NULL && (events & UV_WRITABLE) != 0)
+            rc = link_write(link, &e);
+    }
+    if (link->owner != NULL && (rc != TX_OK || status != 0))
+        link_fail(link, rc != TX_OK ? e.msg : "the socket has failed");
+}
+
+void redis_link_send(struct redis_link *link, struct buf *command)
+{
+    struct link_chunk *last = link->unsent != NULL ? link->chunks->prev : NULL;
+
+    if (last != NULL && last->bytes.len + command->len <= LINK_CHUNK_BYTES) {
+        buf_put_bytes(&last->bytes, command->data, command->len);
+        buf_release(command);
+    } else {
+        last = memory_require(1, sizeof *last, "a request to Redis");
+        last->bytes = *command;
+        DL_APPEND(link->chunks, last);
+    }
+    buf_init(command);
+    if (last->bytes.failed)
+        memory_exhausted("a request to Redis");
+    if (link->unsent == NULL)
+        link->unsent = last;
+    if (link->n_unanswered++ == 0 && link->socket != NULL)
+        link_restart_timeout(link);
+    if (link->socket != NULL)
+        link_watch(link->socket, true);
+}
+
+/* Connecting */
+
+/* Takes a new context, which may be NULL or have failed. */
+static void link_attach(struct redis_link *link, redisContext *context)
+{
+    struct link_socket *s = memory_require(1, sizeof *s, "a connection to Redis");
+    const struct redis_settings *settings = &link->rm->settings;
+    struct tx_error e;
+    int rc = TX_OK;
+
+    if (context == NULL)
+        memory_exhausted("a connection to Redis");
+    *s = (struct link_socket){.context = context, .is_shaking_hands = settings->tls};
+    if (context->err != 0)
+        rc = err_set(&e, TX_EUNREACHABLE, "%s", context->errstr);
+    else if (settings->tls)
+        rc = redis_tls_start(&s->tls, settings, link->address.host, context->fd, &e);
+    if (rc == TX_OK && uv_poll_init(link->timer.loop, &s->poll, context->fd) != 0)
+        rc = err_set(&e, TX_EIO, "its socket cannot be polled");
+    if (rc != TX_OK) {
+        link_free_socket(s);
+        link_fail(link, e.msg);
+        return;
+    }
+    s->poll.data = link;
+    link->references++;
+    link->socket = s;
+    link->unsent = link->chunks;
+    link->sent_bytes = 0;
+    link_watch(s, true);
+    link_restart_timeout(link);
+}
+
+static void link_connect(uv_timer_t *timer)
+{
+    struct redis_link *link = timer->data;
+    const struct addrinfo *a = link->untried;
+    char numeric[NI_MAXHOST];
+    int rc = getnameinfo(a->ai_addr, a->ai_addrlen, numeric, sizeof numeric, NULL, 0, NI_NUMERICHOST);
+
+    link->untried = a->ai_next;
+    if (rc != 0)
+        link_fail(link, gai_strerror(rc));
+    else
+        link_attach(link, redisConnectNonBlock(numeric, (int)link->address.port));
+}
+
+static void link_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)
+{
+    struct redis_link *link = lookup->data;
+
+    link->is_resolving = false;
+    link->addresses = link->untried = addresses;
+    if (link->owner != NULL && addresses == NULL)
+        link_fail(link, uv_strerror(status));
+    else if (link->owner != NULL)
+        link_connect(&link->timer);
+    link_release(link);
+}
+
+/* The look-up has no timeout of ours, because each further one would block another of the loop's threads. */
+static void link_start(uv_timer_t *timer)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct redis_link *link = timer->data;
+    int rc;
+
+    if (link->rm->settings.unix_socket != NULL) {
+        link_attach(link, redisConnectUnixNonBlock(link->rm->settings.unix_socket));
+        return;
+    }
+    rc = uv_getaddrinfo(timer->loop, &link->lookup, link_resolved, link->address.host, NULL, &hints);
+    link->is_resolving = rc == 0;
+    if (rc == 0)
+        link->references++;
+    else
+        link_fail(link, uv_strerror(rc));
+}
+
+struct redis_link *redis_link_open(struct redis_rm *rm, const struct redis_address *address,
+                                   const struct redis_link_owner *owner, void *arg)
+{
+    struct redis_link *link = memory_require(1, sizeof *link, "a connection to Redis");
+
+    *link = (struct redis_link){.rm = rm, .owner = owner, .arg = arg, .references = 1, .address = *address};
+    rm->references++;
+    uv_timer_init(rm->options.loop, &link->timer);
+    link->timer.data = link->lookup.data = link;
+    uv_timer_start(&link->timer, link_start, 0, 0);
+    return link;
+}

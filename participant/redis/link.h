@@ -1,0 +1,27 @@
+/* link: one connection to a server or a Sentinel. It sends commands, and passes on the replies in order. */
+#ifndef ASSENT_PARTICIPANT_REDIS_LINK_H
+#define ASSENT_PARTICIPANT_REDIS_LINK_H
+
+#include "participant/redis/driver.h"
+
+/* The callbacks never come from inside a call, and they may close the link. */
+struct redis_link_owner {
+    unsigned silence_ms; /* the link fails if a reply takes this long */
+    /* The owner frees the reply with freeReplyObject(). */
+    void (*replied)(void *arg, redisReply *reply);
+    /* The owner must close the link now. */
+    void (*failed)(void *arg, const char *cause);
+};
+
+/* Begins to connect, with the resource's TLS settings. If it has a unix_socket, `address` is ignored.
+ *
+ * Until the first reply, a failure makes the link try the host's next address and send the commands again. So
+ * the first commands must be safe to repeat. */
+struct redis_link *redis_link_open(struct redis_rm *rm, const struct redis_address *address,
+                                   const struct redis_link_owner *owner, void *arg);
+/* Queues one command from redis_pack(), and leaves `command` empty. */
+void redis_link_send(struct redis_link *link, struct buf *command);
+/* No callback follows. `link` may be NULL. */
+void redis_link_close(struct redis_link *link);
+
+#endif
