@@ -1,5 +1,8 @@
 # The manual for this chart is docs/kubernetes.md. No value is a secret: keys and passwords come from existing Secrets.
 
+# For a parent chart's "condition: assent.enabled". It has no default, which would override the parent's tags.
+# enabled: true
+
 image:
   repository: localhost/assent # from "make image"; push it to your registry
   tag: "" # default: the chart's appVersion
@@ -15,8 +18,8 @@ databases: {}
 #    passwordSecret: {name: bank-a, key: password}
 
 group:
-  # Whether "helm install" may create a new group. An upgrade never does. If your tool applies the output of
-  # "helm template", as Argo CD does, set this to false after the first installation.
+  # Whether "helm install" may create a new group. An upgrade does so only if it first adds this chart as a dependency.
+  # If your tool applies the output of "helm template", as Argo CD does, set this to false after the first installation.
   create: true
 
 keys:
@@ -35,6 +38,7 @@ coordinators:
   # Further settings of txcoordd; see docs/configuration.md.
   settings:
     election: 1s
+  env: [] # further variables, as in a container's "env"
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
@@ -42,6 +46,8 @@ agents:
   replicas: 2
   # Further settings of txagentd, such as "connections: 32".
   settings: {}
+  env: []
+  #  - {name: PGSSLMODE, value: verify-full}
   # Sources of a projected volume at /files, for certificates or named statements.
   files: []
   #  - configMap: {name: database-ca}
@@ -76,7 +82,9 @@ networkPolicy:
   monitoring: [] # readers of the metrics and the status page
 
 # These apply to all pods.
+serviceAccountName: "" # an existing account. It needs no permissions, and its token is not mounted
 nodeSelector: {}
+affinity: {} # added to the rules that spread the coordinators and the agents
 tolerations: []
 priorityClassName: ""
 podLabels: {} # the chart's own labels win

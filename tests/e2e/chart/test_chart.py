@@ -24,6 +24,8 @@ HELM = os.environ["HELM"]
 BANK = {"kind": "postgresql", "settings": "host=/nowhere dbname=bank",
         "passwordSecret": {"name": "bank", "key": "password"}}
 BASIC = {"databases": {"bank_a": BANK}}
+NODES = {"requiredDuringSchedulingIgnoredDuringExecution": {
+    "nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}}
 FULL = {
     "databases": {"bank_a": BANK, "b": {**BANK, "kind": "mariadb", "settings": "unix_socket=/nowhere user=a"},
                   "jobs": {**BANK, "kind": "redis", "settings": "unix_socket=/nowhere user=a"}},
@@ -35,7 +37,8 @@ FULL = {
                    "serviceMonitor": {"enabled": True, "tlsConfig": {"serverName": "assent"}}},
     "networkPolicy": {"enabled": True, "monitoring": [{"namespaceSelector": {}}]},
     "imagePullSecrets": [{"name": "registry"}], "nodeSelector": {"pool": "db"}, "podAnnotations": {"a": "b"},
-    "tolerations": [{"operator": "Exists"}], "priorityClassName": "1",
+    "tolerations": [{"operator": "Exists"}], "priorityClassName": "1", "serviceAccountName": "2",
+    "affinity": {"nodeAffinity": NODES},
     "podLabels": {"team": "007", "app.kubernetes.io/component": "mine"},
     "image": {"tag": "ignored", "digest": "sha256:" + "a" * 64},
 }
@@ -44,15 +47,15 @@ VALUE_SETS = pytest.mark.parametrize("values", [{}, FULL, RESTORE], ids=["defaul
 
 
 @functools.cache
-def helm(values, *arguments):
+def helm(values, *arguments, chart=CHART):
     # Without a kubeconfig, nothing can reach the user's cluster.
     with tempfile.TemporaryDirectory() as home:
-        return subprocess.run([HELM, *arguments, CHART, "--values=-"], input=values, text=True,
+        return subprocess.run([HELM, *arguments, chart, "--values=-"], input=values, text=True,
                               capture_output=True, env={"HOME": home, "KUBECONFIG": os.devnull})
 
 
-def template(values, *flags, release="assent"):
-    return helm(json.dumps(values), "template", release, "--namespace=shop", *flags)
+def template(values, *flags, release="assent", chart=CHART):
+    return helm(json.dumps(values), "template", release, "--namespace=shop", *flags, chart=chart)
 
 
 def objects(result):
@@ -165,6 +168,8 @@ def test_common_values_reach_every_pod():
     for pod in pods:
         assert pod["metadata"]["labels"]["team"] == "007"
         assert pod["spec"]["priorityClassName"] == "1"
+        assert pod["spec"]["serviceAccountName"] == "2"
+        assert pod["spec"]["affinity"]["nodeAffinity"] == NODES
         assert pod["spec"]["containers"][0]["image"] == "localhost/assent@" + FULL["image"]["digest"]
 
 
@@ -210,6 +215,36 @@ def test_spreading(values, rule, zones):
     assert pod["topologySpreadConstraints"][0]["whenUnsatisfiable"] == zones
 
 
+def test_the_users_anti_affinity_adds_to_the_spreading() -> None:
+    required, term = "requiredDuringSchedulingIgnoredDuringExecution", {"topologyKey": "rack"}
+    rendered = render({**FULL, "affinity": {"podAntiAffinity": {required: [term]}}})
+    for kind in "StatefulSet", "Deployment", "Job":
+        own, both = (pod_of(one(r, kind))["spec"]["affinity"].get("podAntiAffinity", {})
+                     for r in (render(FULL), rendered))
+        assert both == {**own, required: [term, *own.get(required, [])]}
+
+
+def test_each_daemon_gets_its_own_variables() -> None:
+    zone = {"name": "TZ", "value": "007"}
+    password = {"name": "PGPASSWORD", "valueFrom": {"secretKeyRef": {"name": "bank", "key": "password"}}}
+    rendered = render({**BASIC, "coordinators": {"env": [zone]}, "agents": {"env": [password]}})
+    for kind, added in ("StatefulSet", [zone]), ("Deployment", [password]), ("Job", []):
+        assert container(rendered, kind)["env"] == container(render(BASIC), kind)["env"] + added
+
+
+@pytest.mark.parametrize("values, http", [(BASIC, "http"), (FULL, "https")])
+def test_ports_name_their_protocol(values: dict, http: str) -> None:
+    ports = [port for o in render(values) if o["kind"] == "Service" for port in o["spec"]["ports"]]
+    assert {(p["name"], p["appProtocol"]) for p in ports} == {("assent", "tcp"), ("peer", "tcp"), ("http", http)}
+
+
+def test_the_values_of_release_0_3_0_are_enough(tmp_path: Path) -> None:
+    """`helm upgrade --reuse-values` uses the old chart's defaults in place of the new ones."""
+    copy = shutil.copytree(CHART, tmp_path / "assent")
+    shutil.copy(Path(__file__).with_name("values-0.3.0.json"), copy / "values.yaml")
+    assert render(BASIC, "--is-upgrade", chart=copy) == render(BASIC, "--is-upgrade")
+
+
 # Monitoring
 
 
@@ -243,6 +278,10 @@ def test_https_reaches_probes_and_prometheus():
     ({"databases": {"a": {**BANK, "kind": "oracle"}}}, "kind"),
     ({"databases": {"a": {**BANK, "passwordSecret": {"name": "bank"}}}}, "key"),
     ({"agents": {"settings": {"insecure": True}}}, "the chart controls"),
+    ({"coordinators": {"env": [{"name": "NODE_ID", "value": "1"}]}}, "the chart controls"),
+    ({"agents": {"env": [{"name": "PGPORT", "value": 5432}]}}, "want string"),
+    ({"affinity": {"nodeAfinity": {}}}, "nodeAfinity"),
+    ({"enabled": False}, "condition: assent.enabled"),
     ({"coordinators": {"settings": {"peer-listen": ""}}}, "peer-listen"),
     ({"restore": {"existingSecret": "a", "existingClaim": "b"}}, "not both"),
     ({"fullnameOverride": "a" * 41}, "at most 40"),
@@ -259,6 +298,7 @@ def test_refusals(values, message):
     ({"databases": {"a": {**BANK, "settings": "postgresql://app:hunter2@db/bank"}}}, "passwordSecret"),
     ({"databases": {"a": {**BANK, "password": "hunter2"}}}, "'password' not allowed"),
     ({"agents": {"settings": {"password": "hunter2"}}}, "passwordSecret"),
+    ({"agents": {"env": [{"name": "PGPASSWORD", "value": "hunter2"}]}}, "passwordSecret"),
     ({"agents": {"settings": {"resource.a": "postgresql password=hunter2"}}}, "resource.a"),
 ])
 def test_a_password_is_refused_and_not_shown(values, message):
@@ -349,13 +389,14 @@ def node(number, is_ready, removed=None):
     return {f"pods/assent-coordinator-{number}": {"metadata": metadata, "status": {"conditions": conditions}}}
 
 
-def template_in_cluster(values, changes):
+def template_in_cluster(values, changes, *flags, chart=CHART):
     content = {"configmaps/kube-root-ca.crt": {}, "secrets/bank": {"data": {"password": "aHVudGVyMg=="}},
                "secrets/backup": {"data": {"assent.backup": ""}}}
     content.update({f"secrets/{name}": {} for name in secrets()})
     with cluster({**content, **changes}) as url:
         helm.cache_clear()  # an earlier server may have had this port
-        return template(values, "--dry-run=server", "--disable-openapi-validation", f"--kube-apiserver={url}")
+        return template(values, "--dry-run=server", "--disable-openapi-validation", f"--kube-apiserver={url}",
+                        *flags, chart=chart)
 
 
 @pytest.mark.parametrize("values, changes, message", [
@@ -391,6 +432,49 @@ def test_a_restore_is_allowed_after_all_volumes_are_lost():
     rendered = objects(template_in_cluster(RESTORE, {**CREATED, **VOLUME, **node(2, False)}))
     assert not creates_group(rendered)
     assert one(rendered, "Job")["metadata"]["name"] != "assent-create"
+
+
+# As a dependency of another chart
+
+ENABLED = {"assent": {**BASIC, "enabled": True}, "global": {"team": "shop"}}
+
+
+@pytest.fixture
+def parent(tmp_path: Path) -> Path:
+    shutil.copytree(CHART, tmp_path / "charts/assent")
+    (tmp_path / "Chart.yaml").write_text(json.dumps({
+        "apiVersion": "v2", "name": "shop", "version": "1.0.0",
+        "dependencies": [{"name": "assent", "version": "*", "condition": "assent.enabled"}]}))
+    return tmp_path
+
+
+def test_a_condition_switches_the_dependency(parent: Path) -> None:
+    assert render(ENABLED, chart=parent) == render(BASIC)
+    assert render({"assent": {"enabled": False}}, chart=parent) == []
+
+
+@pytest.mark.parametrize("changes, creates", [
+    ({}, True),
+    ({"statefulsets/assent-coordinator": {}}, False),
+    ({**CREATED, **VOLUME}, False),
+    (VOLUME, False),
+    ({"configmaps/kube-root-ca.crt": None}, False),  # as if Helm could not see the cluster
+])
+def test_only_the_upgrade_that_first_enables_it_creates_a_group(
+        parent: Path, changes: dict, creates: bool) -> None:
+    assert creates_group(objects(template_in_cluster(ENABLED, changes, "--is-upgrade", chart=parent))) == creates
+
+
+def test_enabling_it_again_makes_no_second_group(parent: Path) -> None:
+    assert "volumes are gone" in refusal(template_in_cluster(ENABLED, CREATED, "--is-upgrade", chart=parent))
+
+
+def test_an_upgrade_of_the_chart_alone_never_creates_a_group() -> None:
+    assert not creates_group(objects(template_in_cluster(BASIC, {}, "--is-upgrade")))
+
+
+def test_the_parent_may_bring_a_databases_secret(parent: Path) -> None:
+    assert objects(template_in_cluster(ENABLED, {"secrets/bank": None}, chart=parent))
 
 
 # The daemons

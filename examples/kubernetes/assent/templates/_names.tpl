@@ -46,6 +46,16 @@ labels:
 {{- or .Values.restore.existingSecret .Values.restore.existingClaim -}}
 {{- end }}
 
+{{/* Not empty if this chart is part of another one. */}}
+{{- define "assent.isDependency" -}}
+{{- if contains "/charts/" .Template.BasePath }}true{{ end -}}
+{{- end }}
+
+{{/* Not empty if "lookup" works. Every namespace has this ConfigMap, and "helm template" finds nothing. */}}
+{{- define "assent.seesCluster" -}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt" }}true{{ end -}}
+{{- end }}
+
 {{/* Not empty if agents have something to serve. */}}
 {{- define "assent.hasAgents" -}}
 {{- if or .Values.databases (.Values.agents.settings).serve }}true{{ end -}}

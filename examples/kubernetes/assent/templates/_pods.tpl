@@ -30,8 +30,10 @@ annotations:
 {{- define "assent.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-{{- with .Values.priorityClassName }}
-priorityClassName: {{ quote . }}
+{{- range $field := list "priorityClassName" "serviceAccountName" }}
+{{- with get $.Values $field }}
+{{ $field }}: {{ quote . }}
+{{- end }}
 {{- end }}
 {{- with .Values.podSecurityContext }}
 securityContext:
@@ -55,6 +57,10 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "assent.httpScheme" -}}
+{{- empty .Values.http.tlsSecret | ternary "http" "https" -}}
 {{- end }}
 
 {{/* (list $ PORT) */}}
@@ -81,7 +87,7 @@ securityContext:
 
 {{/* Only /healthz may restart a daemon: the reason for a failing /readyz is usually in another pod. */}}
 {{- define "assent.probes" -}}
-{{- $scheme := empty .Values.http.tlsSecret | ternary "HTTP" "HTTPS" -}}
+{{- $scheme := include "assent.httpScheme" . | upper -}}
 startupProbe:
   httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
   periodSeconds: 2
@@ -103,23 +109,16 @@ readinessProbe:
 {{- define "assent.spread" -}}
 {{- $spread := index . 1 -}}
 {{- $labels := include "assent.selectorLabels" (list (first .) (last .)) -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromYaml $labels)) -}}
+{{- if eq $spread.nodes "preferred" -}}
+  {{- $term = dict "weight" 100 "podAffinityTerm" $term -}}
+{{- end -}}
+{{- $rule := print $spread.nodes "DuringSchedulingIgnoredDuringExecution" -}}
+{{- $affinity := (first .).Values.affinity | default dict | deepCopy -}}
+{{- $rules := $affinity.podAntiAffinity | default dict -}}
+{{- $_ := set $rules $rule (append (get $rules $rule | default list) $term) -}}
 affinity:
-  podAntiAffinity:
-    {{- if eq $spread.nodes "required" }}
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels:
-            {{- $labels | nindent 12 }}
-    {{- else }}
-    preferredDuringSchedulingIgnoredDuringExecution:
-      - weight: 100
-        podAffinityTerm:
-          topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels:
-              {{- $labels | nindent 14 }}
-    {{- end }}
+  {{- set $affinity "podAntiAffinity" $rules | toYaml | nindent 2 }}
 topologySpreadConstraints:
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
@@ -133,6 +132,10 @@ topologySpreadConstraints:
 {{- define "assent.txadminPod" -}}
 {{- $root := first . -}}
 {{ include "assent.pod" $root }}
+{{- with $root.Values.affinity }}
+affinity:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 restartPolicy: Never
 containers:
   - name: txadmin

@@ -45,6 +45,9 @@ spec:
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
+            {{- with .Values.agents.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: assent, containerPort: 7501}
             - {name: http, containerPort: 7580}
@@ -90,7 +93,7 @@ spec:
   selector:
     {{- include "assent.selectorLabels" $component | nindent 4 }}
   ports:
-    - {name: http, port: 7580}
+    - {name: http, port: 7580, appProtocol: {{ include "assent.httpScheme" . }}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

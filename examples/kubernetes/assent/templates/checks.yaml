@@ -2,6 +2,10 @@
 {{- $fullname := include "assent.fullname" . -}}
 {{- $namespace := .Release.Namespace -}}
 
+{{- if eq (toString .Values.enabled) "false" -}}
+  {{- fail (printf "enabled: false works only in a dependency. Add \"condition: %s.enabled\" to it in the parent's Chart.yaml." .Chart.Name) -}}
+{{- end -}}
+
 {{- /* An agent's name is its pod's, which is 23 characters longer and may have 63. */ -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $fullname) -}}
   {{- fail (printf "The name %q must begin with a letter, and have at most 40 characters and no dot. Choose another release name, or set fullnameOverride." $fullname) -}}
@@ -34,10 +38,16 @@
       {{- fail (printf "%s.settings.%s: every reader of the pod could see a password here. Put it into a Secret, and name that in databases.NAME.passwordSecret." $part $name) -}}
     {{- end -}}
   {{- end -}}
+  {{- range (get $.Values $part).env -}}
+    {{- if has .name (eq $part "agents" | ternary (list "POD_NAME" "POD_IP") (list "NODE_ID" "ASSENT_IDENTITY")) -}}
+      {{- fail (printf "%s.env: the chart controls the variable %s. Remove it." $part .name) -}}
+    {{- else if and .value (regexMatch "(?i)(password|_pwd)$" .name) -}}
+      {{- fail (printf "%s.env: every reader of the pod could see %s. Put it into a Secret, and name that in databases.NAME.passwordSecret." $part .name) -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 
-{{- /* The rest needs a cluster. Every namespace has this ConfigMap, and "helm template" finds nothing. */ -}}
-{{- if lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt" -}}
+{{- if include "assent.seesCluster" . -}}
   {{- $prefix := include "assent.secretPrefix" . -}}
   {{- range $suffix := list "coordinator" "operator" "agent" "http" -}}
     {{- if not (lookup "v1" "Secret" $namespace (print $prefix "-" $suffix)) -}}
@@ -47,11 +57,14 @@
 
   {{- /* Each entry has the value's name, the Secret and its key. */ -}}
   {{- $needed := list (list "restore.existingSecret" .Values.restore.existingSecret .Values.restore.file) -}}
-  {{- range $key := list "tls.crt" "tls.key" -}}
-    {{- $needed = append $needed (list "http.tlsSecret" $.Values.http.tlsSecret $key) -}}
-  {{- end -}}
-  {{- range $name, $database := .Values.databases -}}
-    {{- $needed = append $needed (list (print "databases." $name ".passwordSecret") (.passwordSecret).name (.passwordSecret).key) -}}
+  {{- /* A parent chart may create these in the same release. */ -}}
+  {{- if not (include "assent.isDependency" .) -}}
+    {{- range $key := list "tls.crt" "tls.key" -}}
+      {{- $needed = append $needed (list "http.tlsSecret" $.Values.http.tlsSecret $key) -}}
+    {{- end -}}
+    {{- range $name, $database := .Values.databases -}}
+      {{- $needed = append $needed (list (print "databases." $name ".passwordSecret") (.passwordSecret).name (.passwordSecret).key) -}}
+    {{- end -}}
   {{- end -}}
   {{- range $entry := $needed -}}
     {{- with $secret := index $entry 1 -}}

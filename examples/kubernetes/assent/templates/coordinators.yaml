@@ -47,6 +47,9 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             # For "kubectl exec POD -- txadmin". A coordinator is fully trusted even without this key.
             - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
+            {{- with .Values.coordinators.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: assent, containerPort: 7401}
             - {name: peer, containerPort: 7402}
@@ -106,9 +109,9 @@ spec:
   selector:
     {{- include "assent.selectorLabels" $component | nindent 4 }}
   ports:
-    - {name: assent, port: 7401}
-    - {name: peer, port: 7402}
-    - {name: http, port: 7480}
+    - {name: assent, port: 7401, appProtocol: tcp}
+    - {name: peer, port: 7402, appProtocol: tcp}
+    - {name: http, port: 7480, appProtocol: {{ include "assent.httpScheme" . }}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -8,17 +8,22 @@ An installation from a backup leaves that Job too, but runs it without --create.
 */ -}}
 {{- $fullname := include "assent.fullname" . -}}
 {{- $isRestoring := include "assent.isRestoring" . -}}
-{{- $isFirst := and .Release.IsInstall .Values.group.create -}}
+{{- $hasVolume := false -}}
+{{- range $id := list 1 2 3 4 5 -}}
+  {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-coordinator-%d" $fullname $id) -}}
+    {{- $hasVolume = true -}}
+  {{- end -}}
+{{- end -}}
+{{- $isInstall := .Release.IsInstall -}}
+{{- /* An upgrade of a parent chart can install this one. */ -}}
+{{- if and (not $isInstall) (include "assent.isDependency" .) (include "assent.seesCluster" .) -}}
+  {{- $isInstall = not (or $hasVolume (lookup "apps/v1" "StatefulSet" .Release.Namespace (print $fullname "-coordinator"))) -}}
+{{- end -}}
+{{- $isFirst := and $isInstall .Values.group.create -}}
 {{- if $isFirst -}}
   {{- with lookup "batch/v1" "Job" .Release.Namespace (print $fullname "-create") -}}
     {{- $isFirst = false -}}
     {{- $remedy := printf "If no application uses an earlier group, run \"kubectl --namespace %s delete job %s-create\" and install again." $.Release.Namespace $fullname -}}
-    {{- $hasVolume := false -}}
-    {{- range $id := list 1 2 3 4 5 -}}
-      {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-coordinator-%d" $fullname $id) -}}
-        {{- $hasVolume = true -}}
-      {{- end -}}
-    {{- end -}}
     {{- if and (not $isRestoring) (not (.status).succeeded) -}}
       {{- fail (print "An earlier installation did not finish creating its group. " $remedy " Otherwise set group.create=false.") -}}
     {{- else if not (or $isRestoring $hasVolume) -}}
