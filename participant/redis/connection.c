@@ -6,11 +6,13 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/redis/link.h"
+#include "participant/redis/sentinel.h"
 
 struct redis_request {
     STAILQ_ENTRY(redis_request) next;
     enum redis_need need;
-    struct buf bytes; /* empty once they are sent, and for redis_await_up() */
+    struct buf bytes;  /* empty once they are sent, and for redis_await_up() */
+    redisReply *reply; /* NULL until it has come */
     redis_reply_cb done;
     void *arg;
 };
@@ -77,6 +79,15 @@ uint64_t redis_number_at(const redisReply *reply, size_t i)
     return strtoull(redis_text_at(reply, i), NULL, 10);
 }
 
+const char *redis_text_of(const redisReply *reply, const char *name)
+{
+    for (size_t i = 0; *redis_text_at(reply, i) != '\0'; i += 2) {
+        if (strcmp(redis_text_at(reply, i), name) == 0)
+            return redis_text_at(reply, i + 1);
+    }
+    return "";
+}
+
 /* Requests */
 
 static void redis_answer_first(struct redis_requests *queue, const redisReply *reply, const char *error)
@@ -86,15 +97,39 @@ static void redis_answer_first(struct redis_requests *queue, const redisReply *r
     STAILQ_REMOVE_HEAD(queue, next);
     buf_release(&r->bytes);
     r->done(r->arg, reply, error);
+    freeReplyObject(r->reply);
     free(r);
+}
+
+static void redis_deliver_first(struct redis_requests *queue)
+{
+    const redisReply *reply = STAILQ_FIRST(queue)->reply;
+
+    redis_answer_first(queue, reply, reply->type == REDIS_REPLY_ERROR ? reply->str : NULL);
+}
+
+void redis_deliver_held(struct redis_rm *rm)
+{
+    while (!STAILQ_EMPTY(&rm->held))
+        redis_deliver_first(&rm->held);
 }
 
 static void redis_replied(void *arg, redisReply *reply)
 {
     struct redis_rm *rm = arg;
+    struct redis_request *r = STAILQ_FIRST(&rm->sent);
+    bool is_first = STAILQ_EMPTY(&rm->held);
 
-    redis_answer_first(&rm->sent, reply, reply->type == REDIS_REPLY_ERROR ? reply->str : NULL);
-    freeReplyObject(reply);
+    r->reply = reply;
+    /* An error promises nothing, so it waits only to keep the order. */
+    if (rm->sentinels == NULL || r->need == REDIS_CHECKING || (is_first && reply->type == REDIS_REPLY_ERROR)) {
+        redis_deliver_first(&rm->sent);
+        return;
+    }
+    STAILQ_REMOVE_HEAD(&rm->sent, next);
+    STAILQ_INSERT_TAIL(&rm->held, r, next);
+    if (is_first)
+        redis_replicas_await(rm);
 }
 
 static void redis_write(struct redis_rm *rm, struct redis_request *r)
@@ -127,7 +162,7 @@ void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *h
     struct redis_request *r = memory_require(1, sizeof *r, "a request to Redis");
 
     *r = (struct redis_request){.need = need, .bytes = redis_pack(head, tail), .done = done, .arg = arg};
-    if (need == REDIS_CHECKING) {
+    if (need == REDIS_CHECKING || need == REDIS_CHECKING_WRITE) {
         redis_write(rm, r);
         return;
     }
@@ -169,8 +204,16 @@ static void redis_enter(struct redis_rm *rm, enum redis_state state, const char 
         rm->options.status(rm->options.arg, state == REDIS_UP, error != NULL ? rm->error : NULL);
 }
 
+void redis_suspend(struct redis_rm *rm, const char *why)
+{
+    if (rm->state == REDIS_UP)
+        redis_enter(rm, REDIS_UNFIT, why);
+}
+
 void redis_set_fitness(struct redis_rm *rm, const char *problem)
 {
+    if (problem == NULL && rm->sentinels != NULL)
+        problem = redis_sentinels_find_objection(rm);
     rm->is_checking = false;
     rm->checked_ms = redis_now(rm);
     uv_timer_start(&rm->soon, redis_serve, 0, 0);
@@ -186,6 +229,7 @@ void redis_disconnect(struct redis_rm *rm, const char *why)
     redis_link_close(rm->link);
     rm->link = NULL;
     rm->is_checking = false;
+    STAILQ_CONCAT(&failed, &rm->held);
     STAILQ_CONCAT(&failed, &rm->sent);
     STAILQ_CONCAT(&failed, &rm->waiting);
     redis_enter(rm, REDIS_DISCONNECTED, reason);
@@ -211,8 +255,16 @@ static void redis_fail(void *arg, const char *cause)
 static void redis_connect(struct redis_rm *rm)
 {
     static const struct redis_link_owner owner = {REDIS_SILENCE_MS, redis_replied, redis_fail};
+    struct tx_error e;
+    int rc = rm->sentinels != NULL ? redis_sentinels_check_address(rm, &e) : TX_OK;
 
+    if (rc == TX_EBUSY)
+        return;
     rm->attempted_ms = redis_now(rm);
+    if (rc != TX_OK) {
+        redis_disconnect(rm, e.msg);
+        return;
+    }
     rm->link = redis_link_open(rm, &rm->address, &owner, rm);
     rm->state = REDIS_CONNECTING;
     redis_check_fitness(rm);
@@ -223,6 +275,8 @@ static void redis_tick(uv_timer_t *timer)
     struct redis_rm *rm = timer->data;
     uint64_t now = redis_now(rm);
 
+    if (rm->sentinels != NULL)
+        redis_sentinels_tick(rm);
     if (rm->state == REDIS_DISCONNECTED &&
         (!STAILQ_EMPTY(&rm->waiting) || rm->attempted_ms == 0 || now - rm->attempted_ms >= REDIS_RECONNECT_MS))
         redis_connect(rm);
@@ -232,11 +286,14 @@ static void redis_tick(uv_timer_t *timer)
 
 void redis_connection_open(struct redis_rm *rm)
 {
-    if (rm->settings.host != NULL)
+    if (rm->settings.n_sentinels > 0)
+        redis_sentinels_open(rm);
+    else if (rm->settings.host != NULL)
         snprintf(rm->address.host, sizeof rm->address.host, "%s", rm->settings.host);
     rm->address.port = rm->settings.port;
     STAILQ_INIT(&rm->waiting);
     STAILQ_INIT(&rm->sent);
+    STAILQ_INIT(&rm->held);
     uv_timer_init(rm->options.loop, &rm->tick);
     uv_timer_init(rm->options.loop, &rm->soon);
     rm->tick.data = rm->soon.data = rm;
@@ -264,6 +321,8 @@ static void redis_timer_closed(uv_handle_t *timer)
 
 void redis_connection_close(struct redis_rm *rm)
 {
+    if (rm->sentinels != NULL)
+        redis_sentinels_close(rm);
     redis_disconnect(rm, "the resource is being closed");
     uv_close((uv_handle_t *)&rm->tick, redis_timer_closed);
     uv_close((uv_handle_t *)&rm->soon, redis_timer_closed);

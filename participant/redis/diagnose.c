@@ -6,6 +6,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/redis/driver.h"
 #include "participant/redis/rights.h"
+#include "participant/redis/sentinel.h"
 #include "participant/rm/report.h"
 
 #define REDIS_DURABLE_SETTINGS \
@@ -25,6 +26,7 @@ struct redis_diagnosis {
 
 /* The agent names only the first problem that it finds, so the remedy for a setting lists them all. */
 static const struct rm_remedy redis_remedies[] = {
+    {"Sentinel", "check the Sentinels with SENTINEL MASTERS, or correct the settings (txadmin resource alter)"},
     {"hides its setting", "check that the server has " REDIS_DURABLE_SETTINGS
                           ". Then add assume_durable=yes (txadmin resource alter)"},
     {"CONFIG SET",
@@ -82,6 +84,23 @@ static void redis_report_memory(cJSON *answer, const char *info)
                       "raise maxmemory, or delete keys; check that the workers keep up with their queues");
 }
 
+/* INFO counts the good replicas only while min-replicas-to-write is in effect. */
+static void redis_report_replicas(cJSON *answer, const char *info)
+{
+    char field[32];
+
+    if (strtoul(redis_info_field(info, "connected_slaves", field, sizeof field), NULL, 10) == 0)
+        return;
+    if (*redis_info_field(info, "min_slaves_good_slaves", field, sizeof field) != '\0')
+        rm_report_finding(answer, "ok", "replicas", "the server refuses writes without enough replicas", NULL);
+    else
+        rm_report_finding(
+            answer, "warning", "replicas",
+            "the server has replicas, but accepts writes without them, which a failover would lose",
+            "run CONFIG SET min-replicas-to-write 1 and CONFIG REWRITE on it and on each replica. Writes then "
+            "fail while no replica is connected");
+}
+
 static void redis_report_branches(cJSON *answer, const redisReply *reply)
 {
     const char *old = redis_text_at(reply, DIAGNOSED_OLD);
@@ -109,10 +128,13 @@ static void redis_diagnosed(void *arg, const redisReply *reply, const char *erro
         redis_report_durability(answer, &d->rm->settings);
         redis_report_rights(answer, &d->rm->settings, reply);
         redis_report_memory(answer, redis_text_at(reply, DIAGNOSED_INFO));
+        redis_report_replicas(answer, redis_text_at(reply, DIAGNOSED_INFO));
         rm_report_finding(answer, "ok", "restore points", "restore points and snapshots leave Redis out", NULL);
         if (d->lists_branches)
             redis_report_branches(answer, reply);
     }
+    if (d->rm->sentinels != NULL)
+        redis_sentinels_report(d->rm, answer);
     rm_report_send(answer, "out of memory", d->done, d->arg);
     free(d);
 }

@@ -36,5 +36,5 @@ for i = 1, #all, 2 do
     list[#list + 1] = #list < NAMED and string.gsub(string.sub(all[i], 1, 100), '[^ -~]', '?') or '...'
   end
 end
-return {redis.call('INFO', 'memory'), find_missing(ARGV[2]), find_missing(ARGV[3]), table.concat(old, ', '),
-        table.concat(foreign, ', ')}
+return {redis.call('INFO', 'memory', 'replication'), find_missing(ARGV[2]), find_missing(ARGV[3]),
+        table.concat(old, ', '), table.concat(foreign, ', ')}

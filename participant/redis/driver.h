@@ -3,6 +3,8 @@
  *   driver.c       the table of operations, opening and closing
  *   connection.c   the one connection, and its requests
  *   link.c, tls.c  its socket
+ *   sentinel.c     which server is the primary, if the resource has Sentinels
+ *   replicas.c     whether a reply would survive their failover
  *   fitness.c      whether the server can keep a promise
  *   commands.c     the commands that a branch may contain
  *   branch.c       running branches, which exist only in the agent's memory
@@ -62,6 +64,15 @@ enum redis_state {
     REDIS_UP,
 };
 
+/* The replicas of one server. A reconnect must not forget one, because it may have been promoted. */
+struct redis_replicas {
+    unsigned n_awaited, n_confirmed;
+    uint64_t late_ms;       /* since when a confirmation is overdue; 0: none is */
+    unsigned n_online;      /* counted only while one is overdue */
+    uint64_t counted_ms;    /* when `n_online` last changed */
+    uint64_t missed_offset; /* a replica that was given up counts again once it is past this */
+};
+
 struct redis_rm {
     struct rm_options options; /* without `settings` */
     char name[NAME_LIMIT + 1];
@@ -72,6 +83,9 @@ struct redis_rm {
     struct redis_link *link;    /* NULL while disconnected */
     struct redis_address address;
     struct redis_requests waiting, sent;
+    struct redis_requests held;        /* answered, but the replicas have not confirmed that yet */
+    struct redis_sentinels *sentinels; /* NULL if the resource has none */
+    struct redis_replicas replicas;
     uv_timer_t tick, soon;
     uint64_t attempted_ms, checked_ms;
     bool is_checking;
@@ -107,9 +121,10 @@ void redis_put_number(struct redis_words *w, uint64_t number);
 struct buf redis_pack(struct redis_words *head, const struct redis_words *tail);
 
 enum redis_need {
-    REDIS_ANY_SERVER, /* the request also goes to an unfit server */
-    REDIS_FIT_SERVER, /* the request fails while the resource is down */
-    REDIS_CHECKING,   /* the request belongs to the check, so it does not wait for it */
+    REDIS_ANY_SERVER,     /* the request also goes to an unfit server */
+    REDIS_FIT_SERVER,     /* the request fails while the resource is down */
+    REDIS_CHECKING,       /* the request belongs to the check, so it does not wait for it */
+    REDIS_CHECKING_WRITE, /* the same, but its reply waits for the replicas, like those of the first two */
 };
 
 /* Sends the words of `head` and then those of `tail`, which may be NULL. Releases `head`. */
@@ -123,6 +138,8 @@ void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg);
 /* Return element `i` of an array. If the reply has no such element, they return "" and 0. */
 const char *redis_text_at(const redisReply *reply, size_t i);
 uint64_t redis_number_at(const redisReply *reply, size_t i);
+/* Returns a value from an array of names and values, or "". */
+const char *redis_text_of(const redisReply *reply, const char *name);
 
 void redis_connection_open(struct redis_rm *rm);
 /* Fails all requests. Later it releases the settings, frees `rm` and calls `rm->closed`. */
@@ -133,11 +150,25 @@ void redis_release(struct redis_rm *rm);
 void redis_disconnect(struct redis_rm *rm, const char *why);
 /* Ends a check. `problem` is NULL if the server is fit. */
 void redis_set_fitness(struct redis_rm *rm, const char *problem);
+/* Refuses new work until a check passes. Requests that were sent still get their replies. */
+void redis_suspend(struct redis_rm *rm, const char *why);
+/* Passes on the replies that waited for the replicas. */
+void redis_deliver_held(struct redis_rm *rm);
+
+/* Replicas: replicas.c. Only a resource with Sentinels waits for them. */
+
+/* Looks for new replicas in INFO's text. */
+void redis_replicas_discover(struct redis_rm *rm, const char *info);
+/* Begins to wait, which ends with redis_deliver_held() or redis_disconnect(). It also covers the replies that
+ * come meanwhile. */
+void redis_replicas_await(struct redis_rm *rm);
 
 /* Fitness: fitness.c */
 
 /* Begins a check, which ends with redis_set_fitness() or redis_disconnect(). */
 void redis_check_fitness(struct redis_rm *rm);
+/* Returns a sentence to append to the server's error, or "". */
+const char *redis_find_remedy(const char *error);
 /* Copies a field of INFO's text to `out`, and returns `out`; "": there is no such field. */
 const char *redis_info_field(const char *info, const char *name, char *out, size_t size);
 

@@ -34,12 +34,13 @@ static bool redis_info_is(const char *info, const char *name, const char *value)
     return strcmp(redis_info_field(info, name, field, sizeof field), value) == 0;
 }
 
-/* Returns a sentence to append to the server's error, or "". */
-static const char *redis_find_remedy(const char *error)
+const char *redis_find_remedy(const char *error)
 {
     if (redis_error_is(error, "NOPERM") || strstr(error, "ACL") != NULL ||
         strstr(error, "The user executing") != NULL)
         return ". Give the user the ACL rules in docs/redis.md";
+    if (redis_error_is(error, "NOREPLICAS"))
+        return " Start a replica, or lower min-replicas-to-write";
     if (strstr(error, "DB index") != NULL)
         return ". Correct db in the resource's settings";
     return "";
@@ -79,16 +80,6 @@ static void redis_script_checked(void *arg, const redisReply *reply, const char 
     }
 }
 
-/* Returns the value of a setting in the reply to CONFIG GET; "": the server hides it. */
-static const char *redis_config_value(const redisReply *reply, const char *name)
-{
-    for (size_t i = 0; *redis_text_at(reply, i) != '\0'; i += 2) {
-        if (strcmp(redis_text_at(reply, i), name) == 0)
-            return redis_text_at(reply, i + 1);
-    }
-    return "";
-}
-
 /* Returns whether one setting is acceptable. Otherwise the check has ended. */
 static bool redis_check_setting(struct redis_rm *rm, const char *name, const char *value, const char *wanted,
                                 const char *danger)
@@ -126,21 +117,21 @@ static void redis_config_checked(void *arg, const redisReply *reply, const char 
         redis_check_refused(rm, "CONFIG GET", error);
         return;
     }
-    if (!redis_check_setting(rm, "appendfsync", redis_config_value(reply, "appendfsync"), "always",
+    if (!redis_check_setting(rm, "appendfsync", redis_text_of(reply, "appendfsync"), "always",
                              REDIS_CRASH_DANGER) ||
-        !redis_check_setting(rm, "no-appendfsync-on-rewrite",
-                             redis_config_value(reply, "no-appendfsync-on-rewrite"), "no", REDIS_CRASH_DANGER))
+        !redis_check_setting(rm, "no-appendfsync-on-rewrite", redis_text_of(reply, "no-appendfsync-on-rewrite"),
+                             "no", REDIS_CRASH_DANGER))
         return;
     w = redis_script(rm, redis_check_lua);
     redis_put_number(&w, rm->settings.receipts_ms);
     redis_make_token(id);
     redis_put_text(&w, id);
     redis_put_text(&w, rm->predecessor);
-    redis_send(rm, REDIS_CHECKING, &w, NULL, redis_script_checked, rm);
+    redis_send(rm, REDIS_CHECKING_WRITE, &w, NULL, redis_script_checked, rm);
 }
 
 /* Returns why the agent must look for another server, or NULL. */
-static const char *redis_wrong_server(const char *info)
+static const char *redis_wrong_server(const struct redis_rm *rm, const char *info)
 {
     char version[REDIS_FIELD_SIZE];
 
@@ -151,16 +142,18 @@ static const char *redis_wrong_server(const char *info)
         return "the server is part of a Redis Cluster, in which a script cannot write to all keys; use a "
                "server with cluster-enabled no";
     if (redis_info_is(info, "redis_mode", "sentinel") || redis_info_is(info, "server_mode", "sentinel"))
-        return "the server is a Sentinel; name the primary in the resource's settings";
+        return "the server is a Sentinel; write sentinels=HOST:PORT,… master_name=… in place of host and port";
     if (!redis_info_is(info, "role", "master"))
-        return "the server is a replica; name the primary in the resource's settings";
+        return rm->sentinels != NULL ? "the server is a replica; wait until the Sentinels name the new primary"
+                                     : "the server is a replica; name the primary in the resource's settings";
     return NULL;
 }
 
 static void redis_info_checked(void *arg, const redisReply *reply, const char *error)
 {
     struct redis_rm *rm = arg;
-    const char *info = reply != NULL && reply->str != NULL ? reply->str : "", *wrong = redis_wrong_server(info);
+    const char *info = reply != NULL && reply->str != NULL ? reply->str : "",
+               *wrong = redis_wrong_server(rm, info);
     bool is_off = redis_info_is(info, "aof_enabled", "0");
     const char *appendonly = is_off ? "no" : redis_info_is(info, "aof_enabled", "1") ? "yes" : "";
     char policy[REDIS_FIELD_SIZE];
@@ -180,6 +173,8 @@ static void redis_info_checked(void *arg, const redisReply *reply, const char *e
         redis_set_fitness(rm, "the server is still loading its data; wait for that");
         return;
     }
+    if (rm->sentinels != NULL)
+        redis_replicas_discover(rm, info);
     rm->lacks_log = is_off || (rm->lacks_log && (redis_info_is(info, "aof_rewrite_in_progress", "1") ||
                                                  redis_info_is(info, "aof_rewrite_scheduled", "1")));
     redis_info_field(info, "master_replid2", rm->predecessor, sizeof rm->predecessor);

@@ -1,0 +1,132 @@
+/* replicas: waits until the replicas have what the server has answered; see driver.h.
+ *
+ * A Sentinel promotes a replica without stopping the old primary, which accepts writes for some ten seconds
+ * more. Following the Sentinels shortens that time, but cannot remove it. So a reply counts only once WAIT
+ * shows that every replica has the writes before it. A promoted replica never confirms another write.
+ *
+ * Neither does a dead one, and only the Sentinels know the difference. The agent goes on without a replica if:
+ * - it has disconnected, and after that all Sentinels still support the server; or
+ * - REPLICA_PATIENCE_MS have passed, in which Sentinels hear of each other's failovers, and half of them do. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/log.h"
+#include "participant/redis/sentinel.h"
+
+enum { REPLICA_WAIT_MS = 250, REPLICA_PATIENCE_MS = 4000 };
+
+static void replicas_wait(struct redis_rm *rm, uint64_t timeout_ms);
+
+/* Counts the replicas in INFO's text that have confirmed more than `offset`. One that still loads its first
+ * copy is online too, with offset 0. */
+static unsigned replicas_count(const char *info, uint64_t offset)
+{
+    static const char mark[] = ",state=online,offset=";
+    unsigned n = 0;
+
+    while ((info = strstr(info, mark)) != NULL) {
+        info += strlen(mark);
+        n += strtoull(info, NULL, 10) > offset;
+    }
+    return n;
+}
+
+void redis_replicas_discover(struct redis_rm *rm, const char *info)
+{
+    struct redis_replicas *r = &rm->replicas;
+    unsigned n;
+
+    if (rm->state == REDIS_CONNECTING)
+        r->missed_offset = 0; /* offsets begin again after a restart */
+    n = replicas_count(info, r->missed_offset);
+    if (n > r->n_awaited) {
+        r->n_awaited = n;
+        log_line(LOG_INFO, "replica_joined", "resource=%s replicas=%u", rm->name, n);
+    }
+}
+
+static void replicas_give_up(struct redis_rm *rm, unsigned n_left, const char *info)
+{
+    char offset[24];
+
+    redis_info_field(info, "master_repl_offset", offset, sizeof offset);
+    rm->replicas = (struct redis_replicas){.n_awaited = n_left, .missed_offset = strtoull(offset, NULL, 10)};
+    log_line(LOG_WARN, "replica_lost", "resource=%s replicas=%u", rm->name, n_left);
+    replicas_wait(rm, REPLICA_WAIT_MS);
+}
+
+/* Returns whether the server has answered. Otherwise the connection is closed. */
+static bool replicas_check_reply(struct redis_rm *rm, const redisReply *reply, const char *error)
+{
+    struct tx_error e;
+
+    if (reply != NULL && error != NULL) {
+        (void)err_set(&e, TX_EREFUSED, "cannot wait for the replicas: %.150s%s", error,
+                      redis_find_remedy(error));
+        redis_disconnect(rm, e.msg);
+    }
+    return reply != NULL && error == NULL;
+}
+
+/* Decides what to do about a missing confirmation. */
+static void replicas_listed(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    struct redis_replicas *r = &rm->replicas;
+    const char *info = reply != NULL && reply->str != NULL ? reply->str : "";
+    uint64_t now = uv_now(rm->options.loop), waited_ms = now - r->late_ms + REPLICA_WAIT_MS;
+    unsigned n_online = replicas_count(info, 0);
+
+    if (!replicas_check_reply(rm, reply, error))
+        return;
+    if (n_online != r->n_online || r->counted_ms == 0) {
+        r->n_online = n_online;
+        r->counted_ms = now;
+    }
+    if (n_online < r->n_awaited && redis_sentinels_get_support(rm, r->counted_ms) == REDIS_SUPPORT_ALL)
+        replicas_give_up(rm, n_online, info);
+    else if (waited_ms < REPLICA_PATIENCE_MS)
+        /* Each WAIT also covers newer writes, so a distant replica needs a longer one. */
+        replicas_wait(rm, 2 * waited_ms < REPLICA_PATIENCE_MS ? waited_ms : REPLICA_PATIENCE_MS - waited_ms);
+    else if (redis_sentinels_get_support(rm, now - REDIS_CHECK_MS) != REDIS_SUPPORT_FEW)
+        replicas_give_up(rm, r->n_confirmed, info);
+    else
+        redis_disconnect(rm, "a replica is missing, and too few Sentinels confirm that it was not promoted; "
+                             "bring the Sentinels or the replica back");
+}
+
+static void replicas_waited(void *arg, const redisReply *reply, const char *error)
+{
+    struct redis_rm *rm = arg;
+    struct redis_replicas *r = &rm->replicas;
+    struct redis_words w = {0};
+
+    if (!replicas_check_reply(rm, reply, error))
+        return;
+    r->n_confirmed = (unsigned)reply->integer;
+    if (r->n_confirmed >= r->n_awaited) {
+        r->late_ms = r->counted_ms = 0;
+        redis_deliver_held(rm);
+        return;
+    }
+    if (r->late_ms == 0)
+        r->late_ms = uv_now(rm->options.loop);
+    redis_put_text(&w, "INFO");
+    redis_put_text(&w, "replication");
+    redis_send(rm, REDIS_CHECKING, &w, NULL, replicas_listed, rm);
+}
+
+static void replicas_wait(struct redis_rm *rm, uint64_t timeout_ms)
+{
+    struct redis_words w = {0};
+
+    redis_put_text(&w, "WAIT");
+    redis_put_number(&w, rm->replicas.n_awaited);
+    redis_put_number(&w, timeout_ms);
+    redis_send(rm, REDIS_CHECKING, &w, NULL, replicas_waited, rm);
+}
+
+void redis_replicas_await(struct redis_rm *rm)
+{
+    replicas_wait(rm, REPLICA_WAIT_MS);
+}
