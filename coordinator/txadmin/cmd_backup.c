@@ -152,6 +152,12 @@ static enum exit_status write_backup(void *arg, FILE *f)
     return status;
 }
 
+static enum exit_status attempt_backup(struct backup_job *job)
+{
+    job->fetch.is_dropped = false;
+    return job->path == NULL ? save_to_output(write_backup, job) : save_file(job->path, write_backup, job);
+}
+
 /* Printing */
 
 static void print_salvage(FILE *f, const cJSON *salvage, uint64_t index)
@@ -216,9 +222,7 @@ static enum exit_status run_job(struct backup_job *job)
                                        .command = a->salvage ? "salvage" : "backup",
                                        .deadline_ms = clock_now_ms() + a->timeout_ms};
     do {
-        job->fetch.is_dropped = false;
-        status =
-            job->path == NULL ? save_to_output(write_backup, job) : save_file(job->path, write_backup, job);
+        status = attempt_backup(job);
     } while (job->fetch.is_dropped);
     if (status == EXIT_DONE && a->json)
         print_json(job);

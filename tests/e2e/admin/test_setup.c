@@ -419,6 +419,8 @@ static void test_a_new_shell_finds_the_operators_key(void **state)
     assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; export ASSENT_COORDINATORS=$listen; "
                    "ASSENT_KEYS=$node/keys txadmin status",
                    0, "leader");
+    assert_command("ASSENT_KEYS=$node/keys txadmin restore-point list", 0, "it's #1/restore-points.");
+    assert_command("txadmin --keys $PWD/keys restore-point list", 0, "/assent-restore-points.");
     assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; txadmin --keys $PWD/keys status", 2,
                    "--identity FILE or ASSENT_IDENTITY");
     assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; txadmin --coordinators $listen --keys "

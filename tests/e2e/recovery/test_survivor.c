@@ -78,6 +78,7 @@ static void test_overlapping_backups_succeed(void **state)
     (void)state;
     kit_make_leader(&kit, SURVIVOR);
     assert_shell("seq 6 | xargs -P6 -I{} txadmin --timeout 30s backup early.backup", DONE, "log index");
+    assert_false(world_process_logged(kit.node[1], "act=backup"));
     assert_shell("echo damaged >second && txadmin backup second --previous early.backup", DONE, "log index");
     assert_shell("txadmin backup - --previous=- </dev/null >out", USAGE, "standard input is empty");
     assert_shell("txadmin backup out --previous missing", USAGE, "missing: No such file");
