@@ -62,7 +62,8 @@ static bool scrape_served_resource(struct scrape *s, const struct resource *r,
                                    const struct prepared_slots *slots, size_t column)
 {
     const struct scrape_cell row[] = {
-        {"assent_agent_resource_up", r->up, "1 if this agent reaches the resource."},
+        {"assent_agent_resource_up", r->up && agent_why_unchecked(r) == NULL,
+         "1 if this agent reaches the resource."},
         {"assent_agent_open_branches", (double)r->quota.n, "Branches that this agent is working on."},
         {"assent_phase_two_retries_total", (double)r->stats.retries,
          "Commits and rollbacks of prepared branches that failed and must be repeated."},

@@ -421,7 +421,7 @@ static void check_agents_in(enum agent_state state, const char *resource, const 
     char more[64] = "", test[96 + NAME_LIMIT];
 
     for (size_t i = 0; i < n; i++) {
-        if (agents[i].state == state && count++ == 0)
+        if (agents[i].state == state && !agents[i].has_wrong_server && count++ == 0)
             first = &agents[i];
     }
     if (first == NULL)
@@ -458,6 +458,21 @@ static void check_balance(const struct admin_request *rq, const char *resource, 
         add_finding(findings, "warning", "weight",
                     "start another agent, or give one a weight of 1 or more and restart it",
                     "all its healthy agents have weight 0, so new remote branches are refused");
+}
+
+static void check_wrong_servers(const struct admin_request *rq, const char *resource, cJSON *findings)
+{
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(rq->with->leader, rq->now, resource, agents), at = 0;
+    char names[3 * NAME_LIMIT];
+
+    for (size_t i = 0; i < n && at < sizeof names; i++) {
+        if (agents[i].has_wrong_server)
+            at += (size_t)snprintf(names + at, sizeof names - at, "%s%s", at > 0 ? ", " : "", agents[i].name);
+    }
+    if (at > 0)
+        add_finding(findings, "error", "server", STANDING_OTHER_REMEDY,
+                    "agent %s reaches another server or database than the one in use, and gets no work", names);
 }
 
 static void check_lineage(const struct leader_resource *r, cJSON *findings)
@@ -511,6 +526,8 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     check_agent(r, findings);
     if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
         check_balance(w->request, r->name, findings);
+    if (w->n <= DOCTOR_PAGE)
+        check_wrong_servers(w->request, r->name, findings);
     check_lineage(r, findings);
     check_recovery(r, findings);
     if (!r->alive || !r->up)

@@ -399,7 +399,7 @@ int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, st
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
     }
     rc = leader_inspect(rq->with->leader, rq->now,
-                        &(struct leader_inspection){q->resource, text, q->agent, q->timeout_ms},
+                        &(struct leader_inspection){q->resource, text, q->agent, q->timeout_ms, 0},
                         on_inspection_answered, w, &why);
     cJSON_free(text);
     if (rc == TX_OK)

@@ -9,6 +9,7 @@
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/nodes.h"
 #include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/primary.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/trust.h"
@@ -341,7 +342,9 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
                                 .n_definitions = resources_take_definitions(ld, a),
                                 .definitions = ld->out.definitions,
                                 .nodes = nodes_list(ld),
-                                .abandoned = open_branches_abandoned(ld, a)};
+                                .abandoned = open_branches_abandoned(ld, a),
+                                .n_standings = primary_take_verdicts(ld, a),
+                                .standings = ld->out.standings};
     a->node_keys_sent = ld->trust.node_keys_version;
     add_clients(ld, a, &m.work);
     a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
@@ -357,7 +360,8 @@ static void send_tasks(struct leader *ld, struct known_agent *a)
 
     for (int i = 0; i < ANSWERS_PER_TURN && n == REPORT_LIMIT && a->parked; i++) {
         n = tasks_take(ld, a, ld->out.items);
-        if (n > 0 || !a->introduced || resources_definitions_due(a) || keys_due(ld, a))
+        if (n > 0 || !a->introduced || resources_definitions_due(a) || keys_due(ld, a) ||
+            primary_verdicts_due(a))
             answer_pull(ld, a, n);
     }
     ld->tasks_dirty = ld->tasks_dirty || n == REPORT_LIMIT;
@@ -548,6 +552,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);
     resources_bind_agent(ld, a, caller, m);
+    primary_take_pull(ld, a, m);
     resources_correct_kinds(ld, a);
     open_branches_take(ld, a, m);
     return a;

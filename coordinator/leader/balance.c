@@ -24,7 +24,7 @@ enum agent_state balance_state(const struct leader *ld, const struct binding *bi
 {
     const struct known_agent *a = binding->agent;
 
-    if (!leader_agent_is_alive(ld, a) || !binding->kind_matches)
+    if (!leader_agent_is_alive(ld, a) || !binding->kind_matches || binding->server.standing == STANDING_OTHER)
         return AGENT_GONE;
     if (!binding->up)
         return AGENT_DOWN;

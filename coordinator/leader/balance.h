@@ -11,8 +11,8 @@ enum agent_state {
     AGENT_SPARE,    /* its weight is 0 */
     AGENT_STOPPING, /* it finishes the branches that it owns, and then exits */
     AGENT_SILENT,   /* it has missed several PULLs, and may be dead */
-    AGENT_DOWN,     /* it cannot reach the resource */
-    AGENT_GONE,     /* it no longer counts as alive, or has opened the resource as the wrong kind */
+    AGENT_DOWN,     /* it cannot reach the resource, or its server is not checked yet */
+    AGENT_GONE,     /* it no longer counts as alive, or has the wrong kind of resource or the wrong server */
 };
 
 enum agent_state balance_state(const struct leader *ld, const struct binding *binding);

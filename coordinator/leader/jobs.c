@@ -141,7 +141,7 @@ static void job_ask_next(struct leader_job *j)
         job_end(j, TX_EINDOUBT, "the leader is busy with other questions to agents");
     } else {
         const struct leader_inspection q = {j->resource, j->question, a->name,
-                                            (unsigned)(j->deadline_ms - ld->now)};
+                                            (unsigned)(j->deadline_ms - ld->now), 0};
 
         j->asked[j->n_asked++] = a->instance;
         pending_add_inspection(ld, &q, job_answered, j);

@@ -18,6 +18,7 @@
 #include "coordinator/leader/lookups.h"
 #include "coordinator/leader/nodes.h"
 #include "coordinator/leader/pending.h"
+#include "coordinator/leader/primary.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/reports.h"
 #include "coordinator/leader/resources.h"
@@ -277,6 +278,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     transactions_tick(ld);
     recovery_tick(ld);
     restore_xid_tick(ld);
+    primary_tick(ld);
     lineage_tick(ld);
     pending_tick(ld);
     jobs_tick(ld);

@@ -322,6 +322,7 @@ struct leader_inspection {
     const char *resource, *question;
     const char *agent;   /* the agent to ask; NULL: the one that gets the resource's tasks first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
+    uint64_t generation; /* see struct wire_task */
 };
 /* Sends a question to an agent of the resource (TASK_INSPECT). `answer` is called once, later, with the agent's
  * JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not called.

@@ -168,11 +168,24 @@ struct server_check {
     uint64_t needed, oldest;
 };
 
+/* The server that one agent reaches, and the verdict on it; see primary.h. */
+struct agent_server_state {
+    struct server_id id;
+    uint64_t generation;               /* see struct wire_resource */
+    uint64_t instance;                 /* the agent's process that reported the server */
+    enum standing standing, confirmed; /* the verdict, and the one that the agent says it has */
+    bool is_unsent;                    /* no message has carried the verdict yet */
+    bool is_barred;                    /* the last verdict was STANDING_OTHER, perhaps before a reconnect */
+    uint64_t retry_ms;                 /* the agent is not asked about its server before this time */
+};
+
 /* Links an agent to a resource that it serves. */
 struct binding {
     struct known_agent *agent;
     struct served_resource *served;
-    bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
+    bool is_reachable;         /* the agent is connected to some server */
+    bool up;                   /* that server may get work */
+    bool is_listed;            /* the agent's newest list of resources contains this one */
     bool by_registry;          /* the agent opened the resource with the settings from the ledger */
     bool kind_matches;         /* the agent opened the resource as the kind that the ledger names */
     bool checks_lineage;       /* see struct wire_resource */
@@ -189,6 +202,7 @@ struct binding {
         bool is_known;
         unsigned state, weight;
     } routed; /* as routes_refresh() last saw them */
+    struct agent_server_state server;
     struct server_check check;
     struct binding *prev, *next; /* links in agent.bindings */
     /* Links in served.bindings, in the order in which the agents connected. */
@@ -251,6 +265,7 @@ struct served_resource {
     struct served_identity *identity; /* which database this is; NULL until a client asks */
     /* The database's xid after a restore (restore_xid.h); NULL until the leader asks. */
     struct restore_xid *restore_xid;
+    struct primary *primary; /* NULL until an agent reports a server */
     struct lineage *lineage; /* NULL until the server is checked */
     UT_hash_handle hh;
 };
@@ -414,6 +429,7 @@ struct leader {
         const char *nodes[NODE_LIMIT];
         struct wire_task items[REPORT_LIMIT];
         struct wire_definition definitions[RESOURCE_LIMIT];
+        struct wire_standing standings[RESOURCE_LIMIT];
         struct wire_client_key clients[KEY_LIMIT];
         struct buf victims, abandoned;
     } out;

@@ -19,6 +19,7 @@
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/pending.h"
+#include "coordinator/leader/position.h"
 #include "coordinator/leader/resources.h"
 #include "libtx/shared/util/json.h"
 
@@ -47,6 +48,7 @@ struct lineage {
      * that may still wait. */
     uint64_t first_later, first_waiting;
     char agent[NAME_LIMIT + 1];             /* the agent that the last check asked */
+    uint64_t generation;                    /* of that agent's connections when the check began */
     unsigned asked_changes, passed_changes; /* served->changes when the first two of those checks began */
     bool is_busy;                           /* a question or a proposal is under way */
     bool is_outdated;                       /* lineage_reset() came during the check */
@@ -269,6 +271,7 @@ static void check_inspect_request(struct lineage *g, cJSON *question, leader_ans
         check_end(g, true);
     } else {
         q.agent = binding->agent->name;
+        q.generation = g->generation;
         pending_add_inspection(g->leader, &q, answer, g);
     }
     free(json);
@@ -301,48 +304,48 @@ static void check_scan(struct lineage *g)
 
 /* If the server has stayed the same, a missing witness is ignored: its client has reported a commit that did
  * not happen in this resource. */
-static void check_judge(struct lineage *g, const cJSON *answer)
+static void check_judge(struct lineage *g, const struct binding *binding, const struct position_answer *a)
 {
-    const char *text = json_string(answer, "position"), *lacks = json_string(answer, "lacks");
     const char *old = position_of(g).text;
-    const struct binding *binding = asked_binding(g);
-    bool is_successor = json_is_true(answer, "successor");
-    bool is_same = !is_successor && binding != NULL && resources_is_checked(binding);
+    bool is_same = !a->is_successor && resources_is_checked(binding);
 
-    if (lacks != NULL && *lacks != '\0')
-        check_refuse(g, lacks, !is_successor);
-    else if (text == NULL || strlen(text) > TEXT_LIMIT)
-        check_end(g, true);
-    else if (json_is_true(answer, "lacks_witness") && *old != '\0' && !is_same)
+    if (a->lacks != NULL)
+        check_refuse(g, a->lacks, !a->is_successor);
+    else if (a->lacks_witness && *old != '\0' && !is_same)
         check_refuse(g, "it lacks one of the last commits", true);
-    else if (is_successor && !g->has_scanned)
+    else if (a->is_successor && !g->has_scanned)
         check_scan(g);
-    else if (is_successor && g->saw_forgotten)
+    else if (a->is_successor && g->saw_forgotten)
         check_refuse(g, "it took over with prepared branches of transactions that were finished before", true);
-    else if (is_successor && g->saw_committed)
+    else if (a->is_successor && g->saw_committed)
         check_end(g, true);
-    else if (strcmp(text, old) != 0)
-        check_log(g, text, "");
+    else if (strcmp(a->position, old) != 0)
+        check_log(g, a->position, "");
     else
         check_pass(g);
 }
 
+/* An answer does not count if the agent has reconnected since, or if another server has become the primary. */
 static void check_answered(void *arg, const char *json)
 {
     struct lineage *g = arg;
-    bool is_wanted = !g->is_outdated && *position_of(g).problem == '\0';
-    cJSON *answer = json != NULL && is_wanted ? json_parse(json) : NULL;
+    const struct binding *binding = json != NULL ? asked_binding(g) : NULL;
+    bool is_wanted = binding != NULL && binding->up && binding->server.generation == g->generation &&
+                     !g->is_outdated && *position_of(g).problem == '\0';
+    cJSON *answer = is_wanted ? json_parse(json) : NULL;
+    struct position_answer a;
 
-    check_judge(g, answer);
+    if (is_wanted && position_read_answer(g->leader, binding, answer, &a))
+        check_judge(g, binding, &a);
+    else
+        check_end(g, true);
     cJSON_Delete(answer);
 }
 
 static void check_ask(struct lineage *g)
 {
-    cJSON *question = cJSON_CreateObject();
+    cJSON *question = position_write_question(g->leader, g->served->name);
 
-    cJSON_AddStringToObject(question, "lineage", g->served->name);
-    cJSON_AddStringToObject(question, "position", position_of(g).text);
     cJSON_AddStringToObject(question, "gid", g->asked.gid);
     cJSON_AddStringToObject(question, "proof", g->asked.evidence);
     check_inspect_request(g, question, check_answered);
@@ -373,6 +376,7 @@ static void check_begin_if_due(struct lineage *g)
     g->begun++;
     g->first_later = g->leader->lineage.n_unchecked + 1;
     memcpy(g->agent, binding->agent->name, sizeof g->agent);
+    g->generation = binding->server.generation;
     g->is_busy = true;
     g->is_outdated = g->has_scanned = false;
     g->asked_changes = g->served->changes;

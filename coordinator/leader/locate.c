@@ -41,9 +41,20 @@ static bool agents_may_appear(const struct leader *ld, const char *resource)
     return ld->now - ld->leading_since < APPEAR_MS && ledger_get_resource(ld->ledger, resource) != NULL;
 }
 
+static const struct binding *find_on_wrong_server(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = resources_find(ld, resource);
+    const struct binding *b = s != NULL ? s->bindings : NULL;
+
+    while (b != NULL && !(b->server.standing == STANDING_OTHER && leader_agent_is_alive(ld, b->agent)))
+        b = b->resource_next;
+    return b;
+}
+
 static void refuse_without_listener(struct leader *ld, const struct reply_to *from, const char *resource)
 {
     const struct binding *binding = resources_first_agent(ld, resource);
+    const struct binding *wrong = find_on_wrong_server(ld, resource);
     const char *denied = agents_why_denied(ld, resource);
 
     if (binding != NULL)
@@ -53,6 +64,9 @@ static void refuse_without_listener(struct leader *ld, const struct reply_to *fr
     else if (agents_may_appear(ld, resource))
         leader_reply_error(ld, from, TX_EUNREACHABLE,
                            "no agent of resource %s has connected to the new leader yet", resource);
+    else if (wrong != NULL)
+        leader_reply_error(ld, from, TX_ENOTFOUND, "no running agent serves resource %s, and %s cannot: %s",
+                           resource, wrong->agent->name, standing_refusal(STANDING_OTHER));
     else if (denied != NULL)
         leader_reply_error(ld, from, TX_ENOTFOUND, "no agent serves resource %s: %s", resource, denied);
     else

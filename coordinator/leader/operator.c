@@ -9,6 +9,7 @@
 #include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/pending.h"
+#include "coordinator/leader/primary.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/sessions.h"
@@ -408,7 +409,7 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
 /* If the agents now see no prepared branch, this ignores the ones that earlier scans saw on another server. */
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
-    const struct binding *binding = resources_first_agent(ld, name);
+    const struct binding *binding = resources_first_agent(ld, name), *other;
     char text[TXID_TEXT_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
@@ -419,6 +420,10 @@ static int may_accept_resource(const struct leader *ld, const char *name, struct
     if (binding == NULL || !binding->up)
         return err_set(e, TX_EREFUSED, "no agent reaches the server of %s: see txadmin resource test %s", name,
                        name);
+    other = primary_find_disagreeing(ld, binding);
+    if (other != NULL)
+        return err_set(e, TX_EREFUSED, "agents %s and %s reach different servers: stop the wrong one first",
+                       binding->agent->name, other->agent->name);
     if (blocking_binding(ld, name, true) == NULL)
         return TX_OK;
     for (const struct discovered_branch *b = ld->recovery.branches; b != NULL; b = b->hh.next) {

@@ -13,7 +13,7 @@ enum {
 };
 
 struct pending_inspection {
-    uint64_t number, since_ms;
+    uint64_t number, since_ms, generation;
     /* An empty `agent` selects the resource's first agent. */
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
     unsigned timeout_ms;
@@ -88,7 +88,8 @@ static struct wire_task inspection_item(const struct leader *ld, const struct ta
     return (struct wire_task){.kind = TASK_INSPECT,
                               .id = {.group = ld->group, .sequence = i->number},
                               .resource = i->resource,
-                              .text = i->question};
+                              .text = i->question,
+                              .generation = i->generation};
 }
 
 static void queue_inspection(struct leader *ld, struct pending_inspection *i)
@@ -107,6 +108,7 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
 
     i->number = ++ld->pending.last_number;
     i->since_ms = ld->now;
+    i->generation = q->generation;
     i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INSPECTION_MS;
     snprintf(i->resource, sizeof i->resource, "%s", q->resource);
     snprintf(i->agent, sizeof i->agent, "%s", q->agent != NULL ? q->agent : "");

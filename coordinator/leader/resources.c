@@ -148,6 +148,13 @@ bool resources_is_checked(const struct binding *binding)
            binding->instance == binding->agent->instance;
 }
 
+const char *resources_error(const struct binding *binding)
+{
+    if (binding->error[0] != '\0')
+        return binding->error;
+    return binding->is_reachable && !binding->up ? standing_refusal(binding->server.standing) : NULL;
+}
+
 struct binding *resources_first_agent_of(const struct leader *ld, const struct served_resource *s)
 {
     struct binding *binding, *first = resources_oldest_agent(ld, s);
@@ -242,12 +249,12 @@ static bool is_kind_corrected(const struct leader *ld, const struct binding *bin
     const struct ledger_resource *r;
     const struct binding *other;
 
-    if (binding->kind_matches || binding->by_registry || !binding->up ||
+    if (binding->kind_matches || binding->by_registry || !binding->is_reachable ||
         ld->now - ld->leading_since < ld->options.agent_timeout_ms)
         return false;
     DL_FOREACH2(binding->served->bindings, other, resource_next)
     {
-        if (other->kind_matches && other->up)
+        if (other->kind_matches && other->is_reachable)
             return false;
     }
     r = ledger_get_resource(ld->ledger, binding->served->name);
@@ -268,12 +275,12 @@ void resources_correct_kinds(struct leader *ld, const struct known_agent *a)
 
 static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
 {
-    if (r->up != 0 &&
-        (!binding->up || binding->instance != binding->agent->instance || r->definition != binding->definition))
+    if (r->up != 0 && binding->up &&
+        (binding->instance != binding->agent->instance || r->definition != binding->definition))
         binding->served->changes++;
     binding->instance = binding->agent->instance;
     binding->is_listed = true;
-    binding->up = r->up != 0;
+    binding->is_reachable = r->up != 0;
     binding->checks_lineage = r->checks_lineage != 0;
     binding->by_registry = r->by_registry != 0;
     binding->definition = r->definition;
@@ -375,6 +382,7 @@ void resources_clear(struct leader *ld)
         HASH_DEL(ld->served, s);
         free(s->identity);
         free(s->restore_xid);
+        free(s->primary);
         free(s->lineage);
         free(s);
     }

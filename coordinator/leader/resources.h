@@ -23,6 +23,8 @@ bool resources_is_service(const struct binding *binding);
 enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource);
 /* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
 bool resources_is_checked(const struct binding *binding);
+/* Returns what is wrong with the resource at this agent, or NULL. */
+const char *resources_error(const struct binding *binding);
 
 /* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
  * list changes nothing. */

@@ -125,7 +125,11 @@ static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum t
             break;
         if (!may_take(ld, task, binding))
             continue;
-        items[n++] = task->item(ld, task);
+        items[n] = task->item(ld, task);
+        /* ◆ The check says nothing about a server that the agent reaches later. */
+        if (task->for_whom == FOR_CHECKED)
+            items[n].generation = binding->server.generation;
+        n++;
         tasks_cancel(task);
         task->tries++;
         task->sent_ms = ld->now;

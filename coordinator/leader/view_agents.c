@@ -21,7 +21,9 @@ static struct agent_view describe_agent(const struct leader *ld, const struct bi
     const struct known_agent *a = binding->agent;
     struct agent_view v = {.name = a->name,
                            .address = a->address[0] != '\0' ? a->address : NULL,
-                           .error = binding->error[0] != '\0' ? binding->error : NULL,
+                           .error = resources_error(binding),
+                           .has_wrong_server =
+                               binding->server.standing == STANDING_OTHER && leader_agent_is_alive(ld, a),
                            .state = balance_state(ld, binding),
                            .weight = balance_weight(a),
                            .share = balance_share(ld, binding),

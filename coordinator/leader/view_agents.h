@@ -15,6 +15,7 @@ struct agent_view {
     const char *name;
     const char *address, *error; /* may be NULL */
     enum agent_state state;      /* never AGENT_GONE: such an agent shows as silent or down */
+    bool has_wrong_server;       /* it is down for that reason */
     unsigned weight;
     double share;      /* see balance_share() */
     uint64_t heard_ms; /* the time since its last message */

@@ -46,8 +46,8 @@ static void view_set_error(const struct leader *ld, const struct served_resource
 {
     const struct binding *other;
 
-    if (binding->error[0] != '\0')
-        r->error = binding->error;
+    if (resources_error(binding) != NULL)
+        r->error = resources_error(binding);
     DL_FOREACH2(s->bindings, other, resource_next)
     {
         if (r->error == NULL && !other->kind_matches && leader_agent_is_alive(ld, other->agent) &&

@@ -96,6 +96,8 @@ static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_
                  r == NULL ? "not served here" : "the transaction belongs to another group");
         return NULL;
     }
+    if (task->generation != 0 && task->generation != agent_generation(r))
+        return NULL;
     branch = branch_table_find(&a->branches, &task->id, task->branch);
     if (branch != NULL && branch->resource != r) {
         agent_log(branch, LOG_WARN, "refused", "the coordinator names another resource for this branch");
@@ -161,6 +163,8 @@ static void agent_take_task(struct agent *a, const struct wire_task *task)
     if (branch == NULL || agent_refuse_unordered(branch, (enum task_kind)task->kind))
         return;
     branch->asked = true;
+    if (task->kind == TASK_ROLLBACK)
+        branch->generation = task->generation;
     if (task->label != NULL)
         branch_table_set_text(&branch->txn_name, task->label);
     agent_note_verdict(branch, agent_task_verdict(task));
@@ -218,6 +222,12 @@ static void agent_define(struct agent *a, const struct wire_definition *d)
         resource_define(r, d);
 }
 
+static void agent_take_verdict(struct agent *a, const struct wire_standing *s)
+{
+    for (size_t i = 0; i < a->n_resources; i++)
+        resource_take_verdict(&a->resources[i], s->generation, (enum standing)s->standing);
+}
+
 static void agent_client_gone(void *arg, const uint8_t key[KEY_SIZE])
 {
     struct agent *a = arg;
@@ -259,6 +269,8 @@ static void agent_work(void *arg, const struct wire_work *work)
         a->must_report_resources = true;
     for (size_t i = 0; i < work->n_definitions; i++)
         agent_define(a, &work->definitions[i]);
+    for (size_t i = 0; i < work->n_standings; i++)
+        agent_take_verdict(a, &work->standings[i]);
     for (size_t i = 0; i < work->n_items; i++)
         agent_take_task(a, &work->items[i]);
     agent_take_abandoned(a, &work->abandoned);

@@ -60,6 +60,7 @@ struct agent {
     struct agent_options options;
     uint64_t group; /* the group's id; 0: not known yet, so the agent must not touch any branch */
     uint64_t instance;
+    uint64_t n_generations; /* how often any resource has come up; see rm/gate.h */
     struct resource resources[RESOURCE_LIMIT];
     size_t n_resources;
     size_t n_open; /* resource managers that are open or still closing */
@@ -104,6 +105,10 @@ uint64_t agent_now(const struct agent *a);
 struct resource *agent_resource(struct agent *a, const char *name);
 /* Like agent_resource(), but also returns a resource that is not open. */
 struct resource *agent_resource_named(struct agent *a, const char *name);
+/* Returns the resource's present generation (rm/gate.h), or 0. */
+uint64_t agent_generation(const struct resource *r);
+/* Returns why the agent must not list or finish branches on the resource's server now, or NULL. */
+const char *agent_why_unchecked(const struct resource *r);
 /* Returns why the present leader cannot commit the branches of this open resource in order, or NULL. */
 const char *agent_why_unordered(const struct resource *r);
 

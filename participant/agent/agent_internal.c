@@ -24,9 +24,22 @@ struct resource *agent_resource(struct agent *a, const char *name)
     return r == NULL || r->rm == NULL ? NULL : r;
 }
 
+uint64_t agent_generation(const struct resource *r)
+{
+    return r->gate != NULL ? r->gate->generation : 0;
+}
+
+const char *agent_why_unchecked(const struct resource *r)
+{
+    if (r->gate == NULL || standing_may_finish(r->gate->standing))
+        return NULL;
+    return r->up ? standing_refusal(r->gate->standing) : r->error;
+}
+
 const char *agent_why_unordered(const struct resource *r)
 {
-    if (!coordinator_client_ignores_order(&r->agent->coordinator) || strcmp(r->ops->kind, KIND_REDIS) != 0)
+    if (!coordinator_client_leader_is_older(&r->agent->coordinator, WIRE_ORDER_VERSION) ||
+        strcmp(r->ops->kind, KIND_REDIS) != 0)
         return NULL;
     return "the leading coordinator is older than 0.3.0, and would commit a Redis branch before the databases; "
            "upgrade all coordinators";

@@ -103,9 +103,29 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
     }
 }
 
+/* ◆ Returns false if the action must not reach the present server. The branch has then got an event instead. */
+static bool agent_pass_gate(struct agent_branch *branch, unsigned actions)
+{
+    const char *why = agent_why_unchecked(branch->resource);
+
+    if ((actions & DO_ROLLBACK) != 0 && branch->generation != 0 &&
+        branch->generation != agent_generation(branch->resource)) {
+        agent_event(branch, ON_RECONNECTED);
+        return false;
+    }
+    if (why == NULL)
+        return true;
+    if (branch->state != AT_LOOKING)
+        branch_table_set_text(&branch->text, why);
+    agent_event(branch, ON_UNKNOWN);
+    return false;
+}
+
 static void agent_do(struct agent_branch *branch, unsigned actions)
 {
-    if ((actions & (DO_PREPARE | DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK)) != 0)
+    const unsigned on_any_connection = DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK;
+
+    if ((actions & DO_PREPARE) != 0 || ((actions & on_any_connection) != 0 && agent_pass_gate(branch, actions)))
         agent_do_by_gid(branch, actions);
     if ((actions & DO_ONE_PHASE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);
@@ -171,6 +191,7 @@ static void agent_entered(struct agent_branch *branch, enum agent_branch_state b
         return;
     branch->ended_ms = agent_now(branch->agent);
     branch->backoff_ms = 0;
+    branch->generation = 0;
     /* A branch in AT_UNSETTLED keeps `stuck`, so that the next failure does not report the same reason again.
      */
     if (branch->state == AT_UNSETTLED)

@@ -158,6 +158,8 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLING_BACK, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER, "somebody committed it"),
     ROW(ROLLING_BACK, UNKNOWN, ROLLING_BACK, LATER, "in doubt; tries again"),
     ROW(ROLLING_BACK, FAILED, ROLLING_BACK, LATER | STUCK, "retries for ever, and reports why"),
+    ROW(ROLLING_BACK, RECONNECTED, UNSETTLED, ANSWER,
+        "this server may lack its commit; the next scan asks again"),
     ROW(ROLLING_BACK, RETRY, ROLLING_BACK, ROLLBACK, "tries again"),
     ROW(ROLLING_BACK, TASK_ROLLBACK, ROLLING_BACK, 0, "a duplicate; it is under way"),
     ROW(ROLLING_BACK, TASK_PREPARE, ROLLING_BACK, 0, "a late duplicate"),

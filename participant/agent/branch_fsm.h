@@ -48,7 +48,7 @@
     X(ROLLING_BACK)       /* the prepared branch is being rolled back, with retries */              \
     X(READ_ONLY)          /* voted read-only: it was committed in phase one */                      \
     X(REFUSED)            /* voted no: rolled back */                                               \
-    X(UNSETTLED)          /* no vote: it could not be resolved; the coordinator asks again */       \
+    X(UNSETTLED)          /* left as it is, without a vote; the coordinator asks again */           \
     X(COMMITTED)                                                                                    \
     X(ROLLED_BACK)                                                                                  \
     X(HEURISTIC_COMMIT)                                                                             \
@@ -72,12 +72,13 @@ enum agent_branch_state {
     X(STATEMENT, A)                                                                          \
     X(FINISH_ROLLBACK, A)                                                                    \
     X(FINISH_ONE_PHASE, A)                                                                   \
-    X(TIMEOUT, I)    /* the application was silent for too long */                           \
-    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */        \
-    X(LOST, I)       /* the connection broke outside prepare and commit */                   \
-    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                            \
-    X(FOUND, I)      /* a scan saw the branch prepared; outdated pages do not count */       \
-    X(DONE, I)       /* from here on: the resource's answers (enum rm_outcome) */            \
+    X(TIMEOUT, I)     /* the application was silent for too long */                          \
+    X(INCOMPLETE, I)  /* statements are missing, or another client began the branch */       \
+    X(LOST, I)        /* the connection broke outside prepare and commit */                  \
+    X(RETRY, I)       /* the pause after DO_RETRY_LATER is over */                           \
+    X(RECONNECTED, I) /* the order to roll back was only for an earlier generation */        \
+    X(FOUND, I)       /* a scan saw the branch prepared; outdated pages do not count */      \
+    X(DONE, I)        /* from here on: the resource's answers (enum rm_outcome) */           \
     X(ANSWERED_READ_ONLY, I)                                                                 \
     X(ANSWERED_REFUSED, I)                                                                   \
     X(ANSWERED_NOT_FOUND, I)                                                                 \

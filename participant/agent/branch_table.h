@@ -127,7 +127,8 @@ struct agent_branch {
     uint64_t touched_ms; /* when the application was last active in the branch */
     uint64_t called_us;  /* when the resource was last asked about the branch */
     uint64_t ended_ms;
-    uint64_t retry_ms; /* when RETRY is due; 0: never */
+    uint64_t generation; /* of the newest order to roll back; see struct wire_task */
+    uint64_t retry_ms;   /* when RETRY is due; 0: never */
     unsigned backoff_ms;
     char *evidence, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
     char *txn_name;        /* owned; the transaction's name, for the log; may be NULL */

@@ -284,9 +284,9 @@ bool coordinator_client_reports_availability(const struct coordinator_client *p)
     return p->leader != NULL && (p->leader->known.version == 0 || p->leader->known.version >= 9);
 }
 
-bool coordinator_client_ignores_order(const struct coordinator_client *p)
+bool coordinator_client_leader_is_older(const struct coordinator_client *p, uint8_t version)
 {
-    return p->leader != NULL && p->leader->known.version != 0 && p->leader->known.version < WIRE_ORDER_VERSION;
+    return p->leader != NULL && p->leader->known.version != 0 && p->leader->known.version < version;
 }
 
 /* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but before

@@ -90,8 +90,8 @@ void coordinator_client_wake(struct coordinator_client *p);
 bool coordinator_client_connected(const struct coordinator_client *p);
 /* Whether there is a leader, and its protocol version has struct wire_availability. */
 bool coordinator_client_reports_availability(const struct coordinator_client *p);
-/* Whether there is a leader, and it is too old to know that a Redis branch commits last. */
-bool coordinator_client_ignores_order(const struct coordinator_client *p);
+/* Whether there is a leader, and it does not speak this version of the messages yet. */
+bool coordinator_client_leader_is_older(const struct coordinator_client *p, uint8_t version);
 /* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
 bool coordinator_client_is_served(const struct coordinator_client *p);
 /* Closes all connections and handles; the handles close on the loop. Also allowed if coordinator_client_open()

@@ -411,7 +411,7 @@ static struct agent_branch *exec_find(struct agent_server *s, const struct wire_
 /* A resource that was just opened is not down yet: a statement waits for its first connection. */
 static bool exec_is_down(const struct resource *r)
 {
-    return !r->up && strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
+    return r->up ? rm_gate_refusal(r->gate, 0) != NULL : strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
 }
 
 /* A stopping agent waits for the transactions that have a branch here. So if no other agent can take a further
@@ -642,6 +642,10 @@ static void exec_status(struct agent_server *s, const struct wire_finish *f, con
                            r == NULL ? "this agent does not serve the resource"
                                      : "without a proof the outcome cannot be established",
                            f->evidence);
+        return;
+    }
+    if (agent_why_unchecked(r) != NULL) {
+        exec_send_finished(s, from, TX_EINDOUBT, agent_why_unchecked(r), f->evidence);
         return;
     }
     q = r->asked < ASKING_LIMIT - s->asking ? calloc(1, sizeof *q) : NULL;

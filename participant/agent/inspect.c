@@ -95,6 +95,8 @@ static void inspect_done(void *arg, const char *json, const char *error)
         cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
         inspect_add_invalid_gids(q->agent, q->resource, o);
+    if (r != NULL && r->gate != NULL && r->gate->standing == STANDING_OTHER && json_member(o, "checks") != NULL)
+        rm_report_check(o, "server", standing_refusal(STANDING_OTHER), STANDING_OTHER_REMEDY);
     if (r != NULL && !r->by_registry)
         rm_report_redirect_remedies(o, r->name);
     inspect_reply(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
@@ -404,6 +406,8 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
                                  json_text(question, "proof")};
     struct agent_inspection *q;
 
+    if (r->ops->reconnect != NULL && json_is_true(question, "reconnect"))
+        r->ops->reconnect(r->rm);
     if (r->ops->lineage == NULL)
         inspect_reply(a, id, r->name, NULL, "this kind of resource cannot check its server");
     else if ((q = inspection_new(a, id, r)) != NULL)
@@ -559,34 +563,38 @@ static void inspect_job(struct agent *a, const struct txid *id, struct resource 
     run = job.op == JOB_OP_LOOK_UP   ? r->ops->look_up
           : job.op == JOB_OP_CONFIRM ? r->ops->confirm
                                      : r->ops->cancel;
-    if (run != NULL)
-        run(r->rm, &job, job_done, q);
-    else
+    if (run == NULL)
         job_done(q, &other_kind);
+    else if (agent_why_unchecked(r) != NULL)
+        job_done(q, &(struct rm_answer){.outcome = RM_UNKNOWN, .text = agent_why_unchecked(r)});
+    else
+        run(r->rm, &job, job_done, q);
 }
 
 /* Recognising a question */
+
+enum inspection_need { NEEDS_NOTHING, NEEDS_OPEN_RESOURCE, NEEDS_CHECKED_SERVER };
 
 /* A kind of question. The agent recognises it by the JSON member `name`. */
 struct inspection_kind {
     const char *name;
     const char *resource; /* the JSON member that names the resource */
-    bool unopened;        /* the question can be answered even if the resource is not open */
+    enum inspection_need needs;
     void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question);
 };
 
 static const struct inspection_kind questions[] = {
-    {"inspect", "resource", false, inspect_branch},
-    {"trace", "resource", false, inspect_txn_facts},
-    {"scan", "scan", false, inspect_scan},
-    {"diagnose", "diagnose", false, inspect_resource},
-    {"identify", "identify", false, inspect_identity},
-    {"moment", "moment", false, inspect_moment},
-    {"lineage", "lineage", false, inspect_lineage},
-    {"point", "resource", false, inspect_restore_point},
-    {"waits", "waits", false, inspect_waits},
-    {"job", "job", false, inspect_job},
-    {"test", "test", true, inspect_check_setup},
+    {"inspect", "resource", NEEDS_OPEN_RESOURCE, inspect_branch},
+    {"trace", "resource", NEEDS_CHECKED_SERVER, inspect_txn_facts},
+    {"scan", "scan", NEEDS_OPEN_RESOURCE, inspect_scan},
+    {"diagnose", "diagnose", NEEDS_OPEN_RESOURCE, inspect_resource},
+    {"identify", "identify", NEEDS_CHECKED_SERVER, inspect_identity},
+    {"moment", "moment", NEEDS_CHECKED_SERVER, inspect_moment},
+    {"lineage", "lineage", NEEDS_OPEN_RESOURCE, inspect_lineage},
+    {"point", "resource", NEEDS_CHECKED_SERVER, inspect_restore_point},
+    {"waits", "waits", NEEDS_CHECKED_SERVER, inspect_waits},
+    {"job", "job", NEEDS_OPEN_RESOURCE, inspect_job},
+    {"test", "test", NEEDS_NOTHING, inspect_check_setup},
 };
 
 static const struct inspection_kind *question_find(const cJSON *question)
@@ -606,8 +614,12 @@ static void inspect_question(struct agent *a, const struct wire_task *task, cons
 
     if (q == NULL)
         inspect_reply(a, &task->id, task->resource, NULL, TEXT_UNKNOWN_QUESTION);
-    else if (r == NULL || (!q->unopened && r->rm == NULL))
+    else if (r == NULL || (q->needs != NEEDS_NOTHING && r->rm == NULL))
         inspect_reply(a, &task->id, task->resource, NULL, "the agent does not serve this resource");
+    else if (task->generation != 0 && task->generation != agent_generation(r))
+        inspect_reply(a, &task->id, task->resource, NULL, "the agent has connected anew meanwhile");
+    else if (q->needs == NEEDS_CHECKED_SERVER && agent_why_unchecked(r) != NULL)
+        inspect_reply(a, &task->id, task->resource, NULL, agent_why_unchecked(r));
     else
         q->answer(a, &task->id, r, question);
 }

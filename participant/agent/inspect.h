@@ -6,6 +6,7 @@
  *   {"diagnose": "<resource>"}   the resource's problems
  *   {"waits": "<resource>"}      who waits for whose locks
  *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
+ *   {"lineage": "<resource>", "position": "…", "gid": "…", "proof": "…", "reconnect": true}   likewise
  *   {"point": "<step>", "resource": "…", "target": "…"}          see db/restore_point.h
  *   {"job": "<resource>", "target": "…", "op": n, …}             a client's job, with the fields of struct
  *       wire_job. The answer is {"result": "…", "text": "…", "target": "…"}. The result is "done",

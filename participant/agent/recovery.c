@@ -200,11 +200,14 @@ void recovery_continue_scan(struct resource *r)
     if (s->running) {
         if (s->waiting && scan_may_go_on(r)) {
             s->waiting = false;
-            scan_ask(r);
+            if (agent_why_unchecked(r) == NULL)
+                scan_ask(r);
+            else
+                scan_end(r, false);
         }
         return;
     }
-    if (!r->up || !coordinator_client_connected(&r->agent->coordinator) ||
+    if (!r->up || agent_why_unchecked(r) != NULL || !coordinator_client_connected(&r->agent->coordinator) ||
         (!s->due && agent_now(r->agent) < s->next_ms))
         return;
     s->due = false;

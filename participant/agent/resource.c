@@ -11,7 +11,10 @@
 
 #define RESOURCE_UNDEFINED "not in the registry: txadmin resource add %s KIND SETTINGS"
 
+enum { RESOURCE_RECONNECT_MS = 5000 };
+
 struct rm_instance {
+    struct rm_gate gate;
     struct resource *resource;
     bool current; /* false while this instance is closing; its status is then ignored */
 };
@@ -21,7 +24,54 @@ static void resource_log(const struct resource *r, enum log_level level, const c
     log_line(level, "resource", "name=%s state=%s error=\"%s\"", r->name, state, error);
 }
 
+/* The leader's verdict on the server */
+
+static void resource_begin_recovery(struct resource *r)
+{
+    recovery_request_scan(r, true);
+    agent_retry_now(r);
+}
+
+void resource_take_verdict(struct resource *r, uint64_t generation, enum standing standing)
+{
+    const char *refusal = standing_refusal(standing);
+    bool was_open = rm_gate_is_open(r->gate);
+
+    if (r->gate == NULL || !rm_gate_take_verdict(r->gate, generation, standing))
+        return;
+    log_line(refusal == NULL ? LOG_INFO : LOG_WARN, "server", "resource=%s standing=%s error=\"%s\"", r->name,
+             standing_name(standing), refusal != NULL ? refusal : "");
+    r->reconnect_ms = agent_now(r->agent) + RESOURCE_RECONNECT_MS;
+    if (was_open)
+        agent_abandon(r, RM_REPLACED_TEXT);
+    if (standing_may_finish(standing))
+        resource_begin_recovery(r);
+    r->ops->resume(r->rm);
+    agent_report_resources(r->agent);
+}
+
+/* A leader older than 0.4.0 gives no verdicts, so the agent works on any server that no leader has refused. */
+static void resource_follow_server(struct resource *r)
+{
+    if (agent_generation(r) == 0 || rm_gate_is_open(r->gate))
+        return;
+    if (r->gate->standing == STANDING_UNCHECKED) {
+        if (coordinator_client_leader_is_older(&r->agent->coordinator, WIRE_STANDING_VERSION))
+            resource_take_verdict(r, r->gate->generation, STANDING_PRIMARY);
+    } else if (agent_now(r->agent) >= r->reconnect_ms) {
+        r->reconnect_ms = agent_now(r->agent) + RESOURCE_RECONNECT_MS;
+        r->ops->reconnect(r->rm);
+    }
+}
+
 /* Opening and closing */
+
+/* The numbers have a random start, so that two processes do not use the same one. They are odd, and so never 0.
+ */
+static uint64_t resource_next_generation(struct agent *a)
+{
+    return (a->instance | 1) + 2 * a->n_generations++;
+}
 
 static void resource_status(void *arg, bool up, const char *error)
 {
@@ -30,14 +80,17 @@ static void resource_status(void *arg, bool up, const char *error)
 
     if (!o->current || r->agent->closing)
         return;
+    if (r->gate != NULL && up)
+        rm_gate_begin(r->gate, resource_next_generation(r->agent));
+    else if (r->gate != NULL)
+        rm_gate_end(r->gate);
     r->up = up;
     r->was_up = r->was_up || up;
     snprintf(r->error, sizeof r->error, "%s", error == NULL ? "" : error);
     resource_log(r, up ? LOG_INFO : LOG_WARN, up ? "up" : "down", r->error);
     agent_report_resources(r->agent);
     if (up) {
-        recovery_request_scan(r, true);
-        agent_retry_now(r);
+        resource_begin_recovery(r);
     } else {
         inspect_scanned(r, false);
         stats_note_fault(&r->stats, FAULT_OF_CONNECTION);
@@ -63,6 +116,8 @@ static int resource_begin(struct resource *r, const struct resource_config *from
                                  .context = from->context,
                                  .connections = r->agent->options.connections,
                                  .statement_cache = r->agent->options.statement_cache,
+                                 .only_finishes = r->agent->options.listen == NULL,
+                                 .gate = o != NULL && from->ops->resume != NULL ? &o->gate : NULL,
                                  .status = resource_status,
                                  .arg = o};
     struct rm *rm;
@@ -77,6 +132,7 @@ static int resource_begin(struct resource *r, const struct resource_config *from
     r->ops = from->ops;
     r->rm = rm;
     r->instance = o;
+    r->gate = options.gate;
     r->up = false;
     snprintf(r->error, sizeof r->error, TEXT_NOT_CONNECTED);
     r->agent->n_open++;
@@ -107,6 +163,7 @@ void resource_close(struct resource *r)
     if (rm == NULL)
         return;
     r->rm = NULL;
+    r->gate = NULL;
     r->up = r->was_up = false;
     inspect_scanned(r, false);
     resource_end(r->ops, rm, r->instance);
@@ -228,6 +285,7 @@ void resource_define(struct resource *r, const struct wire_definition *d)
 
 void resource_turn(struct resource *r)
 {
+    resource_follow_server(r);
     if (!r->leaving || r->rm == NULL || !r->scan.clear || agent_is_busy(r))
         return;
     r->leaving = false;
@@ -242,6 +300,7 @@ void resource_turn(struct resource *r)
 struct wire_resource resource_state(const struct resource *r)
 {
     const struct recovery_progress *v = &r->recovery;
+    const struct rm_gate gate = r->gate != NULL ? *r->gate : (struct rm_gate){0};
     const char *error = r->problem[0] != '\0' ? r->problem : r->up ? NULL : r->error;
 
     if (r->leaving)
@@ -257,5 +316,8 @@ struct wire_resource resource_state(const struct resource *r)
                                   .resolved = v->found - v->remaining,
                                   .rate = v->rate,
                                   .error = error,
-                                  .checks_lineage = r->rm != NULL && r->ops->lineage != NULL};
+                                  .checks_lineage = r->rm != NULL && r->ops->lineage != NULL,
+                                  .server = gate.server,
+                                  .generation = gate.generation,
+                                  .standing = (uint8_t)gate.standing};
 }

@@ -42,6 +42,8 @@ struct resource {
     const struct rm_ops *ops; /* the operations of the newest resource manager; NULL if none was ever opened */
     struct rm *rm;            /* NULL: not open */
     struct rm_instance *instance;
+    struct rm_gate *gate;  /* belongs to `instance`; NULL if the resource is not open, or its kind has none */
+    uint64_t reconnect_ms; /* on a server that is not the primary: when to see whether the address has moved */
     bool up;
     bool was_up;                  /* at any time since it was last closed */
     bool leaving;                 /* removed from the registry, but not closed yet */
@@ -63,7 +65,10 @@ struct resource {
 int resource_open(struct resource *r, struct agent *a, const struct resource_config *from, struct tx_error *e);
 /* Opens, reopens or retires the resource, as the registry's definition requires. */
 void resource_define(struct resource *r, const struct wire_definition *d);
-/* Closes a resource that was removed from the registry, as soon as nothing is prepared in it. */
+/* Takes the leader's verdict on a server, unless it is for another generation. */
+void resource_take_verdict(struct resource *r, uint64_t generation, enum standing standing);
+/* Closes a resource that was removed from the registry, as soon as nothing is prepared in it. Reconnects one
+ * that is not on its primary. */
 void resource_turn(struct resource *r);
 /* The state that the agent reports to the coordinator. Its strings are borrowed until the state changes. */
 struct wire_resource resource_state(const struct resource *r);

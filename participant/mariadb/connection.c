@@ -30,12 +30,12 @@ enum session_statement {
     SESSION_IN_FACTS,
     SESSION_IN_UPTIME,
     SESSION_IN_RECEIPT,
+    SESSION_IN_ROLE, /* before the writes, which a replica refuses */
     SESSION_IN_INSERT,
     SESSION_IN_DELETE,
     SESSION_IN_PROCESS,
     SESSION_IN_RECOVER,
     SESSION_IN_WRITES,
-    SESSION_IN_ROLE, /* last, because a dialect may lack it */
     SESSION_STATEMENTS
 };
 
@@ -84,10 +84,6 @@ static bool maria_greeting_refusal(struct maria_conn *c, char out[TEXT_LIMIT + 1
     return out[0] != '\0';
 }
 
-static const char read_only_text[] =
-    "read_only is ON, as on a replica: branches must be prepared and finished on the primary. Point the "
-    "resource at the primary, or set read_only to OFF if this server was promoted";
-
 /* Returns why the answer to role_sql, the reply's i-th statement, rules the server out, or NULL.
  *
  * A replica lists its source's prepared branches. MySQL lets any session finish them there, even with
@@ -97,7 +93,7 @@ static const char *maria_role_refusal(const struct maria_reply *reply, unsigned 
     if (rm_mariadb_is_true(reply, i, ROLE_HAS_SOURCE))
         return "the server is a replica: point the resource at its source. To promote it instead, let it apply "
                "its relay log, then run STOP REPLICA and RESET REPLICA ALL";
-    return rm_mariadb_is_true(reply, i, ROLE_IS_READ_ONLY) ? read_only_text : NULL;
+    return rm_mariadb_is_true(reply, i, ROLE_IS_READ_ONLY) ? MARIA_READ_ONLY_TEXT : NULL;
 }
 
 /* Returns why the server's role or mode rules it out, or NULL. */
@@ -110,8 +106,6 @@ static const char *maria_mode_refusal(const struct maria_reply *reply)
     if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_MULTI_PRIMARY))
         return "the server is in a replication group with several primaries, which do not share a prepared "
                "branch's locks; set group_replication_single_primary_mode to ON";
-    if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_READ_ONLY))
-        return read_only_text;
     if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_DOES_NOT_DETACH))
         return "xa_detach_on_prepare is OFF: XA COMMIT can answer OK without committing; set it to ON";
     return maria_role_refusal(reply, SESSION_IN_ROLE);
@@ -147,13 +141,16 @@ static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply
 static void maria_session_note_server(struct maria_conn *c, const struct maria_reply *reply)
 {
     const char *location[MARIADB_LOCATION_COLUMNS];
-    char identity[MARIADB_IDENTITY_SIZE] = "";
+    char identity[MARIADB_IDENTITY_SIZE] = "", run[MARIADB_IDENTITY_SIZE + 24];
 
     for (unsigned k = 0; k < MARIADB_LOCATION_COLUMNS; k++)
         location[k] = rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_LOCATION + k);
     if (location[0] != NULL)
         identity_format_mariadb(location, identity);
     snprintf(c->server, sizeof c->server, "%.*s", MARIA_SERVER_SIZE - 1, identity);
+    snprintf(run, sizeof run, "%" PRIu64 " %s", c->stamp, identity);
+    /* Branches belong to the whole server, so the database matters only for statements. */
+    c->base.server = server_id_make(run, c->rm->pool.options.only_finishes ? NULL : c->rm->settings.dbname);
 }
 
 static void maria_session_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
@@ -201,7 +198,7 @@ static void maria_session_begin(struct maria_conn *c)
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
         sql[i] = maria_session_check(c->rm->dialect, i).sql;
     c->own.replied = maria_session_replied;
-    rm_mariadb_send(c, sql, SESSION_STATEMENTS - (sql[SESSION_IN_ROLE] == NULL), false);
+    rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
 }
 
 /* Connecting and disconnecting */
@@ -308,23 +305,33 @@ static void maria_conn_start_job(struct maria_conn *c)
     c->job->start(c->job, c);
 }
 
-/* After a refusal the idle connections are closed too, so that the resource goes down and shows the reason. */
 static void maria_role_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
-    const char *refusal =
-        rm_mariadb_all_done(reply, 1) ? maria_role_refusal(reply, 0) : "the server's role cannot be read";
+    const char *refusal = maria_role_refusal(reply, 0);
+    char why[TEXT_LIMIT + 1];
 
     (void)job;
-    if (refusal == NULL) {
-        c->role_checked_ms = rm_pool_now(c->base.pool);
+    c->role_checked_ms = rm_pool_now(c->base.pool);
+    if (!rm_mariadb_all_done(reply, 1)) {
+        rm_conn_lost(&c->base, "the server's role cannot be read");
+    } else if (refusal != NULL) {
+        snprintf(why, sizeof why, "connection lost: %s", refusal); /* see RM_REPLACED_TEXT */
+        rm_pool_reset(c->base.pool, why);
+    } else if (c->base.job != NULL) {
         maria_conn_start_job(c);
-        return;
+    } else {
+        c->is_before_stale = c->rm->dialect->has_coarse_counters;
+        rm_conn_enter(&c->base, RM_CONN_IDLE);
     }
-    for (struct rm_conn *other = c->base.pool->conns; other != NULL; other = other->next) {
-        if (other->state == RM_CONN_IDLE)
-            rm_conn_break(other);
-    }
-    rm_conn_lost(&c->base, refusal);
+}
+
+void rm_mariadb_conn_probe(struct rm_conn *conn)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    c->own.replied = maria_role_replied;
+    c->job = &c->own;
+    rm_mariadb_send(c, &c->rm->dialect->role_sql, 1, false);
 }
 
 /* A switchover makes the server a replica while its connections stay open. So the short jobs, which find and
@@ -332,16 +339,11 @@ static void maria_role_replied(struct maria_job *job, struct maria_conn *c, cons
 void rm_mariadb_conn_start(struct rm_conn *conn)
 {
     struct maria_conn *c = (struct maria_conn *)conn;
-    const char *const *sql = &c->rm->dialect->role_sql;
 
-    if (*sql == NULL || conn->job->is_long_running ||
-        rm_pool_now(conn->pool) < c->role_checked_ms + MARIA_ROLE_MS) {
+    if (conn->job->is_long_running || rm_pool_now(conn->pool) < c->role_checked_ms + MARIA_ROLE_MS)
         maria_conn_start_job(c);
-        return;
-    }
-    c->own.replied = maria_role_replied;
-    c->job = &c->own;
-    rm_mariadb_send(c, sql, 1, false);
+    else
+        rm_mariadb_conn_probe(conn);
 }
 
 /* Releasing and parking a connection, and cancelling its statement */

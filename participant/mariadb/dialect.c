@@ -25,6 +25,9 @@ const struct maria_dialect maria_dialect_mariadb = {
     .shared = &dialect_mariadb,
     .has_returning = true,
     .facts_sql = FACTS(MARIADB_VARIABLES),
+    /* A source proves nothing, because two servers often replicate from each other while one is read-only.
+     * Since MariaDB 12, the value of read_only is a word. */
+    .role_sql = "SELECT FALSE, CONCAT(@@read_only) NOT IN ('0', 'OFF')",
     .server_variable = "server_id",
     .restore_sql = MARIA_SESSION_SQL,
     .may_cancel_sql = MAY_CANCEL("CONNECTION ADMIN", "CURRENT_ROLE() IS NULL"),
@@ -48,12 +51,13 @@ const struct maria_dialect maria_dialect_mysql = {
     .has_coarse_counters = true,
     .lists_one_phase = true,
     .reads_offsets = true,
-    .facts_sql = FACTS(MYSQL_VARIABLES) ", NOT @@xa_detach_on_prepare, @@read_only, " MYSQL_IS_IN_GROUP
+    .facts_sql = FACTS(MYSQL_VARIABLES) ", NOT @@xa_detach_on_prepare, " MYSQL_IS_IN_GROUP
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
     .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",
     /* A stopped replica counts too. A replication group's primary has the group's channels. */
     .role_sql = "SELECT COUNT(*) > 0, @@read_only FROM performance_schema.replication_connection_configuration"
                 " WHERE LEFT(CHANNEL_NAME, 18) <> 'group_replication_'",
+    .writable_sql = "SET sql_notes = IF(@@read_only, 2, @@sql_notes)",
     .server_variable = "server_uuid",
     .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),
     .wait_id_sql = "SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"

@@ -19,7 +19,6 @@ enum maria_fact {
     SERVER_LOCATION, /* the first of four */
     /* A dialect may omit the rest, which then count as false. */
     SERVER_DOES_NOT_DETACH = SERVER_LOCATION + 4,
-    SERVER_IS_READ_ONLY,
     SERVER_IS_MULTI_PRIMARY,
 };
 
@@ -38,8 +37,10 @@ struct maria_dialect {
      * without a warning. */
     bool reads_offsets;
 
-    const char *facts_sql;       /* what the agent checks in a new session */
-    const char *role_sql;        /* whether the server is a replica; NULL: the agent does not ask */
+    const char *facts_sql; /* what the agent checks in a new session */
+    const char *role_sql;  /* whether the server is a replica */
+    /* Fails while read_only is ON. NULL: the server itself then refuses the agent's writes. */
+    const char *writable_sql;
     const char *server_variable; /* distinguishes a server from its replicas */
     const char *restore_sql; /* restores the agent's settings after a reset; fails if the session is unfit */
     /* An expression: whether the agent may stop other users' statements. NULL: only its role could allow that,
@@ -56,6 +57,10 @@ struct maria_dialect {
 };
 
 extern const struct maria_dialect maria_dialect_mariadb, maria_dialect_mysql;
+
+#define MARIA_READ_ONLY_TEXT                                                                              \
+    "read_only is ON, as on a replica: branches must be prepared and finished on the primary. Point the " \
+    "resource at the primary, or set read_only to OFF if this server was promoted"
 
 /* SQL that gives a session the agent's own settings. */
 #define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"

@@ -33,6 +33,7 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
     .disconnect = rm_mariadb_conn_disconnect,
     .start = rm_mariadb_conn_start,
     .wanted = rm_mariadb_wanted,
+    .probe = rm_mariadb_conn_probe,
     .tick = rm_mariadb_prune,
     .destroy = rm_mariadb_destroy,
 };
@@ -73,16 +74,16 @@ static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg
     rm_pool_close(&maria_rm_of(rm)->pool, closed, arg);
 }
 
-#define MARIA_OPERATIONS                                                                                   \
-    .close = rm_mariadb_close, .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec,           \
-    .prepare = rm_mariadb_branch_prepare, .get_evidence = rm_mariadb_branch_get_evidence,                  \
-    .one_phase = rm_mariadb_branch_one_phase, .abandon = rm_mariadb_branch_abandon,                        \
-    .end = rm_mariadb_branch_end, .find_prepared = rm_mariadb_find_prepared, .commit = rm_mariadb_commit,  \
-    .rollback = rm_mariadb_rollback, .status = rm_mariadb_status, .look_up = rm_mariadb_look_up,           \
-    .cancel = rm_mariadb_cancel, .list = rm_mariadb_list, .committed = rm_mariadb_committed,               \
-    .inspect = rm_mariadb_inspect, .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, \
-    .identify = rm_mariadb_identify, .lineage = rm_mariadb_check_lineage, .waits = rm_mariadb_waits,       \
-    .restore_point = rm_mariadb_restore_point
+#define MARIA_OPERATIONS                                                                                     \
+    .close = rm_mariadb_close, .resume = rm_pool_resume, .reconnect = rm_pool_reconnect,                     \
+    .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec, .prepare = rm_mariadb_branch_prepare,  \
+    .get_evidence = rm_mariadb_branch_get_evidence, .one_phase = rm_mariadb_branch_one_phase,                \
+    .abandon = rm_mariadb_branch_abandon, .end = rm_mariadb_branch_end,                                      \
+    .find_prepared = rm_mariadb_find_prepared, .commit = rm_mariadb_commit, .rollback = rm_mariadb_rollback, \
+    .status = rm_mariadb_status, .look_up = rm_mariadb_look_up, .cancel = rm_mariadb_cancel,                 \
+    .list = rm_mariadb_list, .committed = rm_mariadb_committed, .inspect = rm_mariadb_inspect,               \
+    .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, .identify = rm_mariadb_identify, \
+    .lineage = rm_mariadb_check_lineage, .waits = rm_mariadb_waits, .restore_point = rm_mariadb_restore_point
 
 const struct rm_ops rm_mariadb_ops = {
     .kind = "mariadb",

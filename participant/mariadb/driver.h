@@ -183,6 +183,7 @@ struct maria_conn {
 void rm_mariadb_conn_connect(struct rm_conn *conn);
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 void rm_mariadb_conn_start(struct rm_conn *conn);
+void rm_mariadb_conn_probe(struct rm_conn *conn);
 
 /* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session. */
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean);

@@ -15,6 +15,7 @@
  */
 #include <assert.h>
 #include <inttypes.h>
+#include <mysqld_error.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -202,14 +203,15 @@ static void maria_branch_abandoned(struct maria_branch *b, const struct maria_re
 static void maria_branch_send_prepare(struct maria_branch *b)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], end[XA_XID_SQL_SIZE + 16], prepare[XA_XID_SQL_SIZE + 16];
-    const char *const sql[] = {receipt, end, prepare};
+    const char *const sql[] = {b->rm->dialect->writable_sql, receipt, end, prepare};
+    unsigned first = sql[0] == NULL;
 
     maria_branch_receipt(b, receipt);
     snprintf(end, sizeof end, "XA END %s", b->xid);
     snprintf(prepare, sizeof prepare, "XA PREPARE %s", b->xid);
     b->phase = RM_BRANCH_PREPARING;
     b->sent = true;
-    rm_mariadb_send(b->conn, sql, 3, false);
+    rm_mariadb_send(b->conn, sql + first, 4 - first, false);
 }
 
 void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
@@ -242,10 +244,14 @@ static void maria_branch_counted(struct maria_branch *b, const struct maria_repl
 static void maria_branch_prepared(struct maria_branch *b, const struct maria_reply *reply)
 {
     struct maria_conn *c = b->conn;
+    const struct maria_result *failure = rm_mariadb_failure(reply);
+    unsigned statements = b->rm->dialect->writable_sql != NULL ? 4 : 3;
 
-    if (!rm_mariadb_all_done(reply, 3)) {
-        b->sent = reply->n == 3;
-        maria_branch_refuse(b, rm_mariadb_failure(reply), NULL);
+    if (!rm_mariadb_all_done(reply, statements)) {
+        bool is_read_only = reply->n == 1 && failure != NULL && failure->error == ER_WRONG_VALUE_FOR_VAR;
+
+        b->sent = reply->n == statements;
+        maria_branch_refuse(b, failure, is_read_only ? MARIA_READ_ONLY_TEXT : NULL);
         return;
     }
     snprintf(b->common.evidence, sizeof b->common.evidence, "thread=%" PRIu64, c->thread);
@@ -336,7 +342,11 @@ static void maria_branch_receipt_written(struct maria_branch *b, const struct ma
 
     if (maria_branch_abandons(b))
         return;
-    if (at == NULL || forced == NULL) {
+    if (rm_mariadb_is_true(reply, reply->n - 1, 2)) {
+        snprintf(b->failure, sizeof b->failure, "%s", MARIA_READ_ONLY_TEXT);
+        b->failed = true;
+    }
+    if (at == NULL || forced == NULL || b->failed) {
         maria_branch_refuse_evidence(b, rm_mariadb_failure(reply));
         return;
     }

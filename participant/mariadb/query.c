@@ -607,6 +607,7 @@ static void io_complete(struct maria_conn *c)
     c->in_flight = false;
     c->op = MARIA_NOTHING;
     io_free_request(c);
+    rm_conn_heard(&c->base);
     if (!io_watch(c, MYSQL_WAIT_READ))
         rm_conn_lost(&c->base, "cannot watch its socket");
     else

@@ -85,7 +85,8 @@ void rm_mariadb_receipt_send_one_phase(struct maria_conn *c, char key[MARIA_RECE
     }
     snprintf(insert, sizeof insert, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(d->shared, key));
     /* The LIMIT overrides the application's sql_select_limit. */
-    snprintf(select, sizeof select, "SELECT UNIX_TIMESTAMP(at), %s FROM assent.receipt WHERE gid = %s LIMIT 1",
+    snprintf(select, sizeof select,
+             "SELECT UNIX_TIMESTAMP(at), %s, @@read_only FROM assent.receipt WHERE gid = %s LIMIT 1",
              d->shared->forces_one_phase_sql, key);
     rm_mariadb_send(c, batch, 2, false);
 }
@@ -435,7 +436,8 @@ static void prune_replied(struct maria_job *job, struct maria_conn *c, const str
 void rm_mariadb_prune(struct rm_pool *pool)
 {
     struct maria_rm *rm = (struct maria_rm *)pool;
-    bool is_due = pool->up && !rm->pruning && rm->prune_at_ms <= rm_pool_now(pool);
+    bool is_due =
+        pool->up && rm_gate_is_open(pool->options.gate) && !rm->pruning && rm->prune_at_ms <= rm_pool_now(pool);
     struct maria_prune *p = is_due ? calloc(1, sizeof *p) : NULL;
 
     if (p == NULL)

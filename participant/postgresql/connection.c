@@ -229,6 +229,7 @@ static void conn_read(struct pg_conn *c)
             return;
         }
     }
+    rm_conn_heard(&c->base);
     while ((notify = PQnotifies(c->pg)) != NULL)
         PQfreemem(notify);
     if (!c->in_flight) {
@@ -358,6 +359,26 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean)
     conn_reset_session(c);
 }
 
+/* A primary becomes a standby only by restarting. But some switchovers make it read-only in its configuration,
+ * and then move its address. It refuses writes by itself, so the agent only has to keep trying that address. */
+static void probe_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    (void)job;
+    rm_conn_enter(&c->base, RM_CONN_IDLE);
+    if (rm_pg_value(rm_pg_result(reply, reply->n - 1), 0) != NULL)
+        rm_pool_reconnect((struct rm *)c->rm);
+}
+
+void rm_pg_conn_probe(struct rm_conn *conn)
+{
+    struct pg_conn *c = (struct pg_conn *)conn;
+
+    c->own.replied = probe_replied;
+    c->job = &c->own;
+    rm_pg_send(c, PG_OWN_NAMES "SELECT 1 FROM pg_settings WHERE current_setting('transaction_read_only') = 'on'"
+                               " AND name = 'default_transaction_read_only' AND source = 'configuration file'");
+}
+
 struct pg_cancel {
     uv_work_t work;
     PGcancel *cancel;
@@ -419,6 +440,7 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
 {
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     const char *refusal = session_refusal(r);
+    char run[96];
 
     (void)job;
     if (refusal != NULL) {
@@ -436,6 +458,8 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
     c->rm->skips_standby = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
     c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
+    snprintf(run, sizeof run, "%s %u %.40s", c->system, (unsigned)c->timeline, rm_pg_text(r, 10));
+    c->base.server = server_id_make(run, rm_pg_text(r, 11));
     if (rm_pg_pooler_allows(c, PQgetvalue(r, 0, 0)))
         rm_pg_conn_ready(c);
 }
@@ -450,6 +474,7 @@ static void session_connected(struct pg_conn *c)
         rm_conn_lost(&c->base, "cannot be made non-blocking");
         return;
     }
+    rm_conn_heard(&c->base); /* a pooler answers the login even while it has no session to spare */
     c->own.replied = session_replied;
     c->job = &c->own;
     rm_pg_send(c, PG_OWN_NAMES
@@ -457,6 +482,7 @@ static void session_connected(struct pg_conn *c)
                " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
                " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE " END, " PG_READS_HISTORY
                ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
+               ", extract(epoch FROM pg_postmaster_start_time()), current_database()"
                " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 

@@ -44,6 +44,7 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
     .suits = rm_pg_conn_suits,
     .start = rm_pg_conn_start,
     .wanted = rm_pg_wanted,
+    .probe = rm_pg_conn_probe,
     .tick = rm_pg_pooler_tick,
     .destroy = rm_pg_destroy,
 };
@@ -126,6 +127,8 @@ const struct rm_ops rm_pg_ops = {
     .by_hand = "sql/in-doubt-postgresql.sql",
     .open = rm_pg_open,
     .close = rm_pg_close,
+    .resume = rm_pool_resume,
+    .reconnect = rm_pool_reconnect,
     .begin = rm_pg_branch_begin,
     .exec = rm_pg_branch_exec,
     .prepare = rm_pg_branch_prepare,

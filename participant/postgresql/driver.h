@@ -198,6 +198,7 @@ void rm_pg_session_connect(struct rm_conn *conn);
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
 void rm_pg_conn_start(struct rm_conn *conn);
+void rm_pg_conn_probe(struct rm_conn *conn);
 
 /* Makes a new connection available to jobs, after its session has been checked. */
 void rm_pg_conn_ready(struct pg_conn *c);

@@ -2,9 +2,7 @@
  * inside a call. */
 #include "participant/rm/pool.h"
 
-#include <arpa/inet.h>
 #include <fcntl.h>
-#include <netdb.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +13,8 @@
 #include "libtx/shared/util/memory.h"
 
 enum { POOL_TIMERS = 2 };
+
+#define POOL_SILENT_TEXT "connection lost: the server, or a proxy in front of it, does not answer"
 
 /* The queue of jobs */
 
@@ -222,6 +222,7 @@ static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct r
 void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state)
 {
     conn_set_state(c, state, NULL);
+    c->broken = c->broken || (state == RM_CONN_IDLE && c->is_retired);
     if (state != RM_CONN_CLEANING)
         pool_kick(c->pool);
 }
@@ -241,6 +242,9 @@ void rm_conn_ready(struct rm_conn *c)
 {
     struct rm_pool *p = c->pool;
 
+    if (rm_gate_note_server(p->options.gate, c->server) && p->up)
+        rm_pool_reset(p, RM_REPLACED_TEXT);
+    c->is_retired = p->n_conns > p->options.connections; /* see pool_probe() */
     rm_conn_enter(c, RM_CONN_IDLE);
     p->backoff_ms = RM_BACKOFF_MS;
     p->retry_at_ms = 0;
@@ -296,6 +300,18 @@ void rm_conn_break(struct rm_conn *c)
     pool_kick(c->pool);
 }
 
+void rm_conn_heard(struct rm_conn *c)
+{
+    c->pool->heard_ms = rm_pool_now(c->pool);
+}
+
+void rm_conn_retire(struct rm_conn *c)
+{
+    c->is_retired = true;
+    if (c->state == RM_CONN_IDLE)
+        rm_conn_break(c);
+}
+
 /* Starting and dropping jobs */
 
 void rm_pool_submit(struct rm_pool *p, struct rm_job *job)
@@ -348,7 +364,20 @@ static unsigned pool_room_for_branches(const struct rm_pool *p)
 {
     unsigned most = p->options.connections - RM_RESERVED;
 
-    return p->n_in_branch < most ? most - p->n_in_branch : 0;
+    return p->n_in_branch < most && rm_gate_is_open(p->options.gate) ? most - p->n_in_branch : 0;
+}
+
+static void pool_drop_at_gate(struct rm_pool *p)
+{
+    struct rm_job *job;
+    const char *why;
+
+    while ((job = p->queue.waiting) != NULL &&
+           (why = rm_gate_refusal(p->options.gate, rm_pool_now(p) - job->queued_ms)) != NULL) {
+        rm_queue_remove(&p->queue, job);
+        job->code = TX_EUNREACHABLE;
+        job->dropped(job, job->code, why);
+    }
 }
 
 static void pool_start_jobs(struct rm_pool *p)
@@ -423,12 +452,65 @@ static void pool_turn(uv_timer_t *timer)
     pool_drop_rejected(p);
     while ((c = pool_broken(p)) != NULL)
         rm_conn_lost(c, "connection lost");
+    pool_drop_at_gate(p);
     pool_start_jobs(p);
     if (!p->up && pool_pauses(p))
         queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_connect(p);
     if (p->queue.rejected != NULL)
         pool_kick(p);
+}
+
+/* Watching the server */
+
+static struct rm_conn *pool_first_open(const struct rm_pool *p)
+{
+    struct rm_conn *c = p->conns;
+
+    while (c != NULL && c->state == RM_CONN_OPENING)
+        c = c->next;
+    return c;
+}
+
+void rm_pool_reset(struct rm_pool *p, const char *why)
+{
+    struct rm_conn *c;
+
+    snprintf(p->error, sizeof p->error, "%s", why);
+    pool_report(p, p->error);
+    while ((c = pool_first_open(p)) != NULL)
+        rm_conn_lost(c, p->error);
+    while (p->queue.short_jobs != NULL)
+        queue_reject(&p->queue, p->queue.short_jobs, TX_EUNREACHABLE);
+    pool_kick(p);
+}
+
+void rm_pool_resume(struct rm *rm)
+{
+    pool_kick((struct rm_pool *)rm);
+}
+
+void rm_pool_reconnect(struct rm *rm)
+{
+    for (struct rm_conn *c = ((struct rm_pool *)rm)->conns; c != NULL; c = c->next)
+        rm_conn_retire(c);
+}
+
+/* Busy connections may be silent because they wait for locks or for a standby. If there are no others, only a
+ * new connection shows whether the server is alive. That one may exceed the pool's limit for a moment. */
+static void pool_probe(struct rm_pool *p)
+{
+    struct rm_conn *c = pool_idle(p, NULL);
+    bool is_quiet = rm_pool_now(p) - p->heard_ms >= RM_PROBE_MS;
+
+    p->probed_ms = rm_pool_now(p);
+    rm_resolve_again(p);
+    if (c != NULL) {
+        rm_conn_enter(c, RM_CONN_CLEANING);
+        p->ops->probe(c);
+    } else if (is_quiet && p->n_opening == 0 && p->n_conns <= p->options.connections && !pool_pauses(p)) {
+        pool_open_conn(p);
+    }
 }
 
 static bool conn_is_overdue(const struct rm_conn *c, uint64_t now)
@@ -438,12 +520,35 @@ static bool conn_is_overdue(const struct rm_conn *c, uint64_t now)
     return c->job != NULL && c->job->deadline_ms != 0 && now >= c->job->deadline_ms;
 }
 
+/* Whether the server has owed a quick answer for too long, and has sent nothing else meanwhile. */
+static bool pool_is_silent(const struct rm_pool *p, uint64_t now)
+{
+    for (const struct rm_conn *c = p->conns; c != NULL; c = c->next) {
+        if (c->job == NULL && c->query == NULL && conn_is_overdue(c, now) && p->heard_ms <= c->since_ms)
+            return true;
+    }
+    return false;
+}
+
+static void pool_watch(struct rm_pool *p, uint64_t now)
+{
+    if (p->options.gate == NULL || !p->up)
+        return;
+    if (pool_is_silent(p, now)) {
+        rm_pool_reset(p, POOL_SILENT_TEXT);
+        queue_reject_all(&p->queue, TX_EUNREACHABLE);
+    } else if (now - p->probed_ms >= RM_PROBE_MS) {
+        pool_probe(p);
+    }
+}
+
 static void pool_tick(uv_timer_t *timer)
 {
     struct rm_pool *p = timer->data;
     struct rm_queue *q = &p->queue;
     uint64_t now = rm_pool_now(p);
 
+    pool_watch(p, now);
     for (struct rm_conn *c = p->conns; c != NULL; c = c->next)
         c->broken = c->broken || conn_is_overdue(c, now);
     while (p->ops->wait_ms != 0 && q->waiting != NULL && now - q->waiting->queued_ms >= p->ops->wait_ms)
@@ -505,91 +610,4 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
     pool_drop_rejected(p);
     uv_timer_stop(&p->kick);
     uv_timer_start(&p->tick, pool_wait_closed, 0, 10);
-}
-
-/* Looking up host names */
-
-/* A look-up runs in the loop's threads, because the client libraries would block. All connections of a pool
- * share one, so a name that hangs holds only one thread. */
-struct rm_name_query {
-    uv_getaddrinfo_t request; /* must be first, because it is cast to this struct */
-    struct rm_pool *pool;
-    rm_resolve_cb done;
-    char host[];
-};
-
-static bool resolve_is_numeric(const char *host)
-{
-    struct in6_addr any;
-
-    return inet_pton(AF_INET, host, &any) == 1 || inet_pton(AF_INET6, host, &any) == 1;
-}
-
-static struct rm_conn *resolve_first_waiter(const struct rm_name_query *q)
-{
-    struct rm_conn *c = q->pool->conns;
-
-    while (c != NULL && c->query != q)
-        c = c->next;
-    return c;
-}
-
-static void resolve_answer(const struct rm_name_query *q, const struct addrinfo *found)
-{
-    struct rm_addresses a = {.host = q->host};
-    char why[256];
-
-    snprintf(why, sizeof why, "its host name \"%.200s\" cannot be resolved", q->host);
-    for (; found != NULL && a.n < RM_ADDRESS_LIMIT; found = found->ai_next) {
-        if (getnameinfo(found->ai_addr, found->ai_addrlen, a.numeric[a.n], sizeof *a.numeric, NULL, 0,
-                        NI_NUMERICHOST) == 0)
-            a.n++;
-    }
-    /* A callback may close connections, so each search starts at the head of the list. */
-    for (struct rm_conn *c; (c = resolve_first_waiter(q)) != NULL;) {
-        c->query = NULL;
-        if (a.n == 0)
-            rm_conn_lost(c, why);
-        else
-            q->done(c, &a);
-    }
-}
-
-static void resolve_ended(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    struct rm_name_query *q = (struct rm_name_query *)request;
-
-    q->pool->open_handles--;
-    q->pool->query = NULL;
-    resolve_answer(q, status == 0 ? found : NULL);
-    uv_freeaddrinfo(found);
-    free(q);
-}
-
-static struct rm_name_query *resolve_start(struct rm_pool *p, const char *host, rm_resolve_cb done)
-{
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct rm_name_query *q = calloc(1, sizeof *q + strlen(host) + 1);
-
-    if (q == NULL)
-        return NULL;
-    q->pool = p;
-    q->done = done;
-    strcpy(q->host, host);
-    if (uv_getaddrinfo(p->options.loop, &q->request, resolve_ended, host, NULL, &hints) != 0) {
-        free(q);
-        return NULL;
-    }
-    p->open_handles++;
-    return q;
-}
-
-bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done)
-{
-    if (host == NULL || resolve_is_numeric(host))
-        return false;
-    if (c->pool->query == NULL)
-        c->pool->query = resolve_start(c->pool, host, done);
-    c->query = c->pool->query;
-    return c->query != NULL;
 }

@@ -7,6 +7,9 @@
  *
  * A resource is up while it has a usable connection. When the last one has broken and no new one can be opened,
  * the resource is down. Then waiting jobs are dropped, and the pool keeps trying to connect.
+ *
+ * A pool with a gate (gate.h) keeps all connections on one server, and probes that server regularly. The
+ * resource also goes down if the server falls silent, or is no longer writable.
  */
 #ifndef ASSENT_PARTICIPANT_RM_POOL_H
 #define ASSENT_PARTICIPANT_RM_POOL_H
@@ -24,6 +27,7 @@ enum {
     RM_BACKOFF_MS = 250,
     RM_BACKOFF_MAX_MS = 5000,
     RM_TICK_MS = 250,
+    RM_PROBE_MS = 2000, /* time between two probes of the server, and between two look-ups of its name */
     /* The pool closes a connection that exceeds one of the next three timeouts. */
     RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
     RM_JOB_TIMEOUT_MS = 60000,     /* for any job except a running branch */
@@ -63,9 +67,9 @@ void rm_queue_remove(struct rm_queue *q, struct rm_job *job);
 enum rm_conn_state {
     RM_CONN_OPENING,
     RM_CONN_IDLE,
-    RM_CONN_WORKING, /* a job is using the connection */
-    RM_CONN_CLEANING,
-    RM_CONN_PARKED, /* its session has a prepared branch, which no other session can finish */
+    RM_CONN_WORKING,  /* a job is using the connection */
+    RM_CONN_CLEANING, /* the driver cleans the session, or probes the server */
+    RM_CONN_PARKED,   /* its session has a prepared branch, which no other session can finish */
 };
 
 /* The first member of each driver's connection struct. */
@@ -76,6 +80,8 @@ struct rm_conn {
     uint64_t since_ms;           /* when the connection entered its current state */
     struct rm_job *job;          /* the job that uses the connection; NULL unless RM_CONN_WORKING */
     bool broken;                 /* the pool closes the connection in the next loop iteration */
+    bool is_retired;             /* the pool closes the connection when it becomes idle */
+    struct server_id server;     /* the driver sets it before rm_conn_ready() */
     uv_poll_t *poll;             /* allocated separately, because libuv closes it asynchronously */
     int fd, events;              /* what `poll` watches */
     struct rm_name_query *query; /* the DNS look-up that the connection waits for, or NULL */
@@ -98,11 +104,17 @@ struct rm_pool_ops {
     /* Returns how many more connections to open. `branches` is the number of branches that wait for a
      * connection, capped at the number that the pool may still give them. */
     unsigned (*wanted)(struct rm_pool *p, unsigned branches);
+    /* Asks whether the server is still a writable primary. The connection is in RM_CONN_CLEANING. Later the
+     * driver makes it idle, or calls rm_pool_reset(). */
+    void (*probe)(struct rm_conn *c);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
     /* Frees the resource, and with it the pool. */
     void (*destroy)(struct rm_pool *p);
 };
+
+struct rm_addresses;
+typedef void (*rm_resolve_cb)(struct rm_conn *c, const struct rm_addresses *a);
 
 /* The first member of each driver's resource struct. */
 struct rm_pool {
@@ -113,6 +125,9 @@ struct rm_pool {
     struct rm_conn *conns;
     struct rm_conn *in_reserve;  /* the connection that may read large rows while memory is short, or NULL */
     struct rm_name_query *query; /* the DNS look-up that is under way, or NULL */
+    char host[256];              /* the name from rm_resolve(), or "" */
+    rm_resolve_cb resolved;
+    uint64_t heard_ms, probed_ms; /* when the server last answered on any connection; when it was last probed */
     unsigned n_conns, n_opening;
     unsigned n_in_branch; /* connections that have a running branch, or are parked */
     bool up, reported, closing;
@@ -140,6 +155,16 @@ void rm_pool_submit(struct rm_pool *p, struct rm_job *job);
 /* Takes a branch's job out of the queue while it waits. Its dropped() is called in the next loop iteration. */
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
 
+/* Reports the resource as down, closes all open connections, and drops the short jobs that wait. */
+void rm_pool_reset(struct rm_pool *p, const char *why);
+/* rm_ops.resume() and rm_ops.reconnect() */
+void rm_pool_resume(struct rm *rm);
+void rm_pool_reconnect(struct rm *rm);
+
+/* Notes that the server has sent something on this connection. */
+void rm_conn_heard(struct rm_conn *c);
+/* Gives the connection no further job, and closes it as soon as it is idle. */
+void rm_conn_retire(struct rm_conn *c);
 /* Reports that a new connection is open, so that jobs may use it. */
 void rm_conn_ready(struct rm_conn *c);
 /* Starts the job now, on an idle or parked connection. */
@@ -170,18 +195,19 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
  * same number, and the loop would not notice that. */
 void rm_socket_pause(struct rm_conn *c);
 
-/* Host names */
+/* Host names: host_name.c */
 
 struct rm_addresses {
     const char *host;
     unsigned n; /* number of addresses; at least 1 */
     char numeric[RM_ADDRESS_LIMIT][INET6_ADDRSTRLEN];
 };
-typedef void (*rm_resolve_cb)(struct rm_conn *c, const struct rm_addresses *a);
 
 /* Looks `host` up (borrowed for the call), and then calls `done`. If it has no address, the connection is lost.
  * False: the host is left to the client library, because it is NULL or numeric, or memory has run out.
  * `host` and `done` must be the same for all connections of a pool. */
 bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done);
+/* Repeats that look-up. Each look-up retires the connections to addresses that the name no longer has. */
+void rm_resolve_again(struct rm_pool *p);
 
 #endif

@@ -16,6 +16,7 @@
 #include "libtx/shared/db/restore_point.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
+#include "participant/rm/gate.h"
 
 /* A branch that was prepared more recently than this is young: its application will usually finish it. */
 enum { RM_YOUNG_MS = 1000 };
@@ -149,6 +150,9 @@ struct rm_options {
     void *context;
     unsigned connections; /* the pool's maximum size; a few connections are reserved for finishing branches */
     unsigned statement_cache; /* statements that each PostgreSQL connection keeps prepared */
+    bool only_finishes;       /* no branch will begin here, because the agent accepts no statements */
+    /* Borrowed until the resource has closed. NULL: the driver works on any server, and does not watch it. */
+    struct rm_gate *gate;
     /* Called whenever the resource becomes reachable or unreachable, and when the reason changes (`error`,
      * borrowed). Before the first call the resource counts as down. */
     void (*status)(void *arg, bool up, const char *error);
@@ -167,6 +171,12 @@ struct rm_ops {
      * outstanding are answered first, as if the connection had broken. The caller must still free each branch
      * with end(). */
     void (*close)(struct rm *rm, void (*closed)(void *arg), void *arg);
+    /* Starts or fails the branches that wait at the gate, which has a new verdict. NULL: this kind has no
+     * servers to confuse, and gets no gate. */
+    void (*resume)(struct rm *rm);
+    /* Uses new connections for all later calls, without disturbing those under way. The resource stays up if
+     * they lead to the same server. NULL if resume() is. */
+    void (*reconnect)(struct rm *rm);
 
     /* Whether a branch of this name may begin. TX_EREFUSED: the resource has it prepared already, so the
      * request is a duplicate; TX_EUNREACHABLE: not known yet. NULL: every branch may begin. Databases need no

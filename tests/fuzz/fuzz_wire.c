@@ -133,10 +133,11 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const struct wire_report reports[] = {{REPORT_PREPARED, {7, 1, 2, 9}, 1, "a", 0, "xid=5", NULL},
                                                  {REPORT_ANSWER, {0, 0, 9, 0}, 0, "a", 0, NULL, "{}"}};
     static const struct wire_task items[] = {
-        {TASK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL, "order 1"},
-        {TASK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop", NULL},
-        {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL, NULL}};
+        {TASK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL, "order 1", 77},
+        {TASK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop", NULL, 0},
+        {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL, NULL, 0}};
     static const struct wire_definition definition = {"a", 7, "postgresql", "host=h"};
+    static const struct wire_standing standing = {77, STANDING_PRIMARY};
     static const struct wire_client_key client = {key, "shop"};
     static const struct wire_label label = {2, "order 1"};
     const struct wire_message samples[] = {
@@ -153,7 +154,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_LOCATE, .locate = {.resource = "a"}},
         {WIRE_LOCATED, .located = {"tcp://h:1", key, NULL}},
         {WIRE_PULL, .pull = {1, 2, "agent", "tcp://h:1", 2, resources, 2, reports, 3}},
-        {WIRE_WORK, .work = {7, 2, 1, 2, items, 1, &definition, nodes, 4, 1, &client}},
+        {WIRE_WORK, .work = {7, 2, 1, 2, items, 1, &definition, nodes, 4, 1, &client, .n_standings = 1,
+                             .standings = &standing}},
         {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
         {WIRE_ADMIN_REPLY, .admin = {"{}"}},
         {WIRE_EXEC, .exec = {id, 1, 1, 60000, 0, "a", "SELECT $1", 1, cells, 6, "order 1",

@@ -38,7 +38,7 @@ struct tcp_proxy {
     struct tcp_proxy_options options;
     pthread_t thread;
     atomic_bool is_over, is_broken;
-    atomic_uint connections;
+    atomic_uint connections, target_port;
     const void *trigger;
     atomic_size_t trigger_len;    /* set after `trigger`; 0 if no break is planned */
     atomic_uint turns, held_turn; /* `held_turn` is 0 if no hold is planned */
@@ -98,7 +98,7 @@ static void disconnect_all(struct tcp_proxy *p)
 /* Closes the new connection at once if the proxy is broken or full, or if the target refuses. */
 static void accept_caller(struct tcp_proxy *p)
 {
-    struct sockaddr_in target = loopback(p->options.target_port);
+    struct sockaddr_in target = loopback(p->target_port);
     int caller = accept4(p->ends[LISTENER].fd, NULL, NULL, SOCK_CLOEXEC);
     size_t i = 0;
 
@@ -215,6 +215,7 @@ static bool start_listening(struct tcp_proxy *p)
     int fd = open_socket(), buffer = SOCKET_BUFFER_BYTES;
 
     p->ends[LISTENER].fd = fd;
+    own.sin_addr.s_addr = htonl(INADDR_LOOPBACK + p->options.has_second_address);
     if (p->options.bytes_per_second != 0 && setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &buffer, sizeof buffer) != 0)
         return false;
     if (bind(fd, (const struct sockaddr *)&own, size) != 0 || listen(fd, ENDS) != 0 ||
@@ -231,6 +232,7 @@ struct tcp_proxy *tcp_proxy_new(const struct tcp_proxy_options *options)
     if (p == NULL)
         abort();
     p->options = *options;
+    p->target_port = options->target_port;
     for (size_t i = 0; i <= ENDS; i++)
         p->ends[i] = (struct pollfd){.fd = -1, .events = POLLIN};
     if (!start_listening(p) || pthread_create(&p->thread, NULL, run, p) != 0) {
@@ -251,6 +253,11 @@ void tcp_proxy_free(struct tcp_proxy *p)
 unsigned tcp_proxy_port(const struct tcp_proxy *p)
 {
     return p->options.port;
+}
+
+void tcp_proxy_redirect(struct tcp_proxy *p, unsigned target_port)
+{
+    p->target_port = target_port;
 }
 
 unsigned tcp_proxy_connections(const struct tcp_proxy *p)

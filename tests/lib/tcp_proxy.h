@@ -17,6 +17,7 @@ struct tcp_proxy_options {
     /* The delay in each direction, or NULL. The caller may change the value at any time, and must keep it until
      * tcp_proxy_free(). */
     const atomic_uint *delay_ms;
+    bool has_second_address; /* listens on 127.0.0.2 instead */
 };
 
 /* Starts a proxy, or ends the program if it cannot. */
@@ -25,6 +26,8 @@ struct tcp_proxy *tcp_proxy_new(const struct tcp_proxy_options *options);
 void tcp_proxy_free(struct tcp_proxy *p);
 /* Returns the port that the proxy listens on. */
 unsigned tcp_proxy_port(const struct tcp_proxy *p);
+/* Sends new connections to another port. Open ones stay as they are. */
+void tcp_proxy_redirect(struct tcp_proxy *p, unsigned target_port);
 /* Counts the connections accepted so far. */
 unsigned tcp_proxy_connections(const struct tcp_proxy *p);
 

@@ -299,11 +299,17 @@ static void encode_resource(struct wire_writer *w, const struct wire_resource *p
     wire_put_text(w, p->error);
     if (w->version >= 9)
         buf_put_u8(w->to, p->checks_lineage);
+    if (w->version < WIRE_STANDING_VERSION)
+        return;
+    buf_put_u64(w->to, p->server.run);
+    buf_put_u64(w->to, p->server.database);
+    buf_put_u64(w->to, p->generation);
+    buf_put_u8(w->to, p->standing);
 }
 
 static void decode_resource(struct wire_reader *r, struct wire_resource *p)
 {
-    p->name = wire_get_name(r, "resource");
+    *p = (struct wire_resource){.name = wire_get_name(r, "resource")};
     p->kind = wire_get_optional(r, "resource kind", NAME_LIMIT);
     p->by_registry = wire_get_enum(r, "by registry", 0, 1);
     p->definition = wire_get_u64(r, "definition");
@@ -317,6 +323,12 @@ static void decode_resource(struct wire_reader *r, struct wire_resource *p)
     p->rate = wire_get_u32(r, "rate");
     p->error = wire_get_optional(r, "error", TEXT_LIMIT);
     p->checks_lineage = r->version >= 9 ? wire_get_enum(r, "checks lineage", 0, 1) : 0;
+    if (r->version < WIRE_STANDING_VERSION)
+        return;
+    p->server.run = wire_get_u64(r, "server");
+    p->server.database = wire_get_u64(r, "database");
+    p->generation = wire_get_u64(r, "generation");
+    p->standing = wire_get_enum(r, "standing", STANDING_UNCHECKED, STANDING_OTHER);
 }
 
 static void encode_report(struct wire_writer *w, const struct wire_report *p)
@@ -410,6 +422,8 @@ static void encode_item(struct wire_writer *w, const struct wire_task *p)
     else
         wire_put_optional(w, p->kind == TASK_PREPARE ? p->owner : NULL, NAME_LIMIT);
     wire_put_label(w, p->label);
+    if (w->version >= WIRE_STANDING_VERSION)
+        buf_put_u64(w->to, p->generation);
 }
 
 static void decode_item(struct wire_reader *r, struct wire_task *p)
@@ -430,6 +444,7 @@ static void decode_item(struct wire_reader *r, struct wire_task *p)
     if ((p->text != NULL) != (p->kind == TASK_INSPECT) || (p->owner != NULL && !wire_name_valid(p->owner)))
         wire_reject_field(r, "text");
     p->label = wire_get_label(r);
+    p->generation = r->version >= WIRE_STANDING_VERSION ? wire_get_u64(r, "generation") : 0;
 }
 
 static void encode_definition(struct wire_writer *w, const struct wire_definition *p)
@@ -470,6 +485,11 @@ static void encode_work(struct wire_writer *w, const struct wire_message *m)
     wire_put_clients(w, m->work.clients, m->work.n_clients);
     if (w->version >= 9)
         wire_put_list(w, &m->work.abandoned);
+    n = w->version >= WIRE_STANDING_VERSION ? wire_put_count(w, m->work.n_standings, RESOURCE_LIMIT) : 0;
+    for (size_t i = 0; i < n; i++) {
+        buf_put_u64(w->to, m->work.standings[i].generation);
+        buf_put_u8(w->to, m->work.standings[i].standing);
+    }
 }
 
 static void decode_work(struct wire_reader *r, struct wire_message *m)
@@ -492,6 +512,13 @@ static void decode_work(struct wire_reader *r, struct wire_message *m)
         wire_reject_field(r, "keys' version");
     if (r->version >= 9)
         wire_get_list(r, "abandoned branches", &m->work.abandoned);
+    m->work.standings = r->scratch->standings;
+    if (r->version >= WIRE_STANDING_VERSION)
+        m->work.n_standings = wire_get_count(r, "standings", RESOURCE_LIMIT);
+    for (size_t i = 0; i < m->work.n_standings; i++) {
+        r->scratch->standings[i].generation = wire_get_u64(r, "generation");
+        r->scratch->standings[i].standing = wire_get_enum(r, "standing", STANDING_UNCHECKED, STANDING_OTHER);
+    }
 }
 
 /* Messages between txadmin and coordinator */

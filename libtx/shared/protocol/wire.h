@@ -17,6 +17,7 @@
 
 #include "libtx/shared/protocol/lock_request.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/standing.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire_version.h"
 #include "libtx/shared/util/buf.h"
@@ -304,6 +305,11 @@ struct wire_resource {
     uint32_t rate;          /* recent rate, in branches finished per second */
     const char *error;      /* why the resource is down, or what is wrong with its definition; may be NULL */
     uint8_t checks_lineage; /* 1: the agent answers the question "lineage". Since version 9 */
+    /* Since version 10: the server that the agent reaches. The generation is a new number each time the
+     * resource comes up; 0: it is down, or its kind has no servers. */
+    struct server_id server;
+    uint64_t generation;
+    uint8_t standing; /* enum standing: the newest verdict on this generation, from any leader */
 };
 
 /* Says whether a PULL lists the agent's open branches. */
@@ -354,6 +360,14 @@ struct wire_task {
     const char *text;     /* TASK_INSPECT: the question as JSON; else NULL */
     const char *owner;    /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label;    /* the name from txn_set_name(); may be NULL */
+    /* If not 0, the task is void outside of this generation (struct wire_resource). Since version 10. */
+    uint64_t generation;
+};
+
+/* The leader's verdict on the server of the resource that has this generation. */
+struct wire_standing {
+    uint64_t generation;
+    uint8_t standing; /* enum standing */
 };
 
 /* The registry's entry for a resource that the agent serves. The agent either uses this definition, or has one
@@ -385,6 +399,8 @@ struct wire_work {
     size_t n_clients;      /* at most KEY_LIMIT; 0 without keys_version */
     const struct wire_client_key *clients;
     struct wire_list abandoned; /* the entries of wire_pull.unprepared to roll back; since version 9 */
+    size_t n_standings;         /* at most RESOURCE_LIMIT; since version 10 */
+    const struct wire_standing *standings;
 };
 
 /* Messages between txadmin and coordinator */
@@ -521,6 +537,7 @@ struct wire_scratch {
     struct wire_report reports[REPORT_LIMIT];
     struct wire_task items[REPORT_LIMIT];
     struct wire_definition definitions[RESOURCE_LIMIT];
+    struct wire_standing standings[RESOURCE_LIMIT];
     struct wire_located_agent agents[LOCATED_LIMIT];
     const char *nodes[NODE_LIMIT];
     const char *paused[BRANCH_LIMIT];

@@ -8,8 +8,8 @@
  * every version, so that even programs without a common version can report this.
  *
  * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
- * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, and 8 that of 0.2.0. Both stay
- * supported.
+ * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, 8 that of 0.2.0, and 9 that of
+ * 0.3.0. All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
@@ -21,9 +21,10 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-enum { WIRE_OLDEST = 7, WIRE_VERSION = 9 };
+enum { WIRE_OLDEST = 7, WIRE_VERSION = 10 };
 enum { WIRE_TYPES_VERSION = 9 /* the first version with typed values */ };
 enum { WIRE_ORDER_VERSION = 9 /* the first version whose leaders commit a Redis branch last */ };
+enum { WIRE_STANDING_VERSION = 10 /* the first version whose leaders check each agent's server */ };
 
 struct wire_scratch;
 
@@ -31,7 +32,7 @@ struct wire_versions {
     uint8_t oldest, newest;
 };
 
-/* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=9-10 makes it claim
+/* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=10-11 makes it claim
  * other versions without changing the messages. */
 struct wire_versions wire_supported_versions(void);
 /* Returns TX_EPROTO if this program does not support the version. The error says which side to upgrade. */

@@ -100,8 +100,9 @@ static inline const char *kit_begin_mariadb(unsigned connection, const char *sql
     static char facts[128];
     bool begun = begins[connection];
 
-    if (strstr(sql, "replication_connection_configuration") != NULL)
-        return "(0|0)"; /* MySQL is no replica */
+    if (strstr(sql, "replication_connection_configuration") != NULL ||
+        strstr(sql, "CONCAT(@@read_only)") != NULL)
+        return "(0|0)"; /* the server is no replica */
     begins[connection] =
         begun ? strncmp(sql, "SHOW SESSION STATUS", 19) != 0 : strncmp(sql, answers[0][0], 25) == 0;
     if (!begun && !begins[connection])

@@ -102,6 +102,8 @@ static void test_a_decision_is_never_forgotten(void **state)
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool reports_outcome = does(r, DO_REPORT) && r->next >= AT_COMMITTED;
 
+        if (r->event == ON_RECONNECTED)
+            continue; /* the abort was only presumed, and only for one server */
         if (r->event == ON_TASK_COMMIT || must_commit(r->state))
             assert_rule(r, must_commit(r->next) || (reports_outcome && r->next != AT_ROLLED_BACK));
         if (r->event == ON_TASK_ROLLBACK || must_roll_back(r->state) ||
@@ -241,7 +243,7 @@ static void test_the_state_says_what_the_branch_is_doing(void **state)
         assert_rule(r, !enters(r, AT_ROLLBACK_PENDING) || (asks_for_rollback(r->event) && !is_idle(r->state)));
         assert_rule(r, !enters(r, AT_ABANDONING) || does(r, DO_ABANDON));
         assert_rule(r, !enters(r, AT_DROPPING_DUPLICATE) || r->event == ON_FOUND);
-        assert_rule(r, !enters(r, AT_UNSETTLED) || r->state == AT_SETTLING);
+        assert_rule(r, !enters(r, AT_UNSETTLED) || r->state == AT_SETTLING || r->event == ON_RECONNECTED);
         assert_rule(r, enters(r, AT_ONE_PHASE_UNKNOWN) == (r->state == AT_ONE_PHASE && r->event == ON_UNKNOWN));
         if (r->event == ON_FOUND && branch_is_final(r->state))
             assert_rule(r, r->next == (r->state == AT_UNSETTLED ? AT_UNSETTLED : AT_PREPARED));

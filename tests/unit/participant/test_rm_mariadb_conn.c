@@ -129,7 +129,7 @@ static void test_unfit_servers(void **state)
 /* Refusals that depend on the resource's kind. test_rm_mysql has those for which one real server is enough. */
 static void test_kinds_and_versions(void **state)
 {
-#define FIT "agent|1000000|1|1|1|1|NULL|7|h|1|s|d|0|0|"
+#define FIT "agent|1000000|1|1|1|1|NULL|7|h|1|s|d|0|"
     static const struct {
         const char *kind, *version, *facts, *reason;
     } servers[] = {

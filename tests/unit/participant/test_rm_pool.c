@@ -146,6 +146,7 @@ static void begin(unsigned idle)
                                  note_suits,
                                  note_start,
                                  note_wanted,
+                                 NULL,
                                  note_tick,
                                  note_destroy};
     uv_loop_init(&k.loop);

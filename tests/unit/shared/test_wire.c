@@ -17,20 +17,21 @@ static const struct branch_ref some_branches[] = {
     {2, BRANCH_REMOTE, "bank.b-2", NULL, "tcp://10.0.0.1:7402", "xid=78"},
     {UINT16_MAX, BRANCH_DIRECT, "c", "", NULL, NULL}};
 static const struct wire_resource some_resources[] = {
-    {"bank_a", "postgresql", 1, UINT64_MAX, 1, 3, 99000, 7, 4, 2, NULL, 1},
-    {"bank_b", "mariadb", 0, 0, 0, 0, 0, 0, 0, 0, "connection refused", 0},
-    {"bank_c", NULL, 1, 1, 0, 0, 0, 0, 0, 0, "not in the registry", 0}};
+    {"bank_a", "postgresql", 1, UINT64_MAX, 1, 3, 99000, 7, 4, 2, NULL, 1, {5, UINT64_MAX}, 77, STANDING_OTHER},
+    {"bank_b", "mariadb", 0, 0, 0, 0, 0, 0, 0, 0, "connection refused", 0, {0, 0}, 0, 0},
+    {"bank_c", NULL, 1, 1, 0, 0, 0, 0, 0, 0, "not in the registry", 0, {0, 0}, 0, 0}};
 static const struct wire_definition some_definitions[] = {{"bank_a", 7, "postgresql", "host=a dbname=bank"},
                                                           {"bank_b", UINT64_MAX, "redis", ""},
                                                           {"bank_c", 1, NULL, NULL}};
+static const struct wire_standing some_standings[] = {{77, STANDING_BEHIND}, {UINT64_MAX, STANDING_UNCHECKED}};
 static const struct wire_report some_reports[] = {
     {REPORT_PREPARED, {1, 2, 3, 4}, 1, "bank_a", 0, "xid=5", NULL},
     {REPORT_FOUND, {5, 6, 7, 8}, 2, "bank_b", 123456789012, NULL, "since long"},
     {REPORT_ANSWER, {0, 0, 9, 0}, 0, "bank_a", 0, NULL, "{\"rows\":[]}"}};
 static const struct wire_task some_items[] = {
-    {TASK_COMMIT, {1, 2, 3, 4}, 1, BRANCH_REMOTE, "bank_a", "xid=5", NULL, NULL, "order 1"},
-    {TASK_PREPARE, {1, 2, 3, 5}, 1, BRANCH_REMOTE, "bank_a", NULL, NULL, "shop", NULL},
-    {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "bank_a", NULL, "{\"verb\":\"in-doubt\"}", NULL, NULL}};
+    {TASK_COMMIT, {1, 2, 3, 4}, 1, BRANCH_REMOTE, "bank_a", "xid=5", NULL, NULL, "order 1", 77},
+    {TASK_PREPARE, {1, 2, 3, 5}, 1, BRANCH_REMOTE, "bank_a", NULL, NULL, "shop", NULL, 0},
+    {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "bank_a", NULL, "{\"verb\":\"in-doubt\"}", NULL, NULL, 0}};
 
 static const char *const some_nodes[] = {"tcp://10.0.0.1:7401", "ipc:///run/assent"};
 
@@ -63,8 +64,8 @@ static struct wire_message samples[] = {
     {WIRE_LOCATE, .locate = {.resource = "bank_a"}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", some_keys, NULL}},
     {WIRE_PULL, .pull = {77, 88, "agent_1", "tcp://10.0.0.1:7501", 3, some_resources, 3, some_reports, 99}},
-    {WIRE_WORK,
-     .work = {0x1122334455667788, 88, 1, 2, some_items, 3, some_definitions, NODES, 99, 2, some_clients}},
+    {WIRE_WORK, .work = {0x1122334455667788, 88, 1, 2, some_items, 3, some_definitions, NODES, 99, 2,
+                         some_clients, .n_standings = 2, .standings = some_standings}},
     {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
     {WIRE_ADMIN_REPLY, .admin = {"{\"ok\":true}"}},
     {WIRE_EXEC, .exec = {SAMPLE_ID, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
@@ -203,6 +204,9 @@ static void same_resource(const struct wire_resource *a, const struct wire_resou
     assert_int_equal(a->resolved, b->resolved);
     assert_int_equal(a->rate, b->rate);
     assert_int_equal(a->checks_lineage, b->checks_lineage);
+    assert_memory_equal(&a->server, &b->server, sizeof a->server);
+    assert_int_equal(a->generation, b->generation);
+    assert_int_equal(a->standing, b->standing);
     same_text(a->error, b->error);
 }
 
@@ -247,6 +251,12 @@ static void same_work(const struct wire_work *a, const struct wire_work *b)
         same_text(a->items[i].evidence, b->items[i].evidence);
         same_text(a->items[i].text, b->items[i].text);
         same_text(a->items[i].label, b->items[i].label);
+        assert_int_equal(a->items[i].generation, b->items[i].generation);
+    }
+    assert_int_equal(a->n_standings, b->n_standings);
+    for (size_t i = 0; i < a->n_standings; i++) {
+        assert_int_equal(a->standings[i].generation, b->standings[i].generation);
+        assert_int_equal(a->standings[i].standing, b->standings[i].standing);
     }
     assert_int_equal(a->n_definitions, b->n_definitions);
     for (size_t i = 0; i < a->n_definitions; i++) {
@@ -549,7 +559,7 @@ static void foreign_headers_are_refused(void **state)
         {0, 'B', "not an Assent message"},
         {3, 1, "not an Assent message"},
         {1, 0, "version 0"},
-        {1, WIRE_VERSION + 1, "version 10"},
+        {1, WIRE_VERSION + 1, "version 11"},
         {2, 0, "unknown type 0"},
         {2, WIRE_LAST + 1, "unknown type"},
         {2, 255, "unknown type 255"},
@@ -578,10 +588,10 @@ static void enumerated_fields_are_checked(void **state)
     struct wire_report report_0 = {0, id, 1, "a", 0, NULL, NULL};
     struct wire_report report_12 = {REPORT_ANSWER + 1, id, 1, "a", 0, NULL, NULL};
     struct wire_report report_unnumbered = {REPORT_HAZARD, id, 0, "a", 0, NULL, NULL};
-    struct wire_task item_0 = {0, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL};
-    struct wire_task item_5 = {TASK_INSPECT + 1, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL};
-    struct wire_task item_kind = {TASK_COMMIT, id, 1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL, NULL};
-    struct wire_task item_unnumbered = {TASK_COMMIT, id, 0, BRANCH_REMOTE, "a", NULL, NULL, NULL, NULL};
+    struct wire_task item_0 = {0, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL, 0};
+    struct wire_task item_5 = {TASK_INSPECT + 1, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL, 0};
+    struct wire_task item_kind = {TASK_COMMIT, id, 1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL, NULL, 0};
+    struct wire_task item_unnumbered = {TASK_COMMIT, id, 0, BRANCH_REMOTE, "a", NULL, NULL, NULL, NULL, 0};
     struct wire_message cases[] = {
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_NONE}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_STAGED + 1}},

@@ -1,0 +1,25 @@
+/* position: the question that has an agent compare its server with a resource's position, and the answer.
+ *
+ * The ledger's position is the text from rm_ops.lineage(). Since 0.4.0 the leader appends " db=HASH", because
+ * all databases of one server would pass the driver's check. Agents never see that part. */
+#ifndef ASSENT_LEADER_POSITION_H
+#define ASSENT_LEADER_POSITION_H
+
+#include <cjson/cJSON.h>
+
+#include "coordinator/leader/leader_internal.h"
+
+/* As struct rm_lineage_answer. */
+struct position_answer {
+    char position[TEXT_LIMIT + 1];
+    const char *lacks; /* borrowed from the JSON; NULL: the server continues the position */
+    bool is_successor, lacks_witness;
+};
+
+/* Returns the question, which the caller frees. NULL: out of memory. */
+cJSON *position_write_question(const struct leader *ld, const char *resource);
+/* Returns false if `json` is NULL, or the agent could not check its server. */
+bool position_read_answer(const struct leader *ld, const struct binding *from, const cJSON *json,
+                          struct position_answer *out);
+
+#endif

@@ -1,0 +1,315 @@
+/* primary: judges the server that an agent reports; see primary.h. The first row that applies wins:
+ *
+ *   it is the primary                                              STANDING_PRIMARY
+ *   it got STANDING_OTHER before                                   STANDING_OTHER
+ *   another agent still reaches the primary on a new connection    STANDING_OTHER
+ *   it lacks the commit in the resource's position (lineage.h)     STANDING_BEHIND
+ *   otherwise it becomes the primary                               STANDING_PRIMARY
+ *
+ * The second row keeps a wrong server from taking over while the right one, or its agent, restarts. The log has
+ * none of this: agents repeat their verdicts to a new leader. */
+#include "coordinator/leader/primary.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/position.h"
+#include "coordinator/leader/resources.h"
+#include "libtx/shared/util/json.h"
+
+enum {
+    PRIMARY_RETRY_MS = 200,    /* pause after a question that led to no verdict */
+    PRIMARY_SILENCE_MS = 3000, /* after this much silence, an agent no longer counts as reaching its server */
+};
+
+struct primary {
+    struct leader *leader;
+    struct served_resource *served;
+    struct server_id server; /* all zeros: none is known */
+    bool is_inherited;       /* an earlier leader chose it, and a later one may have replaced it */
+    /* The question under way: the generations of the agent that waits for a verdict, and of the one that was
+     * asked. 0: there is none. */
+    uint64_t waiting, asked;
+};
+
+static void judge_all(struct primary *p);
+
+static struct primary *primary_get(struct leader *ld, struct served_resource *s)
+{
+    if (s->primary == NULL) {
+        s->primary = leader_alloc(1, sizeof *s->primary);
+        s->primary->leader = ld;
+        s->primary->served = s;
+    }
+    return s->primary;
+}
+
+static bool is_connected(const struct leader *ld, const struct binding *b)
+{
+    return b->server.generation != 0 && b->kind_matches && b->instance == b->agent->instance &&
+           balance_silence_ms(ld, b->agent) <= PRIMARY_SILENCE_MS;
+}
+
+static struct binding *find_generation(const struct primary *p, uint64_t generation)
+{
+    struct binding *b = p->served->bindings;
+
+    while (b != NULL && b->server.generation != generation)
+        b = b->resource_next;
+    return b;
+}
+
+/* Of the agents that reach the primary, returns the one that was asked longest ago, or NULL. Skips those that
+ * agree with `other`, which only an agent without a database can do. */
+static struct binding *find_on_primary(const struct primary *p, struct server_id other)
+{
+    struct binding *found = NULL;
+
+    for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
+        if (b->server.standing == STANDING_PRIMARY && is_connected(p->leader, b) &&
+            !server_id_is_same(b->server.id, other) &&
+            (found == NULL || b->server.retry_ms < found->server.retry_ms))
+            found = b;
+    }
+    return found;
+}
+
+/* Verdicts */
+
+static void set_standing(struct leader *ld, struct binding *b, enum standing standing)
+{
+    bool up = b->is_reachable && (b->server.generation == 0 || standing_may_finish(standing));
+
+    if (up && !b->up)
+        b->served->changes++;
+    b->up = up;
+    if (standing == b->server.standing)
+        return;
+    b->server.standing = standing;
+    b->server.is_unsent = ld->tasks_dirty = true;
+    if (standing != STANDING_UNCHECKED)
+        b->server.is_barred = standing == STANDING_OTHER;
+}
+
+/* ◆ Agents on any other server lose their work in the same turn. */
+static void set_primary(struct primary *p, struct server_id server)
+{
+    p->server = server;
+    p->is_inherited = false;
+    for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
+        if (is_connected(p->leader, b) && server_id_is_same(b->server.id, server))
+            set_standing(p->leader, b, STANDING_PRIMARY);
+        else if (standing_may_finish(b->server.standing))
+            set_standing(p->leader, b, STANDING_UNCHECKED);
+        if (b->server.standing == STANDING_PRIMARY && server.database == 0)
+            server.database = p->server.database = b->server.id.database;
+    }
+}
+
+/* Asking an agent */
+
+/* Takes the answer of an agent that reaches the primary. An agent that was cut off may have repeated an
+ * outdated verdict to this leader. The position then names another server. */
+static void take_confirmation(struct primary *p, struct binding *waiting, const struct position_answer *a)
+{
+    if (p->is_inherited && a->is_successor &&
+        (a->lacks != NULL || lineage_problem(p->leader, p->served->name) == NULL))
+        set_primary(p, (struct server_id){0});
+    else
+        set_standing(p->leader, waiting, STANDING_OTHER);
+}
+
+/* A new leader lets the primary's agents connect before it gives work to any other server. */
+static void take_check(struct primary *p, struct binding *b, const struct position_answer *a)
+{
+    bool is_early = p->server.run == 0 && p->leader->now - p->leader->leading_since < APPEAR_MS;
+
+    if (find_on_primary(p, b->server.id) != NULL || (is_early && (a->is_successor || a->lacks != NULL)))
+        return;
+    if (a->lacks != NULL)
+        set_standing(p->leader, b, STANDING_BEHIND);
+    else
+        set_primary(p, b->server.id);
+}
+
+static void question_answered(void *arg, const char *json)
+{
+    struct primary *p = arg;
+    struct binding *waiting = find_generation(p, p->waiting), *asked = find_generation(p, p->asked);
+    cJSON *answer = json != NULL ? json_parse(json) : NULL;
+    struct position_answer a;
+
+    p->waiting = p->asked = 0;
+    if (asked != NULL)
+        asked->server.retry_ms = p->leader->now + PRIMARY_RETRY_MS;
+    if (waiting != NULL && asked != NULL && waiting->server.standing == STANDING_UNCHECKED &&
+        position_read_answer(p->leader, asked, answer, &a)) {
+        if (asked == waiting)
+            take_check(p, waiting, &a);
+        else if (asked->server.standing == STANDING_PRIMARY)
+            take_confirmation(p, waiting, &a);
+        judge_all(p);
+    }
+    cJSON_Delete(answer);
+}
+
+/* An agent on the primary must connect anew, because the resource's address may have moved while its
+ * connections stayed open. */
+static void question_ask(struct primary *p, const struct binding *waiting, const struct binding *asked)
+{
+    cJSON *question;
+    char *json = NULL;
+
+    if (p->asked != 0 || p->leader->now < asked->server.retry_ms || pending_is_full(p->leader))
+        return;
+    question = position_write_question(p->leader, p->served->name);
+    if (cJSON_AddBoolToObject(question, "reconnect", asked != waiting) != NULL)
+        json = cJSON_PrintUnformatted(question);
+    cJSON_Delete(question);
+    if (json == NULL)
+        return;
+    p->waiting = waiting->server.generation;
+    p->asked = asked->server.generation;
+    pending_add_inspection(
+        p->leader,
+        &(struct leader_inspection){
+            .resource = p->served->name, .agent = asked->agent->name, .question = json, .generation = p->asked},
+        question_answered, p);
+    free(json);
+}
+
+/* Judging */
+
+/* Whether the server lacks no commit, as far as the leader knows without a question. A server that was behind
+ * qualifies once an operator has accepted it, or once it has caught up. */
+static bool is_known_complete(const struct primary *p, const struct binding *b)
+{
+    return lineage_problem(p->leader, p->served->name) == NULL &&
+           (*ledger_get_position(p->leader->ledger, p->served->name).text == '\0' || resources_is_checked(b));
+}
+
+static void judge(struct primary *p, struct binding *b)
+{
+    const struct binding *on_primary = find_on_primary(p, b->server.id);
+    bool is_inherited = p->is_inherited;
+
+    if (server_id_is_same(b->server.id, p->server)) {
+        set_primary(p, p->server);
+        p->is_inherited = is_inherited;
+    } else if (b->server.is_barred) {
+        set_standing(p->leader, b, STANDING_OTHER);
+    } else if (on_primary != NULL) {
+        set_standing(p->leader, b, STANDING_UNCHECKED);
+        question_ask(p, b, on_primary);
+    } else if (is_known_complete(p, b)) {
+        set_primary(p, b->server.id);
+    } else if (b->server.standing == STANDING_UNCHECKED) {
+        question_ask(p, b, b);
+    }
+}
+
+static void judge_all(struct primary *p)
+{
+    for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
+        if (b->server.standing != STANDING_PRIMARY && is_connected(p->leader, b))
+            judge(p, b);
+    }
+}
+
+void primary_tick(struct leader *ld)
+{
+    for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
+        if (s->primary != NULL)
+            judge_all(s->primary);
+    }
+}
+
+/* Agents' reports */
+
+/* A server that has restarted gets a new check, because it may have become the primary's standby and then its
+ * successor. A wrong database stays wrong. */
+static bool stays_barred(const struct primary *p, const struct binding *b, struct server_id now)
+{
+    return b->server.is_barred && b->server.instance == b->instance && now.database == b->server.id.database &&
+           (now.run == b->server.id.run || server_id_databases_differ(now.database, p->server.database));
+}
+
+/* If the agent has a verdict for a generation that is new to this leader, an earlier leader gave it. */
+static void take_generation(struct primary *p, struct binding *b, const struct wire_resource *r)
+{
+    b->server = (struct agent_server_state){
+        .id = r->server,
+        .generation = r->generation,
+        .instance = b->instance,
+        .is_barred = r->standing == STANDING_OTHER || stays_barred(p, b, r->server),
+        .is_unsent = true,
+    };
+    b->up = false;
+    if (r->standing == STANDING_PRIMARY && p->server.run == 0 && b->kind_matches) {
+        p->server = r->server;
+        p->is_inherited = true;
+    }
+}
+
+static void take_resource(struct leader *ld, struct binding *b, const struct wire_resource *r)
+{
+    if (r->up == 0 || r->generation == 0 || r->server.run == 0) {
+        b->server.generation = 0;
+        set_standing(ld, b, STANDING_UNCHECKED);
+        return;
+    }
+    if (r->generation != b->server.generation)
+        take_generation(primary_get(ld, b->served), b, r);
+    b->server.confirmed = (enum standing)r->standing;
+    judge_all(b->served->primary);
+}
+
+void primary_take_pull(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
+{
+    for (size_t i = 0; i < m->n_resources; i++) {
+        struct binding *b = resources_find_binding(a, m->resources[i].name);
+
+        if (b != NULL)
+            take_resource(ld, b, &m->resources[i]);
+    }
+}
+
+static bool is_unconfirmed(const struct binding *b)
+{
+    return b->server.generation != 0 && (b->server.standing != b->server.confirmed || b->server.is_unsent);
+}
+
+bool primary_verdicts_due(const struct known_agent *a)
+{
+    for (const struct binding *b = a->bindings; b != NULL; b = b->next) {
+        if (b->server.generation != 0 && b->server.is_unsent)
+            return true;
+    }
+    return false;
+}
+
+size_t primary_take_verdicts(struct leader *ld, struct known_agent *a)
+{
+    size_t n = 0;
+
+    for (struct binding *b = a->bindings; b != NULL && n < RESOURCE_LIMIT; b = b->next) {
+        if (is_unconfirmed(b))
+            ld->out.standings[n++] = (struct wire_standing){b->server.generation, (uint8_t)b->server.standing};
+        b->server.is_unsent = false;
+    }
+    return n;
+}
+
+const struct binding *primary_find_disagreeing(const struct leader *ld, const struct binding *binding)
+{
+    if (binding->server.generation == 0)
+        return NULL;
+    for (const struct binding *b = binding->served->bindings; b != NULL; b = b->resource_next) {
+        if (is_connected(ld, b) && b->up && !server_id_is_same(b->server.id, binding->server.id))
+            return b;
+    }
+    return NULL;
+}

@@ -1,0 +1,23 @@
+/* primary: which server is a resource's primary, and so which agents get its work (docs/architecture.md, "The
+ * right server").
+ *
+ * An agent reports the server that it reaches, and waits for a verdict (standing.h). Services, and agents older
+ * than 0.4.0, report none, and need no verdict. */
+#ifndef ASSENT_LEADER_PRIMARY_H
+#define ASSENT_LEADER_PRIMARY_H
+
+#include "coordinator/leader/leader_internal.h"
+
+/* Takes the servers in a PULL, after resources_bind_agent(), and sets `up` in the agent's bindings. */
+void primary_take_pull(struct leader *ld, struct known_agent *a, const struct wire_pull *m);
+/* Returns whether the agent has not been sent a new verdict yet. */
+bool primary_verdicts_due(const struct known_agent *a);
+/* Writes the verdicts that the agent has not confirmed to ld->out.standings, and returns their number. */
+size_t primary_take_verdicts(struct leader *ld, struct known_agent *a);
+
+/* Returns another agent that finishes branches on a different server than this one does, or NULL. */
+const struct binding *primary_find_disagreeing(const struct leader *ld, const struct binding *binding);
+
+void primary_tick(struct leader *ld);
+
+#endif
