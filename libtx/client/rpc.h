@@ -85,6 +85,7 @@ struct rpc {
     unsigned unanswered;       /* copies that were sent, minus those that a server turned away without acting */
     unsigned generation;       /* the connection's generation (server_list.h) when the request was sent */
     unsigned first_generation; /* the same for the first attempt */
+    unsigned denials;          /* leaders that have refused to open the session */
     unsigned redirects;        /* redirects followed at once since the last pause */
     unsigned pause_ms;         /* how long to wait for an answer before the next resend */
     unsigned election_ms;      /* how long to pause after the next "no leader" or "busy" */

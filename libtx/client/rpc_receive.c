@@ -62,6 +62,15 @@ static bool rpc_may_ask(struct rpc_server *server, uint64_t now)
     return channel_ready(&server->channel) && !server_was_silent(server, now);
 }
 
+/* Leaves a presumed leader that may belong to another group. The coordinator after it could be its follower,
+ * and would always send the client back. So each of the others gets its turn. */
+static void rpcs_leave_leader(struct rpcs *cs, uint64_t now)
+{
+    struct rpc_server *next = rpcs_turn(cs, now);
+
+    cs->leader = next != cs->leader ? next : rpcs_turn(cs, now);
+}
+
 /* Handles a follower's answer: goes to the leader that it names. If it names none and the presumed leader is
  * not available, the next one to ask is the coordinator after this follower. The one after the presumed leader
  * could be this same follower again. */
@@ -78,7 +87,9 @@ static void rpc_redirect(struct rpc *c, struct rpc_server *from, const struct wi
     if (server == NULL) {
         if (cs->n_coordinators == 1 && channel_get_state(&from->channel).addresses > 1)
             server_seek_leader(cs, from, now);
-        if (cs->leader == from || !rpc_may_ask(cs->leader, now))
+        if (cs->leader == from && c->redirects > 0)
+            rpcs_leave_leader(cs, now);
+        else if (cs->leader == from || !rpc_may_ask(cs->leader, now))
             cs->leader = server_choose_next(cs, from, now);
         rpc_pause(c, now);
         return;
@@ -121,6 +132,21 @@ static void rpc_learn(struct rpcs *cs, struct wire_message *reply)
         rpcs_learn(cs, &reply->heartbeat_ok.nodes);
 }
 
+/* Handles a leader that refuses a further session. It may lead another group, while the client's own runs at
+ * the other addresses. Returns false if the RPC has tried them all. */
+static bool rpc_seek_own_group(struct rpc *c, struct rpc_server *from, uint64_t now)
+{
+    channel_check_name(&from->channel);
+    server_seek_leader(c->rpcs, from, now);
+    rpcs_leave_leader(c->rpcs, now);
+    if (++c->denials >= c->rpcs->n_coordinators)
+        return false;
+    server_note_answer(from, "refuses a session", c->error.msg);
+    c->error = (struct tx_error){0};
+    rpc_pause(c, now);
+    return true;
+}
+
 /* Handles an answer. If the answer ends the RPC, the RPC owns the message afterwards. */
 static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_message *m,
                        const struct wire_message *reply, uint64_t now)
@@ -154,9 +180,9 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
         c->rpcs->leader = from;
         from->leaderless = false;
     }
-    /* It may lead another group, while the client's own group runs at the other addresses. */
-    if (c->want == WIRE_SESSION && c->error.code == TX_EDENIED && c->rpcs->trusted.group != 0)
-        c->rpcs->leader = server_choose_next(c->rpcs, from, now);
+    if (c->want == WIRE_SESSION && c->error.code == TX_EDENIED && c->rpcs->trusted.group != 0 &&
+        rpc_seek_own_group(c, from, now))
+        return;
     c->message = *m;
     c->reply = *reply;
     rpc_learn(c->rpcs, &c->reply);

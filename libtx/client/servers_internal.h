@@ -85,7 +85,7 @@ struct rpcs {
     size_t n_servers, n_coordinators, n_forgotten;
     bool has_unused_agents;          /* rpcs_sweep() may find agents to free */
     struct rpc_server *leader;       /* the coordinator to ask first */
-    struct rpc_server *turn;         /* the coordinator that got the last ROUTE_ANY call */
+    struct rpc_server *turn;         /* the last result of rpcs_turn() */
     const struct security *security; /* NULL: no encryption */
     struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
@@ -155,7 +155,7 @@ bool server_was_silent(const struct rpc_server *server, uint64_t now);
 struct rpc_server *server_after(struct rpcs *cs, const struct rpc_server *server);
 /* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
 struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *server, uint64_t now);
-/* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
+/* Returns each coordinator in turn, except those that were silent recently. */
 struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now);
 /* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now);

@@ -24,7 +24,9 @@ enum {
     COORD_PAUSE_MS = 40,
     COORD_LONG_PAUSE_MS = 500, /* the search's pause after COORD_LONG_MS without a leader */
     COORD_LONG_MS = 3000,
-    COORD_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
+    COORD_AVOID_MS =
+        5000,        /* how long the agent ignores another group's leader; the address may be its own again */
+    COORD_WHY = 192, /* limit of the text that says why one coordinator does not lead */
     COORD_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
     COORD_REQUEST_MASK = 0x7fffffff,
     COORD_REQUEST_WINDOW = 1 << 16, /* far more requests than the agent leaves unanswered */
@@ -359,10 +361,18 @@ static void coord_give_up(struct coordinator_client *p, const char *why)
     conn_redial(conn);
 }
 
+/* Leaves a leader that still answers. It must not win the next search merely by answering first. */
+static void coord_avoid_leader(struct coordinator_client *p, const char *why)
+{
+    p->leader->avoided_until_ms = coord_now(p) + COORD_AVOID_MS;
+    snprintf(p->leader->said, sizeof p->leader->said, "%s", why);
+    coord_give_up(p, why);
+}
+
 static void coord_follow(struct coordinator_client *p, struct coordinator_conn *conn)
 {
     p->leader = conn;
-    p->lost_logged = p->none_logged = false;
+    p->lost_logged = p->none_logged = p->was_refused = false;
     p->heard_ms = p->ready_ms = p->task_ms = coord_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
@@ -376,13 +386,17 @@ static bool coord_leader_is_slow(const struct coordinator_client *p)
 }
 
 /* Handles coordinator `conn`'s claim to lead. The agent ignores the claim while its present leader still
- * answers, because a deposed leader may not have noticed the election yet. */
+ * serves it, because a deposed leader may not have noticed the election yet. */
 static void coord_leads(struct coordinator_client *p, struct coordinator_conn *conn)
 {
-    if (conn == p->leader || (p->leader != NULL && !coord_leader_is_slow(p)))
+    if (conn == p->leader || coord_now(p) < conn->avoided_until_ms)
         return;
-    if (p->leader != NULL)
+    if (p->leader != NULL && p->was_refused)
+        coord_avoid_leader(p, "it refuses the agent, and another coordinator leads");
+    else if (p->leader != NULL && coord_leader_is_slow(p))
         coord_give_up(p, "no answer, and another coordinator leads");
+    else if (p->leader != NULL)
+        return;
     coord_follow(p, conn);
 }
 
@@ -417,6 +431,10 @@ static void coord_error(struct coordinator_client *p, struct coordinator_conn *c
         p->refused_until_ms = coord_now(p) + PULL_RENEW_OLD_MS + COORD_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
             coord_refused(p, error->text);
+        /* A refusal does not name its group, so the agent's own leader may be elsewhere. */
+        p->was_refused = error->code != TX_EPROTO;
+        if (p->was_refused)
+            coord_ask_others(p);
     }
 }
 
@@ -446,6 +464,23 @@ static bool conn_was_too_new(const struct coordinator_conn *conn, uint32_t reque
            ((conn->last_too_new - request) & COORD_REQUEST_MASK) < COORD_REQUEST_WINDOW;
 }
 
+/* Another group's nodes and keys must not replace those of the agent's own. */
+static void coord_take_work(struct coordinator_client *p, const struct wire_work *work)
+{
+    p->trusted.group = p->trusted.group == 0 ? work->group : p->trusted.group;
+    p->is_foreign = work->group != p->trusted.group;
+    p->was_refused = false;
+    if (p->is_foreign) {
+        coord_avoid_leader(p, "it leads another group");
+        coord_begin_search(p);
+    } else {
+        coord_learn(p, &work->nodes);
+    }
+    if (work->n_items > 0)
+        p->task_ms = coord_now(p);
+    p->options.work(p->options.arg, work);
+}
+
 static void coord_message(struct coordinator_conn *conn, const struct channel_message *in)
 {
     struct coordinator_client *p = conn->client;
@@ -467,12 +502,7 @@ static void coord_message(struct coordinator_conn *conn, const struct channel_me
         if (m.error.code != TX_EPROTO || !conn_was_too_new(conn, in->id))
             coord_error(p, conn, &m.error, in->id);
     } else if (m.type == WIRE_WORK && conn == p->leader) {
-        p->trusted.group = p->trusted.group == 0 ? m.work.group : p->trusted.group;
-        p->is_foreign = m.work.group != p->trusted.group;
-        coord_learn(p, &m.work.nodes);
-        if (m.work.n_items > 0)
-            p->task_ms = coord_now(p);
-        p->options.work(p->options.arg, &m.work);
+        coord_take_work(p, &m.work);
     } else if (m.type == WIRE_LOCATED) {
         coord_leads(p, conn);
     }

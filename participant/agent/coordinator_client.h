@@ -6,6 +6,7 @@
  * a leader answers and followers refuse (WIRE_LOCATE). It does so when the leader says that it no longer leads,
  * when the connection to it breaks, and when it doesn't answer that question itself. If the leader is merely
  * silent, the agent leaves it only after another coordinator has answered as leader, or after a longer time.
+ * It leaves the leader of another group at once, and keeps looking for its own.
  *
  * Every WORK names the group's coordinators and their keys, so the agent also learns of those that were added
  * later (server_list.h). All connections are kept ready, so that a failover needs no handshake.
@@ -46,13 +47,14 @@ struct coordinator_conn {
     struct coordinator_client *client;
     struct known_server known;
     struct channel channel;
-    bool has_left;         /* the coordinator has left the group, so the next tick frees this struct */
-    uint64_t heard_ms;     /* when the coordinator's last message arrived */
-    char said[64];         /* why the coordinator does not lead, according to its newest answer */
-    bool names_leader;     /* that answer named another coordinator as the leader */
-    bool refusal_logged;   /* the log already says that the handshake was refused */
-    uv_poll_t *poll;       /* NULL: not connected */
-    uint32_t last_too_new; /* the last request before `known.version` was set */
+    bool has_left;             /* the coordinator has left the group, so the next tick frees this struct */
+    uint64_t heard_ms;         /* when the coordinator's last message arrived */
+    char said[64];             /* why the coordinator does not lead, according to its newest answer */
+    bool names_leader;         /* that answer named another coordinator as the leader */
+    bool refusal_logged;       /* the log already says that the handshake was refused */
+    uv_poll_t *poll;           /* NULL: not connected */
+    uint64_t avoided_until_ms; /* until then the agent ignores its claim to lead */
+    uint32_t last_too_new;     /* the last request before `known.version` was set */
 };
 
 struct coordinator_client {
@@ -75,6 +77,7 @@ struct coordinator_client {
     uint64_t
         refused_until_ms; /* after a refused PULL, coordinator_client_is_served() is false until this time */
     bool is_foreign;      /* the newest WORK came from another group */
+    bool was_refused;     /* the leader has refused the agent, and sent no WORK since */
     struct trusted_keys trusted;
     struct buf out;
     struct wire_scratch *scratch;

@@ -364,6 +364,52 @@ static void test_an_application_returns_to_its_group(void **state)
     tx_client_close(client);
 }
 
+/* Stops node 2, which is a group of its own. Node 1 then follows node 4, the leader of another group. */
+static void stop_group_beside_another(void)
+{
+    world_process_kill(kit.node[2]);
+    world_node_begin(kit.world, kit.node[4], 4);
+    start_empty(1);
+    kit_assert_admin(&kit, FORM(AT(4), AT(1)), DONE, "All listed nodes are members");
+}
+
+static void test_an_application_returns_despite_a_stale_address(void **state)
+{
+    tx_client *client;
+
+    (void)state;
+    world_node_begin(kit.world, kit.node[2], 2);
+    client = kit_client(&kit);
+    stop_group_beside_another();
+    assert_true(world_wait(KIT_SETTLE_MS, is_refused_by_another_group, client));
+    world_process_start_ready(kit.node[2], NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, begins, client));
+    tx_client_close(client);
+}
+
+static bool node_2_has_an_agent(void *arg)
+{
+    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status", "--coordinators", AT(2)), NULL);
+    double n = cJSON_GetNumberValue(cJSON_GetObjectItem(cJSON_GetObjectItem(status, "counters"), "agents"));
+
+    (void)arg;
+    cJSON_Delete(status);
+    return n > 0;
+}
+
+static void test_an_agent_returns_despite_a_stale_address(void **state)
+{
+    struct world_process *agent;
+
+    (void)state;
+    world_node_begin(kit.world, kit.node[2], 2);
+    agent = start_agent();
+    stop_group_beside_another();
+    world_process_await(agent, "and this agent works for", KIT_SETTLE_MS);
+    world_process_start_ready(kit.node[2], NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, node_2_has_an_agent, NULL));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, open_world, close_world)
 
 int main(int argc, char **argv)
@@ -382,6 +428,8 @@ int main(int argc, char **argv)
         TEST(test_an_agent_refuses_a_second_group),
         TEST(test_an_application_refuses_a_second_group),
         TEST(test_an_application_returns_to_its_group),
+        TEST(test_an_application_returns_despite_a_stale_address),
+        TEST(test_an_agent_returns_despite_a_stale_address),
     };
 
     kit_main(argc, argv);
