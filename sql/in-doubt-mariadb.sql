@@ -23,7 +23,7 @@
 -- gone from the process list for a moment: an XA COMMIT that races with the end of this session can answer OK and
 -- commit nothing. Then check with the last query that the receipt is there. Only the receipt proves that the branch is
 -- committed, not the OK. If a branch is in no list but its locks remain, it appears again after a restart of the
--- server.
+-- server. After a restart or a failover, an unrelated session can have the number in an older receipt: ignore it.
 
 SELECT 'Prepared in the whole server' AS '';
 XA RECOVER FORMAT = 'SQL';

@@ -30,9 +30,6 @@
  * it can only allow that session time to end. */
 #define LONG_PAUSE_SQL "DO SLEEP(1)"
 
-/* The server's start time is computed from its uptime, and can be off by this many seconds. */
-enum { UPTIME_SLACK = 1 };
-
 enum maria_commit_prepared_phase {
     PHASE_PARKED,   /* finishes the branch on the connection that prepared it */
     PHASE_DETACHED, /* finishes a branch that belongs to no session */
@@ -52,7 +49,7 @@ struct maria_commit_prepared {
     bool receipt;    /* the branch had a receipt before XA COMMIT or XA ROLLBACK */
     unsigned error;  /* the error code of XA COMMIT or XA ROLLBACK; 0: success */
     uint64_t thread; /* the session that may still hold the branch; 0: none */
-    uint64_t since;  /* the server's start time when session `thread` was opened */
+    uint64_t stamp;  /* MARIADB_STAMP in that session */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
@@ -112,7 +109,7 @@ static void commit_prepared_send_traces(struct maria_commit_prepared *p, enum ma
     struct maria_traces_sql q;
 
     p->phase = phase;
-    rm_mariadb_traces_sql(&q, p->key);
+    rm_mariadb_traces_sql(p->conn, &q, p->key);
     rm_mariadb_send(p->conn, q.sql + skip, MARIA_TRACES - skip, false);
 }
 
@@ -128,7 +125,7 @@ static void commit_prepared_send_kill(struct maria_commit_prepared *p, uint64_t 
 }
 
 /* First asks whether the branch's session still exists, and then whether the branch is prepared. In this order,
- * "no" to both is final. If the server has restarted, the session counts as gone, because a new session may
+ * "no" to both is final. After a restart or a failover, the session counts as gone, because a new session may
  * have the same id. */
 static void commit_prepared_ask_prepared(struct maria_commit_prepared *p)
 {
@@ -136,13 +133,13 @@ static void commit_prepared_ask_prepared(struct maria_commit_prepared *p)
     const char *batch[1 + MARIA_TRACES];
     char sql[160];
 
-    if (p->conn->server_since > p->since + UPTIME_SLACK)
+    if (p->conn->stamp != p->stamp)
         p->thread = 0;
     snprintf(sql, sizeof sql,
              "SELECT ID FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64
              " AND USER = SUBSTRING_INDEX(USER(), '@', 1)",
              p->thread);
-    rm_mariadb_traces_sql(&q, p->key);
+    rm_mariadb_traces_sql(p->conn, &q, p->key);
     batch[0] = sql;
     memcpy(batch + 1, q.sql, sizeof q.sql);
     rm_mariadb_send(p->conn, batch, 1 + MARIA_TRACES, false);
@@ -433,6 +430,6 @@ void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *reque
 
     p->is_staged = request->backend != NULL;
     if (request->rm_branch != NULL)
-        p->thread = rm_mariadb_branch_thread(request->rm_branch, &p->since);
+        p->thread = rm_mariadb_branch_thread(request->rm_branch, &p->stamp);
     rm_pool_submit(&maria_rm_of(rm)->pool, &p->job.base);
 }

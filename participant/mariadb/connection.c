@@ -413,7 +413,7 @@ bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_j
 
 struct maria_cancel {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    uint64_t thread;
+    uint64_t thread, stamp;
 };
 
 static void maria_cancel_start(struct maria_job *job, struct maria_conn *c)
@@ -422,6 +422,11 @@ static void maria_cancel_start(struct maria_job *job, struct maria_conn *c)
     char sql[48];
     const char *const batch[] = {sql};
 
+    if (c->stamp != k->stamp) { /* after a restart or a failover, the number is another session's */
+        rm_mariadb_conn_release(c, true);
+        free(job);
+        return;
+    }
     snprintf(sql, sizeof sql, "KILL QUERY %" PRIu64, k->thread);
     job->base.deadline_ms = rm_pool_now(&c->rm->pool) + RM_ABANDON_TIMEOUT_MS;
     rm_mariadb_send(c, batch, 1, false);
@@ -450,6 +455,7 @@ void rm_mariadb_conn_cancel(struct maria_conn *c)
     if (k == NULL)
         return;
     k->thread = c->thread;
+    k->stamp = c->stamp;
     k->job.start = maria_cancel_start;
     k->job.replied = maria_cancel_replied;
     k->job.base.dropped = maria_cancel_dropped;

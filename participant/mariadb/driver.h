@@ -55,7 +55,7 @@ enum {
     MARIA_PRUNE_BATCH = 500,
     MARIA_COUNTERS = 5, /* number of rows of MARIA_COUNTERS_SQL */
     MARIA_TRACES = 5,   /* number of statements in rm_mariadb_traces_sql() */
-    MARIA_TRACES_SQL_SIZE = 512,
+    MARIA_TRACES_SQL_SIZE = 768,
     MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
 };
 
@@ -286,7 +286,7 @@ struct maria_traces_sql {
 /* Builds the statements that fill a struct maria_traces. Their order guarantees that a branch that is not
  * listed and has no receipt does not exist. The caller may skip the first one, XA RECOVER, which is slow if
  * many branches are prepared; then `listed` is unknown. `key` is the receipt's key from xa_xid_key(). */
-void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key);
+void rm_mariadb_traces_sql(const struct maria_conn *c, struct maria_traces_sql *q, const char *key);
 /* Reads the results of the statements from rm_mariadb_traces_sql(); `last` is the index of the final one.
  * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
 bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
@@ -331,8 +331,8 @@ void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done,
 void rm_mariadb_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg);
 void rm_mariadb_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg);
 void rm_mariadb_branch_end(struct rm_branch *branch);
-/* Returns the id of the branch's session, or 0 if it never had one. Also stores the server's start time. */
-uint64_t rm_mariadb_branch_thread(const struct rm_branch *branch, uint64_t *server_since);
+/* Returns the id of the branch's session, or 0 if it never had one. Also stores its MARIADB_STAMP. */
+uint64_t rm_mariadb_branch_thread(const struct rm_branch *branch, uint64_t *stamp);
 
 void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done,
                               void *arg);

@@ -39,7 +39,7 @@ struct maria_branch {
     struct rm_branch_common common;
     /* The session's id and the server's start time. They are kept after the connection is gone, so that
      * find_prepared() can ask whether the session still exists. */
-    uint64_t thread, since;
+    uint64_t thread, stamp;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
     struct maria_result result;   /* the result of the application's most recent statement */
@@ -538,7 +538,7 @@ static void maria_branch_executed(struct maria_branch *b, const struct maria_rep
     unsigned n_own = b->thread != 0 ? 0 : b->conn->is_before_stale ? 2 : 1;
 
     b->thread = b->conn->thread;
-    b->since = b->conn->server_since;
+    b->stamp = b->conn->stamp;
     if (reply->n <= n_own) {
         maria_branch_not_begun(b, last);
         return;
@@ -736,10 +736,10 @@ void rm_mariadb_branch_end(struct rm_branch *branch)
     free(b);
 }
 
-uint64_t rm_mariadb_branch_thread(const struct rm_branch *branch, uint64_t *server_since)
+uint64_t rm_mariadb_branch_thread(const struct rm_branch *branch, uint64_t *stamp)
 {
     const struct maria_branch *b = (const struct maria_branch *)branch;
 
-    *server_since = b->since;
+    *stamp = b->stamp;
     return b->thread;
 }

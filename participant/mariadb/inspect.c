@@ -44,22 +44,26 @@ static void branch_dropped(struct rm_job *job, int code, const char *text)
     inspect_end(i, text);
 }
 
+/* A column for a query of the receipt. If its session's number is in use, MariaDB's traces have read InnoDB's
+ * tables, which then stay stale for 100 ms. */
+#define INSPECT_AWAIT_REFRESH ", SLEEP(IF(thread IN (SELECT ID FROM information_schema.PROCESSLIST), 0.11, 0))"
+
 static void branch_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
     const char *sql[MARIA_TRACES + 2];
-    char key[XA_KEY_SQL_SIZE], since[256];
+    char key[XA_KEY_SQL_SIZE], since[384];
     struct maria_traces_sql q;
 
     i->conn = c;
     rm_mariadb_key(i->gid, key);
-    rm_mariadb_traces_sql(&q, key);
+    rm_mariadb_traces_sql(c, &q, key);
     memcpy(sql, q.sql, sizeof q.sql);
-    snprintf(
-        since, sizeof since,
-        "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zone, '+00:00'), '%%Y-%%m-%%dT%%T.%%fZ') FROM assent.receipt"
-        " WHERE gid = %s",
-        key);
+    snprintf(since, sizeof since,
+             "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zone, '+00:00'), '%%Y-%%m-%%dT%%T.%%fZ')%s FROM "
+             "assent.receipt"
+             " WHERE gid = %s",
+             c->rm->dialect->shared->detaches ? "" : INSPECT_AWAIT_REFRESH, key);
     sql[MARIA_TRACES] = sql[1]; /* repeats the statement that selects READ UNCOMMITTED */
     sql[MARIA_TRACES + 1] = since;
     rm_mariadb_send(c, sql, MARIA_TRACES + 2, false);

@@ -20,12 +20,24 @@ enum { TRACES_UPTIME_SLACK = 2 };
 
 enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED };
 
-void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key)
+/* SQL for MariaDB: whether the session with the number in receipt r certainly did not write it. After a restart
+ * or a failover another session can have that number. The writer has a transaction that began no later than
+ * the receipt. INNODB_TRX is a cache, so it counts only if it has a later transaction, such as this query's. It
+ * shows whole seconds in the system's time zone. */
+#define TRACES_IS_OTHER_SESSION                                                                           \
+    "(SELECT MAX(trx_started) > r.at AND NOT MAX(trx_mysql_thread_id = r.thread AND trx_started <= r.at)" \
+    " FROM information_schema.INNODB_TRX)"
+
+void rm_mariadb_traces_sql(const struct maria_conn *c, struct maria_traces_sql *q, const char *key)
 {
+    bool detaches = c->rm->dialect->shared->detaches;
+
+    /* Reading INNODB_TRX delays its refresh, so the query does that only if the number is in use. */
     snprintf(q->receipt, sizeof q->receipt,
-             "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USER FROM assent.receipt r"
+             "%sSELECT r.thread, UNIX_TIMESTAMP(r.at), %s FROM assent.receipt r"
              " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = r.thread WHERE r.gid = %s",
-             key);
+             detaches ? "" : "SET STATEMENT time_zone = 'SYSTEM' FOR ",
+             detaches ? "p.USER" : "IF(p.ID IS NULL OR " TRACES_IS_OTHER_SESSION ", NULL, p.USER)", key);
     snprintf(q->committed, sizeof q->committed, "SELECT 1 FROM assent.receipt WHERE gid = %s", key);
     q->sql[AT_RECOVER] = "XA RECOVER";
     q->sql[AT_UNCOMMITTED] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
@@ -34,8 +46,8 @@ void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key)
     q->sql[AT_COMMITTED] = q->committed;
 }
 
-/* Reads which session wrote the receipt, and whether it is still connected. A receipt from before the server's
- * restart has no live session, even if its thread id is in use again. */
+/* Reads which session wrote the receipt, and whether it is still connected. A receipt from well before the
+ * server's start has no live session, whatever the query says. */
 static void traces_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
                            struct maria_traces *v)
 {
@@ -170,7 +182,7 @@ static void maria_status_ask(struct maria_status *s)
     const char *batch[MARIA_TRACES];
 
     s->committing = false;
-    rm_mariadb_traces_sql(&q, s->key);
+    rm_mariadb_traces_sql(s->conn, &q, s->key);
     memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
     batch[MARIA_TRACES - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
     rm_mariadb_send(s->conn, batch, MARIA_TRACES, false);
@@ -337,7 +349,7 @@ void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done,
  * committed. A deleted receipt leads to a hazard, never to a wrong answer.
  *
  * Only committed receipts are deleted, each by its key. So the locks of branches in doubt hold
- * nothing up. */
+ * nothing up. A full batch queues the next one at once, so that deleting keeps up with a busy server. */
 
 struct maria_prune {
     struct maria_job job; /* must be first, because it is cast to this struct */
@@ -356,6 +368,8 @@ static void prune_end(struct maria_prune *p)
      */
     if (p->conn != NULL)
         rm_mariadb_conn_release(p->conn, !p->deleting);
+    if (p->more)
+        rm_mariadb_prune(&rm->pool);
     free(p);
 }
 

@@ -182,11 +182,50 @@ static void test_number_of_a_lost_session(void **state)
     turn_until(&seen.reported);
     if (!seen.up)
         turn_until(&seen.up);
-    my = session_numbered("app", number);
+    my = session_numbered("assent_agent", number);
     assert_int_equal(look_for_work(gid, w), RM_NOT_FOUND);
     assert_int_equal(mysql_ping(my), 0);
     mysql_close(my);
     ops->end(w);
+}
+
+/* Leaves a prepared branch whose receipt has the number of `other`, as a quick restart or a failover can. */
+static void prepare_under_number_of(MYSQL *other, char gid[GID_SIZE], int account)
+{
+    MYSQL *my = session_new("root");
+    char sql[64];
+
+    snprintf(sql, sizeof sql, "SET pseudo_thread_id = %lu", mysql_thread_id(other));
+    session_exec(my, sql);
+    session_prepare(my, gid, account, true);
+    mysql_close(my);
+}
+
+static void test_number_in_a_receipt_is_reused(void **state)
+{
+    MYSQL *others[] = {session_new("app"), session_new("assent_agent"), session_new("app")};
+    MYSQL *holder = session_new("app");
+    char gids[3][GID_SIZE], held[GID_SIZE];
+
+    (void)state;
+    session_prepare(holder, held, 4, true);
+    for (int i = 0; i < 3; i++)
+        prepare_under_number_of(others[i], gids[i], i + 1);
+    world_sleep_ms(1100); /* the server shows a transaction's start in whole seconds */
+    session_exec(others[2], "START TRANSACTION WITH CONSISTENT SNAPSHOT");
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(finish_in_the_end(gids[i], true), RM_DONE);
+        assert_int_equal(balance(i + 1), 101);
+        assert_int_equal(mysql_ping(others[i]), 0);
+        mysql_close(others[i]);
+    }
+    if (!world_dialect()->detaches) {
+        assert_int_equal(finish(held, false), RM_UNKNOWN);
+        assert_non_null(strstr(seen.text, "is still connected"));
+    }
+    mysql_close(holder);
+    assert_int_equal(finish_in_the_end(held, false), RM_DONE);
+    world_accounts(bank, 10, 100);
 }
 
 /* If the reason changes while the resource stays down, the new reason is reported. */
@@ -378,7 +417,7 @@ static bool shows_who_waits(void *arg)
     world_sleep_ms(150); /* InnoDB refreshes its lock tables only after 100 ms without a read */
     free(b->json);
     b->json = inspect(b->gid);
-    return strstr(b->json, "balance = 77") != NULL;
+    return strstr(b->json, "balance = 77") != NULL && strstr(b->json, "stale") == NULL;
 }
 
 static void test_inspect(void **state)
@@ -398,6 +437,7 @@ static void test_inspect(void **state)
     assert_non_null(strstr(b.json, "prepared_at"));
     assert_non_null(strstr(b.json, "accounts"));
     mysql_close(my);
+    assert_true(world_wait(KIT_SETTLE_MS, shows_who_waits, &b));
     assert_int_equal(finish_in_the_end(gid, false), RM_DONE);
     free(b.json);
     b.json = inspect(gid);
@@ -514,6 +554,23 @@ static void test_old_receipts_go(void **state)
     world_accounts(bank, 10, 100);
 }
 
+/* With one batch for each tick, a busy server would write receipts faster than the agent deletes them. */
+static void test_one_tick_deletes_all_old_receipts(void **state)
+{
+    struct rm_pool *pool;
+
+    (void)state;
+    close_rm();
+    world_accounts(bank, 3 * MARIA_PRUNE_BATCH, 100);
+    world_sql(bank, "INSERT INTO assent.receipt SELECT id, 1, NOW() - INTERVAL 9 DAY FROM accounts");
+    world_accounts(bank, 10, 100);
+    open_rm("");
+    pool = &maria_rm_of(rm)->pool;
+    uv_timer_stop(&pool->tick);
+    pool->ops->tick(pool);
+    assert_true(world_wait(KIT_SETTLE_MS, old_receipts_are_gone, NULL));
+}
+
 /* the pool */
 
 /* Prepared branches hold every connection that is available for statements. They can still be finished. */
@@ -599,6 +656,7 @@ int main(int argc, char **argv)
         TEST(test_crash_of_the_server),
         TEST(test_work_is_lost_with_the_server),
         TEST(test_number_of_a_lost_session),
+        TEST(test_number_in_a_receipt_is_reused),
         TEST(test_another_reason),
         TEST(test_list),
         TEST(test_committed_branches),
@@ -608,6 +666,7 @@ int main(int argc, char **argv)
         TEST(test_one_phase_left_prepared),
         TEST(test_another_server_cannot_deny_a_commit),
         TEST(test_old_receipts_go),
+        TEST(test_one_tick_deletes_all_old_receipts),
         TEST(test_unfit_servers),
         TEST(test_settings),
         /* In MariaDB a prepared branch belongs to its session. */

@@ -277,12 +277,10 @@ static void test_old_receipts_are_deleted_in_batches(void **state)
     for (int i = 0; i < MARIA_PRUNE_BATCH; i++)
         end = stpcpy(end, "(AB|1)");
     kit_begin(&k, &kit_mariadb, 4, NULL);
-    kit_script(&k, "=0", full, "=1", "=0", "=1");
-    kit_pass(&k, 250);
+    kit_script(&k, "=0", full, "=1", "=0", "=1", "=0", "(AB|monday)(CD|friday)", "=1", "=0", "=2");
+    kit_pass(&k, 250); /* after a full batch the next one follows at once */
     kit_assert_has(k.sql, "INTERVAL 604800 SECOND");
     kit_assert_has(k.sql, "LIMIT 500");
-    kit_script(&k, "=0", "(AB|monday)(CD|friday)", "=1", "=0", "=2");
-    kit_pass(&k, 250); /* after a full batch the next one follows soon */
     kit_assert_has(k.sql, "VALUES ('', 0, 'friday')");
     kit_assert_has(k.log, "REPEATABLE READ\n<delete receipts>\n");
     kit_assert_has(k.sql, "X'AB'");

@@ -244,6 +244,9 @@ static void test_errors_that_end_the_session(void **state)
     }
 }
 
+/* The server has restarted within the same second, so only its stamp differs. */
+#define RESTARTED_FACTS "agent|1000000|1|1|1|1|NULL|77"
+
 /* After the server restarts, the id of the work's session may belong to another session. */
 static void test_only_its_own_session_is_looked_for(void **state)
 {
@@ -257,7 +260,7 @@ static void test_only_its_own_session_is_looked_for(void **state)
         assert_non_null(work);
         step(EXEC("UPDATE t"));
         kit_settle(&k);
-        kit_mariadb_facts = restarted ? "agent|1000002|1|1|1|1|NULL" : "agent|1000001|1|1|1|1|NULL";
+        kit_mariadb_facts = restarted ? RESTARTED_FACTS : usual;
         step(HANG_UP);
         step(LOOK_UP);
         kit_settle(&k);
@@ -268,10 +271,32 @@ static void test_only_its_own_session_is_looked_for(void **state)
     }
 }
 
+static void test_only_its_own_statement_is_cancelled(void **state)
+{
+    const char *usual = kit_mariadb_facts;
+
+    (void)state;
+    for (int restarted = 0; restarted <= 1; restarted++) {
+        kit_begin(&k, &kit_mariadb, 4, NULL);
+        kit_script(&k, "=0", "silent", "=0");
+        work = kit_work(&k);
+        step(EXEC("UPDATE t"));
+        kit_settle(&k);
+        kit_mariadb_facts = restarted ? RESTARTED_FACTS : usual;
+        step(ABANDON);
+        kit_settle(&k);
+        kit_mariadb_facts = usual;
+        assert_int_equal(strstr(k.sql, "KILL QUERY") == NULL, restarted);
+        kit_end(&k);
+        kit_ops->end(work);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_only_its_own_statement_is_cancelled),
         cmocka_unit_test(test_errors_that_end_the_session),
         cmocka_unit_test(test_only_its_own_session_is_looked_for),
     };

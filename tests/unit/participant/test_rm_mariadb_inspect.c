@@ -95,7 +95,7 @@ static const struct situation situations[] = {
      "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
      "<receipts>\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
-     "<receipts>\n"
+     "<receipt and its session>\n"
      "START TRANSACTION WITH CONSISTENT SNAPSHOT\n"
      "<InnoDB's transactions>\n"
      "COMMIT AND NO CHAIN NO RELEASE\n"
@@ -112,7 +112,7 @@ static const struct situation situations[] = {
      "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
      "<receipts>\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
-     "<receipts>\n"
+     "<receipt and its session>\n"
      "{\"prepared\":false,\"committed\":true,\"connected\":false,\"locks\":[],\"blocked\":[]}\n"},
     {INSPECT,
      {"!1142"},
