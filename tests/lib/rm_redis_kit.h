@@ -245,6 +245,40 @@ static inline void expect_reply(struct world_server *s, const char *command, con
     free(text);
 }
 
+static inline void on_large_vote(void *arg, const struct rm_answer *a)
+{
+    assert_int_equal(a->outcome, RM_DONE);
+    ++*(unsigned *)arg;
+}
+
+/* Prepares large and small branches at the same moment, with more bytes than a socket holds. */
+static inline void check_large_branches(struct world_server *s)
+{
+    enum { BRANCHES = 9 };
+    static char job[2000000];
+    struct rm_branch *b[BRANCHES];
+    const char *values[BRANCHES];
+    unsigned n_votes = 0;
+
+    for (size_t i = 0; i + 1 < sizeof job; i++)
+        job[i] = (char)('a' + i % 23);
+    for (unsigned i = 0; i < BRANCHES; i++) {
+        values[i] = i % 4 < 2 ? job + i : job + sizeof job - i;
+        b[i] = ops->begin(jobs.rm, gid(i + 1), NULL, NULL);
+        assert_int_equal(
+            exec_statement(b[i], &(struct rm_statement){"SET", 2, WORLD_ARGS("job", values[i]), false, NULL}),
+            TX_OK);
+    }
+    for (unsigned i = 0; i < BRANCHES; i++)
+        ops->prepare(b[i], NULL, on_large_vote, &n_votes);
+    RUN_UNTIL(n_votes == BRANCHES);
+    for (unsigned i = 0; i < BRANCHES; i++) {
+        ops->end(b[i]);
+        assert_int_equal(commit(&jobs, gid(i + 1)), RM_DONE);
+        expect_reply(s, "GET job", values[i]);
+    }
+}
+
 static inline int open_world(void **state)
 {
     (void)state;

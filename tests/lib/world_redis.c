@@ -271,3 +271,85 @@ struct world_server *world_redis_replica(struct world *w, const char *name, stru
         world_fail(w, "%s does not replicate %s", name, primary->name);
     return s;
 }
+
+/* Sentinels */
+
+/* A Sentinel replaces its configuration file, so that is in its own directory. */
+static void define_sentinel(struct world_server *s, const struct world_server_options *o)
+{
+    char program[WORLD_PATH_SIZE], path[2 * WORLD_PATH_SIZE];
+
+    (void)o;
+    find_program(s->world, program);
+    snprintf(path, sizeof path, "%s/sentinel.conf", s->data);
+    s->process = world_process_new(s->world, s->name, WORLD_ARGS(program, path, "--sentinel"));
+    s->process->as_server_user = true;
+}
+
+static bool sentinel_accepts(const struct world_server *s)
+{
+    redisContext *c = world_redis_connect(s->port);
+    bool yes = c != NULL;
+
+    redisFree(c);
+    return yes;
+}
+
+static long long sentinel_prepared(struct world_server *s)
+{
+    (void)s;
+    return 0;
+}
+
+struct world_server *world_sentinel_new(struct world *w, const char *name, const char *host, unsigned port,
+                                        const char *const *settings)
+{
+    static const struct world_engine engine = {.kind = "redis",
+                                               .stop_signal = SIGTERM,
+                                               .define_process = define_sentinel,
+                                               .accepts = sentinel_accepts,
+                                               .kill = kill_server,
+                                               .end = kill_server,
+                                               .prepared = sentinel_prepared};
+    struct world_server *s = world_server_define(w, name, &engine, NULL);
+    char path[WORLD_PATH_SIZE];
+
+    world_redis_configure(
+        s,
+        "dir \"%s\"\nbind 127.0.0.1\nport %u\n"
+        "user " TEST_USER " on >" TEST_PASSWORD " &* +@all\n"
+        "sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\nsentinel monitor queue %s %u 1\n"
+        "sentinel auth-user queue " TEST_USER "\nsentinel auth-pass queue " TEST_PASSWORD,
+        s->data, s->port, host, port);
+    for (; settings != NULL && *settings != NULL; settings++)
+        world_redis_configure(s, "%s", *settings);
+    world_server_directory(w, s->data);
+    world_server_give(w, configuration(s, path));
+    if (rename(path, s->process->argv[1]) != 0)
+        world_fail(w, "%s: %s", path, strerror(errno));
+    world_server_start(s);
+    return s;
+}
+
+bool world_sentinel_fail_over(struct world_server *s)
+{
+    redisReply *r = world_redis_reply(s, "SENTINEL FAILOVER queue");
+    bool has_begun = r->type != REDIS_REPLY_ERROR;
+
+    freeReplyObject(r);
+    return has_begun;
+}
+
+void world_redis_signal(struct world_server *s, int signal)
+{
+    world_process_signal(s->process, signal);
+}
+
+bool world_redis_says(struct world_server *s, const char *command, const char *part)
+{
+    char *text = world_redis_text(s, command);
+    bool yes = strstr(text, part) != NULL;
+
+    free(text);
+    return yes;
+}

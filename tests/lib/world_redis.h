@@ -16,6 +16,7 @@
 struct world_server *world_redis_new(struct world *w, const char *name, const char *const *settings);
 /* Makes a replica, and waits until it has the primary's data. A restart makes it a primary. */
 struct world_server *world_redis_replica(struct world *w, const char *name, struct world_server *primary);
+void world_redis_signal(struct world_server *s, int signal);
 /* Adds a line to the configuration file, for the next start. */
 void world_redis_configure(struct world_server *s, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -39,5 +40,13 @@ void world_redis_do(struct world_server *s, const char *format, ...);
 /* Returns the reply as text: "" for nil, and an array's elements separated by spaces. The caller frees it. */
 char *world_redis_text(struct world_server *s, const char *format, ...);
 long long world_redis_number(struct world_server *s, const char *format, ...);
+/* Whether the reply's text contains `part`. */
+bool world_redis_says(struct world_server *s, const char *command, const char *part);
+
+/* Starts a Sentinel that monitors this primary as "queue", with a quorum of 1. `settings` may be NULL. */
+struct world_server *world_sentinel_new(struct world *w, const char *name, const char *host, unsigned port,
+                                        const char *const *settings);
+/* Begins a planned failover. Returns false while the Sentinel knows no suitable replica. */
+bool world_sentinel_fail_over(struct world_server *s);
 
 #endif

@@ -417,9 +417,16 @@ static void test_an_unknown_format_is_left_alone(void **state)
     expect_reply(server, "EXISTS n", "0");
 }
 
+static void test_concurrent_large_branches_arrive_whole(void **state)
+{
+    (void)state;
+    check_large_branches(server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_concurrent_large_branches_arrive_whole),
         TEST(test_commands_take_effect_once_and_only_at_the_commit),
         TEST(test_every_listed_command_works),
         TEST(test_values_arrive_unchanged),

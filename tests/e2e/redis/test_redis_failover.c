@@ -1,5 +1,5 @@
 /* test_redis_failover: a replica that lacks a branch, or its commit, takes the primary's place. The operator
- * must learn of it. Each test has its own world. */
+ * must learn of it. A planned failover with Sentinel must lose nothing. Each test has its own world. */
 #include <stdio.h>
 
 #include "tests/lib/kit.h"
@@ -91,12 +91,112 @@ static void test_a_branch_whose_commit_is_lost_waits_for_the_operator(void **sta
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 1);
 }
 
+static void test_doctor_advises_min_replicas_to_write(void **state)
+{
+    (void)state;
+    world_redis_replica(kit.world, "replica", kit.redis);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "CONFIG SET min-replicas-to-write 1");
+    world_redis_do(kit.redis, "CONFIG SET min-replicas-to-write 1");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "refuses writes without enough replicas");
+    world_redis_do(kit.redis, "CONFIG SET min-replicas-to-write 2");
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "Start a replica, or lower min-replicas-to-write");
+}
+
+/* Sentinel */
+
+/* Adds the resource "queue" for the kit's server, with three Sentinels. Returns the last of them. */
+static struct world_server *add_sentinels(void)
+{
+    static const char *const names[] = {"sentinel_1", "sentinel_2", "sentinel_3"};
+    struct world_server *s[3];
+    char settings[WORLD_LINE_SIZE];
+
+    for (size_t i = 0; i < 3; i++)
+        s[i] = world_sentinel_new(kit.world, names[i], "127.0.0.1", world_server_port(kit.redis), NULL);
+    snprintf(settings, sizeof settings, "sentinels=127.0.0.1:%u,127.0.0.1:%u,127.0.0.1:%u master_name=queue",
+             world_server_port(s[0]), world_server_port(s[1]), world_server_port(s[2]));
+    world_process_stop(kit.redis_agent);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "queue", "redis", settings), 0, "added");
+    kit.redis_agent = world_agent_new(kit.world, "agent_queue", NULL, 0, WORLD_ARGS("--serve", "queue"));
+    world_process_start_ready(kit.redis_agent, NULL);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "queue"), 0, "3 of 3 name the primary");
+    world_process_await(kit.redis_agent, "event=replica_joined", KIT_SETTLE_MS);
+    return s[2];
+}
+
+/* Returns whether a row and its job have committed. Otherwise both are rolled back. */
+static bool commit_job(tx_client *client)
+{
+    txn *t = kit_begin(client);
+    struct tx_error e;
+    int rc = TX_EROLLBACK;
+
+    if (txn_exec(t, "bank_a", "INSERT INTO receipts VALUES ($1)", 1, WORLD_ARGS(txn_id(t)), NULL, &e) ==
+            TX_OK &&
+        txn_exec(t, "queue", "RPUSH", 2, WORLD_ARGS("mail", txn_id(t)), NULL, &e) == TX_OK)
+        rc = txn_commit(t, TXN_COMPLETED, &e);
+    txn_free(t);
+    if (rc == TX_EROLLBACK)
+        world_sleep_ms(20);
+    else if (rc != TX_OK && rc != TX_ETIMEOUT)
+        fail_msg("%s", e.msg);
+    return rc != TX_EROLLBACK;
+}
+
+static bool has_nothing_prepared(void *server)
+{
+    return world_prepared_count(server) == 0;
+}
+
+static void test_a_planned_failover_loses_no_job(void **state)
+{
+    struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis),
+                        *sentinel = add_sentinels();
+    uint64_t end_ms = world_now_ms() + 4 * (uint64_t)KIT_SETTLE_MS;
+    tx_client *client = kit_client(&kit);
+    bool has_begun = false, is_promoted = false;
+    unsigned before = 0, after = 0;
+
+    (void)state;
+    while (after < KIT_LOAD_PROGRESS) {
+        assert_true(world_now_ms() < end_ms);
+        *(is_promoted ? &after : &before) += commit_job(client);
+        has_begun = has_begun || (before >= KIT_LOAD_PROGRESS && world_sentinel_fail_over(sentinel));
+        is_promoted = world_server_logged(replica, "MODE enabled");
+    }
+    tx_client_close(client);
+    assert_true(world_wait(KIT_SETTLE_MS, has_nothing_prepared, replica));
+    assert_int_equal(world_redis_number(replica, "LLEN mail"), before + after);
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"), before + after);
+    assert_true(world_process_logged(kit.redis_agent, "epoch=1"));
+}
+
+/* The replica is cut off, so the agent gives it up. The Sentinel promotes it all the same. */
+static void test_a_failover_to_an_abandoned_replica_is_noticed(void **state)
+{
+    struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis),
+                        *sentinel = add_sentinels();
+    uint64_t end_ms = world_now_ms() + 4 * (uint64_t)KIT_SETTLE_MS;
+    tx_client *client = kit_client(&kit);
+
+    (void)state;
+    world_redis_do(replica, "CONFIG SET masterauth wrong");
+    world_redis_do(kit.redis, "CLIENT KILL TYPE replica");
+    while (!commit_job(client) || !world_sentinel_fail_over(sentinel))
+        assert_true(world_now_ms() < end_ms);
+    tx_client_close(client);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_lost_branch_is_a_hazard, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_branch_whose_commit_is_lost_waits_for_the_operator, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_doctor_advises_min_replicas_to_write, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_planned_failover_loses_no_job, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_failover_to_an_abandoned_replica_is_noticed, set_up, tear_down),
     };
 
     kit_main(argc, argv);

@@ -174,6 +174,34 @@ static void test_printed_commands_work_and_quote_names(void **state)
     assert_shell("txadmin setup --timeout 50s --directory node", 0, "the user may run every command");
 }
 
+static bool has_begun_failover(void *sentinel)
+{
+    return world_sentinel_fail_over(sentinel);
+}
+
+static void test_with_sentinels_the_replica_gets_the_user_too(void **state)
+{
+    struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis);
+    struct world_server *sentinel = world_sentinel_new(
+        kit.world, "sentinel", "127.0.0.1", world_server_port(kit.redis), WORLD_ARGS("requirepass 'a \"b'"));
+
+    (void)state;
+    world_redis_do(replica, "CONFIG SET requirepass sesame");
+    export_number("S", "db=2 sentinels=127.0.0.1:", world_server_port(sentinel));
+    export_number("HEIR", "the primary 127.0.0.1 port ", world_server_port(replica));
+    assert_shell("(umask 077; echo 'a \"b' >watch); until grep -q +slave sentinel.log; do sleep 0.1; done", 0,
+                 "");
+    assert_shell("add \"sentinels=127.0.0.1:$CLOSED master_name=queue\"", 1, "no Sentinel answers");
+    assert_shell("add \"$S master_name=queue\"", 1, "a Sentinel answers \"NOAUTH");
+    assert_shell("add \"$S master_name=other sentinel_password_file=watch\"", 1, "No such");
+    assert_shell("add \"$S,127.0.0.1:$CLOSED master_name=queue sentinel_password_file=watch\"", 0,
+                 "1 of 2 name the primary");
+    assert_shell("grep jobs node/txagentd.conf", 0, "sentinel_password_file=/");
+    assert_true(world_wait(KIT_SETTLE_MS, has_begun_failover, sentinel));
+    assert_shell("until admin resource test jobs >out && grep \"$HEIR\" out; do sleep 0.2; done; cat out", 0,
+                 "done with an empty branch");
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +213,7 @@ int main(int argc, char **argv)
         /* These come last, because a resource with commits must keep its server. */
         cmocka_unit_test(test_the_user_has_just_enough_rights),
         cmocka_unit_test(test_an_application_commits),
+        cmocka_unit_test(test_with_sentinels_the_replica_gets_the_user_too),
     };
 
     kit_main(argc, argv);
