@@ -7,7 +7,7 @@
 #include "tests/lib/tcp_proxy.h"
 
 /* The rules that the manual gives */
-#define ACL_RULES "~* &* +@read +@write -@dangerous +eval +publish +time +select +info +config|get"
+#define ACL_RULES "~* &* +@read +@write -@dangerous +eval +publish +time +select +wait +info +config|get"
 
 static void test_wrong_settings_get_a_remedy_without_the_password(void **state)
 {
