@@ -17,7 +17,9 @@ import (
 
 func runGo(t *testing.T, args ...string) string {
 	t.Helper()
-	output, err := exec.Command("go", args...).CombinedOutput()
+	command := exec.Command("go", args...)
+	command.Dir = os.Getenv("GO_MODULE")
+	output, err := command.CombinedOutput()
 	if err != nil {
 		t.Fatalf("go %v: %v\n%s", args, err, output)
 	}
@@ -26,7 +28,7 @@ func runGo(t *testing.T, args ...string) string {
 
 func TestExample(t *testing.T) {
 	a, m := openBank(t, "pq", "bank_a"), openBank(t, "mysql", "bank_m")
-	equal(t, runGo(t, "run", "-race", "example", os.Getenv("STAGE_BANK_A")+" sslmode=disable",
+	equal(t, runGo(t, "run", "-race", os.Getenv("ASSENT_ROOT")+"/examples/go/main.go", os.Getenv("STAGE_BANK_A")+" sslmode=disable",
 		"app@tcp(127.0.0.1:"+os.Getenv("STAGE_BANK_M_PORT")+")/bank"), "committed: moved 10\n")
 	scene{T: t, bank: a, other: m}.expectTransfers(1)
 }
