@@ -13,7 +13,8 @@ TREES = {path: ast.parse(path.read_text()) for path in PACKAGE.rglob("*.py")}
 PRIVATE = re.compile(r"_(?!_\w+__$)\w+")
 DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_asdict"}  # in Python's manual
 # Django's public decorator non_atomic_requests() leaves this mark on a view, and nothing public reads it.
-EXCEPTIONS = {("_requests.py", "_non_atomic_requests")}
+# If SQLAlchemy drops its flag, that costs only speed.
+EXCEPTIONS = {("_requests.py", "_non_atomic_requests"), ("_watch.py", "_has_events")}
 MEMORY = {"from_address", "memmove", "pythonapi", "py_object"}  # ctypes' ways into an object
 
 

@@ -83,7 +83,7 @@ def test_rq(site, r):
         with pytest.raises(assent.UsageError, match="depends_on"):
             queue.enqueue(send_mail, "dependent", depends_on=first, pipeline=pipe)
         add("default", 1)
-        assert list_keys(r) == [b"rq:scheduled:default"]  # enqueue_in() writes that past the pipeline
+        assert list_keys(r) in ([], [b"rq:scheduled:default"])  # An older enqueue_in() bypasses the pipeline.
     run_rq_worker("--with-scheduler")
     assert sent(r) == [f"{label} 1001" for label in "enqueue_in first many many options scheduled".split()]
     assert first.get_status() == "finished"
@@ -94,15 +94,19 @@ def test_rq(site, r):
 def test_django_rq(site, r):
     import django_rq
 
+    if hasattr(django_rq.queues, "VALID_COMMIT_MODES"):  # version 4
+        at_once, later = {"commit_mode": "auto"}, {"commit_mode": "request_finished"}
+    else:
+        at_once, later = {}, {"autocommit": False}
     for label in "rolled back", "kept":
         with contextlib.suppress(LookupError), atomic("default") as t:
             add("default", 1)
-            queue = django_rq.get_queue()
+            queue = django_rq.get_queue(**at_once)
             queue.enqueue(send_mail, label, pipeline=enlisted(t, queue.connection))
             if label != "kept":
                 raise LookupError
     with atomic("default") as t:
-        django_rq.get_queue(autocommit=False).enqueue(send_mail, "put off", pipeline=enlisted(t, r))
+        django_rq.get_queue(**later).enqueue(send_mail, "put off", pipeline=enlisted(t, r))
     with pytest.raises(assent.UsageError, match="autocommit=True"):
         django_rq.thread_queue.commit()
     run_rq_worker()

@@ -38,7 +38,7 @@ def observed(work, on_suspension):
 
 @pytest.mark.parametrize("error", [None, LookupError])
 @pytest.mark.parametrize("again", [False, True], ids=["once", "again"])
-def test_a_cancellation_at_each_suspension(banks, error, again):
+def test_a_cancellation_at_each_suspension(banks, error, again, monkeypatch):
     async def block():
         async with atomic(banks.client, banks.session, banks.engines) as t:
             begun.append(t)
@@ -67,6 +67,8 @@ def test_a_cancellation_at_each_suspension(banks, error, again):
         async with atomic(banks.client, banks.session, banks.engines):
             await banks.session.get(Payer, 1), await banks.session.get(Payee, 1)
 
+    # In a busy loop, newer versions of psycopg suspend even in a call that sends nothing.
+    monkeypatch.setattr("psycopg.waiting.MAX_BUSY_TIME", 0, raising=False)
     point, moved, commits, was_commit_cancelled = 0, 0, [], False
     event.listen(banks.maker, "after_commit", lambda session: commits.append(session.in_nested_transaction()))
     while True:

@@ -1,6 +1,7 @@
 """asyncpg: a connection, or a pool's proxy for one."""
 
 import contextlib
+import functools
 import struct
 import sys
 import weakref
@@ -26,6 +27,12 @@ class _Session:
 
     def __call__(self, connection: object) -> None:
         pass
+
+
+@functools.cache
+def _checks_timeout_last() -> bool:
+    major, minor, *_ = sys.modules["asyncpg"].__version__.split(".")
+    return (int(major), int(minor)) < (0, 32)
 
 
 def _read_first_value(copy: bytes) -> bytes | None:
@@ -90,12 +97,15 @@ class AsyncpgLink(TaskLink):
             self.close()
 
     async def _is_busy(self) -> bool:
-        """Sends nothing: asyncpg waits for a cancelled statement, checks its state, and only then the time."""
+        """asyncpg waits for a cancelled statement, and then refuses a new one if another is running."""
         try:
-            await self._fetch("SELECT ''", timeout=0)
+            if _checks_timeout_last():
+                await self._fetch("SELECT ''", timeout=0)  # sends nothing
+            else:
+                await self.connection.execute("SHOW transaction_isolation")  # takes no snapshot
         except self.driver_error:
             return not self.is_gone()
-        except TimeoutError:
+        except (TimeoutError, self._server_error):  # A failed transaction refuses every statement.
             pass
         return False
 

@@ -11,7 +11,7 @@ from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 
 from .. import AsyncTransaction, RolledBack, Transaction, UsageError
-from ._connections import (begin_adapter, commit_or_invalidate, explaining_early_listeners,
+from ._connections import (begin_adapter, choose_commit, explaining_early_listeners,
                            find_driver_connection, is_autocommit, is_lost, is_mariadb, release, settle)
 from ._watch import Watch
 
@@ -174,11 +174,8 @@ class Bridge:
             raise UsageError(_NO_END)
         if self.stage is _Stage.COMMITTING:
             self.commit()
-        if self.is_real and connection in self.connections and (is_mariadb(connection) or is_lost(connection)):
-            # The session must see a commit, to run its hooks and keep its new objects. But SQLAlchemy refuses
-            # to commit an invalidated connection, and no event can skip the driver's commit() or hide its
-            # error. So replace that call. MariaDB's drivers send it even without a transaction.
-            connection.connection.commit = lambda: commit_or_invalidate(connection)
+        if self.is_real and connection in self.connections and (stand_in := choose_commit(connection)):
+            connection.connection.commit = lambda: stand_in(connection)
             self.listeners.callback(vars(connection.connection).pop, "commit", None)
 
     def commit(self) -> None:

@@ -1,7 +1,7 @@
 """The driver's connection behind one of SQLAlchemy's."""
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import sqlalchemy
@@ -66,8 +66,26 @@ def explaining_early_listeners(resource: str, connection: Connection) -> Iterato
         raise
 
 
-def commit_or_invalidate(connection: Connection) -> None:
-    """Stands in for the driver's commit() after the outcome, which no lost connection may hide."""
+def choose_commit(connection: Connection) -> Callable[[Connection], None] | None:
+    """Return a stand-in for the driver's commit() after the outcome, if that call could fail.
+
+    The session must see a commit, to run its hooks and keep its new objects. But SQLAlchemy refuses to commit
+    an invalidated connection, and no event can skip the driver's commit() or hide its error.
+    """
+    if is_mariadb(connection) or is_lost(connection):  # MariaDB's drivers send it even without a transaction.
+        return _commit_or_invalidate
+    if connection.dialect.driver == "psycopg" and connection.dialect.is_async and not connection.invalidated:
+        return _commit_unless_idle
+    return None
+
+
+def _commit_unless_idle(connection: Connection) -> None:
+    """psycopg may suspend although it has nothing to send, and a cancellation could arrive there."""
+    if find_driver_connection(connection).info.transaction_status.name != "IDLE":
+        connection.connection.dbapi_connection.commit()
+
+
+def _commit_or_invalidate(connection: Connection) -> None:
     if not is_lost(connection):
         with contextlib.suppress(connection.dialect.dbapi.Error):
             connection.connection.dbapi_connection.commit()

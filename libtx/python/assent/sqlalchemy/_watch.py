@@ -6,7 +6,7 @@ of a block, the session's get_bind() and connection() go through this module.
 """
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
@@ -148,24 +148,34 @@ def _do_nothing(engine: Engine) -> None:
     pass
 
 
+def _listens_to_connections(name: str) -> Callable[[Callable[..., None]], None]:
+    """In version 2.1, such a listener switches the events of every engine on. This undoes that."""
+    def listen(listener: Callable[..., None]) -> None:
+        had_events = getattr(Connection, "_has_events", False)
+        event.listen(Connection, name, listener)
+        Connection._has_events = had_events
+
+    return listen
+
+
 # SQLAlchemy calls a class's listeners before an instance's, and a connection's before its engine's. These stay
 # for good: adding or removing a shared listener would disturb other threads, and version 1.4 cannot add one to
 # a single connection of an engine's copy.
 
-@event.listens_for(Connection, "begin")
+@_listens_to_connections("begin")
 def _on_begin(connection: Connection) -> None:
     if (connecting := _connecting.get()) is not None and connecting[1] is connection.engine:
         _connecting.set(None)  # The program's listeners may open other connections.
         connecting[0].bridge.on_begin(connection)
 
 
-@event.listens_for(Connection, "before_cursor_execute")
+@_listens_to_connections("before_cursor_execute")
 def _before_statement(connection: Connection, *_: object) -> None:
     if (watch := _watches.get(connection)) is not None:
         watch.bridge.before_statement()
 
 
-@event.listens_for(Connection, "set_connection_execution_options")
+@_listens_to_connections("set_connection_execution_options")
 def _on_options(connection: Connection, options: dict[str, Any]) -> None:
     """Version 2 refuses this itself. Version 1.4 copies the connection, and lets its driver end the branch."""
     original = getattr(connection.get_transaction(), "connection", connection)
@@ -174,13 +184,13 @@ def _on_options(connection: Connection, options: dict[str, Any]) -> None:
                          "engine, or pass it to the first session.connection() in execution_options")
 
 
-@event.listens_for(Connection, "commit")
+@_listens_to_connections("commit")
 def _on_commit(connection: Connection) -> None:
     if (watch := _watches.get(connection)) is not None:
         watch.bridge.on_commit(connection)
 
 
-@event.listens_for(Connection, "rollback")
+@_listens_to_connections("rollback")
 def _on_rollback(connection: Connection) -> None:
     if (watch := _watches.get(connection)) is not None:
         watch.bridge.on_rollback()
