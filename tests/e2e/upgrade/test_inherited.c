@@ -157,8 +157,8 @@ static void test_backup_of_the_other_version(void **state)
     restore_with(CURRENT, RELEASED);
 }
 
-/* A release refuses a log with a record that it cannot read, but can restore a backup. */
-static void test_no_way_back_with_a_new_record(void **state)
+/* A release refuses a log with a record that it cannot read, but can restore a backup. 0.3.0 reads them all. */
+static void test_the_way_back_with_the_newest_records(void **state)
 {
     char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
     static struct kit_account account;
@@ -177,7 +177,10 @@ static void test_no_way_back_with_a_new_record(void **state)
     assert_int_equal(world_process_stop(kit.node[1]), 0);
     versions_set(&kit, kit.node[1], RELEASED);
     world_process_start(kit.node[1], NULL);
-    world_process_await(kit.node[1], "upgrade this node", KIT_SETTLE_MS);
+    if (versions_release_is("0.3.0"))
+        kit_await_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
+    else
+        world_process_await(kit.node[1], "upgrade this node", KIT_SETTLE_MS);
     restore(file, RELEASED);
     kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
 }
@@ -195,7 +198,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup(test_business_names_beside_released_programs, set_up),
         cmocka_unit_test_setup(test_staged_by_the_other_version, set_up),
         cmocka_unit_test_setup(test_backup_of_the_other_version, set_up),
-        cmocka_unit_test_setup(test_no_way_back_with_a_new_record, set_up),
+        cmocka_unit_test_setup(test_the_way_back_with_the_newest_records, set_up),
     };
 
     kit_main(argc, argv);

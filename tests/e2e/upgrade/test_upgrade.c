@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_version.h"
 #include "tests/lib/versions.h"
 
 enum {
@@ -158,10 +159,12 @@ static void transfer_a_few(struct kit *k, const char *env)
 static void test_the_next_protocol(void **state)
 {
     struct kit *k = &kits[CURRENT];
+    char env[32];
 
     (void)state;
     versions_use(k, CURRENT);
-    transfer_a_few(k, "ASSENT_WIRE=7-10");
+    snprintf(env, sizeof env, "ASSENT_WIRE=%d-%d", WIRE_OLDEST, WIRE_VERSION + 1);
+    transfer_a_few(k, env);
 }
 
 /* Adds an empty node of version `v`, which gets a snapshot from the others, and makes it the leader. */

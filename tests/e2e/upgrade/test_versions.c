@@ -1,17 +1,19 @@
 /* test_versions: programs use a protocol version that both sides know. If they have none in common, the error
  * says which one to upgrade. In these tests the newer messages differ only in their version number
  * (wire_version.h). */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_version.h"
 #include "tests/lib/kit.h"
 
 enum { A_FEW = 5 };
 
 static struct kit kit;
 
-#define NEWER "ASSENT_WIRE=9-10"
-#define TOO_NEW "ASSENT_WIRE=10-11"
+/* Entries for the environment. Only the first has a version in common with this build. */
+static char newer[32], too_new[32];
 
 static void restart(struct world_process *daemon, const char *env)
 {
@@ -34,10 +36,10 @@ static void assert_transfers(enum kit_mode mode, const char *env)
 static void test_newer_applications(void **state)
 {
     (void)state;
-    assert_transfers(KIT_DIRECT, NEWER);
-    assert_transfers(KIT_MIXED, NEWER);
-    assert_transfers(KIT_CROWD, NEWER);
-    assert_transfers(KIT_PARALLEL, NEWER);
+    assert_transfers(KIT_DIRECT, newer);
+    assert_transfers(KIT_MIXED, newer);
+    assert_transfers(KIT_CROWD, newer);
+    assert_transfers(KIT_PARALLEL, newer);
     assert_false(world_process_logged(kit.coordinator, "event=malformed"));
     assert_false(world_process_logged(kit.agent[1], "event=refused"));
 }
@@ -46,10 +48,10 @@ static void test_newer_agents(void **state)
 {
     (void)state;
     for (int i = 0; i < 2; i++)
-        restart(kit.agent[i], NEWER);
+        restart(kit.agent[i], newer);
     kit_await_agents(&kit);
     assert_transfers(KIT_REMOTE, NULL);
-    assert_transfers(KIT_REMOTE, NEWER);
+    assert_transfers(KIT_REMOTE, newer);
     assert_false(world_process_logged(kit.coordinator, "event=malformed"));
 }
 
@@ -57,37 +59,43 @@ static void test_newer_agents(void **state)
 static void test_a_newer_coordinator_is_taken_back(void **state)
 {
     (void)state;
-    restart(kit.coordinator, NEWER);
+    restart(kit.coordinator, newer);
     kit_await_agents(&kit);
     assert_transfers(KIT_REMOTE, NULL);
-    assert_transfers(KIT_REMOTE, NEWER);
+    assert_transfers(KIT_REMOTE, newer);
     restart(kit.coordinator, NULL);
     kit_await_agents(&kit);
-    assert_transfers(KIT_REMOTE, NEWER);
+    assert_transfers(KIT_REMOTE, newer);
 }
 
 static void test_newer_txadmin(void **state)
 {
+    char refusal[80];
+
     (void)state;
-    setenv("ASSENT_WIRE", "9-10", 1);
+    putenv(newer);
     kit_assert_admin(&kit, WORLD_ARGS("status"), 0, "Leader");
     kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "leader");
-    setenv("ASSENT_WIRE", "10-11", 1);
-    kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "this program 10 to 11: upgrade the program there first");
+    putenv(too_new);
+    snprintf(refusal, sizeof refusal, "this program %d to %d: upgrade the program there first",
+             WIRE_VERSION + 1, WIRE_VERSION + 2);
+    kit_assert_admin(&kit, WORLD_ARGS("status"), 1, refusal);
     unsetenv("ASSENT_WIRE");
 }
 
 static void test_none_in_common(void **state)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    char refusal[80];
     tx_client *client;
     struct tx_error e;
 
     (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
-    world_process_start(kit.agent[0], TOO_NEW);
-    world_process_await(kit.agent[0], "protocol version 9 is too old: upgrade it first", KIT_SETTLE_MS);
-    restart(kit.coordinator, TOO_NEW);
+    world_process_start(kit.agent[0], too_new);
+    snprintf(refusal, sizeof refusal, "protocol version %d is too old: upgrade it first", WIRE_VERSION);
+    world_process_await(kit.agent[0], refusal, KIT_SETTLE_MS);
+    restart(kit.coordinator, too_new);
     kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "upgrade the program that sent it first");
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EPROTO);
     assert_non_null(strstr(e.msg, "upgrade the program that sent it first"));
@@ -106,6 +114,8 @@ int main(int argc, char **argv)
     };
 
     kit_main(argc, argv);
+    snprintf(newer, sizeof newer, "ASSENT_WIRE=%d-%d", WIRE_VERSION, WIRE_VERSION + 1);
+    snprintf(too_new, sizeof too_new, "ASSENT_WIRE=%d-%d", WIRE_VERSION + 1, WIRE_VERSION + 2);
     kit_open(&kit, "versions", NULL);
     return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }
