@@ -273,12 +273,22 @@ static void redis_abandoned(void *arg, const redisReply *reply, const char *erro
         redis_branch_answer(arg, RM_DONE, NULL);
 }
 
+static void redis_abandon_ask(void *arg, const redisReply *none, const char *error)
+{
+    struct redis_branch *b = arg;
+
+    if (b->rm == NULL || b->rm->state < REDIS_UNFIT)
+        redis_abandoned(b, none, error);
+    else
+        redis_run(b->rm, REDIS_ANY_SERVER, redis_read_lua, (const char *[]){"states", b->gid, NULL},
+                  redis_abandoned, b);
+}
+
 void redis_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
     struct redis_branch *b = redis_branch_hold(branch);
 
     b->ending.done = done;
     b->ending.arg = arg;
-    redis_run(b->rm, REDIS_ANY_SERVER, redis_read_lua, (const char *[]){"states", b->gid, NULL},
-              redis_abandoned, b);
+    redis_await_up(b->rm, redis_abandon_ask, b); /* behind a call of this branch that waits at the gate */
 }

@@ -11,8 +11,9 @@
 struct redis_request {
     STAILQ_ENTRY(redis_request) next;
     enum redis_need need;
-    struct buf bytes;  /* empty once they are sent, and for redis_await_up() */
-    redisReply *reply; /* NULL until it has come */
+    uint64_t queued_ms; /* only for redis_await_up() */
+    struct buf bytes;   /* empty once they are sent, and for redis_await_up() */
+    redisReply *reply;  /* NULL until it has come */
     redis_reply_cb done;
     void *arg;
 };
@@ -138,22 +139,49 @@ static void redis_write(struct redis_rm *rm, struct redis_request *r)
     redis_link_send(rm->link, &r->bytes);
 }
 
+static void redis_serve_gate(struct redis_rm *rm)
+{
+    const struct redis_request *r;
+
+    while (rm->state >= REDIS_UNFIT && (r = STAILQ_FIRST(&rm->at_gate)) != NULL) {
+        const char *error = rm->state == REDIS_UNFIT
+                                ? rm->error
+                                : rm_gate_refusal(rm->options.gate, redis_now(rm) - r->queued_ms);
+
+        if (error == NULL && !rm_gate_is_open(rm->options.gate))
+            return;
+        redis_answer_first(&rm->at_gate, NULL, error);
+    }
+}
+
 /* Sends or answers the requests that wait, if there is a connection. */
 static void redis_serve(uv_timer_t *timer)
 {
     struct redis_rm *rm = timer->data;
     struct redis_request *r;
 
+    if (rm->is_retired)
+        return;
+    redis_serve_gate(rm);
     while (rm->state >= REDIS_UNFIT && (r = STAILQ_FIRST(&rm->waiting)) != NULL) {
         if (rm->state == REDIS_UNFIT && r->need == REDIS_FIT_SERVER) {
             redis_answer_first(&rm->waiting, NULL, rm->error);
-        } else if (r->bytes.len == 0) {
-            redis_answer_first(&rm->waiting, NULL, NULL);
         } else {
             STAILQ_REMOVE_HEAD(&rm->waiting, next);
             redis_write(rm, r);
         }
     }
+}
+
+static void redis_serve_soon(struct redis_rm *rm)
+{
+    if (rm->closed == NULL)
+        uv_timer_start(&rm->soon, redis_serve, 0, 0);
+}
+
+void redis_resume(struct rm *rm)
+{
+    redis_serve_soon(redis_rm_of(rm));
 }
 
 void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *head,
@@ -167,8 +195,7 @@ void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *h
         return;
     }
     STAILQ_INSERT_TAIL(&rm->waiting, r, next);
-    if (rm->closed == NULL)
-        uv_timer_start(&rm->soon, redis_serve, 0, 0);
+    redis_serve_soon(rm);
 }
 
 void redis_ask(struct redis_rm *rm, const char *const *words, redis_reply_cb done, void *arg)
@@ -182,9 +209,11 @@ void redis_ask(struct redis_rm *rm, const char *const *words, redis_reply_cb don
 
 void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg)
 {
-    struct redis_words none = {0};
+    struct redis_request *r = memory_require(1, sizeof *r, "a request to Redis");
 
-    redis_send(rm, REDIS_FIT_SERVER, &none, NULL, done, arg);
+    *r = (struct redis_request){.queued_ms = redis_now(rm), .done = done, .arg = arg};
+    STAILQ_INSERT_TAIL(&rm->at_gate, r, next);
+    redis_serve_soon(rm);
 }
 
 /* The resource's state */
@@ -197,8 +226,9 @@ static void redis_enter(struct redis_rm *rm, enum redis_state state, const char 
 
     if (error != NULL)
         (void)err_set(&e, TX_EUNREACHABLE, "%.*s", TEXT_LIMIT - 3, error); /* makes it valid UTF-8 */
-    is_news = (state == REDIS_UP) != (rm->state == REDIS_UP) || strcmp(rm->error, e.msg) != 0;
+    is_news = (state == REDIS_UP) != rm->is_up || strcmp(rm->error, e.msg) != 0;
     rm->state = state;
+    rm->is_up = state == REDIS_UP;
     snprintf(rm->error, sizeof rm->error, "%.*s", TEXT_LIMIT, e.msg);
     if (is_news && rm->closed == NULL)
         rm->options.status(rm->options.arg, state == REDIS_UP, error != NULL ? rm->error : NULL);
@@ -228,10 +258,11 @@ void redis_disconnect(struct redis_rm *rm, const char *why)
     snprintf(reason, sizeof reason, "%s", why); /* a callback may change `why` */
     redis_link_close(rm->link);
     rm->link = NULL;
-    rm->is_checking = false;
+    rm->is_checking = rm->is_retired = false;
     STAILQ_CONCAT(&failed, &rm->held);
     STAILQ_CONCAT(&failed, &rm->sent);
     STAILQ_CONCAT(&failed, &rm->waiting);
+    STAILQ_CONCAT(&failed, &rm->at_gate);
     redis_enter(rm, REDIS_DISCONNECTED, reason);
     while (!STAILQ_EMPTY(&failed))
         redis_answer_first(&failed, NULL, reason);
@@ -270,18 +301,41 @@ static void redis_connect(struct redis_rm *rm)
     redis_check_fitness(rm);
 }
 
+static bool redis_has_unsent(const struct redis_rm *rm)
+{
+    return !STAILQ_EMPTY(&rm->waiting) || !STAILQ_EMPTY(&rm->at_gate);
+}
+
+void redis_reconnect(struct rm *rm)
+{
+    redis_rm_of(rm)->is_retired = redis_rm_of(rm)->state >= REDIS_UNFIT;
+}
+
+static void redis_tick_connected(struct redis_rm *rm)
+{
+    if (rm->is_retired && STAILQ_EMPTY(&rm->sent) && STAILQ_EMPTY(&rm->held)) {
+        redis_link_close(rm->link);
+        rm->link = NULL;
+        rm->is_retired = false;
+        rm->state = REDIS_DISCONNECTED;
+        redis_connect(rm);
+    } else if (!rm->is_retired && !rm->is_checking && redis_now(rm) - rm->checked_ms >= REDIS_CHECK_MS) {
+        rm->is_retired = redis_link_check_name(rm->link);
+        redis_check_fitness(rm);
+    }
+}
+
 static void redis_tick(uv_timer_t *timer)
 {
     struct redis_rm *rm = timer->data;
-    uint64_t now = redis_now(rm);
 
     if (rm->sentinels != NULL)
         redis_sentinels_tick(rm);
-    if (rm->state == REDIS_DISCONNECTED &&
-        (!STAILQ_EMPTY(&rm->waiting) || rm->attempted_ms == 0 || now - rm->attempted_ms >= REDIS_RECONNECT_MS))
+    if (rm->state >= REDIS_UNFIT)
+        redis_tick_connected(rm);
+    else if (rm->state == REDIS_DISCONNECTED && (redis_has_unsent(rm) || rm->attempted_ms == 0 ||
+                                                 redis_now(rm) - rm->attempted_ms >= REDIS_RECONNECT_MS))
         redis_connect(rm);
-    else if (rm->state >= REDIS_UNFIT && !rm->is_checking && now - rm->checked_ms >= REDIS_CHECK_MS)
-        redis_check_fitness(rm);
 }
 
 void redis_connection_open(struct redis_rm *rm)
@@ -292,6 +346,7 @@ void redis_connection_open(struct redis_rm *rm)
         snprintf(rm->address.host, sizeof rm->address.host, "%s", rm->settings.host);
     rm->address.port = rm->settings.port;
     STAILQ_INIT(&rm->waiting);
+    STAILQ_INIT(&rm->at_gate);
     STAILQ_INIT(&rm->sent);
     STAILQ_INIT(&rm->held);
     uv_timer_init(rm->options.loop, &rm->tick);
@@ -314,8 +369,8 @@ static void redis_timer_closed(uv_handle_t *timer)
 {
     struct redis_rm *rm = timer->data;
 
-    while (!STAILQ_EMPTY(&rm->waiting)) /* callbacks may have made new requests */
-        redis_answer_first(&rm->waiting, NULL, rm->error);
+    while (redis_has_unsent(rm)) /* callbacks may have made new requests */
+        redis_answer_first(STAILQ_EMPTY(&rm->waiting) ? &rm->at_gate : &rm->waiting, NULL, rm->error);
     redis_release(rm);
 }
 

@@ -79,8 +79,11 @@ struct redis_rm {
     struct redis_settings settings;
 
     enum redis_state state;
-    char error[TEXT_LIMIT + 1]; /* why the resource is down */
-    struct redis_link *link;    /* NULL while disconnected */
+    bool is_up;      /* as last reported; it stays true while a retired connection is replaced */
+    bool is_retired; /* the connection gets no more requests, and is replaced once it has answered the others */
+    struct redis_requests at_gate; /* from redis_await_up() */
+    char error[TEXT_LIMIT + 1];    /* why the resource is down */
+    struct redis_link *link;       /* NULL while disconnected */
     struct redis_address address;
     struct redis_requests waiting, sent;
     struct redis_requests held;        /* answered, but the replicas have not confirmed that yet */
@@ -132,7 +135,8 @@ void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *h
                 const struct redis_words *tail, redis_reply_cb done, void *arg);
 /* Sends a command whose words end with NULL, also to an unfit server. */
 void redis_ask(struct redis_rm *rm, const char *const *words, redis_reply_cb done, void *arg);
-/* Sends nothing, but calls `done` without a reply. Its `error` is NULL if the resource is up. */
+/* Sends nothing, but calls `done` without a reply. Its `error` is NULL if the resource is up, and its gate is
+ * open. */
 void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg);
 
 /* Return element `i` of an array. If the reply has no such element, they return "" and 0. */
@@ -140,6 +144,10 @@ const char *redis_text_at(const redisReply *reply, size_t i);
 uint64_t redis_number_at(const redisReply *reply, size_t i);
 /* Returns a value from an array of names and values, or "". */
 const char *redis_text_of(const redisReply *reply, const char *name);
+
+/* The operations of rm.h with these names. */
+void redis_resume(struct rm *rm);
+void redis_reconnect(struct rm *rm);
 
 void redis_connection_open(struct redis_rm *rm);
 /* Fails all requests. Later it releases the settings, frees `rm` and calls `rm->closed`. */

@@ -68,7 +68,7 @@ static void redis_script_checked(void *arg, const redisReply *reply, const char 
         return;
     if (error != NULL) {
         redis_check_refused(rm, "the agent's script", error);
-    } else if (rm->state == REDIS_UP && strcmp(server, rm->server) != 0) {
+    } else if (rm->is_up && strcmp(server, rm->server) != 0) {
         /* The leader checks a server's lineage after a reconnect. */
         redis_disconnect(rm, "the server's data was replaced or deleted");
     } else {
@@ -149,6 +149,14 @@ static const char *redis_wrong_server(const struct redis_rm *rm, const char *inf
     return NULL;
 }
 
+static struct server_id redis_identify(const struct redis_rm *rm, const char *info)
+{
+    char run[REDIS_FIELD_SIZE], db[16];
+
+    snprintf(db, sizeof db, "%u", rm->settings.db);
+    return server_id_make(redis_info_field(info, "run_id", run, sizeof run), db);
+}
+
 static void redis_info_checked(void *arg, const redisReply *reply, const char *error)
 {
     struct redis_rm *rm = arg;
@@ -165,6 +173,8 @@ static void redis_info_checked(void *arg, const redisReply *reply, const char *e
         redis_check_refused(rm, "INFO", error);
         return;
     }
+    if (wrong == NULL && rm_gate_note_server(rm->options.gate, redis_identify(rm, info)) && rm->is_up)
+        wrong = RM_REPLACED_TEXT;
     if (wrong != NULL) {
         redis_disconnect(rm, wrong); /* after a failover, the host's name may lead elsewhere */
         return;

@@ -11,6 +11,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/redis/tls.h"
+#include "participant/rm/pool.h"
 
 enum { LINK_CHUNK_BYTES = 64 << 10 }; /* more than a TLS record, so a read leaves nothing behind in GnuTLS */
 
@@ -38,7 +39,7 @@ struct redis_link {
 
     struct redis_address address;
     uv_getaddrinfo_t lookup;
-    bool is_resolving;
+    bool is_resolving, has_moved;
     struct addrinfo *addresses, *untried; /* the host's addresses, and the rest of that list */
     struct link_socket *socket;           /* NULL between two attempts */
 
@@ -315,9 +316,36 @@ static void link_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo 
 }
 
 /* The look-up has no timeout of ours, because each further one would block another of the loop's threads. */
-static void link_start(uv_timer_t *timer)
+static int link_resolve(struct redis_link *link, uv_getaddrinfo_cb done)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    int rc = uv_getaddrinfo(link->timer.loop, &link->lookup, done, link->address.host, NULL, &hints);
+
+    link->is_resolving = rc == 0;
+    link->references += link->is_resolving;
+    return rc;
+}
+
+static void link_resolved_again(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)
+{
+    struct redis_link *link = lookup->data;
+
+    link->is_resolving = false;
+    link->has_moved =
+        status == 0 && link->socket != NULL && rm_name_has_moved(link->socket->context->fd, addresses);
+    uv_freeaddrinfo(addresses);
+    link_release(link);
+}
+
+bool redis_link_check_name(struct redis_link *link)
+{
+    if (link->addresses != NULL && !link->is_resolving && !rm_name_is_numeric(link->address.host))
+        (void)link_resolve(link, link_resolved_again);
+    return link->has_moved;
+}
+
+static void link_start(uv_timer_t *timer)
+{
     struct redis_link *link = timer->data;
     int rc;
 
@@ -325,11 +353,8 @@ static void link_start(uv_timer_t *timer)
         link_attach(link, redisConnectUnixNonBlock(link->rm->settings.unix_socket));
         return;
     }
-    rc = uv_getaddrinfo(timer->loop, &link->lookup, link_resolved, link->address.host, NULL, &hints);
-    link->is_resolving = rc == 0;
-    if (rc == 0)
-        link->references++;
-    else
+    rc = link_resolve(link, link_resolved);
+    if (rc != 0)
         link_fail(link, uv_strerror(rc));
 }
 

@@ -21,6 +21,9 @@ struct redis_link *redis_link_open(struct redis_rm *rm, const struct redis_addre
                                    const struct redis_link_owner *owner, void *arg);
 /* Queues one command from redis_pack(), and leaves `command` empty. */
 void redis_link_send(struct redis_link *link, struct buf *command);
+/* Returns whether the host's name has moved away from this connection, according to the last look-up. Also
+ * begins the next look-up. */
+bool redis_link_check_name(struct redis_link *link);
 /* No callback follows. `link` may be NULL. */
 void redis_link_close(struct redis_link *link);
 

@@ -14,7 +14,7 @@ struct rm_name_query {
     struct rm_pool *pool;
 };
 
-static bool resolve_is_numeric(const char *host)
+bool rm_name_is_numeric(const char *host)
 {
     struct in6_addr any;
 
@@ -30,20 +30,25 @@ static struct rm_conn *resolve_first_waiter(const struct rm_name_query *q)
     return c;
 }
 
-/* Whether the connection leads to an address that the name no longer has. */
-static bool resolve_has_moved(const struct rm_conn *c, const struct rm_addresses *a)
+static bool resolve_format(const struct sockaddr *address, socklen_t size, char out[INET6_ADDRSTRLEN])
+{
+    return getnameinfo(address, size, out, INET6_ADDRSTRLEN, NULL, 0, NI_NUMERICHOST) == 0;
+}
+
+bool rm_name_has_moved(int fd, const struct addrinfo *found)
 {
     struct sockaddr_storage peer = {0};
     socklen_t size = sizeof peer;
-    char numeric[INET6_ADDRSTRLEN];
-    unsigned i = 0;
+    char connected[INET6_ADDRSTRLEN], listed[INET6_ADDRSTRLEN];
 
-    if (getpeername(c->fd, (struct sockaddr *)&peer, &size) != 0 || peer.ss_family == AF_UNIX ||
-        getnameinfo((struct sockaddr *)&peer, size, numeric, sizeof numeric, NULL, 0, NI_NUMERICHOST) != 0)
+    if (found == NULL || getpeername(fd, (struct sockaddr *)&peer, &size) != 0 || peer.ss_family == AF_UNIX ||
+        !resolve_format((struct sockaddr *)&peer, size, connected))
         return false;
-    while (i < a->n && strcmp(a->numeric[i], numeric) != 0)
-        i++;
-    return i == a->n;
+    for (; found != NULL; found = found->ai_next) {
+        if (resolve_format(found->ai_addr, found->ai_addrlen, listed) && strcmp(listed, connected) == 0)
+            return false;
+    }
+    return true;
 }
 
 static void resolve_answer(const struct rm_name_query *q, const struct addrinfo *found)
@@ -52,13 +57,12 @@ static void resolve_answer(const struct rm_name_query *q, const struct addrinfo 
     char why[256];
 
     snprintf(why, sizeof why, "its host name \"%.200s\" cannot be resolved", a.host);
-    for (; found != NULL && a.n < RM_ADDRESS_LIMIT; found = found->ai_next) {
-        if (getnameinfo(found->ai_addr, found->ai_addrlen, a.numeric[a.n], sizeof *a.numeric, NULL, 0,
-                        NI_NUMERICHOST) == 0)
+    for (const struct addrinfo *f = found; f != NULL && a.n < RM_ADDRESS_LIMIT; f = f->ai_next) {
+        if (resolve_format(f->ai_addr, f->ai_addrlen, a.numeric[a.n]))
             a.n++;
     }
-    for (struct rm_conn *c = q->pool->conns; c != NULL && a.n > 0; c = c->next) {
-        if (c->state != RM_CONN_OPENING && resolve_has_moved(c, &a))
+    for (struct rm_conn *c = q->pool->conns; c != NULL; c = c->next) {
+        if (c->state != RM_CONN_OPENING && rm_name_has_moved(c->fd, found))
             rm_conn_retire(c);
     }
     /* A callback may close connections, so each search starts at the head of the list. */
@@ -100,7 +104,7 @@ static struct rm_name_query *resolve_start(struct rm_pool *p)
 
 bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done)
 {
-    if (host == NULL || resolve_is_numeric(host) || strlen(host) >= sizeof c->pool->host)
+    if (host == NULL || rm_name_is_numeric(host) || strlen(host) >= sizeof c->pool->host)
         return false;
     strcpy(c->pool->host, host);
     c->pool->resolved = done;

@@ -210,4 +210,8 @@ bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done);
 /* Repeats that look-up. Each look-up retires the connections to addresses that the name no longer has. */
 void rm_resolve_again(struct rm_pool *p);
 
+bool rm_name_is_numeric(const char *host);
+/* Whether the socket is connected to none of a name's addresses. A failed look-up (NULL) shows nothing. */
+bool rm_name_has_moved(int fd, const struct addrinfo *found);
+
 #endif

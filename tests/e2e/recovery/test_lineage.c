@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "tests/lib/kit.h"
 
@@ -228,6 +229,38 @@ static void test_a_crash_needs_no_operator(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, "nothing to accept");
 }
 
+static bool has_stopped(void *process)
+{
+    return world_process_stopped(process);
+}
+
+/* The agent gets the order to roll back a forgotten branch, and then reaches a server that lacks commits. On
+ * that server, the branch could be one of them. */
+static void test_a_rollback_does_not_outlive_its_check(void **state)
+{
+    struct world_server *copy;
+    char forgotten[KIT_ID_SIZE];
+
+    (void)state;
+    leave_prepared();
+    finish_and_forget();
+    world_process_kill(kit.agent[1]);
+    setenv("KIT_ROW", "50", 1);
+    transfer("ASSENT_CRASH=client.all_prepared=kill");
+    unsetenv("KIT_ROW");
+    strcpy(forgotten, id);
+    copy = world_server_copy(kit.world, "copy", kit.bank[1]);
+    transfer(NULL);
+    kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
+    kit_await_admin(&kit, WORLD_ARGS("show", forgotten), 1, "");
+    world_process_start(kit.agent[1], "ASSENT_CRASH=agent.before_rollback=stop");
+    assert_true(world_wait(KIT_SETTLE_MS, has_stopped, kit.agent[1]));
+    replace_server(copy);
+    world_process_signal(kit.agent[1], SIGCONT);
+    strcpy(id, forgotten);
+    assert_held(LACKS);
+}
+
 static void test_a_complete_standby_needs_no_operator(void **state)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
@@ -260,6 +293,8 @@ int main(int argc, char **argv)
         MARIADB_TEST(test_a_restored_copy),
         TEST(test_a_crash_needs_no_operator),
         MARIADB_TEST(test_a_crash_needs_no_operator),
+        TEST(test_a_rollback_does_not_outlive_its_check),
+        MARIADB_TEST(test_a_rollback_does_not_outlive_its_check),
         TEST(test_a_complete_standby_needs_no_operator),
     };
 
