@@ -85,7 +85,7 @@ matching = $(call program,$(if $(T),$(sort $(foreach w,$(T),$(or $(call matches,
 
 # The slowest programs start first, so that none of them is left running alone at the end.
 SLOWEST := $(patsubst %,$(B)/tests/unit/test_%,sim parallel_commit rpc) \
-           $(patsubst %,$(B)/tests/e2e/test_%,drivers crash group procedures connection_limit disk soak standby lineage corrupted_messages \
+           $(patsubst %,$(B)/tests/e2e/test_%,drivers crash group procedures connection_limit disk soak standby lineage right_server corrupted_messages \
              partition large restore agents catch_up deadlock parallel_commit admin point_in_time reordered_messages) \
            $(patsubst %,$(B)/tests/unit/test_%,fuzz_corpus transport commit coordinator_client txadmin_request)
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
