@@ -67,7 +67,7 @@ $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
 $(B)/txadmin: $(ADMIN) $(call tree,coordinator/ledger) $(call tree,libtx/client) $(SHARED) \
-              $(call obj,$(wildcard participant/*/settings*.c))
+              $(call obj,$(wildcard participant/kinds.c participant/settings/*.c participant/*/settings*.c))
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -lcjson $(MSG_LIBS)
 $(B)/txbench: $(BENCH) $(LIBTX)

@@ -11,10 +11,12 @@
 #include "libtx/shared/daemon/process.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/textfile.h"
 #include "participant/agent/agent.h"
+#include "participant/kinds.h"
 #include "participant/metrics.h"
 
 static struct {
@@ -39,15 +41,17 @@ static void resource_release(struct resource_config *r)
 /* Parses the value of --resource.NAME, which has the form "KIND SETTINGS". */
 static int resource_parse(struct resource_config *r, const char *name, const char *value, struct tx_error *e)
 {
-    size_t n = strcspn(value, " \t");
     char kind[NAME_LIMIT + 1];
+    size_t n;
 
+    value += strspn(value, PAIR_BLANKS);
+    n = strcspn(value, PAIR_BLANKS);
     snprintf(kind, sizeof kind, "%.*s", (int)n, value);
     /* If the kind is missing, this word may be anything, even a password. So the message doesn't show it. */
     if (!wire_name_valid(kind))
         return err_set(e, TX_EINVAL, "resource %s: its kind comes first; write KIND SETTINGS, with KIND %s",
                        name, rm_kinds());
-    r->ops = rm_find(kind);
+    r->ops = rm_find(kind_normalize(kind));
     if (r->ops == NULL)
         return err_set(e, TX_EINVAL,
                        "resource %s: there is no kind \"%s\"; write --resource.%s=\"KIND SETTINGS\" with %s",
@@ -64,8 +68,8 @@ static struct resource_config *resource_place(const char *name, struct tx_error 
     size_t i = 0;
 
     if (!wire_name_valid(name)) {
-        err_set(e, TX_EINVAL, "\"%.80s\" is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -", name,
-                NAME_LIMIT);
+        err_set(e, TX_EINVAL, "\"%.*s\" is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -",
+                secret_free_length(name), name, NAME_LIMIT);
         return NULL;
     }
     while (i < resources.n && strcmp(resources.list[i].name, name) != 0)

@@ -29,7 +29,10 @@ static void add_definition(cJSON *o, const struct leader_resource *r, uint64_t w
 {
     cJSON_AddBoolToObject(o, "listed", r->listed);
     cJSON_AddBoolToObject(o, "declared", r->declared);
-    admin_add_text(o, "settings", r->declared ? r->settings : NULL);
+    if (r->declared && secret_suspected(r->settings)) /* releases before 0.4.0 stored a mistyped password */
+        admin_add_text(o, "settings", "(hidden: they seem to contain a password)");
+    else
+        admin_add_text(o, "settings", r->declared ? r->settings : NULL);
     cJSON_AddBoolToObject(o, "by_registry", r->by_registry);
     if (r->listed)
         json_add_number(o, "added_ms", wall > r->added_ms ? wall - r->added_ms : 0);
@@ -129,15 +132,17 @@ int admin_resources(struct admin_request *rq, struct tx_error *e)
 
 static int check_name(const char *name, const char *what, struct tx_error *e)
 {
+    int shown = secret_free_length(name);
+
     return wire_name_valid(name)
                ? TX_OK
-               : err_set(e, TX_EINVAL, "\"%.80s\" is not a valid %s; use 1 to %d of a-z A-Z 0-9 _ . -", name,
-                         what, NAME_LIMIT);
+               : err_set(e, TX_EINVAL, "\"%.*s%s\" is not a valid %s; use 1 to %d of a-z A-Z 0-9 _ . -", shown,
+                         name, name[shown] != '\0' ? "…" : "", what, NAME_LIMIT);
 }
 
 static int check_settings(const char *settings, struct tx_error *e)
 {
-    if (secret_within(settings))
+    if (secret_suspected(settings))
         return err_set(e, TX_EREFUSED,
                        "the settings contain a secret, which the registry must not store: name a file at the "
                        "agent (password_file=…), or give the secret to the agent's process (txagentd(8), "

@@ -1,6 +1,7 @@
 /* cmd_resource: the commands resources and resource. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/txadmin/action.h"
@@ -10,7 +11,9 @@
 #include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/json.h"
+#include "participant/kinds.h"
 
 static const char *state_text(const cJSON *r)
 {
@@ -147,25 +150,66 @@ static enum exit_status request_resource_change(const struct arguments *a, cJSON
     return request_act(a, question, text);
 }
 
+/* Sends a change with its settings. Those with a password go as they are: the coordinator refuses them, and
+ * audits the attempt. */
+static enum exit_status request_definition(const struct arguments *a, cJSON *question, const char *kind,
+                                           const char *settings, const char *done)
+{
+    char *normalized = NULL;
+    struct tx_error e;
+
+    if (!secret_within(settings) && kind_normalize_settings(kind, settings, &normalized, &e) != TX_OK) {
+        cJSON_Delete(question);
+        return request_report_error(a, EXIT_REFUSED, &e);
+    }
+    cJSON_AddStringToObject(question, "settings", normalized != NULL ? normalized : settings);
+    free(normalized);
+    return request_resource_change(a, question, done);
+}
+
 static enum exit_status run_resource_add(const struct arguments *a)
 {
+    const char *kind = kind_normalize(a->operands[2]);
     cJSON *question = resource_question("add_resource", a);
 
-    cJSON_AddStringToObject(question, "kind", a->operands[2]);
-    cJSON_AddStringToObject(question, "settings", a->n_operands > 3 ? a->operands[3] : "");
-    return request_resource_change(a, question,
-                                   strcmp(a->operands[2], KIND_SERVICE) == 0
-                                       ? "added; the service that opens a participant of this name serves it"
-                                       : "added; agents that are started with --serve open it");
+    cJSON_AddStringToObject(question, "kind", kind);
+    return request_definition(a, question, kind, a->n_operands > 3 ? a->operands[3] : "",
+                              strcmp(kind, KIND_SERVICE) == 0
+                                  ? "added; the service that opens a participant of this name serves it"
+                                  : "added; agents that are started with --serve open it");
+}
+
+/* Leaves `kind` unchanged if there is no such resource. */
+static enum exit_status fetch_kind(const struct arguments *a, char kind[NAME_LIMIT + 1])
+{
+    struct arguments unlimited = *a;
+    cJSON *question = request_question("resources"), *answer;
+    enum exit_status status;
+    const cJSON *r;
+
+    unlimited.limit = 0;
+    status = list_fetch(&unlimited, question, "resources", &answer);
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return status;
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
+    {
+        if (strcmp(json_text(r, "resource"), a->operands[1]) == 0)
+            snprintf(kind, NAME_LIMIT + 1, "%s", json_text(r, "kind"));
+    }
+    cJSON_Delete(answer);
+    return EXIT_DONE;
 }
 
 static enum exit_status run_resource_alter(const struct arguments *a)
 {
-    cJSON *question = resource_question("alter_resource", a);
+    char kind[NAME_LIMIT + 1] = "";
+    enum exit_status status = fetch_kind(a, kind);
 
-    cJSON_AddStringToObject(question, "settings", a->operands[2]);
-    return request_resource_change(
-        a, question, "altered; agents that serve it reopen it (check it with txadmin resource test)");
+    if (status != EXIT_DONE)
+        return status;
+    return request_definition(a, resource_question("alter_resource", a), kind, a->operands[2],
+                              "altered; agents that serve it reopen it (check it with txadmin resource test)");
 }
 
 static enum exit_status run_resource_remove(const struct arguments *a)

@@ -81,7 +81,7 @@ const char *setup_database_value(const struct setup_database *d, const char *key
 void setup_put_pair(FILE *f, const char *keyword, const char *value);
 /* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
 void setup_put_setting(FILE *f, const char *keyword, const char *value);
-/* Copies the operator's keyword=value pairs into d->settings, and with the agent's user into d->resolved. */
+/* Copies the operator's settings into d->settings as pairs, and with the agent's user into d->resolved. */
 int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e);
 /* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
 int setup_close_text(FILE *f, size_t size, struct tx_error *e);

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
+#include "participant/settings/pairs.h"
 
 const char *setup_find_pair(const char *pairs, const char *keyword, const char *otherwise,
                             char out[SETUP_TEXT_SIZE])
@@ -35,9 +36,9 @@ void setup_put_pair(FILE *f, const char *keyword, const char *value)
 
 static bool is_relative_file(const char *keyword, const char *value)
 {
-    static const char *const files[] = {"passfile", "unix_socket", "ssl-ca",       "ssl-cert",
-                                        "ssl-key",  "sslrootcert", "sslcert",      "sslkey",
-                                        "sslcrl",   "sslcrldir",   "password_file"};
+    static const char *const files[] = {"passfile", "unix_socket", "ssl-ca",        "ssl-cert",
+                                        "ssl-key",  "sslrootcert", "sslcert",       "sslkey",
+                                        "sslcrl",   "sslcrldir",   "password_file", "sentinel_password_file"};
 
     /* @ begins an abstract socket's name, : follows an OpenSSL engine's, and "system" is OpenSSL's own store.
      */
@@ -55,7 +56,9 @@ void setup_put_setting(FILE *f, const char *keyword, const char *value)
 {
     char here[PATH_MAX], path[2 * PATH_MAX];
 
-    if (is_relative_file(keyword, value) && getcwd(here, sizeof here) != NULL) {
+    /* A password file that does not exist may be the password itself. Messages quote only absolute paths. */
+    if (is_relative_file(keyword, value) && (strstr(keyword, "password") == NULL || access(value, F_OK) == 0) &&
+        getcwd(here, sizeof here) != NULL) {
         snprintf(path, sizeof path, "%s/%s", here, value);
         value = path;
     }
@@ -72,19 +75,16 @@ int setup_close_text(FILE *f, size_t size, struct tx_error *e)
 
 int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e)
 {
-    char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
+    struct pairs p;
     FILE *f = fmemopen(d->settings, sizeof d->settings, "w");
-    int rc = TX_OK;
+    int rc;
 
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    while (rc == TX_OK && text[strspn(text, " \t\n")] != '\0') {
-        if (pair_read(&text, keyword, value))
-            setup_put_setting(f, keyword, value);
-        else
-            rc = err_set(e, TX_EINVAL, "write the settings as keyword=value, as in host=localhost %s",
-                         setup_is_redis(d) ? "port=6379" : "dbname=stock");
-    }
+    rc = pairs_parse(&p, setup_is_redis(d) ? PAIRS_REDIS : PAIRS_MYSQL, text, e);
+    for (size_t i = 0; i < p.n; i++)
+        setup_put_setting(f, p.items[i].keyword, p.items[i].value);
+    pairs_release(&p);
     if (setup_close_text(f, sizeof d->settings, e) != TX_OK || rc != TX_OK)
         return e->code;
     snprintf(d->resolved, sizeof d->resolved, "user=" SETUP_AGENT_ROLE " %s", d->settings);

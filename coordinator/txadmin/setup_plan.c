@@ -8,6 +8,7 @@
 #include "coordinator/txadmin/setup.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
+#include "participant/kinds.h"
 
 static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
@@ -26,13 +27,15 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
 /* `text` is "NAME KIND SETTINGS". */
 static int parse_database(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
+    char kind[sizeof d->kind];
     int settings_at = 0;
 
-    if (sscanf(text, "%63s%*[ \t]%15s %n", d->name, d->kind, &settings_at) != 2 || !wire_name_valid(d->name))
+    if (sscanf(text, "%63s%*[ \t]%15s %n", d->name, kind, &settings_at) != 2 || !wire_name_valid(d->name))
         return err_set(e, TX_EINVAL,
                        "a database is NAME KIND SETTINGS, as in " SETUP_EXAMPLE
                        ". NAME has up to %d letters, digits and _ . -",
                        NAME_LIMIT);
+    snprintf(d->kind, sizeof d->kind, "%s", kind_normalize(kind));
     d->dialect = mariadb_dialect_of_kind(d->kind);
     if (d->dialect == NULL && !setup_is_redis(d) && strcmp(d->kind, "postgresql") != 0)
         return err_set(e, TX_EINVAL,
@@ -78,11 +81,11 @@ static int ask_for_database(struct setup *s, const char *name, struct tx_error *
 
     if (ask_operator("  Kind, postgresql, mariadb, mysql or redis", "postgresql", kind, e) != TX_OK)
         return TX_EINVAL;
-    if (strcmp(kind, KIND_REDIS) == 0)
+    if (strcmp(kind_normalize(kind), KIND_REDIS) == 0)
         strcpy(text, "host=localhost port=6379");
     else
         snprintf(text, sizeof text, "host=localhost port=%d dbname=%s",
-                 mariadb_dialect_of_kind(kind) != NULL ? 3306 : 5432, name);
+                 mariadb_dialect_of_kind(kind_normalize(kind)) != NULL ? 3306 : 5432, name);
     if (ask_operator("  Settings", text, settings, e) != TX_OK)
         return TX_EINVAL;
     snprintf(text, sizeof text, "%s %s %s", name, kind, settings);

@@ -16,50 +16,11 @@ enum { REDIS_SCRIPT_SIZE = 8 * SETUP_TEXT_SIZE, REDIS_SERVER_LIMIT = 32 };
 
 /* Settings */
 
-/* Rewrites redis://[USER@]HOST[:PORT][/DB] as pairs. rediss:// means TLS. */
-static int convert_url(const char *url, char out[2 * SETUP_TEXT_SIZE], struct tx_error *e)
-{
-    char copy[SETUP_TEXT_SIZE], *rest = copy, *host, *user = NULL, *port;
-    bool has_tls = strncmp(url, "rediss:", strlen("rediss:")) == 0;
-    FILE *f;
-
-    if (strpbrk(url, " \t%?#") != NULL ||
-        snprintf(copy, sizeof copy, "%s", strstr(url, "//") + 2) >= (int)sizeof copy)
-        return err_set(e, TX_EINVAL,
-                       "a URL is redis://[USER@]HOST[:PORT][/DB]; for anything else, write keyword=value");
-    host = strsep(&rest, "/");
-    if (strchr(host, '@') != NULL)
-        user = strsep(&host, "@");
-    port = strrchr(host, ':');
-    if (port != NULL && strchr(port, ']') == NULL)
-        *port++ = '\0';
-    else
-        port = NULL;
-    host += *host == '[';
-    host[strcspn(host, "]")] = '\0';
-    f = fmemopen(out, 2 * SETUP_TEXT_SIZE, "w");
-    if (f == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    const char *const pairs[][2] = {
-        {"host", host}, {"port", port}, {"db", rest}, {"user", user}, {"ssl", has_tls ? "yes" : NULL}};
-
-    for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i++) {
-        if (pairs[i][1] != NULL && *pairs[i][1] != '\0')
-            setup_put_pair(f, pairs[i][0], pairs[i][1]);
-    }
-    return setup_close_text(f, 2 * SETUP_TEXT_SIZE, e);
-}
-
 int setup_read_redis(struct setup_database *d, const char *text, struct tx_error *e)
 {
-    bool is_url = strncmp(text, "redis://", strlen("redis://")) == 0 ||
-                  strncmp(text, "rediss://", strlen("rediss://")) == 0;
-    char pairs[2 * SETUP_TEXT_SIZE];
     struct redis_settings r;
-    int rc = is_url ? convert_url(text, pairs, e) : TX_OK;
+    int rc = setup_copy_pairs(d, text, e);
 
-    if (rc == TX_OK)
-        rc = setup_copy_pairs(d, is_url ? pairs : text, e);
     if (rc != TX_OK)
         return rc;
     rc = redis_settings_parse(&r, d->resolved, e);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/conninfo.h"
@@ -12,8 +13,55 @@
 
 enum { RECEIPTS_MIN_MS = 3600000 };
 
-/* Returns the keyword's type and target. The result has no name if the keyword is unknown. */
-static struct conf_key maria_settings_key(struct maria_settings *s, const char *keyword)
+static const char *maria_settings_file_keyword(const struct maria_settings *s)
+{
+    return s->says_password_file ? "password_file" : "passfile";
+}
+
+static int maria_settings_validate(const struct maria_settings *s, struct tx_error *e)
+{
+    if (s->user == NULL)
+        return err_set(e, TX_EINVAL, "no user; write host=… dbname=… user=…");
+    if ((s->host == NULL) == (s->unix_socket == NULL))
+        return err_set(e, TX_EINVAL, "write either host or unix_socket, but not both");
+    if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
+        return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
+    if (s->password != NULL && s->passfile != NULL)
+        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", maria_settings_file_keyword(s));
+    return TX_OK;
+}
+
+static const char *system_authorities(void)
+{
+    static const char red_hat[] = "/etc/pki/tls/certs/ca-bundle.crt";
+    const char *path = getenv("SSL_CERT_FILE");
+
+    if (path != NULL && *path != '\0')
+        return path;
+    return access(red_hat, F_OK) == 0 ? red_hat : "/etc/ssl/certs/ca-certificates.crt";
+}
+
+/* Without a file of authorities, some versions of the client library accept a self-signed certificate even when
+ * asked to verify. So verification always gets one. A lone ssl-key must contain the certificate too. */
+static int maria_settings_complete_tls(struct maria_settings *s, const struct pairs *p, struct tx_error *e)
+{
+    bool must_verify = s->ssl_verify && pairs_find(p, "ssl-verify") != NULL;
+
+    s->tls = s->tls || s->ssl_ca != NULL || s->ssl_cert != NULL;
+    if (!must_verify && s->ssl_key == NULL)
+        return TX_OK;
+    if (!s->tls && pairs_find(p, "ssl") != NULL)
+        return err_set(e, TX_EINVAL, "%s needs TLS; remove it, or ssl=off",
+                       must_verify ? "ssl-verify=on" : "ssl-key");
+    s->tls = true;
+    if (must_verify && s->ssl_ca == NULL && (s->ssl_ca = strdup(system_authorities())) == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    if (s->ssl_key != NULL && s->ssl_cert == NULL && (s->ssl_cert = strdup(s->ssl_key)) == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    return TX_OK;
+}
+
+static int maria_settings_store(struct maria_settings *s, const struct pairs *p, struct tx_error *e)
 {
     const struct conf_key keys[] = {
         {.name = "host", .type = CONF_STRING, .target = &s->host},
@@ -32,72 +80,36 @@ static struct conf_key maria_settings_key(struct maria_settings *s, const char *
         {.name = "receipts", .type = CONF_DURATION, .target = &s->receipts_ms, .min = RECEIPTS_MIN_MS},
         {.name = NULL},
     };
-    const struct conf_key *k = keys;
-
-    while (k->name != NULL && strcmp(k->name, keyword) != 0)
-        k++;
-    return *k;
-}
-
-static int maria_settings_one(struct maria_settings *s, const char *keyword, const char *value,
-                              bool after_password, struct tx_error *e)
-{
-    struct conf_key k = maria_settings_key(s, keyword);
     int rc;
 
-    /* The wrong keyword may be a part of the password, so the message doesn't show it. */
-    if (k.name == NULL && after_password)
-        return err_set(e, TX_EINVAL,
-                       "the password is followed by an unknown keyword; put a password with blanks into "
-                       "single quotes, or into a password_file");
-    if (k.name == NULL)
-        return err_set(e, TX_EINVAL,
-                       "\"%s\" is not a keyword; write host, port, unix_socket, user, password, password_file, "
-                       "dbname, ssl, ssl-ca, ssl-cert, ssl-key, ssl-verify or receipts",
-                       keyword);
-    if (k.target == &s->passfile)
-        s->says_password_file = strcmp(keyword, "password_file") == 0;
-    rc = conf_value_set(&k, NULL, value, e);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", keyword);
+    *s = (struct maria_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
+    s->says_password_file = pairs_find(p, "password_file") != NULL;
+    rc = pairs_store(p, keys, e);
+    if (rc == TX_OK)
+        rc = maria_settings_complete_tls(s, p, e);
+    return rc == TX_OK ? maria_settings_validate(s, e) : rc;
 }
 
-static const char *maria_settings_file_keyword(const struct maria_settings *s)
+int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e)
 {
-    return s->says_password_file ? "password_file" : "passfile";
-}
+    struct maria_settings s = {0};
+    int rc = maria_settings_store(&s, p, e);
 
-static int maria_settings_check(const struct maria_settings *s, struct tx_error *e)
-{
-    char password[MARIA_USER_SIZE];
-
-    if (s->user == NULL)
-        return err_set(e, TX_EINVAL, "no user; write host=… dbname=… user=…");
-    if ((s->host == NULL) == (s->unix_socket == NULL))
-        return err_set(e, TX_EINVAL, "write either host or unix_socket, but not both");
-    if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
-        return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
-    if (s->password != NULL && s->passfile != NULL)
-        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", maria_settings_file_keyword(s));
-    return rm_mariadb_settings_load(s, password, e);
+    rm_mariadb_settings_release(&s);
+    return rc;
 }
 
 int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e)
 {
-    char keyword[PAIR_KEYWORD_SIZE] = "", value[PAIR_VALUE_SIZE];
-    bool after_password = false;
-    int rc = TX_OK;
+    char password[MARIA_USER_SIZE];
+    struct pairs p;
+    int rc = pairs_parse(&p, PAIRS_MYSQL, text, e);
 
-    *s = (struct maria_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
-    while (rc == TX_OK && text[strspn(text, " \t\n")] != '\0') {
-        after_password = strcmp(keyword, "password") == 0;
-        if (!pair_read(&text, keyword, value))
-            return err_set(e, TX_EINVAL,
-                           "the settings are not keyword=value; write host=… dbname=… user=…, and "
-                           "values with blanks in single quotes");
-        rc = maria_settings_one(s, keyword, value, after_password, e);
-    }
-    s->tls = s->tls || s->ssl_ca != NULL || s->ssl_cert != NULL;
-    return rc == TX_OK ? maria_settings_check(s, e) : rc;
+    *s = (struct maria_settings){0};
+    if (rc == TX_OK)
+        rc = maria_settings_store(s, &p, e);
+    pairs_release(&p);
+    return rc == TX_OK ? rm_mariadb_settings_load(s, password, e) : rc;
 }
 
 void rm_mariadb_settings_release(struct maria_settings *s)

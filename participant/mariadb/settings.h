@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "libtx/shared/util/err.h"
+#include "participant/settings/pairs.h"
 
 enum { MARIA_USER_SIZE = 256 };
 
@@ -13,13 +14,15 @@ struct maria_settings {
     bool says_password_file; /* `passfile` was given under its other keyword */
     char *ssl_ca, *ssl_cert, *ssl_key;
     unsigned port;
-    bool tls, ssl_verify; /* TLS is required if the settings ask for it or name a certificate */
+    bool tls, ssl_verify; /* TLS is required if the settings ask for it or for verification, or name a file */
     unsigned receipts_ms; /* receipts older than this are deleted */
 };
 
-/* Reads keyword=value, as in libpq's settings; values with blanks are in single quotes. TX_EINVAL: the message
- * names the keyword, and never a value; TX_ENOMEM. */
+/* Reads the settings (see pairs.h), and checks their files. Release `s` also after an error. TX_EINVAL: the
+ * message names the keyword, and never a value; TX_ENOMEM. */
 int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e);
+/* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
+int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e);
 void rm_mariadb_settings_release(struct maria_settings *s);
 /* Finds the password: in the settings, in the first line of the password file, or in MYSQL_PWD in the
  * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */

@@ -67,17 +67,6 @@ static int rm_pg_check_passfile(const PQconninfoOption *options, struct tx_error
                                                                          : err_wrap(e, TX_EINVAL, "passfile");
 }
 
-static int rm_pg_check_sole_password(const PQconninfoOption *options, struct tx_error *e)
-{
-    for (; options->keyword != NULL; options++) {
-        if (options->val != NULL && *options->val != '\0' &&
-            (strcmp(options->keyword, "password") == 0 || strcmp(options->keyword, "passfile") == 0))
-            return err_set(e, TX_EINVAL, "%s and password_file; one of them is enough", options->keyword);
-    }
-    return TX_OK;
-}
-
-/* Checks the connection string. Omits libpq's error text, which could show part of an unquoted password. */
 static int rm_pg_check_settings(const struct pg_settings *s, struct tx_error *e)
 {
     PQconninfoOption *parsed = PQconninfoParse(s->conninfo, NULL);
@@ -86,9 +75,8 @@ static int rm_pg_check_settings(const struct pg_settings *s, struct tx_error *e)
     if (parsed == NULL)
         return err_set(
             e, TX_EINVAL,
-            "the settings are not a libpq connection string; write postgresql host=… dbname=… user=…, and "
-            "values with blanks in single quotes");
-    rc = *s->password_file != '\0' ? rm_pg_check_sole_password(parsed, e) : rm_pg_check_passfile(parsed, e);
+            "this machine's libpq is too old for one of the keywords; upgrade it, or remove the keyword");
+    rc = *s->password_file != '\0' ? TX_OK : rm_pg_check_passfile(parsed, e);
     PQconninfoFree(parsed);
     return rc;
 }

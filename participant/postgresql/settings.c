@@ -5,74 +5,57 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void split_pairs(struct pg_settings *s, const char *text)
+static bool is_keyword(const char *keyword)
 {
-    char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE], *out = s->conninfo;
-
-    for (const char *next = text; pair_read(&next, keyword, value); text = next) {
-        if (strcmp(keyword, "password_file") == 0)
-            strcpy(s->password_file, value);
-        else
-            out = mempcpy(out, text, (size_t)(next - text));
-        if (out > s->conninfo && *next != '\0' && strchr(" \t\n", *next) == NULL)
-            *out++ = ' '; /* a pair may follow a closing quote directly */
-    }
-    strcpy(out, text);
-}
-
-/* Takes a URI's parameter of `n` bytes if it is a valid password_file. libpq decodes the value, under a keyword
- * that it knows. */
-static bool take_parameter(struct pg_settings *s, const char *parameter, size_t n)
-{
-    static const char prefix[] = "password_file=";
-    const size_t skip = sizeof prefix - 1;
-    char uri[PAIR_VALUE_SIZE];
+    /* The agent's libpq may be newer than that of txadmin. */
+    static const char others[] = " password_file sslcrldir sslsni require_auth sslcertmode gssdelegation "
+                                 "load_balance_hosts sslnegotiation min_protocol_version max_protocol_version "
+                                 "sslkeylogfile oauth_issuer oauth_client_id oauth_scope ";
+    char text[PAIR_KEYWORD_SIZE + 2];
     PQconninfoOption *options;
-    bool is_taken = false;
+    bool is_known;
 
-    if (strncmp(parameter, prefix, skip) != 0 || snprintf(uri, sizeof uri, "postgresql:///?passfile=%.*s",
-                                                          (int)(n - skip), parameter + skip) >= (int)sizeof uri)
-        return false;
-    options = PQconninfoParse(uri, NULL);
-    for (const PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++) {
-        if (strcmp(o->keyword, "passfile") == 0 && o->val != NULL) {
-            snprintf(s->password_file, sizeof s->password_file, "%s", o->val);
-            is_taken = true;
-        }
-    }
+    snprintf(text, sizeof text, "%s=", keyword);
+    options = PQconninfoParse(text, NULL);
+    snprintf(text, sizeof text, " %s ", keyword);
+    is_known = options != NULL || strstr(others, text) != NULL;
     PQconninfoFree(options);
-    return is_taken;
+    return is_known && keyword[strspn(keyword, PAIR_LETTERS)] == '\0';
 }
 
-/* As in libpq, a ? in the user's name or password does not begin the parameters. */
-static void split_uri(struct pg_settings *s, const char *text)
+static bool has_value(const struct pairs *p, const char *keyword)
 {
-    const char *authority = strstr(text, "://") + 3, *at = authority + strcspn(authority, "@/");
-    const char *next = strchrnul(*at == '@' ? at : authority, '?');
-    char *out = mempcpy(s->conninfo, text, (size_t)(next - text)), separator = '?';
+    const char *value = pairs_find(p, keyword);
 
-    for (size_t n; *next != '\0'; next += n) {
-        n = strcspn(++next, "&");
-        if (take_parameter(s, next, n))
-            continue;
-        *out++ = separator;
-        out = mempcpy(out, next, n);
-        separator = '&';
+    return value != NULL && *value != '\0';
+}
+
+int rm_pg_settings_check(const struct pairs *p, struct tx_error *e)
+{
+    for (size_t i = 0; i < p->n; i++) {
+        if (!is_keyword(p->items[i].keyword))
+            return pairs_refuse_keyword(
+                p, i, "host, port, dbname, user, password_file, sslmode or another keyword of libpq", e);
     }
-    *out = '\0';
+    if (has_value(p, "password_file") && (has_value(p, "password") || has_value(p, "passfile")))
+        return err_set(e, TX_EINVAL, "%s and password_file; one of them is enough",
+                       has_value(p, "password") ? "password" : "passfile");
+    return TX_OK;
 }
 
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e)
 {
-    *s->password_file = *s->password = '\0';
-    s->conninfo = malloc(2 * strlen(text) + 1);
-    if (s->conninfo == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    if (strncmp(text, "postgresql://", 13) == 0 || strncmp(text, "postgres://", 11) == 0)
-        split_uri(s, text);
-    else
-        split_pairs(s, text);
-    return TX_OK;
+    struct pairs p;
+    int rc = pairs_parse(&p, PAIRS_POSTGRESQL, text, e);
+    const char *path = pairs_find(&p, "password_file");
+
+    if (rc == TX_OK)
+        rc = rm_pg_settings_check(&p, e);
+    *s->password = '\0';
+    snprintf(s->password_file, sizeof s->password_file, "%s", path != NULL ? path : "");
+    s->conninfo = rc == TX_OK ? pairs_format(&p, "password_file") : NULL;
+    pairs_release(&p);
+    return rc == TX_OK && s->conninfo == NULL ? err_set(e, TX_ENOMEM, "out of memory") : rc;
 }
 
 const char *rm_pg_settings_value(const PQconninfoOption *options, const char *keyword)

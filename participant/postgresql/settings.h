@@ -7,6 +7,7 @@
 
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/err.h"
+#include "participant/settings/pairs.h"
 
 enum { PG_PASSWORD_SIZE = 8192 /* cloud providers use long tokens as passwords */ };
 
@@ -16,11 +17,13 @@ struct pg_settings {
     char password[PG_PASSWORD_SIZE];     /* "": none, which libpq ignores as a parameter */
 };
 
-/* Takes password_file out of the text, and leaves all other checks to libpq. Returns TX_OK or TX_ENOMEM. Call
- * rm_pg_settings_release() in either case. */
+/* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
+int rm_pg_settings_check(const struct pairs *p, struct tx_error *e);
+/* Reads and checks the settings (see pairs.h), and takes password_file out. Call rm_pg_settings_release() also
+ * after an error. TX_EINVAL, TX_ENOMEM. */
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e);
-/* Like rm_pg_settings_split(), and reads the password. Errors as for secret_file_read_password(); an empty
- * password is TX_EINVAL, and so is a file on which libpq would block. */
+/* Like rm_pg_settings_split(), and reads the password and adds the sslmode that the files imply. Errors as for
+ * secret_file_read_password(); an empty password is TX_EINVAL, and so is a file on which libpq would block. */
 int rm_pg_settings_load(struct pg_settings *s, const char *text, struct tx_error *e);
 /* Returns NULL if the value is missing or empty, or if `options` is NULL. */
 const char *rm_pg_settings_value(const PQconninfoOption *options, const char *keyword);

@@ -10,30 +10,12 @@
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/secret_file.h"
 
-enum { REDIS_RECEIPTS_MIN_MS = 3600000, REDIS_RECEIPTS_MS = 86400000, REDIS_PORT = 6379, REDIS_SENTINEL_PORT = 26379 };
-
-static int redis_settings_set(const struct conf_key *k, const char *keyword, const char *value,
-                              bool is_after_password, struct tx_error *e)
-{
-    for (; k->name != NULL; k++) {
-        if (strcmp(k->name, keyword) == 0) {
-            int rc = conf_value_set(k, NULL, value, e);
-
-            return rc == TX_OK ? rc : err_wrap(e, rc, "%s", keyword);
-        }
-    }
-    /* The wrong keyword may be a part of the password, so the message doesn't show it. */
-    if (is_after_password)
-        return err_set(
-            e, TX_EINVAL,
-            "an unknown keyword follows the password; if the password has blanks, put it into single "
-            "quotes or into a password_file");
-    return err_set(e, TX_EINVAL,
-                   "\"%s\" is not a keyword; write host, port, unix_socket, db, user, password, password_file, "
-                   "sentinels, master_name, sentinel_user, sentinel_password_file, "
-"assume_durable, receipts, ssl, ssl-ca, ssl-cert, ssl-key or ssl-verify",
-                   keyword);
-}
+enum {
+    REDIS_RECEIPTS_MIN_MS = 3600000,
+    REDIS_RECEIPTS_MS = 86400000,
+    REDIS_PORT = 6379,
+    REDIS_SENTINEL_PORT = 26379
+};
 
 /* Reads HOST, HOST:PORT, [IPV6] or [IPV6]:PORT, and advances *text past it. */
 static bool redis_settings_read_sentinel(const char **text, struct redis_address *a)
@@ -58,7 +40,6 @@ static bool redis_settings_read_sentinel(const char **text, struct redis_address
 static int redis_settings_read_sentinels(struct redis_settings *s, struct tx_error *e)
 {
     const char *text = s->sentinel_list != NULL ? s->sentinel_list : "";
-    char password[REDIS_PASSWORD_SIZE];
 
     if (s->sentinel_list == NULL && s->master_name == NULL && s->sentinel_user == NULL &&
         s->sentinel_password_file == NULL)
@@ -67,7 +48,10 @@ static int redis_settings_read_sentinels(struct redis_settings *s, struct tx_err
         if (s->n_sentinels == REDIS_SENTINEL_LIMIT)
             return err_set(e, TX_EINVAL, "sentinels: name at most %d", REDIS_SENTINEL_LIMIT);
         if (!redis_settings_read_sentinel(&text, &s->sentinels[s->n_sentinels++]))
-            return err_set(e, TX_EINVAL, "sentinels: address %u is invalid; write HOST, HOST:PORT or [IPV6]:PORT, with commas between them", s->n_sentinels);
+            return err_set(e, TX_EINVAL,
+                           "sentinels: address %u is invalid; write HOST, HOST:PORT or [IPV6]:PORT, with "
+                           "commas between them",
+                           s->n_sentinels);
     }
     if (s->n_sentinels == 0 || s->master_name == NULL || *s->master_name == '\0')
         return err_set(e, TX_EINVAL, "to use Sentinel, write both sentinels=HOST:PORT,… and master_name=…");
@@ -75,16 +59,16 @@ static int redis_settings_read_sentinels(struct redis_settings *s, struct tx_err
         return err_set(e, TX_EINVAL, "the Sentinels name the server; remove host, port and unix_socket");
     if (s->sentinel_user != NULL && s->sentinel_password_file == NULL)
         return err_set(e, TX_EINVAL, "sentinel_user needs a password; add sentinel_password_file");
-    return redis_settings_sentinel_password(s, password, e);
+    return TX_OK;
 }
 
-static int redis_settings_check(const struct redis_settings *s, struct tx_error *e)
+static int redis_settings_validate(const struct redis_settings *s, struct tx_error *e)
 {
-    char password[REDIS_PASSWORD_SIZE];
     struct sockaddr_un address;
 
     if (s->n_sentinels == 0 && (s->host == NULL) == (s->unix_socket == NULL))
-        return err_set(e, TX_EINVAL, "write either host=… port=… or unix_socket=…, or sentinels=… master_name=…");
+        return err_set(e, TX_EINVAL,
+                       "write either host=… port=… or unix_socket=…, or sentinels=… master_name=…");
     if (s->unix_socket != NULL && strlen(s->unix_socket) >= sizeof address.sun_path)
         return err_set(e, TX_EINVAL, "unix_socket: the path is too long for a socket; choose a shorter one");
     if (s->unix_socket != NULL && s->tls)
@@ -94,10 +78,10 @@ static int redis_settings_check(const struct redis_settings *s, struct tx_error 
         return err_set(e, TX_EINVAL, "ssl-cert and ssl-key belong together; write both");
     if (s->password != NULL && s->password_file != NULL)
         return err_set(e, TX_EINVAL, "password and password_file; one of them is enough");
-    return redis_settings_password(s, password, e);
+    return TX_OK;
 }
 
-int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_error *e)
+static int redis_settings_store(struct redis_settings *s, const struct pairs *p, struct tx_error *e)
 {
     const struct conf_key keys[] = {
         {.name = "host", .type = CONF_STRING, .target = &s->host},
@@ -120,29 +104,40 @@ int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_e
         {.name = "ssl-verify", .type = CONF_BOOL, .target = &s->ssl_verify},
         {.name = NULL},
     };
-    char keyword[PAIR_KEYWORD_SIZE] = "", value[PAIR_VALUE_SIZE];
-    bool implies_tls = false;
     int rc;
 
     *s = (struct redis_settings){.ssl_verify = true, .receipts_ms = REDIS_RECEIPTS_MS};
-    while (text[strspn(text, " \t\n")] != '\0') {
-        bool is_after_password = strcmp(keyword, "password") == 0;
-
-        /* A URL can hold a password, and an equals sign that would make it a keyword. */
-        if (!pair_read(&text, keyword, value) || strchr(keyword, ':') != NULL)
-            return err_set(e, TX_EINVAL,
-                           "the settings are not keyword=value; write host=… port=… instead of a URL, and "
-                           "values with blanks in single quotes");
-        rc = redis_settings_set(keys, keyword, value, is_after_password, e);
-        if (rc != TX_OK)
-            return rc;
-        implies_tls = implies_tls || strncmp(keyword, "ssl-", strlen("ssl-")) == 0;
-    }
-    s->tls = s->tls || implies_tls;
-    rc = redis_settings_read_sentinels(s, e);
+    rc = pairs_store(p, keys, e);
+    s->tls = s->tls || s->ssl_ca != NULL || s->ssl_cert != NULL || pairs_find(p, "ssl-verify") != NULL;
+    if (rc == TX_OK)
+        rc = redis_settings_read_sentinels(s, e);
     if (s->port == 0)
         s->port = REDIS_PORT;
-    return rc == TX_OK ? redis_settings_check(s, e) : rc;
+    return rc == TX_OK ? redis_settings_validate(s, e) : rc;
+}
+
+int redis_settings_check(const struct pairs *p, struct tx_error *e)
+{
+    struct redis_settings s = {0};
+    int rc = redis_settings_store(&s, p, e);
+
+    redis_settings_release(&s);
+    return rc;
+}
+
+int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_error *e)
+{
+    char password[REDIS_PASSWORD_SIZE];
+    struct pairs p;
+    int rc = pairs_parse(&p, PAIRS_REDIS, text, e);
+
+    *s = (struct redis_settings){0};
+    if (rc == TX_OK)
+        rc = redis_settings_store(s, &p, e);
+    pairs_release(&p);
+    if (rc == TX_OK)
+        rc = redis_settings_sentinel_password(s, password, e);
+    return rc == TX_OK ? redis_settings_password(s, password, e) : rc;
 }
 
 void redis_settings_release(struct redis_settings *s)

@@ -6,6 +6,7 @@
 
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/err.h"
+#include "participant/settings/pairs.h"
 
 enum { REDIS_PASSWORD_SIZE = PAIR_VALUE_SIZE, REDIS_HOST_SIZE = 256, REDIS_SENTINEL_LIMIT = 9 };
 
@@ -27,9 +28,11 @@ struct redis_settings {
     char *sentinel_list, *master_name, *sentinel_user, *sentinel_password_file;
 };
 
-/* Reads keyword=value, as in libpq's settings. Release `s` also after an error. TX_EINVAL: the message names
+/* Reads the settings; see pairs.h. Release `s` also after an error. TX_EINVAL: the message names
  * the keyword, and never a password; TX_EREFUSED: others may read the password file; TX_ENOMEM. */
 int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_error *e);
+/* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
+int redis_settings_check(const struct pairs *p, struct tx_error *e);
 void redis_settings_release(struct redis_settings *s);
 /* Finds the password, in the settings or in the first line of the password file; "": there is none. TX_EINVAL:
  * the file cannot be read; TX_EREFUSED: others may read it. */

@@ -1,5 +1,5 @@
 /*
- * fuzz_settings: fuzzes the settings of MariaDB and PostgreSQL resources, and of HTTP.
+ * fuzz_settings: fuzzes the settings of resources, and of HTTP.
  *
  * Input: a text.
  * Checks: accepted settings are complete, and an error gives a reason. conninfo.h detects every password that a
@@ -12,6 +12,7 @@
 
 #include "libtx/shared/daemon/http.h"
 #include "libtx/shared/util/conninfo.h"
+#include "participant/kinds.h"
 #include "participant/mariadb/driver.h"
 #include "tests/fuzz/targets.h"
 
@@ -48,6 +49,18 @@ static void try_postgresql(const char *text)
     PQconninfoFree(parsed);
 }
 
+/* The agent must accept the text that txadmin stores. */
+static void try_normalizing(const char *kind, const char *text)
+{
+    char *first, *second;
+
+    if (kind_normalize_settings(kind, text, &first, NULL) != TX_OK)
+        return;
+    fuzz_check(kind_normalize_settings(kind, first, &second, NULL) == TX_OK);
+    free(first);
+    free(second);
+}
+
 /* Tries the text as http_listen, as http_hosts and as a Host header. No socket is opened. */
 static void try_http(char *text)
 {
@@ -74,6 +87,9 @@ void fuzz_settings_run(const uint8_t *data, size_t len)
         try_mariadb(text);
         try_postgresql(text);
     }
+    try_normalizing("postgresql", text);
+    try_normalizing("mysql", text);
+    try_normalizing("redis", text);
     try_http(text);
     free(text);
 }
@@ -88,6 +104,8 @@ void fuzz_settings_seed(struct fuzz_sink *to)
     fuzz_put_text(to, "postgres://u@h/bank?password_file=%2Fnowhere&port=1");
     fuzz_put_text(to, "host=h dbname=bank user=u sslmode=verify-full sslrootcert='/ca pem' connect_timeout=5");
     fuzz_put_text(to, "postgresql://user@host:5432/bank?sslmode=require&application_name=a%20b");
+    fuzz_put_text(to, "mysql://u:p%40@[::1]:1/bank/?ssl=False receipts=2d");
+    fuzz_put_text(to, "valkeys://u@h:1/2 password_file=/nowhere");
     fuzz_put_text(to, "password=a b=c");
     fuzz_put_text(to, "postgres://user:pass@host/bank");
     fuzz_put_text(to, "postgres://user@host/bank?p%61ssfile=/x&user=u&password=secret");

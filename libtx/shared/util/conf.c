@@ -117,9 +117,7 @@ static void format_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
     snprintf(out, CONF_RANGE_SIZE, "%s to %s", from, to);
 }
 
-/* Writes the values that the key accepts, such as "5ms to 5s". Returns false for a string setting, which has no
- * range. */
-static bool conf_value_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
+bool conf_value_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
 {
     if (k->type == CONF_STRING || k->type == CONF_EACH)
         return false;
@@ -145,11 +143,11 @@ static int read_number(const struct conf_key *k, const char *text, unsigned long
 
 static int read_bool(const char *text, bool *v, struct tx_error *e)
 {
-    static const char *const yes[] = {"true", "on", "yes"}, *const no[] = {"false", "off", "no"};
+    static const char *const yes[] = {"true", "on", "yes", "1"}, *const no[] = {"false", "off", "no", "0"};
 
     for (size_t i = 0; i < sizeof yes / sizeof *yes; i++) {
-        if (strcmp(text, yes[i]) == 0 || strcmp(text, no[i]) == 0) {
-            *v = strcmp(text, yes[i]) == 0;
+        if (strcasecmp(text, yes[i]) == 0 || strcasecmp(text, no[i]) == 0) {
+            *v = strcasecmp(text, yes[i]) == 0;
             return 0;
         }
     }
@@ -494,8 +492,9 @@ static int parse_flag(const struct conf_run *c, int argc, char **argv, int *at, 
     size_t n = strcspn(word, "=");
     int rc;
 
-    if (strncmp(word, "--", 2) != 0 || n == 2)
-        return err_set(c->e, TX_EINVAL, "\"%.60s\" is not a flag; %s --help lists them", word, c->program);
+    if (strncmp(word, "--", 2) != 0 || n == 2 || strcspn(word, ":@;") < n)
+        return err_set(c->e, TX_EINVAL, "\"%.*s\" is not a flag; %s --help lists them",
+                       secret_free_length(word), word, c->program);
     rc = find_key(c, word + 2, n - 2, true, entry);
     if (rc != 0)
         return rc;

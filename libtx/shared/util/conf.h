@@ -62,4 +62,8 @@ enum { CONF_RANGE_SIZE = 72 };
 
 /* Describes a program's table of settings on standard output. */
 
+/* Writes the values that the key accepts, such as "5ms to 5s". Returns false for a string setting, which has no
+ * range. */
+bool conf_value_range(const struct conf_key *k, char out[CONF_RANGE_SIZE]);
+
 #endif

@@ -46,7 +46,7 @@ static int count_pairs(const char *text)
 /* Whether an empty value makes little sense for the keyword, and a # may begin one. */
 static bool is_free_text(const char *keyword)
 {
-    return (strstr(keyword, "password") != NULL && strcmp(keyword, "password_file") != 0) ||
+    return (strstr(keyword, "password") != NULL && strstr(keyword, "password_file") == NULL) ||
            strcmp(keyword, "user") == 0 || strstr(keyword, "name") != NULL;
 }
 
@@ -195,8 +195,9 @@ int conf_line_split(char *line, char **key, char **value, struct tx_error *e)
     *key = NULL;
     if (*start == '\0' || *start == '#')
         return TX_OK;
-    if (equals == NULL || equals == start)
-        return err_set(e, TX_EINVAL, "\"%.60s\" is not \"key = value\"", start);
+    /* The message does not quote the line, which may contain a password. */
+    if (equals == NULL || equals == start || start + strcspn(start, ":@;") < equals)
+        return err_set(e, TX_EINVAL, "the line is not \"key = value\"");
     *equals = '\0';
     *key = textfile_trim(start);
     *value = textfile_trim(equals + 1);

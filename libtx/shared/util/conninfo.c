@@ -8,14 +8,14 @@
 /* Reads "keyword =" with optional whitespace, and advances *text past it. Returns false on a syntax error. */
 static bool pair_keyword(const char **text, char keyword[PAIR_KEYWORD_SIZE])
 {
-    const char *p = *text + strspn(*text, " \t\n");
-    size_t n = strcspn(p, " \t\n='");
+    const char *p = *text + strspn(*text, PAIR_BLANKS);
+    size_t n = strcspn(p, PAIR_BLANKS "='");
 
     if (n == 0 || n >= PAIR_KEYWORD_SIZE)
         return false;
     memcpy(keyword, p, n);
     keyword[n] = '\0';
-    p += n + strspn(p + n, " \t\n");
+    p += n + strspn(p + n, PAIR_BLANKS);
     if (*p != '=')
         return false;
     *text = p + 1;
@@ -24,16 +24,16 @@ static bool pair_keyword(const char **text, char keyword[PAIR_KEYWORD_SIZE])
 
 /* Reads a quoted or unquoted value, in which a backslash escapes the next character. Returns false if a quote
  * is not closed or the value is too long. */
-static bool pair_value(const char **text, char value[PAIR_VALUE_SIZE])
+static bool pair_value(const char **text, char *value, size_t size)
 {
-    const char *p = *text + strspn(*text, " \t\n");
+    const char *p = *text + strspn(*text, PAIR_BLANKS);
     bool quoted = *p == '\'';
     size_t n = 0;
 
-    for (p += quoted; *p != '\0' && (quoted ? *p != '\'' : strchr(" \t\n", *p) == NULL); p++) {
+    for (p += quoted; *p != '\0' && (quoted ? *p != '\'' : strchr(PAIR_BLANKS, *p) == NULL); p++) {
         if (*p == '\\' && p[1] != '\0')
             p++;
-        if (n + 1 == PAIR_VALUE_SIZE)
+        if (n + 1 == size)
             return false;
         value[n++] = *p;
     }
@@ -46,7 +46,12 @@ static bool pair_value(const char **text, char value[PAIR_VALUE_SIZE])
 
 bool pair_read(const char **text, char keyword[PAIR_KEYWORD_SIZE], char value[PAIR_VALUE_SIZE])
 {
-    return pair_keyword(text, keyword) && pair_value(text, value);
+    return pair_read_sized(text, keyword, value, PAIR_VALUE_SIZE);
+}
+
+bool pair_read_sized(const char **text, char keyword[PAIR_KEYWORD_SIZE], char *value, size_t size)
+{
+    return pair_keyword(text, keyword) && pair_value(text, value, size);
 }
 
 /* Keeps passwords out of places where others can see them: flags, the group's registry of resources, and files
@@ -118,4 +123,38 @@ bool secret_within(const char *settings)
             return true;
     }
     return has_login(settings);
+}
+
+/* Whether the text begins with a misspelled password=, or with password: as in JSON and YAML. */
+static bool begins_mistyped_password(const char *text)
+{
+    static const char *const stems[] = {"pas", "psw", "pss", "pw"};
+    const size_t n = strspn(text, PAIR_LETTERS);
+    const char sign = text[n + strspn(text + n, " \t\"'")];
+
+    if (sign == ':')
+        return skip_keyword(text, "password") == text + n;
+    for (size_t i = 0; sign == '=' && i < sizeof stems / sizeof *stems; i++) {
+        if (skip_keyword(text, stems[i]) != NULL)
+            return n <= sizeof "password" && skip_keyword(text, "passfile") == NULL;
+    }
+    return false;
+}
+
+bool secret_suspected(const char *text)
+{
+    for (const char *p = text; *p != '\0'; p++) {
+        if ((p == text || strchr(PAIR_BLANKS ";,&?|{\"'", p[-1]) != NULL) && begins_mistyped_password(p))
+            return true;
+        if (*p == ':' && p[1] != '/' && p[1 + strcspn(p + 1, PAIR_BLANKS ":=,@")] == '@')
+            return true;
+    }
+    return secret_within(text);
+}
+
+int secret_free_length(const char *word)
+{
+    size_t n = strcspn(word, "=:@;");
+
+    return n < 60 ? (int)n : 60;
 }

@@ -83,6 +83,8 @@ int secret_file_read_password(const char *path, char *out, size_t size, struct t
     int rc;
 
     *out = '\0';
+    if (*path != '/' && access(path, F_OK) != 0 && errno == ENOENT) /* it may be the password itself */
+        return err_set(e, TX_EINVAL, "the working directory has no such file; write the file's absolute path");
     if (textfile_check_rereadable(path, e) != TX_OK)
         return TX_EINVAL;
     rc = secret_file_each_line(path, take_password, &(struct password){out, size}, e);

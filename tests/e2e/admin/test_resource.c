@@ -155,8 +155,8 @@ static void test_kinds_that_nobody_serves(void **state)
 {
     (void)state;
     kit_await_agents(&kit);
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_z", "postgres", "host=x"), DONE,
-                     "of kind \"postgres\" (kinds that are served: postgresql)");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_z", "postgre", "host=x"), DONE,
+                     "of kind \"postgre\" (kinds that are served: postgresql)");
     assert_done(WORLD_ARGS("resource", "remove", "bank_z"));
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "shop", "service", "host=x"), REFUSED, "no settings");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "shop", "service"), DONE, "participant of this name");
@@ -263,7 +263,8 @@ static void test_altered_with_a_branch_prepared(void **state)
 static void test_unusable_settings_change_nothing(void **state)
 {
     (void)state;
-    assert_done(WORLD_ARGS("resource", "alter", "bank_b", "nonsense"));
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "bank_b", "nonsense"), REFUSED, "keyword=value");
+    assert_done(WORLD_ARGS("resource", "alter", "bank_b", "password_file=/nonexistent"));
     await_list("it stays as it was before");
     kit_load_begin(&kit, KIT_REMOTE);
     kit_load_end(&kit);

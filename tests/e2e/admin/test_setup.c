@@ -281,6 +281,7 @@ static void test_every_form_of_postgresql_settings(void **state)
         "host = '127.0.0.1'\tport= $a dbname=ba\\nk application_name='\\\"it\\'s #1\\\"' options=",
         "host=localhost hostaddr=127.0.0.1 port=$a dbname=bank sslmode=verify-full sslrootcert=tls-right.crt",
         "service=bank",
+        "postgres://127.0.0.1:$a/bank/ ssl=False ",
     };
     char command[512];
 
@@ -336,7 +337,8 @@ static void assert_every_form_of_settings(void)
 {
     static const char *const forms[] = {
         "unix_socket=$(socket) dbname=bank",
-        "host=127.0.0.1 port=$b",
+        "host=127.0.0.1:$b",
+        "mysql://127.0.0.1:$b/bank/ ssl=False ",
         "host = localhost port='$b' dbname=bank ssl=on",
         "host=localhost port=$b dbname=bank ssl-ca=tls-right.crt",
     };

@@ -63,7 +63,7 @@ static void test_mistakes_are_explained(void **state)
     assert_shell("add \"$R dbname=x\"", 2, "\"dbname\" is not a keyword");
     assert_shell("add \"$R password=x\"", 2, "leave the password out");
     assert_shell("add redis://u:x@127.0.0.1:$PORT", 2, "leave the password out");
-    assert_shell("add redis://127.0.0.1:$PORT?db=1", 2, "a URL is redis://");
+    assert_shell("add redis://127.0.0.1:$PORT?db", 2, "a URL is redis://");
     assert_shell("add \"$R user='a b'\"", 2, "must not be empty or contain blanks");
     assert_shell("add \"host=127.0.0.1 port=$CLOSED\"", 1, "the server does not answer");
     assert_shell("REDISCLI_AUTH=wrong add \"$R\"", 1, "NOAUTH");
@@ -83,7 +83,7 @@ static void test_an_unfit_server_gets_all_remedies(void **state)
 static void test_the_user_has_just_enough_rights(void **state)
 {
     (void)state;
-    assert_shell("add redis://127.0.0.1:$PORT/2", 0, "the user may run every command");
+    assert_shell("add \"valkey://127.0.0.1:$PORT/2/ ssl=False \"", 0, "the user may run every command");
     assert_shell("admin resource test jobs", 0, "done with an empty branch");
     assert_shell("grep jobs node/txagentd.conf", 0, " db=2 user=assent_agent password_file=/");
     assert_shell("stat -c %a node/redis.pass", 0, "600");

@@ -196,6 +196,24 @@ static void test_postgresql_without_a_root(void **state)
                    "sslrootcert says");
 }
 
+/* Left to itself, libpq would connect in each of these cases. */
+static void test_postgresql_files_are_never_ignored(void **state)
+{
+    char settings[SETTINGS_SIZE];
+
+    (void)state;
+    snprintf(settings, sizeof settings, "sslrootcert=%s", file("right", "crt"));
+    assert_refused(pg_plain, "localhost", settings, "does not support SSL", "switch TLS on");
+    assert_accepted(pg, "localhost", settings);
+    snprintf(settings, sizeof settings, "sslmode=require sslrootcert=%s", file("missing", "crt"));
+    assert_refused(pg, "localhost", settings, "root certificate file", "sslrootcert says");
+    snprintf(settings, sizeof settings, "sslcert=%s sslkey=%s", file("agent", "crt"), file("agent", "key"));
+    assert_refused(pg_plain, "localhost", settings, "does not support SSL", "switch TLS on");
+    snprintf(settings, sizeof settings, "sslrootcert=%s sslcrl=/nonexistent", file("right", "crt"));
+    alter(pg, "localhost", settings);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "sslcrl: /nonexistent");
+}
+
 /* The agent authenticates with a client certificate instead of a password. */
 static void test_postgresql_client_certificate(void **state)
 {
@@ -267,6 +285,41 @@ static void test_mariadb_unverified(void **state)
     (void)state;
     assert_accepted(maria, "127.0.0.1", "ssl=on");
     assert_refused(maria_plain, "127.0.0.1", "ssl=on", "does not offer TLS", "switch TLS on");
+}
+
+static void restart_agent(const char *variable, const char *value)
+{
+    char env[SETTINGS_SIZE];
+
+    snprintf(env, sizeof env, "%s=%s", variable, value);
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_process_start_ready(kit.agent[0], env);
+}
+
+static void test_mariadb_verifies_with_the_systems_authorities(void **state)
+{
+    (void)state;
+    assert_refused(maria_plain, "localhost", "ssl-verify=on", "the server does not support", "switch TLS on");
+    assert_refused(maria, "localhost", "ssl=on ssl-verify=on", "certificate", "ssl-ca");
+    restart_agent("SSL_CERT_FILE", file("right", "crt"));
+    assert_accepted(maria, "localhost", "ssl-verify=on");
+    restart_agent("HOME", world_dir(kit.world));
+}
+
+static void test_mariadb_with_only_a_key(void **state)
+{
+    struct world_output o =
+        world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", "cat \"$1\" \"$2\" >\"$0\"", file("agent", "pem"),
+                                        file("agent", "key"), file("agent", "crt")));
+    char settings[SETTINGS_SIZE];
+
+    (void)state;
+    world_output_release(&o);
+    snprintf(settings, sizeof settings, "ssl-key=%s", file("agent", "pem"));
+    assert_refused(maria_plain, "localhost", settings, "does not offer TLS", "switch TLS on");
+    world_sql(maria, "ALTER USER assent_agent@'127.0.0.1' REQUIRE X509");
+    assert_accepted(maria, "localhost", settings);
+    world_sql(maria, "ALTER USER assent_agent@'127.0.0.1' REQUIRE SSL");
 }
 
 /* MySQL's caching_sha2_password. A new user is not in the server's cache, so its first login sends the password
@@ -357,12 +410,15 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_postgresql_without_tls),
         cmocka_unit_test(test_postgresql_wants_tls),
         cmocka_unit_test(test_postgresql_without_a_root),
+        cmocka_unit_test(test_postgresql_files_are_never_ignored),
         cmocka_unit_test(test_postgresql_client_certificate),
         cmocka_unit_test(test_mariadb_verified),
         cmocka_unit_test(test_mariadb_of_another_authority),
         cmocka_unit_test(test_mariadb_of_another_name),
         cmocka_unit_test(test_mariadb_without_tls),
         cmocka_unit_test(test_mariadb_unverified),
+        cmocka_unit_test(test_mariadb_verifies_with_the_systems_authorities),
+        cmocka_unit_test(test_mariadb_with_only_a_key),
     };
     const struct CMUnitTest mysql[] = {
         cmocka_unit_test(test_mysql_first_login_with_tls),

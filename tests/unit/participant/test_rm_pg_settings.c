@@ -1,4 +1,4 @@
-/* test_rm_pg_settings: password_file is taken out of both forms of libpq's settings, and the rest stays. */
+/* test_rm_pg_settings: password_file is taken out of both forms of libpq's settings. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,16 +18,16 @@ static void test_splitting(void **state)
     static const char *const cases[][3] = {
         {"", "", ""},
         {"host=h password_file=/p user=u", "host=h user=u", "/p"},
-        {"password_file = '/a b\\'' host=h", " host=h", "/a b'"},
+        {"password_file = '/a b\\'' host=h", "host=h", "/a b'"},
         {"host=h password_file='/p'user=u", "host=h user=u", "/p"},
         {"password_file=/first password_file=/last", "", "/last"},
         {"options='-c password_file=/p' host=h", "options='-c password_file=/p' host=h", ""},
-        {"host=h password_file='/open", "host=h password_file='/open", ""},
-        {"postgresql://u@h/db?password_file=%2Fa%20b", "postgresql://u@h/db", "/a b"},
-        {"postgres://h?password_file=/p&port=1", "postgres://h?port=1", "/p"},
-        {"postgres://h/?port=1&password_file=/p&user=u", "postgres://h/?port=1&user=u", "/p"},
-        {"postgres://u?password_file=p@h/db", "postgres://u?password_file=p@h/db", ""},
-        {"postgres://h?password_file=%zz", "postgres://h?password_file=%zz", ""},
+        {"postgresql://u@h/db?password_file=%2Fa%20b", "user=u dbname=db host=h", "/a b"},
+        {"postgres://h?password_file=/p&port=1", "host=h port=1", "/p"},
+        {"postgres://h/?port=1&password_file=/p&user=u", "host=h port=1 user=u", "/p"},
+        {"postgres://u:a?password_file=p@h/db", "user=u password=a?password_file=p dbname=db host=h", ""},
+        {"postgres://u:a b=c@h/my db password_file=/p", "user=u password='a b=c' dbname='my db' host=h", "/p"},
+        {"postgres://%2Frun%2Fa%3Ab:1,[::1]:2/a%2F", "dbname=a/ host=/run/a:b,::1 port=1,2", ""},
     };
     struct pg_settings s;
 
@@ -50,7 +50,7 @@ static void test_refusals(void **state)
         {"passfile=/p", "hunter2", "passfile and password_file", 0600},
         {"", "\n", "is empty", 0600},
         {"", "hunter2", "others may read", 0644},
-        {"unknown=1", "hunter2", "not a libpq connection string", 0600},
+        {"unknown=1", "hunter2", "is not a keyword", 0600},
     };
     char settings[128];
     struct tx_error e;

@@ -306,8 +306,8 @@ static void malformed_lines_are_refused(void **state)
     char arguments[128];
 
     (void)state;
-    assert_file_says("nodes 3\n", "1: \"nodes 3\" is not \"key = value\"");
-    assert_file_says("= 3\n", "1: \"= 3\" is not \"key = value\"");
+    assert_file_says("nodes 3\n", "1: the line is not \"key = value\"");
+    assert_file_says("= 3\n", "1: the line is not \"key = value\"");
     assert_file_says("nodes = 3\nlisten = x\n nodes = 4\n", "3: \"nodes\" is set in line 1 already");
     assert_file_says("resource.a = 3\nresource.b = x\nresource.a = 4\n",
                      "3: \"resource.a\" is set in line 1 already");
@@ -328,7 +328,7 @@ static void malformed_flags_are_refused(void **state)
     assert_flags_say("--nodes 3 4", "\"4\" is not a flag; txtest --help lists them");
     assert_flags_say("-n 3", "\"-n\" is not a flag; txtest --help lists them");
     assert_flags_say("--", "\"--\" is not a flag; txtest --help lists them");
-    assert_flags_say("--=3", "\"--=3\" is not a flag; txtest --help lists them");
+    assert_flags_say("--=3", "\"--\" is not a flag; txtest --help lists them");
 }
 
 /* Returns how many of the two words conf_read_option() takes, or its error. */

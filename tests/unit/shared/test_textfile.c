@@ -192,7 +192,7 @@ static void test_what_is_not_certain_is_refused(void **state)
         {"key = \"/x/data", "key: the value has no closing quote"},
         {"key = '/x' /y", "key: unexpected text after the quoted value"},
         {"key = “/x/data”", "key: the value begins with a typographic quote"},
-        {"key", "\"key\" is not \"key = value\""},
+        {"key", "the line is not \"key = value\""},
     };
     char line[128], *key, *value;
     struct tx_error e;
