@@ -21,7 +21,7 @@ static void redis_tls_load_default_trust(gnutls_certificate_credentials_t c)
 {
     const char *file = getenv("SSL_CERT_FILE"), *directory = getenv("SSL_CERT_DIR");
 
-    if (file != NULL)
+    if (file != NULL && textfile_check_rereadable(file, NULL) == TX_OK)
         (void)gnutls_certificate_set_x509_trust_file(c, file, GNUTLS_X509_FMT_PEM);
     if (directory != NULL)
         (void)gnutls_certificate_set_x509_trust_dir(c, directory, GNUTLS_X509_FMT_PEM);

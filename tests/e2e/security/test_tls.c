@@ -279,12 +279,14 @@ static void test_mariadb_without_tls(void **state)
     assert_refused(maria_plain, "localhost", settings, "the server does not support", "switch TLS on");
 }
 
-/* ssl=on requires encryption, but does not verify the server's certificate. */
+/* ssl=on requires encryption, but does not verify the server's certificate. Without TLS the agent must not even
+ * try to log in, which would give "Access denied" here. */
 static void test_mariadb_unverified(void **state)
 {
     (void)state;
     assert_accepted(maria, "127.0.0.1", "ssl=on");
-    assert_refused(maria_plain, "127.0.0.1", "ssl=on", "does not offer TLS", "switch TLS on");
+    assert_refused(maria_plain, "127.0.0.1", "ssl=on user=unknown", "the server does not support",
+                   "switch TLS on");
 }
 
 static void restart_agent(const char *variable, const char *value)
@@ -316,7 +318,7 @@ static void test_mariadb_with_only_a_key(void **state)
     (void)state;
     world_output_release(&o);
     snprintf(settings, sizeof settings, "ssl-key=%s", file("agent", "pem"));
-    assert_refused(maria_plain, "localhost", settings, "does not offer TLS", "switch TLS on");
+    assert_refused(maria_plain, "localhost", settings, "the server does not support", "switch TLS on");
     world_sql(maria, "ALTER USER assent_agent@'127.0.0.1' REQUIRE X509");
     assert_accepted(maria, "localhost", settings);
     world_sql(maria, "ALTER USER assent_agent@'127.0.0.1' REQUIRE SSL");

@@ -1,0 +1,111 @@
+/* test_redis_tls: the driver against a server that requires TLS and a client certificate. */
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tests/lib/rm_redis_kit.h"
+
+#define CLIENT " ssl-cert=tls-agent.crt ssl-key=tls-agent.key"
+
+static unsigned tls_port;
+
+/* The tests run in the world's directory, so that they can name its files briefly. */
+static int open_group(void **state)
+{
+    char path[WORLD_PATH_SIZE];
+
+    assert_int_equal(open_world(state), 0);
+    world_tls_authority(world, "right");
+    world_tls_authority(world, "wrong");
+    world_tls_certificate(world, "right", "server", "localhost");
+    world_tls_certificate(world, "right", "agent", "assent_agent");
+    world_tls_give_to_servers(world, "server");
+    tls_port = world_port(world);
+    world_server_stop(server);
+    world_redis_configure(server, "tls-port %u", tls_port);
+    world_redis_configure(server, "tls-cert-file \"%s\"", world_tls_file(world, "server", "crt", path));
+    world_redis_configure(server, "tls-key-file \"%s\"", world_tls_file(world, "server", "key", path));
+    world_redis_configure(server, "tls-ca-cert-file \"%s\"", world_tls_file(world, "right", "crt", path));
+    world_server_start(server);
+    return chdir(world_dir(world));
+}
+
+static void connect_to(const char *url, const char *more)
+{
+    char settings[WORLD_PATH_SIZE];
+
+    snprintf(settings, sizeof settings, "%s:%u %s", url, tls_port, more);
+    close_driver(&jobs);
+    open_with(&jobs, "jobs", settings);
+}
+
+static void test_a_branch_larger_than_the_sockets_buffer(void **state)
+{
+    static char job[6 << 20];
+    const struct rm_statement set = {.text = "SET", .n_values = 2, .values = (const char *[]){"large", job}};
+    struct rm_branch *b;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof job - 1; i++)
+        job[i] = (char)('a' + i % 23);
+    connect_to("rediss://localhost", "ssl-ca=tls-right.crt" CLIENT);
+    await_up(&jobs);
+    b = begin(&jobs, gid(1), "SET small 1");
+    assert_int_equal(exec_statement(b, &set), TX_OK);
+    assert_int_equal(vote(b), RM_DONE);
+    assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
+    expect_reply(server, "GET large", job);
+}
+
+static void test_the_servers_certificate_is_verified(void **state)
+{
+    static const char *const refused[][2] = {
+        {"redis://localhost", "ssl-ca=tls-wrong.crt" CLIENT},
+        {"redis://127.0.0.1", "ssl-ca=tls-right.crt" CLIENT},
+        {"redis://localhost", "ssl-verify=on"},
+        {"redis://localhost", CLIENT},
+        {"valkeys://localhost", ""},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        connect_to(refused[i][0], refused[i][1]);
+        await_down(&jobs, "the server's certificate");
+    }
+    connect_to("redis://127.0.0.1", "ssl-verify=off" CLIENT);
+    await_up(&jobs);
+    setenv("SSL_CERT_FILE", "tls-right.crt", 1);
+    connect_to("rediss://localhost", CLIENT);
+    await_up(&jobs);
+    unsetenv("SSL_CERT_FILE");
+}
+
+static void test_the_server_wants_a_certificate(void **state)
+{
+    (void)state;
+    connect_to("rediss://localhost", "ssl-ca=tls-right.crt");
+    await_down(&jobs, "cannot connect");
+}
+
+static void test_each_connection_reads_the_files_again(void **state)
+{
+    (void)state;
+    assert_int_equal(link("tls-wrong.crt", "authority"), 0);
+    connect_to("rediss://localhost", "ssl-ca=authority" CLIENT);
+    await_down(&jobs, "the server's certificate");
+    assert_true(unlink("authority") == 0 && mkfifo("authority", 0600) == 0);
+    await_down(&jobs, "is a pipe");
+    assert_true(unlink("authority") == 0 && link("tls-right.crt", "authority") == 0);
+    await_up(&jobs);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_branch_larger_than_the_sockets_buffer),
+        TEST(test_the_servers_certificate_is_verified),
+        TEST(test_the_server_wants_a_certificate),
+        TEST(test_each_connection_reads_the_files_again),
+    };
+
+    return close_world(cmocka_run_group_tests(tests, open_group, NULL));
+}
