@@ -18,6 +18,7 @@
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
+#include "participant/mariadb/tls.h"
 
 /* Checking a new session
  *
@@ -224,14 +225,9 @@ static void maria_connect_replied(struct maria_job *job, struct maria_conn *c, c
     maria_session_begin(c);
 }
 
-static bool maria_conn_verifies(const struct maria_settings *s)
-{
-    return s->ssl_verify && s->ssl_ca != NULL;
-}
-
 static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
 {
-    my_bool verify = maria_conn_verifies(s), tls = s->tls, no = 0;
+    my_bool no = 0;
 
     mysql_options(my, MYSQL_OPT_NONBLOCK, NULL);
     mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
@@ -243,11 +239,7 @@ static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});
     else
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
-    if (tls)
-        mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
-    /* By default, Connector/C 3.4 demands TLS and a certificate that it can verify. */
-    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
-    mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
+    rm_mariadb_tls_apply(my, s);
 }
 
 static void maria_conn_connect_to(struct maria_conn *c, const char *host)
@@ -273,8 +265,8 @@ static void maria_conn_resolved(struct rm_conn *conn, const struct rm_addresses 
 {
     struct maria_conn *c = (struct maria_conn *)conn;
 
-    maria_conn_connect_to(c, maria_conn_verifies(&c->rm->settings) ? a->host
-                                                                   : a->numeric[conn->pool->failures % a->n]);
+    maria_conn_connect_to(
+        c, rm_mariadb_tls_verifies(&c->rm->settings) ? a->host : a->numeric[conn->pool->failures % a->n]);
 }
 
 void rm_mariadb_conn_connect(struct rm_conn *conn)

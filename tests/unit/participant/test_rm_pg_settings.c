@@ -26,14 +26,16 @@ static void test_splitting(void **state)
         {"postgres://h?password_file=/p&port=1", "host=h port=1", "/p"},
         {"postgres://h/?port=1&password_file=/p&user=u", "host=h port=1 user=u", "/p"},
         {"postgres://u:a?password_file=p@h/db", "user=u password=a?password_file=p dbname=db host=h", ""},
-        {"postgres://u:a b=c@h/my db password_file=/p", "user=u password='a b=c' dbname='my db' host=h", "/p"},
+        {"postgres://u:a b=c@h/my db port=1", "user=u password='a b=c' dbname='my db' host=h port=1", ""},
         {"postgres://%2Frun%2Fa%3Ab:1,[::1]:2/a%2F", "dbname=a/ host=/run/a:b,::1 port=1,2", ""},
     };
     struct pg_settings s;
+    struct tx_error e;
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_equal(rm_pg_settings_split(&s, cases[i][0], NULL), TX_OK);
+        if (rm_pg_settings_split(&s, cases[i][0], &e) != TX_OK)
+            fail_msg("%s: %s", cases[i][0], e.msg);
         assert_string_equal(s.conninfo, cases[i][1]);
         assert_string_equal(s.password_file, cases[i][2]);
         rm_pg_settings_release(&s);

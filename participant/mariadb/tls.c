@@ -1,0 +1,47 @@
+/* tls: see tls.h.
+ *
+ * Connector/C insists on TLS only if it must verify the certificate. Otherwise it logs in to a server without
+ * TLS in clear text, despite MYSQL_OPT_SSL_ENFORCE. So every TLS connection begins with verification on. The
+ * library's first write is the request for TLS, which comes after that check and before the handshake. There
+ * verification is switched off if the settings do not want it. If that step is ever missed, the connection is
+ * only stricter. */
+#include "participant/mariadb/tls.h"
+
+#define SKIPS_VERIFICATION "assent_skips_verification"
+
+/* The library exports this for its trace plugins, but has no header for it. */
+int ma_pvio_register_callback(my_bool adds, void (*callback)(int is_write, MYSQL *my,
+                                                             const unsigned char *bytes, size_t size));
+
+static void maria_tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, size_t size)
+{
+    void *mark = NULL;
+
+    (void)bytes;
+    (void)size;
+    if (is_write && mysql_get_optionv(my, MARIADB_OPT_USERDATA, (char[]){SKIPS_VERIFICATION}, &mark) == 0 &&
+        mark != NULL)
+        mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &(my_bool){0});
+}
+
+bool rm_mariadb_tls_verifies(const struct maria_settings *s)
+{
+    return s->ssl_verify && s->ssl_ca != NULL;
+}
+
+void rm_mariadb_tls_apply(MYSQL *my, const struct maria_settings *s)
+{
+    static bool is_observing;
+    my_bool tls = s->tls;
+
+    if (tls)
+        mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
+    /* Both are set without TLS too, because Connector/C 3.4 has them on by default. */
+    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
+    mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &tls);
+    if (!tls || rm_mariadb_tls_verifies(s))
+        return;
+    if (!is_observing)
+        is_observing = ma_pvio_register_callback(1, maria_tls_observe) == 0;
+    mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);
+}

@@ -1,0 +1,15 @@
+/* tls: applies a resource's TLS settings to a new connection. */
+#ifndef ASSENT_PARTICIPANT_MARIADB_TLS_H
+#define ASSENT_PARTICIPANT_MARIADB_TLS_H
+
+#include <mysql.h>
+
+#include "participant/mariadb/settings.h"
+
+/* Whether the server's certificate and host name are verified. */
+bool rm_mariadb_tls_verifies(const struct maria_settings *s);
+/* Call it on the loop, before connecting. If the settings require TLS, nothing is sent to a server that lacks
+ * it. */
+void rm_mariadb_tls_apply(MYSQL *my, const struct maria_settings *s);
+
+#endif
