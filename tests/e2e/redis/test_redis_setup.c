@@ -85,7 +85,7 @@ static void test_the_user_has_just_enough_rights(void **state)
     (void)state;
     assert_shell("add \"valkey://127.0.0.1:$PORT/2/ ssl=False \"", 0, "the user may run every command");
     assert_shell("admin resource test jobs", 0, "done with an empty branch");
-    assert_shell("grep jobs node/txagentd.conf", 0, " db=2 user=assent_agent password_file=/");
+    assert_shell("grep jobs node/txagentd.conf", 0, " db=2 ssl=off user=assent_agent password_file=/");
     assert_shell("stat -c %a node/redis.pass", 0, "600");
     assert_shell("REDISCLI_AUTH=$(cat node/redis.pass) redis-cli -p $PORT --user assent_agent FLUSHALL", 0,
                  "NOPERM");
