@@ -70,6 +70,14 @@ static bool cut_trailing_slash(char *text)
     return true;
 }
 
+/* A zone may follow the address. */
+static bool looks_like_ipv6(const char *host)
+{
+    char next = host[strspn(host, "0123456789abcdefABCDEF:.")];
+
+    return strchr(host, ':') != strrchr(host, ':') && (next == '\0' || next == '%');
+}
+
 bool url_split_host(char **host, const char **port)
 {
     char *end;
@@ -84,8 +92,10 @@ bool url_split_host(char **host, const char **port)
             return false;
         ++*host;
         *end++ = '\0';
-    } else if (*end == ':' && strchr(end + 1, ':') != NULL) { /* IPv6, perhaps with a zone */
-        return strchr("%", (*host)[strspn(*host, "0123456789abcdefABCDEF:.")]) != NULL;
+        if (!looks_like_ipv6(*host))
+            return false;
+    } else if (looks_like_ipv6(*host)) {
+        return true;
     }
     if (*end != ':')
         return *end == '\0';
