@@ -384,9 +384,9 @@ static void test_an_agent_behind_a_hung_proxy_loses_its_share(void **state)
         tcp_proxy_hold_at(proxies[k], 1);
     }
     await_logged(0, "name", "state=down");
-    assert_commits_reach(RIGHT, TWO_PHASES);
     assert_int_equal(txn_commit(open, TXN_COMPLETED, &error), TX_EROLLBACK);
     txn_free(open);
+    assert_commits_reach(RIGHT, TWO_PHASES);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
