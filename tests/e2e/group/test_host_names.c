@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "libtx/shared/net/stream.h"
@@ -314,6 +315,30 @@ static void test_a_node_waits_for_its_names(void **state)
     assert_int_equal(world_process_stop(m.process), 0);
 }
 
+static void test_the_wait_leaves_a_token_in_its_pipe(void **state)
+{
+    struct world_output o;
+    struct monitored m;
+    char listen[64];
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set("127.0.0.2 assent.test\n");
+    monitored_init(&m, kit.world);
+    snprintf(m.token_file, sizeof m.token_file, "%s/pipe", world_dir(kit.world));
+    assert_int_equal(mkfifo(m.token_file, 0600), 0);
+    snprintf(listen, sizeof listen, "tcp://own.test:%u", world_port(kit.world));
+    m.process = world_node_new(kit.world, 6, false, WORLD_ARGS(MONITORED_FLAGS(&m), "--listen", listen));
+    world_process_start(m.process, NULL);
+    world_process_await(m.process, "event=unresolved", KIT_SETTLE_MS);
+    names_set("127.0.0.2 assent.test own.test\n");
+    o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", "echo $1 >\"$0\"", m.token_file, MONITORED_TOKEN));
+    world_output_release(&o);
+    monitored_await(&m, "/metrics", "assent_is_leader");
+    assert_int_equal(world_process_stop(m.process), 0);
+}
+
 static void test_node_add_names_the_cause(void **state)
 {
     (void)state;
@@ -333,6 +358,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_form_waits_for_a_name),
         cmocka_unit_test(test_only_a_move_ends_a_connection),
         cmocka_unit_test(test_a_node_waits_for_its_names),
+        cmocka_unit_test(test_the_wait_leaves_a_token_in_its_pipe),
         cmocka_unit_test(test_node_add_names_the_cause),
         cmocka_unit_test(test_resources),
     };
