@@ -237,10 +237,11 @@ static void redis_authenticated(void *arg, const redisReply *reply, const char *
         redis_send(rm, REDIS_CHECKING, &w, NULL, redis_selected, rm);
     } else if (reply != NULL) {
         /* A server that does not know AUTH quotes its arguments, so its own text is not shown. */
-        redis_disconnect(rm, strstr(error, "max number of clients") != NULL
-                                 ? "the server has too many clients; raise its maxclients"
-                                 : "the server refuses the user or the password; correct user, password or "
-                                   "password_file in the resource's settings");
+        redis_disconnect(
+            rm, strstr(error, "max number of clients") != NULL
+                    ? "the server has too many clients; raise its maxclients"
+                    : "the server refuses the user or the password; correct user, password or "
+                      "password_file in the resource's settings. In that file, blanks belong to the password");
     }
 }
 
