@@ -235,7 +235,8 @@ def test_each_daemon_gets_its_own_variables() -> None:
 @pytest.mark.parametrize("values, http", [(BASIC, "http"), (FULL, "https")])
 def test_ports_name_their_protocol(values: dict, http: str) -> None:
     ports = [port for o in render(values) if o["kind"] == "Service" for port in o["spec"]["ports"]]
-    assert {(p["name"], p["appProtocol"]) for p in ports} == {("assent", "tcp"), ("peer", "tcp"), ("http", http)}
+    assert {(p["name"], p["appProtocol"]) for p in ports} == {
+        ("assent", "tcp"), ("peer", "tcp"), ("http", http)}
 
 
 def test_the_values_of_release_0_3_0_are_enough(tmp_path: Path) -> None:
@@ -462,7 +463,8 @@ def test_a_condition_switches_the_dependency(parent: Path) -> None:
 ])
 def test_only_the_upgrade_that_first_enables_it_creates_a_group(
         parent: Path, changes: dict, creates: bool) -> None:
-    assert creates_group(objects(template_in_cluster(ENABLED, changes, "--is-upgrade", chart=parent))) == creates
+    result = template_in_cluster(ENABLED, changes, "--is-upgrade", chart=parent)
+    assert creates_group(objects(result)) == creates
 
 
 def test_enabling_it_again_makes_no_second_group(parent: Path) -> None:

@@ -7,11 +7,11 @@ import time
 PATIENCE_S = 600
 
 
-def run(*command, text="", check=True, **options):
-    """Return the command's standard output. `text` is its input."""
+def run(*command, text="", check=True, status=0, **options):
+    """Return the command's standard output. `text` is its input, and `status` the expected exit status."""
     done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=3 * PATIENCE_S,
                           **options)
-    if check and done.returncode:
+    if check and done.returncode != status:
         shown = " ".join(map(str, command))
         raise AssertionError(f"{shown}: exit status {done.returncode}\n{done.stdout}{done.stderr}")
     return done.stdout

@@ -24,7 +24,7 @@ class Page:
         for name in "examples", "sql":
             (self.directory / name).symlink_to(pathlib.Path(name).resolve())
 
-    def follow(self, heading, *numbers):
+    def follow(self, heading, *numbers, status=0):
         """Run these blocks of a section, or else all of them, and return their output."""
         numbers = numbers or [number for section, number in self.blocks if section == heading]
         assert numbers, f'the page has no commands under "{heading}"'
@@ -32,5 +32,5 @@ class Page:
         for number in numbers:
             self.unused.pop((heading, number), None)
             output += run("bash", "-euo", "pipefail", "-c", self.blocks[heading, number], cwd=self.directory,
-                          env=os.environ | self.variables)
+                          env=os.environ | self.variables, status=status)
         return output

@@ -53,12 +53,13 @@ class Stage:
         self.bank_m = banks.Mariadb("bank_m", "10.244.0.203", build / "log")
         self.page = Page(IMAGE=IMAGE, TAG="test", APP_IMAGE=APP_IMAGE, STORAGE_CLASS="local", CHART=CHART,
                          HOST_A=self.bank_a.address, HOST_B=self.bank_b.address,
-                         APP_PASSWORD=banks.APP_PASSWORD)
+                         APP_PASSWORD=banks.APP_PASSWORD, BACKUP="assent.backup")
         self.make_volumes()
         self.diary = Diary(self.desk / "diary")
         self.group = None  # its id
         self.nodes = 3
         self.held = None  # the pod whose branch in MariaDB is meant to stay prepared
+        self.keys: dict[str, bool] = {}  # whether each is revoked, as a restore must bring them back
         self.is_working = False
         self.notes = []  # measurements to print
 

@@ -9,7 +9,7 @@ import time
 
 from commands import eventually, get, kubectl, run
 from diary import KINDS
-from stage import AGENTS, COORDINATORS, DAEMONS, FORM, IMAGE, is_ready, txadmin, uids, upgrade
+from stage import AGENTS, COORDINATORS, DAEMONS, FORM, IMAGE, Stage, is_ready, txadmin, uids, upgrade
 
 NO_GROUP = "0" * 16
 
@@ -43,6 +43,14 @@ def test_install(stage):
     eventually(stage.check_group)
     output = stage.page.follow("Run a first transaction", 2, 3)
     assert output.endswith("committed: moved 10\nbank_a: 990\nbank_b: 1010\n"), output
+
+
+def test_restore_point(stage: Stage) -> None:
+    """Runs before MariaDB is added, which has no binary log here."""
+    shown = stage.page.follow("Create a restore point")
+    positions, ledger = sorted((stage.page.directory / "points").iterdir())
+    assert (positions.suffix, ledger.suffix) == (".json", ".ledger") and ledger.stat().st_size
+    assert all(word in shown for word in (ledger.stem, "bank_a", "bank_b")), shown
 
 
 def test_add_mariadb(stage):
@@ -177,6 +185,10 @@ def test_grow_to_five(stage):
     assert old < uids(get("pods", COORDINATORS)), "growing has restarted a node"
 
 
+def key_states() -> dict[str, bool]:
+    return {key["key"]: key["revoked"] for key in txadmin("key", "list")["keys"]}
+
+
 def test_backup(stage):
     """The backup has a decision whose branch in MariaDB stays prepared until the restore."""
     stage.hold_transfer("survivor", "decided")
@@ -184,6 +196,27 @@ def test_backup(stage):
     with under_load(stage, may_fail=False):
         stage.page.follow("Back up")
     assert (stage.page.directory / "assent.backup").stat().st_size
+    stage.keys = key_states()
+
+
+def test_survivor_salvaged(stage: Stage) -> None:
+    """Only node 1 keeps its volume, and it restarts. A key is revoked after the last backup."""
+    key = run("txadmin", "keygen", stage.page.directory / "leaked.key").strip()
+    txadmin("key", "add", "leaked", "client", key)
+    stage.page.follow("Back up", 2)
+    backup = stage.page.directory / "assent.backup"
+    good = backup.read_bytes()
+    txadmin("key", "revoke", "leaked", "--yes")
+    txadmin("node", "list", "--wait")
+    stage.keys = key_states()
+    lose_volumes(*range(2, stage.nodes + 1))
+    kubectl("delete", "pod", "assent-coordinator-1")
+    eventually(txadmin, "status")
+    stage.page.follow("Back up", 1, status=1)
+    stage.page.follow("Back up", 2, status=4)
+    stage.page.follow("If a majority of the volumes is lost")
+    assert backup.read_bytes() == good
+    stage.page.variables["BACKUP"] = "salvaged.backup"
 
 
 def test_all_volumes_lost(stage):
@@ -220,6 +253,7 @@ def test_restore(stage):
     stage.page.follow("Restore")
     eventually(stage.check_group)
     assert not old & uids(get("pods", AGENTS)), "these agents could remember the decision without the backup"
+    assert key_states() == stage.keys
     kubectl("delete", "pod", stage.held)
     stage.held = None
     stage.settle()
