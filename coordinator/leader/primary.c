@@ -30,6 +30,7 @@ struct primary {
     struct served_resource *served;
     struct server_id server; /* all zeros: none is known */
     bool is_inherited;       /* an earlier leader chose it, and a later one may have replaced it */
+    bool is_rechecked;       /* it was checked again because the resource has a lineage problem */
     /* The question under way: the generations of the agent that waits for a verdict, and of the one that was
      * asked. 0: there is none. */
     uint64_t waiting, asked;
@@ -135,6 +136,31 @@ static void take_check(struct primary *p, struct binding *b, const struct positi
         set_primary(p, b->server.id);
 }
 
+/* An agent that was cut off may be the only one that repeats its verdict to a new leader. Then only the
+ * resource's lineage problem shows that the verdict is outdated. */
+static void take_recheck(struct primary *p, struct binding *b, const struct position_answer *a)
+{
+    p->is_rechecked = a->lacks == NULL;
+    if (a->lacks == NULL)
+        return;
+    set_primary(p, (struct server_id){0});
+    set_standing(p->leader, b, STANDING_BEHIND);
+}
+
+static void take_answer(struct primary *p, struct binding *waiting, const struct binding *asked,
+                        const struct position_answer *a)
+{
+    bool is_unchecked = waiting->server.standing == STANDING_UNCHECKED;
+    bool is_from_primary = asked->server.standing == STANDING_PRIMARY;
+
+    if (asked == waiting && is_unchecked)
+        take_check(p, waiting, a);
+    else if (asked == waiting && is_from_primary)
+        take_recheck(p, waiting, a);
+    else if (is_unchecked && is_from_primary)
+        take_confirmation(p, waiting, a);
+}
+
 static void question_answered(void *arg, const char *json)
 {
     struct primary *p = arg;
@@ -145,12 +171,8 @@ static void question_answered(void *arg, const char *json)
     p->waiting = p->asked = 0;
     if (asked != NULL)
         asked->server.retry_ms = p->leader->now + PRIMARY_RETRY_MS;
-    if (waiting != NULL && asked != NULL && waiting->server.standing == STANDING_UNCHECKED &&
-        position_read_answer(p->leader, asked, answer, &a)) {
-        if (asked == waiting)
-            take_check(p, waiting, &a);
-        else if (asked->server.standing == STANDING_PRIMARY)
-            take_confirmation(p, waiting, &a);
+    if (waiting != NULL && asked != NULL && position_read_answer(p->leader, asked, answer, &a)) {
+        take_answer(p, waiting, asked, &a);
         judge_all(p);
     }
     cJSON_Delete(answer);
@@ -211,12 +233,23 @@ static void judge(struct primary *p, struct binding *b)
     }
 }
 
+static void recheck_if_due(struct primary *p)
+{
+    const struct binding *b = find_on_primary(p, (struct server_id){0});
+
+    if (b == NULL || lineage_problem(p->leader, p->served->name) == NULL)
+        p->is_rechecked = false;
+    else if (!p->is_rechecked)
+        question_ask(p, b, b);
+}
+
 static void judge_all(struct primary *p)
 {
     for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
         if (b->server.standing != STANDING_PRIMARY && is_connected(p->leader, b))
             judge(p, b);
     }
+    recheck_if_due(p);
 }
 
 void primary_tick(struct leader *ld)

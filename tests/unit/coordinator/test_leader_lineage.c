@@ -234,6 +234,65 @@ static void test_a_missing_witness_counts_only_after_a_reconnect(void **state)
     assert_string_equal(position(k).problem, "it lacks one of the last commits");
 }
 
+static void test_a_check_expires(void **state)
+{
+    struct kit *k = *state;
+
+    commit_by_agent(k, 2);
+    assert_false(has_record(k, 2));
+    answer(k, "first", FIRST);
+    kit_pass(k, 2000);
+    commit_by_agent(k, 3);
+    assert_true(has_record(k, 3));
+    answer(k, "first", FIRST);
+    assert_false(has_record(k, 3));
+}
+
+/* Sends a PULL of a second agent of bank_b. `report` may be NULL. */
+static uint32_t pull_second(struct kit *k, const struct wire_report *report)
+{
+    const struct wire_resource bank_b = {.name = "bank_b", .kind = "postgresql", .up = 1, .checks_lineage = 1};
+    struct wire_message m = {.type = WIRE_PULL};
+    uint32_t pull;
+
+    m.pull = (struct wire_pull){.instance = 2,
+                                .number = ++k->pulled,
+                                .name = "agent-b",
+                                .n_resources = 1,
+                                .resources = &bank_b,
+                                .n_reports = report != NULL,
+                                .reports = report};
+    pull = kit_ask(k, &m);
+    kit_pass(k, 50);
+    return pull;
+}
+
+/* Neither agent reconnects, and the first one's check is too young to expire. */
+static void test_a_new_server_voids_the_other_agents_checks(void **state)
+{
+    static const char *const answers[] = {SUCCESSOR, "{}", SUCCESSOR};
+    struct kit *k = *state;
+    struct wire_report r = {.kind = REPORT_COMMITTED, .id = kit_id(k, 2), .branch = 2, .resource = "bank_b"};
+    uint32_t pull;
+
+    (void)pull_second(k, NULL);
+    answer(k, "first", FIRST);
+    (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    pull = pull_second(k, &r);
+    for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
+        const struct wire_task *question = kit_work(k, pull, TASK_INSPECT, 0);
+
+        assert_non_null(question);
+        r = (struct wire_report){
+            .kind = REPORT_ANSWER, .id = question->id, .resource = "bank_b", .text = answers[i]};
+        pull = pull_second(k, &r);
+    }
+    assert_string_equal(position(k).text, "second");
+    commit_by_agent(k, 3);
+    assert_true(has_record(k, 3));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -249,6 +308,8 @@ int main(void)
         TEST(test_show_says_that_a_record_waits_for_a_check),
         TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator),
         TEST(test_a_missing_witness_counts_only_after_a_reconnect),
+        TEST(test_a_check_expires),
+        TEST(test_a_new_server_voids_the_other_agents_checks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,333 @@
+/* Tests the leader's verdicts on the servers that two agents of bank_b reach. */
+#include "coordinator/leader/lineage.h"
+#include "tests/unit/coordinator/leader_kit.h"
+
+#define COMPLETE "{\"position\":\"first\"}"
+#define SUCCESSOR "{\"position\":\"second\",\"successor\":true}"
+#define LAGGING "{\"position\":\"second\",\"successor\":true,\"lacks\":\"it lags\"}"
+
+#define assert_verdict(agent, verdict) assert_int_equal((agent)->resource.standing, STANDING_##verdict)
+
+enum { FIRST_RUN = 1, SECOND_RUN, THIRD_RUN };
+enum { DATABASE = 1, WRONG_DATABASE };
+
+struct fake_agent {
+    const char *name;
+    struct wire_resource resource;
+    const char *answer; /* to every question; NULL: none */
+    uint64_t next_run;  /* where a new connection leads; 0: to the same server */
+    uint64_t rollback_generation;
+    bool is_silent;
+    bool was_primary; /* at any time since it connected */
+};
+
+static struct kit *k;
+static struct fake_agent agents[2], *const A = &agents[0], *const B = &agents[1];
+static struct fake_agent *senders[KIT_REPLIES]; /* by the request's number */
+
+static void pull(struct fake_agent *a, const struct wire_report *report)
+{
+    struct wire_message m = {.type = WIRE_PULL};
+
+    if (a->is_silent)
+        return;
+    m.pull = (struct wire_pull){.instance = a == A ? 2 : 3,
+                                .number = ++k->pulled,
+                                .name = a->name,
+                                .n_resources = 1,
+                                .resources = &a->resource,
+                                .n_reports = report != NULL,
+                                .reports = report};
+    assert_true(k->asked + 1 < KIT_REPLIES);
+    senders[kit_ask(k, &m)] = a;
+}
+
+static void connect_to(struct fake_agent *a, uint64_t run, uint64_t database)
+{
+    a->resource = (struct wire_resource){.name = "bank_b",
+                                         .kind = "postgresql",
+                                         .up = run != 0,
+                                         .checks_lineage = 1,
+                                         .server = {run, database},
+                                         .generation = run != 0 ? ++k->pulled : 0};
+    a->next_run = 0;
+    a->was_primary = false;
+    pull(a, NULL);
+}
+
+static void disconnect(struct fake_agent *a)
+{
+    connect_to(a, 0, 0);
+}
+
+static void take_work(struct fake_agent *a, const struct wire_work *work)
+{
+    for (size_t i = 0; i < work->n_standings; i++) {
+        if (work->standings[i].generation == a->resource.generation)
+            a->resource.standing = work->standings[i].standing;
+    }
+    a->was_primary = a->was_primary || a->resource.standing == STANDING_PRIMARY;
+    for (const struct wire_task *t = work->items; t < work->items + work->n_items; t++) {
+        if (t->kind == TASK_ROLLBACK)
+            a->rollback_generation = t->generation;
+        if (t->kind != TASK_INSPECT || a->answer == NULL)
+            continue;
+        if (a->next_run != 0 && strstr(t->text, "\"reconnect\":true") != NULL)
+            connect_to(a, a->next_run, DATABASE);
+        pull(a, &(struct wire_report){
+                    .kind = REPORT_ANSWER, .id = t->id, .resource = "bank_b", .text = a->answer});
+    }
+}
+
+/* Lets time pass, while the agents take their verdicts and answer questions. */
+static void pass(uint64_t ms)
+{
+    for (uint64_t end = k->now + ms; k->now < end;) {
+        pull(A, NULL);
+        pull(B, NULL);
+        kit_pass(k, 50);
+        for (const struct kit_reply *r = k->replies; r < k->replies + k->n_replies; r++) {
+            struct wire_message m;
+
+            assert_int_equal(wire_decode(&m, r->bytes.data, r->bytes.len, &k->scratch, NULL), 0);
+            if (m.type == WIRE_WORK && !senders[r->to]->is_silent)
+                take_work(senders[r->to], &m.work);
+        }
+        kit_forget_replies(k);
+    }
+}
+
+/* Agent A reaches the new leader first. */
+static void fail_over(void)
+{
+    kit_fail_over(k);
+    pull(A, NULL);
+}
+
+static void bar_second_agent(uint64_t database)
+{
+    connect_to(B, SECOND_RUN, database);
+    pass(300);
+    assert_verdict(B, OTHER);
+}
+
+/* Leaves agent A on the primary, which has a position, and transaction 1 committed and forgotten. */
+static int set_up(void **state)
+{
+    static const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_b"},
+                                                 {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
+    const struct range first = {1, 1};
+
+    (void)state;
+    k = kit_bare(NULL);
+    *A = (struct fake_agent){.name = "agent-a", .answer = COMPLETE};
+    *B = (struct fake_agent){.name = "agent-b", .answer = COMPLETE};
+    connect_to(A, FIRST_RUN, DATABASE);
+    disconnect(B);
+    k->nonce = KIT_NONCE;
+    k->session = kit_session(k, KIT_NONCE);
+    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, branches);
+    kit_turn(k);
+    (void)kit_beat(k, WIRE_HEARTBEAT, &first, &first);
+    pass(1500);
+    assert_verdict(A, PRIMARY);
+    assert_string_equal(ledger_get_position(leader_ledger(k->d), "bank_b").text, "first db=0000000000000001");
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    kit_free(k);
+    return 0;
+}
+
+static void test_a_second_server_gets_no_work(void **state)
+{
+    (void)state;
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(300);
+    assert_verdict(A, PRIMARY);
+    assert_verdict(B, OTHER);
+}
+
+static void test_a_second_database_gets_no_work(void **state)
+{
+    (void)state;
+    connect_to(B, FIRST_RUN, WRONG_DATABASE);
+    pass(300);
+    assert_verdict(B, OTHER);
+}
+
+static void test_the_primary_needs_no_question(void **state)
+{
+    (void)state;
+    A->answer = B->answer = NULL;
+    connect_to(B, FIRST_RUN, DATABASE);
+    pass(100);
+    assert_verdict(B, PRIMARY);
+}
+
+static void test_a_moved_address_is_no_second_server(void **state)
+{
+    (void)state;
+    A->next_run = SECOND_RUN;
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(500);
+    assert_verdict(A, PRIMARY);
+    assert_verdict(B, PRIMARY);
+}
+
+static void test_a_refused_server_does_not_take_over(void **state)
+{
+    (void)state;
+    bar_second_agent(DATABASE);
+    disconnect(A);
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(4000);
+    assert_verdict(B, OTHER);
+}
+
+static void test_a_new_leader_keeps_the_refusal(void **state)
+{
+    (void)state;
+    bar_second_agent(DATABASE);
+    disconnect(A);
+    fail_over();
+    pass(4000);
+    assert_verdict(B, OTHER);
+}
+
+static void test_a_restarted_server_is_judged_anew(void **state)
+{
+    (void)state;
+    bar_second_agent(DATABASE);
+    disconnect(A);
+    connect_to(B, THIRD_RUN, DATABASE);
+    pass(300);
+    assert_verdict(B, PRIMARY);
+}
+
+static void test_a_wrong_database_stays_wrong(void **state)
+{
+    (void)state;
+    bar_second_agent(WRONG_DATABASE);
+    disconnect(A);
+    connect_to(B, THIRD_RUN, WRONG_DATABASE);
+    pass(300);
+    assert_verdict(B, OTHER);
+}
+
+static void test_the_position_names_the_database(void **state)
+{
+    (void)state;
+    connect_to(A, FIRST_RUN, WRONG_DATABASE);
+    pass(300);
+    assert_verdict(A, BEHIND);
+}
+
+static void test_a_reconnect_without_a_failure_is_checked(void **state)
+{
+    (void)state;
+    A->answer = LAGGING;
+    connect_to(A, SECOND_RUN, DATABASE);
+    pass(500);
+    assert_verdict(A, BEHIND);
+    assert_false(A->was_primary);
+    assert_string_equal(lineage_problem(k->d, "bank_b"), "it lags");
+    (void)lineage_accept(k->d, "bank_b");
+    A->answer = COMPLETE;
+    pass(1500);
+    assert_verdict(A, PRIMARY);
+}
+
+static void test_a_silent_agent_loses_its_verdict(void **state)
+{
+    (void)state;
+    A->is_silent = true;
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(2000);
+    assert_verdict(B, UNCHECKED);
+    pass(5000);
+    assert_verdict(B, PRIMARY);
+    A->is_silent = false;
+    pass(500);
+    assert_verdict(A, OTHER);
+}
+
+static void test_a_new_leader_inherits_the_primary(void **state)
+{
+    (void)state;
+    A->answer = NULL;
+    fail_over();
+    pass(300);
+    assert_verdict(A, PRIMARY);
+}
+
+static void test_a_new_leader_waits_for_the_primarys_agent(void **state)
+{
+    (void)state;
+    A->is_silent = true;
+    B->answer = SUCCESSOR;
+    fail_over();
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(2000);
+    assert_verdict(B, UNCHECKED);
+    pass(1500);
+    assert_verdict(B, PRIMARY);
+}
+
+static void test_an_outdated_verdict_yields_to_the_right_server(void **state)
+{
+    (void)state;
+    A->answer = LAGGING;
+    fail_over();
+    connect_to(B, SECOND_RUN, DATABASE);
+    pass(1500);
+    assert_verdict(B, PRIMARY);
+    assert_verdict(A, OTHER);
+}
+
+static void test_an_outdated_verdict_ends_without_a_second_agent(void **state)
+{
+    (void)state;
+    A->answer = LAGGING;
+    fail_over();
+    pass(1500);
+    assert_verdict(A, BEHIND);
+}
+
+static void test_a_presumed_abort_names_its_generation(void **state)
+{
+    (void)state;
+    pull(A, &(struct wire_report){
+                .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 2, .resource = "bank_b", .age_ms = 5000});
+    pass(500);
+    assert_int_equal(A->rollback_generation, A->resource.generation);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_second_server_gets_no_work),
+        TEST(test_a_second_database_gets_no_work),
+        TEST(test_the_primary_needs_no_question),
+        TEST(test_a_moved_address_is_no_second_server),
+        TEST(test_a_refused_server_does_not_take_over),
+        TEST(test_a_new_leader_keeps_the_refusal),
+        TEST(test_a_restarted_server_is_judged_anew),
+        TEST(test_a_wrong_database_stays_wrong),
+        TEST(test_the_position_names_the_database),
+        TEST(test_a_reconnect_without_a_failure_is_checked),
+        TEST(test_a_silent_agent_loses_its_verdict),
+        TEST(test_a_new_leader_inherits_the_primary),
+        TEST(test_a_new_leader_waits_for_the_primarys_agent),
+        TEST(test_an_outdated_verdict_yields_to_the_right_server),
+        TEST(test_an_outdated_verdict_ends_without_a_second_agent),
+        TEST(test_a_presumed_abort_names_its_generation),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
