@@ -113,6 +113,9 @@ static bool agent_pass_gate(struct agent_branch *branch, unsigned actions)
         agent_event(branch, ON_RECONNECTED);
         return false;
     }
+    /* ◆ A staged branch that is missing on a server that lacks commits may be prepared on the right one. */
+    if (why == NULL && (actions & DO_RESOLVE_STAGED) != 0)
+        why = rm_gate_refusal(branch->resource->gate, 0);
     if (why == NULL)
         return true;
     if (branch->state != AT_LOOKING)
