@@ -185,11 +185,19 @@ static uint16_t near_branch(uint16_t branch)
     return (uint16_t)(1 + (branch + FUZZ_AGENT_BRANCHES - 1) % FUZZ_AGENT_BRANCHES);
 }
 
+/* Generations are random. So 1 and 2 stand for the resources' present ones. */
+static uint64_t near_generation(uint64_t generation)
+{
+    return generation == 1 || generation == 2 ? agent_generation(&world.agent->resources[generation - 1])
+                                              : generation;
+}
+
 static void near_item(struct wire_task *item, uint8_t flags)
 {
     item->id = near_id(item->id, flags);
     item->branch = near_branch(item->branch);
     item->resource = resources[strcmp(item->resource, "b") == 0];
+    item->generation = near_generation(item->generation);
     if (item->kind == TASK_PREPARE) {
         uint8_t *owner = &world.owners[item->id.sequence - 1]; /* a transaction's owner never changes */
 
@@ -206,6 +214,8 @@ static void near_work(struct wire_work *w, uint8_t flags)
         near_item(&scratch.items[i], flags);
     for (size_t i = 0; i < w->n_definitions; i++)
         scratch.definitions[i].name = resources[*scratch.definitions[i].name != 'a'];
+    for (size_t i = 0; i < w->n_standings; i++)
+        scratch.standings[i].generation = near_generation(scratch.standings[i].generation);
     w->n_clients = w->keys_version == 0 ? 0 : (flags & 0x10) != 0 ? 1 : KEYS;
     w->clients = clients;
 }
@@ -501,6 +511,19 @@ static void put_work(struct buf *to, uint8_t kind, uint64_t sequence)
     put_message(to, 0, 0, &m);
 }
 
+/* Sends a verdict on both resources' servers, and a task unless that is NULL. */
+static void put_verdict(struct buf *to, uint8_t standing, const struct wire_task *task)
+{
+    const struct wire_standing standings[] = {{1, standing}, {2, standing}};
+    const struct wire_message m = {WIRE_WORK, .work = {.group = FUZZ_AGENT_GROUP,
+                                                       .n_items = task != NULL,
+                                                       .items = task,
+                                                       .n_standings = 2,
+                                                       .standings = standings}};
+
+    put_message(to, 0, 0, &m);
+}
+
 /* The first coordinator leads, and sends the clients' keys and a resource definition. */
 static void put_begin(struct buf *to)
 {
@@ -518,6 +541,7 @@ static void put_begin(struct buf *to)
     put_bytes(to, 7, 4, 0);
     put_message(to, 0, 0, &work);
     put_bytes(to, 7, 4, 1);
+    put_verdict(to, STANDING_PRIMARY, NULL);
     put_bytes(to, 4, 0, 1);
 }
 
@@ -648,10 +672,32 @@ static void seed_last(struct buf *b)
     put_answer(b, 0, 0);
 }
 
+/* A seed in which the agent reconnects during a presumed abort, and then loses its work. */
+static void seed_servers(struct buf *b)
+{
+    const struct wire_task rollback = {.kind = TASK_ROLLBACK,
+                                       .id = {FUZZ_AGENT_GROUP, 1, 1, FUZZ_AGENT_NONCE},
+                                       .branch = 1,
+                                       .resource = "a",
+                                       .generation = 1};
+
+    put_begin(b);
+    put_verdict(b, STANDING_UNCHECKED, &rollback);
+    put_bytes(b, 7, 4, 0);
+    put_verdict(b, STANDING_PRIMARY, NULL);
+    put_bytes(b, 6, 200, 0);
+    put_exec(b, 0, 2, 1);
+    put_verdict(b, STANDING_BEHIND, NULL);
+    put_exec(b, 0, 3, 1);
+    put_verdict(b, STANDING_OTHER, NULL);
+    put_work(b, TASK_COMMIT, 3);
+    put_bytes(b, 6, 255, 0);
+}
+
 void fuzz_agent_seed(struct fuzz_sink *to)
 {
-    static void (*const seeds[])(struct buf *) = {seed_commit, seed_one_phase, seed_refusals, seed_doubt,
-                                                  seed_last};
+    static void (*const seeds[])(struct buf *) = {seed_commit, seed_one_phase, seed_refusals,
+                                                  seed_doubt,  seed_last,      seed_servers};
     struct buf b;
 
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {

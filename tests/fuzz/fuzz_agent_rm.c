@@ -184,11 +184,17 @@ static void on_end(struct rm_branch *w)
     free(w);
 }
 
+static bool may_finish(const struct rm *rm)
+{
+    return rm->options.gate == NULL || standing_may_finish(rm->options.gate->standing);
+}
+
 static void on_look(struct rm *rm, const struct rm_find_request *l, rm_answer_cb done, void *arg)
 {
     struct pending *p = begin(LOOK, rm, l->rm_branch, (void (*)(void))done, arg);
 
     p->branch = branch_named(rm, l->gid);
+    fuzz_check(l->backend != NULL ? rm_gate_is_open(rm->options.gate) : may_finish(rm));
     fuzz_check(l->rm_branch == NULL || l->rm_branch->branch == p->branch);
 }
 
@@ -197,7 +203,7 @@ static void on_commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb d
     struct pending *p = begin(COMMIT, rm, NULL, (void (*)(void))done, arg);
 
     p->branch = branch_named(rm, f->gid);
-    fuzz_check(p->branch->commit_delivered);
+    fuzz_check(p->branch->commit_delivered && may_finish(rm));
 }
 
 static void on_rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
@@ -205,7 +211,7 @@ static void on_rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb
     struct pending *p = begin(ROLLBACK, rm, NULL, (void (*)(void))done, arg);
 
     p->branch = branch_named(rm, f->gid);
-    fuzz_check(p->branch->rollback_delivered);
+    fuzz_check(p->branch->rollback_delivered && may_finish(rm));
 }
 
 static void on_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
@@ -535,8 +541,10 @@ void fuzz_rm_status(uint8_t which, bool up)
 {
     struct rm *rm = at.rms[which % RMS];
 
-    if (rm != NULL && !rm->closing)
-        rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
+    if (rm == NULL || rm->closing)
+        return;
+    (void)rm_gate_note_server(rm->options.gate, (struct server_id){1, 1});
+    rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
 }
 
 void fuzz_rm_meddle(uint8_t which, uint8_t how)
@@ -573,11 +581,18 @@ static void on_close(struct rm *rm, void (*closed)(void *arg), void *arg)
     begin(CLOSE, rm, NULL, (void (*)(void))closed, arg);
 }
 
+static void check_gated(struct rm *rm)
+{
+    fuzz_check(!rm->closing && rm->options.gate != NULL);
+}
+
 const struct rm_ops fuzz_rm_ops = {
     .kind = "fuzz",
     .by_hand = "the manual",
     .open = on_open,
     .close = on_close,
+    .resume = check_gated,
+    .reconnect = check_gated,
     .begin = on_begin,
     .exec = on_exec,
     .prepare = on_prepare,

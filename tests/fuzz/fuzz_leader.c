@@ -28,7 +28,8 @@ struct entry {
 struct world {
     struct leader *d;
     uint64_t now, index;
-    uint64_t held_index; /* from the last WIRE_PAUSED */
+    uint64_t held_index;  /* from the last WIRE_PAUSED */
+    struct txid question; /* of the last TASK_INSPECT */
     size_t n_entries;
     struct entry entries[ENTRIES];
     uint32_t asked;
@@ -76,6 +77,10 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
     fuzz_check(number < w->asked);
     if (m->type == WIRE_PAUSED)
         w->held_index = m->paused.index;
+    for (size_t i = 0; m->type == WIRE_WORK && i < m->work.n_items; i++) {
+        if (m->work.items[i].kind == TASK_INSPECT)
+            w->question = m->work.items[i].id;
+    }
     if (m->type == WIRE_DECIDED)
         note_verdict(w, &w->about[number], m->decided.verdict);
     if (m->type == WIRE_OUTCOME_IS && m->outcome_is.outcome == TX_OUTCOME_COMMITTED)
@@ -192,7 +197,8 @@ static void bring_near(const struct world *w, struct wire_message *m)
         break;
     case WIRE_PULL:
         for (size_t i = 0; i < m->pull.n_reports; i++)
-            scratch.reports[i].id = near_id(w, scratch.reports[i].id);
+            scratch.reports[i].id =
+                scratch.reports[i].kind == REPORT_ANSWER ? w->question : near_id(w, scratch.reports[i].id);
         break;
     default:
         break;
@@ -535,6 +541,42 @@ static void seed_jobs(struct buf *b)
     put_time(b, 200);
 }
 
+/* The agent reports its server for resource "a", and answers the newest question. */
+static void put_server(struct buf *to, const char *agent, uint64_t run, enum standing standing,
+                       const char *answer)
+{
+    const struct wire_resource a = {.name = "a",
+                                    .kind = "postgresql",
+                                    .up = 1,
+                                    .checks_lineage = 1,
+                                    .server = {run, 1},
+                                    .generation = run,
+                                    .standing = (uint8_t)standing};
+    const struct wire_report report = {.kind = REPORT_ANSWER, .resource = "a", .text = answer};
+    const struct wire_message m = {WIRE_PULL,
+                                   .pull = {1, 2, agent, "tcp://h:1", 1, &a, answer != NULL, &report, 0}};
+
+    put_request(to, BANK, &m);
+}
+
+/* A second agent reaches another server. Under the next leader, the first one reaches a lagging standby. */
+static void seed_servers(struct buf *b)
+{
+    put_begin(b);
+    put_server(b, "bank", 1, STANDING_UNCHECKED, NULL);
+    put_decide(b, 1, BRANCH_DIRECT, VERDICT_COMMIT);
+    put_report(b, 2, 1, REPORT_COMMITTED);
+    put_server(b, "bank", 1, STANDING_PRIMARY, "{\"position\":\"p\"}");
+    put_server(b, "second", 2, STANDING_UNCHECKED, NULL);
+    put_server(b, "bank", 1, STANDING_PRIMARY, "{\"position\":\"p\"}");
+    buf_put_u8(b, 5);
+    put_server(b, "second", 2, STANDING_OTHER, NULL);
+    put_server(b, "bank", 1, STANDING_PRIMARY, NULL);
+    put_server(b, "bank", 3, STANDING_UNCHECKED, NULL);
+    put_server(b, "bank", 3, STANDING_UNCHECKED, "{\"position\":\"q\",\"successor\":true,\"lacks\":\"p\"}");
+    put_time(b, 5);
+}
+
 static void seed_stranger(struct buf *b)
 {
     const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {6, 3000, 6000, "till", 0}};
@@ -555,7 +597,7 @@ static void seed_stranger(struct buf *b)
 void fuzz_leader_seed(struct fuzz_sink *to)
 {
     static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote,   seed_staged, seed_locks,
-                                                  seed_holds,  seed_stranger, seed_jobs};
+                                                  seed_holds,  seed_stranger, seed_jobs,   seed_servers};
     struct buf b;
 
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {
