@@ -12,7 +12,8 @@
  *   sim_fleet   the agents of a resource              sim_rolling  losing agents under load
  *   sim_rows    the resources' row locks              sim_deadlock  the rules of deadlock detection
  *   sim_steps   the step-wise interface's loop        sim_caller  its driver for the resources
- *   sim_redis   Redis branches commit last
+ *   sim_redis   Redis branches commit last            sim_hosts   other servers behind a resource
+ *   sim_primary  work reaches only the right server
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -57,6 +58,16 @@ enum {
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                    \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)   \
     X(AGENT_UNCHECKED, "one agent's check of the server counts for another agent", 200)          \
+    X(GATE_OPEN, "a branch begins before the verdict on its server", 200)                        \
+    X(RECONNECT_UNSEEN, "a reconnect that succeeds at once keeps the verdict", 60)               \
+    X(OLD_VERDICT_COUNTS, "a verdict counts for a later connection", 200)                        \
+    X(ROLLBACK_SURVIVES, "the rollback of a forgotten branch survives a reconnect", 300)         \
+    X(BEHIND_BEGINS, "a server that lacks commits becomes the primary", 60)                      \
+    X(BEHIND_SETTLES, "a staged branch counts as missing on a server that lacks commits", 300)   \
+    X(SECOND_SERVER, "a server takes over while an agent reaches the primary", 60)               \
+    X(BAR_FORGOTTEN, "a wrong server takes over while the right agent is away", 60)              \
+    X(DATABASE_IGNORED, "all databases of a server count as the same", 60)                       \
+    X(OLD_CONNECTION, "an old connection confirms the primary", 60)                              \
     X(NO_END, "records are never ended", 60)                                                     \
     X(UNORDERED, "a node applies its entries differently from the others", 60)                   \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                           \
@@ -126,6 +137,16 @@ enum sabotage {
     X(set_back)              \
     X(old_copy)              \
     X(old_copy_for_one)      \
+    X(promotion)             \
+    X(old_primary_stays)     \
+    X(old_primary_returns)   \
+    X(lagging_standby)       \
+    X(unrelated_server)      \
+    X(other_database)        \
+    X(failover_in_rollback)  \
+    X(reconnect_at_once)     \
+    X(held_at_gate)          \
+    X(rehearsal)             \
     X(agent_stop)            \
     X(agent_outage)          \
     X(agent_lost_for_good)   \

@@ -8,6 +8,7 @@
 #include "participant/rm/report.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_lineage.h"
+#include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"
@@ -16,7 +17,7 @@ struct rm {
     struct rm_options options;
     struct proc *proc;
     unsigned incarnation, server;
-    bool is_closed;
+    enum { LINK_NEW, LINK_UP, LINK_DOWN, LINK_CLOSED } link;
 };
 
 struct rm_branch {
@@ -26,6 +27,8 @@ struct rm_branch {
     void (*lost)(void *arg, const char *why);
     void *arg;
     bool ended, over;
+    bool has_connection;  /* it has passed the gate */
+    uint64_t held_us;     /* since when its first statement waits at the gate; 0: it does not */
     bool votes_early;     /* PREPARE follows the pending statement, and the rows wait for its result */
     rm_answer_cb on_vote; /* the callback of a prepare() whose result came with the rows */
     void *vote_arg;
@@ -44,7 +47,7 @@ struct listing {
     void *arg;
     struct rm_list list;
     struct rm_found found[LIST_MOST];
-    char evidence_texts[LIST_MOST][24], gids[LIST_MOST][GID_SIZE];
+    char evidence_texts[LIST_MOST][24];
 };
 
 /* A pending request for the lock waits. */
@@ -65,6 +68,7 @@ struct cancel_request {
 
 /* A pending check of the server. */
 struct lineage_request {
+    char position[TEXT_LIMIT + 1], gid[GID_SIZE];
     struct rm_lineage_answer answer;
     rm_lineage_cb done;
     void *arg;
@@ -152,6 +156,46 @@ static void early_vote_answered(struct server_request *r)
     answered(r);
 }
 
+/* Sends or fails a branch's first statement, unless it must go on waiting for the verdict. */
+static void try_gate(void *arg)
+{
+    struct rm_branch *w = arg;
+    const struct rm *rm = w->rm;
+
+    if (w->held_us == 0 || w->pending == NULL || rm->link == LINK_CLOSED)
+        return;
+    if (rm_gate_is_open(rm->options.gate)) {
+        sim_primary_note_open_gate();
+        w->held_us = 0;
+        w->has_connection = true;
+        server_send(w->pending);
+    } else if (rm->link == LINK_DOWN ||
+               rm_gate_refusal(rm->options.gate, (sim_now_us - w->held_us) / 1000) != NULL) {
+        w->held_us = 0;
+        server_drop(w->pending);
+    }
+}
+
+static void enter_gate(struct rm_branch *w)
+{
+    w->held_us = sim_now_us;
+    try_gate(w);
+    if (w->held_us == 0)
+        return;
+    sim_count(FAULT_held_at_gate);
+    loop_post(w->rm->proc, RM_GATE_WAIT_MS * 1000ULL, try_gate, w);
+}
+
+static void sim_resume(struct rm *rm)
+{
+    if (rm_gate_is_open(rm->options.gate))
+        sim_primary_note_open_gate();
+    for (struct rm_branch *w = works; w != NULL; w = w->next) {
+        if (w->rm == rm)
+            try_gate(w);
+    }
+}
+
 static void send_pending(struct rm_branch *w, enum server_op op, const char *text,
                          void (*done)(struct server_request *r), void *callback, void *arg)
 {
@@ -162,7 +206,10 @@ static void send_pending(struct rm_branch *w, enum server_op op, const char *tex
     r->arg = arg;
     w->pending = r;
     fleet_note_request(op, w->work->gid);
-    server_send(r);
+    if (w->has_connection)
+        server_send(r);
+    else
+        enter_gate(w);
 }
 
 static void last_statement_answered(struct server_request *r)
@@ -292,6 +339,8 @@ static void sim_look(struct rm *rm, const struct rm_find_request *l, rm_answer_c
 {
     const struct rm_prepared f = {.gid = l->gid, .evidence = l->backend};
 
+    if (l->backend != NULL)
+        sim_primary_note_settle(l->gid);
     ask_gid(rm, l->backend == NULL ? SERVER_LOOK : SERVER_SETTLE,
             l->rm_branch != NULL ? l->rm_branch->work : NULL, &f, done, arg);
 }
@@ -303,7 +352,10 @@ static void sim_commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb 
 
 static void sim_rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
-    sim_lineage_check_rollback(rm->proc, f->gid);
+    if (hosts_has_gate(rm->server))
+        sim_primary_note_rollback(f->gid);
+    else
+        sim_lineage_check_rollback(rm->proc, f->gid);
     ask_gid(rm, SERVER_ROLLBACK, NULL, f, done, arg);
 }
 
@@ -329,28 +381,44 @@ static void list_figures(const struct listing *l, struct rm_list *out)
     }
 }
 
+static void list_add(struct listing *l, const struct work_item *w, uint64_t age_ms)
+{
+    int n = l->list.n++;
+
+    snprintf(l->evidence_texts[n], sizeof l->evidence_texts[0], "x%llu", (unsigned long long)w->xid);
+    l->found[n] = (struct rm_found){w->gid, age_ms, l->evidence_texts[n]};
+}
+
+/* A host's branches fit on one page. */
+static void list_host(struct listing *l, const struct host *h, unsigned limit)
+{
+    for (const struct work_item *w = server_works(h->server); w != NULL && l->after[0] == '\0'; w = w->next) {
+        if (host_has_prepared(h, w) && (unsigned)l->list.n < limit)
+            list_add(l, w, RM_YOUNG_MS);
+    }
+}
+
 /* Runs at the server, so the list may be stale when it reaches the agent. */
 static void list_make(struct server_request *r)
 {
     struct listing *l = r->arg;
     const struct work_item *w;
     unsigned limit = l->limit < LIST_MOST ? l->limit : LIST_MOST;
-    int n = 0;
 
     if (sim_options.sabotage == SABOTAGE_NO_SCAN)
         return;
-    list_figures(l, &l->list);
-    for (w = server_next(l->rm->server, l->prefix, l->after); w != NULL && (unsigned)n < limit;
-         w = server_next(l->rm->server, l->prefix, w->gid)) {
-        snprintf(l->evidence_texts[n], sizeof l->evidence_texts[0], "x%llu", (unsigned long long)w->xid);
-        snprintf(l->gids[n], sizeof l->gids[0], "%s", w->gid);
-        l->found[n] = (struct rm_found){l->gids[n], (sim_now_us - w->prepared_us) / 1000, l->evidence_texts[n]};
-        server_note_listed(w);
-        n++;
+    if (r->host != NULL) {
+        list_host(l, r->host, limit);
+        return;
     }
-    if (sim_lineage_stale_gid(r->from) != NULL && l->after[0] == '\0' && (unsigned)n < limit)
-        l->found[n++] = (struct rm_found){sim_lineage_stale_gid(r->from), RM_YOUNG_MS, NULL};
-    l->list.n = n;
+    list_figures(l, &l->list);
+    for (w = server_next(l->rm->server, l->prefix, l->after); w != NULL && (unsigned)l->list.n < limit;
+         w = server_next(l->rm->server, l->prefix, w->gid)) {
+        list_add(l, w, (sim_now_us - w->prepared_us) / 1000);
+        server_note_listed(w);
+    }
+    if (sim_lineage_stale_gid(r->from) != NULL && l->after[0] == '\0' && (unsigned)l->list.n < limit)
+        l->found[l->list.n++] = (struct rm_found){sim_lineage_stale_gid(r->from), RM_YOUNG_MS, NULL};
 }
 
 static void list_answered(struct server_request *r)
@@ -441,7 +509,8 @@ static void cancel_make(struct server_request *r)
 {
     const struct cancel_request *q = r->arg;
 
-    rows_cancel_statement(r->server, q->pid, q->statement, &q->victim);
+    if (r->host == NULL)
+        rows_cancel_statement(r->server, q->pid, q->statement, &q->victim);
 }
 
 /* The request may still reach the server after its answer was lost, so it is never freed. */
@@ -467,6 +536,7 @@ static void lineage_make(struct server_request *r)
 {
     struct lineage_request *q = r->arg;
 
+    hosts_check(r->server, r->host, q->position, q->gid, &q->answer);
     if (sim_lineage_stale_gid(r->from) != NULL)
         snprintf(q->answer.lacks, sizeof q->answer.lacks, "it is an old copy");
 }
@@ -485,20 +555,65 @@ static void sim_lineage(struct rm *rm, const struct rm_lineage *question, rm_lin
 
     assert(q != NULL);
     *q = (struct lineage_request){.done = done, .arg = arg};
-    snprintf(q->answer.position, sizeof q->answer.position, "%s",
-             *question->gid != '\0' ? question->gid : question->position);
+    snprintf(q->position, sizeof q->position, "%s", question->position);
+    snprintf(q->gid, sizeof q->gid, "%s", question->gid);
     ask_server(rm, SERVER_LIST, lineage_make, lineage_answered, q);
 }
 
 /* availability of the resource */
 
+/* Connects anew, and reports what has changed. */
 static void report_status(void *arg)
 {
     struct rm *rm = arg;
-    bool up = server_up(rm->server) && !fleet_has_outage(rm->proc);
+    bool up = (hosts_address(rm->proc) != NULL || server_up(rm->server)) && !fleet_has_outage(rm->proc);
+    bool is_replaced;
 
-    if (!rm->is_closed)
-        rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
+    if (rm->link == LINK_CLOSED)
+        return;
+    is_replaced = up && rm_gate_note_server(rm->options.gate, hosts_connect(rm->proc));
+    if (up && rm->link == LINK_UP) {
+        if (!is_replaced)
+            return;
+        sim_count(FAULT_reconnect_at_once);
+        rm->options.status(rm->options.arg, false, RM_REPLACED_TEXT);
+    }
+    rm->link = up ? LINK_UP : LINK_DOWN;
+    rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
+    if (up)
+        sim_primary_note_up();
+    else
+        sim_resume(rm);
+}
+
+/* Returns NULL if the agent is not running. */
+static struct rm *rm_of(const struct proc *agent)
+{
+    struct rm *rm = open_rms[agent->number];
+
+    return rm != NULL && agent->up && agent->incarnation == rm->incarnation && rm->link != LINK_CLOSED ? rm
+                                                                                                       : NULL;
+}
+
+void agent_reconnect(const struct proc *agent)
+{
+    struct rm *rm = rm_of(agent);
+
+    if (rm != NULL)
+        loop_post(rm->proc, 0, report_status, rm);
+}
+
+static void sim_reconnect(struct rm *rm)
+{
+    if (sim_options.sabotage != SABOTAGE_OLD_CONNECTION)
+        agent_reconnect(rm->proc);
+}
+
+enum standing agent_standing(const struct proc *agent)
+{
+    const struct rm *rm = rm_of(agent);
+
+    return rm != NULL ? rm->options.gate->standing : STANDING_UNCHECKED;
 }
 
 static void report_lost(void *arg)
@@ -522,16 +637,17 @@ void agent_server_changed(unsigned server)
                 w->work->state == WORK_ROLLED_BACK)
                 loop_post(rm->proc, 0, report_lost, w);
         }
-        loop_post(rm->proc, sim_random(5000), report_status, rm);
+        if (hosts_reached(rm->proc) == NULL || rm->link != LINK_UP)
+            loop_post(rm->proc, sim_random(5000), report_status, rm);
     }
 }
 
 /* The driver needs a while to notice, and may accept statements until then. */
 void agent_outage_changed(const struct proc *agent)
 {
-    struct rm *rm = open_rms[agent->number];
+    struct rm *rm = rm_of(agent);
 
-    if (rm == NULL || !agent->up || agent->incarnation != rm->incarnation)
+    if (rm == NULL)
         return;
     for (struct rm_branch *w = works; w != NULL && fleet_has_outage(agent); w = w->next) {
         if (w->rm == rm && !w->ended && !w->over && w->pending == NULL && w->work->state == WORK_ACTIVE &&
@@ -562,7 +678,7 @@ static int sim_open(struct rm **out, const struct rm_options *options, struct tx
 
 static void sim_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
-    rm->is_closed = true;
+    rm->link = LINK_CLOSED;
     loop_post(rm->proc, 0, closed, arg);
 }
 
@@ -588,20 +704,24 @@ static const struct rm_ops sim_ops = {
     .waits = sim_waits,
 };
 
-/* Redis has no direct branches and no locks, and its driver cannot check a server's lineage. */
+/* Redis has no direct branches and no locks. */
 static const struct rm_ops *ops_of(unsigned server)
 {
-    static struct rm_ops redis_ops;
+    static struct rm_ops all[SIM_SERVERS];
+    struct rm_ops *ops = &all[server];
 
-    if (!sim_is_redis(server))
-        return &sim_ops;
-    redis_ops = sim_ops;
-    redis_ops.kind = KIND_REDIS;
-    redis_ops.look_up = NULL;
-    redis_ops.cancel = NULL;
-    redis_ops.waits = NULL;
-    redis_ops.lineage = NULL;
-    return &redis_ops;
+    *ops = sim_ops;
+    if (hosts_has_gate(server)) {
+        ops->resume = sim_resume;
+        ops->reconnect = sim_reconnect;
+    }
+    if (sim_is_redis(server)) {
+        ops->kind = KIND_REDIS;
+        ops->look_up = NULL;
+        ops->cancel = NULL;
+        ops->waits = NULL;
+    }
+    return ops;
 }
 
 static void on_stopped(void *arg)

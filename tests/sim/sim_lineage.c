@@ -7,6 +7,7 @@
 #include "coordinator/leader/routes.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_world.h"
 
 static struct {
@@ -20,7 +21,14 @@ uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_repo
 
 uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_report *r)
 {
-    return sim_options.sabotage == SABOTAGE_SERVER_UNCHECKED ? 0 : __real_lineage_note_forgotten(ld, r);
+    uint64_t check;
+
+    if (sim_options.sabotage == SABOTAGE_SERVER_UNCHECKED)
+        return 0;
+    check = __real_lineage_note_forgotten(ld, r);
+    if (check == 0)
+        sim_primary_note_unchecked(r->resource);
+    return check;
 }
 
 struct binding *__real_routes_next(const struct leader *ld, const struct served_resource *s,
@@ -79,7 +87,8 @@ static void connect_to_copy(unsigned server)
 /* Picks a branch that no scan has seen, because an order to roll it back may be on its way otherwise. */
 static void begin_old_copy(const struct ledger *l, unsigned server)
 {
-    if (!server_up(server) || *ledger_get_position(l, server_name(server)).text == '\0')
+    if (hosts_has_gate(server) || !server_up(server) ||
+        *ledger_get_position(l, server_name(server)).text == '\0')
         return;
     for (const struct work_item *w = server_works(server); w != NULL; w = w->next) {
         if (w->state != WORK_COMMITTED || w->reached[WORK_PREPARED] == 0 || w->was_listed ||
@@ -100,7 +109,7 @@ static void accept_servers(void *arg)
     struct leader *ld = node_leader(arg);
 
     for (unsigned s = 0; s < SIM_SERVERS && ld != NULL && leader_is_active(ld); s++) {
-        if (lineage_problem(ld, server_name(s)) != NULL)
+        if (lineage_problem(ld, server_name(s)) != NULL && sim_primary_is_repaired(s))
             (void)lineage_accept(ld, server_name(s));
     }
 }
@@ -111,7 +120,7 @@ void sim_lineage_tick(struct proc *leader)
         if (old_copies[s].stale != NULL && (world_calm() || sim_now_us >= old_copies[s].until_us)) {
             sim_log(server_name(s), "replaces its old copy");
             old_copies[s].stale = NULL;
-        } else if (old_copies[s].stale == NULL && leader != NULL && !world_calm() && sim_chance(3)) {
+        } else if (old_copies[s].stale == NULL && leader != NULL && !world_calm() && sim_chance(20)) {
             begin_old_copy(node_ledger(leader), s);
         }
     }

@@ -1,6 +1,7 @@
 /* sim_lineage: for a while, an old copy answers for a resource. It differs from the server in one branch: that
  * is still prepared there, although it is committed and its record is dropped. Nobody may roll it back.
- * Sometimes only one agent is connected to the copy, while the others see the right server. */
+ * Sometimes only one agent is connected to the copy, while the others see the right server. This
+ * fault is for agents without a gate; sim_primary.h has those for the others. */
 #ifndef ASSENT_SIM_LINEAGE_H
 #define ASSENT_SIM_LINEAGE_H
 

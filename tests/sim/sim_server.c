@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_hosts.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 
@@ -33,6 +34,11 @@ const char *server_name(unsigned server)
 bool server_up(unsigned server)
 {
     return !servers[server].down;
+}
+
+uint64_t server_epoch(unsigned server)
+{
+    return servers[server].epoch;
 }
 
 /* sessions */
@@ -189,7 +195,7 @@ static void do_one_phase(struct server_request *r)
     move(r->work, WORK_COMMITTED, "COMMIT");
 }
 
-static const struct work_item *find_committed(unsigned server, const char *gid)
+const struct work_item *server_find_committed(unsigned server, const char *gid)
 {
     for (const struct work_item *w = servers[server].works; w != NULL; w = w->next) {
         if (w->state == WORK_COMMITTED && w->wrote && strcmp(w->gid, gid) == 0)
@@ -209,7 +215,7 @@ static void do_abandon(struct server_request *r)
         move(w, WORK_ROLLED_BACK, "ROLLBACK");
     if (service && find_prepared(w->server, w->gid) != NULL)
         r->outcome = RM_UNKNOWN;
-    else if (service && find_committed(w->server, w->gid) != NULL)
+    else if (service && server_find_committed(w->server, w->gid) != NULL)
         r->outcome = RM_HEURISTIC_COMMIT;
 }
 
@@ -341,6 +347,8 @@ static void answer_in_loop(void *arg)
 {
     struct server_request *r = arg;
 
+    if (r->op == SERVER_LIST && r->host != hosts_reached(r->from))
+        r->outcome = RM_UNKNOWN; /* the driver has closed that connection */
     if (!r->cancelled)
         r->done(r);
 }
@@ -511,16 +519,41 @@ static void send_and_lose(struct server_request *r)
     sim_at(1000 + sim_random(20000), answer, r, 0);
 }
 
+void server_drop(struct server_request *r)
+{
+    if (r->work != NULL)
+        sim_at(sim_random(1000000), connection_ends, r->work, 0);
+    r->outcome = r->op == SERVER_ABANDON ? RM_DONE : RM_UNKNOWN;
+    sim_at(60 + sim_random(400), answer, r, 0);
+}
+
+/* A staged branch is missing on a wrong server. If the leader cannot know that the server is wrong, that may
+ * split the transaction (docs/guarantees.md), so such a host gives no answer. */
+static void send_to_host(struct server_request *r)
+{
+    if (r->op == SERVER_LIST) {
+        do_list(r);
+        send_answer(r, true);
+    } else if (r->op == SERVER_SETTLE && r->host->step == 0 && !r->host->is_excused) {
+        r->outcome = RM_NOT_FOUND;
+        send_answer(r, true);
+    } else {
+        server_drop(r);
+    }
+}
+
 void server_send(struct server_request *r)
 {
     uint64_t delay = 60 + sim_random(400);
 
     sim_point("a request to a resource");
-    if (fleet_has_outage(r->from) && r->work != NULL)
-        sim_at(sim_random(1000000), connection_ends, r->work, 0);
-    if (!server_up(r->server) || fleet_has_outage(r->from)) {
-        r->outcome = r->op == SERVER_ABANDON ? RM_DONE : RM_UNKNOWN;
-        sim_at(delay, answer, r, 0);
+    r->host = hosts_reached(r->from);
+    if (fleet_has_outage(r->from) || (r->host == NULL && !server_up(r->server))) {
+        server_drop(r);
+        return;
+    }
+    if (r->host != NULL) {
+        send_to_host(r);
         return;
     }
     if (!world_calm() && sim_chance(150)) {

@@ -70,6 +70,7 @@ struct server_request {
     char gid[GID_SIZE], evidence[64]; /* for SERVER_SETTLE, `evidence` holds the session's identity */
     uint64_t xid;                     /* the transaction's xid when the request was made */
     struct proc *from;
+    struct host *host; /* where the request went; NULL: to the right server */
     unsigned incarnation;
     bool cancelled, answer_lost;
     enum rm_outcome outcome;
@@ -82,6 +83,10 @@ struct server_request {
 
 const char *server_name(unsigned server);
 bool server_up(unsigned server);
+/* Counts the server's restarts. */
+uint64_t server_epoch(unsigned server);
+/* Returns the committed transaction that wrote under this gid, or NULL. */
+const struct work_item *server_find_committed(unsigned server, const char *gid);
 /* Returns all transactions that the server ever had, linked by `next`. */
 const struct work_item *server_works(unsigned server);
 struct backend *server_connect(unsigned server);
@@ -93,6 +98,8 @@ struct work_item *server_begin(unsigned server, struct backend *backend, const s
 struct server_request *server_ask(unsigned server, enum server_op op, struct work_item *work, const char *gid,
                                   const char *evidence);
 void server_send(struct server_request *r);
+/* Answers a request as if its connection had broken before it was sent. */
+void server_drop(struct server_request *r);
 /* Continues a statement that has waited for a row. Without the lock it ends with RM_FAILED. */
 void server_resume(struct server_request *r, bool locked);
 

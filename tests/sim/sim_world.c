@@ -15,6 +15,7 @@
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
+#include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_rolling.h"
 #include "tests/sim/sim_server.h"
 
@@ -379,6 +380,7 @@ static void tick(void *arg, uint64_t x)
     sim_hold_make_point(leader());
     sim_lock_break(leader());
     sim_lineage_tick(leader());
+    sim_primary_tick(leader());
     sim_deadlock_tick();
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);
@@ -466,6 +468,8 @@ static const char *what_is_left(void)
     struct proc *l = leader();
     const char *rest = check_rest(l == NULL ? NULL : node_ledger(l));
 
+    if (l != NULL && sim_primary_check_rest() != NULL)
+        return sim_primary_check_rest();
     for (unsigned i = 0; i < SIM_APPS; i++) {
         const struct proc *p = &sim_procs[first_of(PROC_APP) + i];
 
@@ -525,6 +529,7 @@ void world_run(void)
     form_group();
     want_all(PROC_AGENT);
     rolling_run(&sim_procs[first_of(PROC_APP)]);
+    sim_primary_rehearse();
     world.calm = false;
     want_all(PROC_APP);
     world_run_for(1000000);

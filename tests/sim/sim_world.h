@@ -2,6 +2,7 @@
 #ifndef ASSENT_SIM_WORLD_H
 #define ASSENT_SIM_WORLD_H
 
+#include "libtx/shared/protocol/standing.h"
 #include "tests/sim/sim.h"
 
 struct ledger;
@@ -16,6 +17,10 @@ void app_main(void *arg);
 void agent_terminate(void *arg);
 /* Notifies an agent that its outage has begun or ended. It notices at once if it is the caller. */
 void agent_outage_changed(const struct proc *agent);
+/* Makes a running agent connect anew. */
+void agent_reconnect(const struct proc *agent);
+/* Returns the verdict that the agent has on its server. */
+enum standing agent_standing(const struct proc *agent);
 
 void world_run_for(uint64_t duration_us);
 /* Asks the leader, if there is one, to hand over to another node. */
@@ -38,7 +43,7 @@ extern struct place places[SIM_NODES];
 /* sim_node. These return false or NULL for a node that is down. */
 bool node_leads(const struct proc *p);
 const struct ledger *node_ledger(const struct proc *p);
-/* Call these only in the node's own loop. */
+/* Outside of the node's own loop, use these only to read. */
 struct leader *node_leader(const struct proc *p);
 uint64_t node_now_ms(const struct proc *p);
 /* Returns the node's applied index, or 0 if it is down. */
