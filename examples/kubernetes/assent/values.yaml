@@ -14,7 +14,7 @@ imagePullSecrets: []
 databases: {}
 #  bank_a:
 #    kind: postgresql # or mariadb, mysql, redis
-#    settings: host=db1 dbname=bank user=assent_agent
+#    settings: host=db1 dbname=bank user=assent_agent # or a URL without a password
 #    passwordSecret: {name: bank-a, key: password}
 
 group:

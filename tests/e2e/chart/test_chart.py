@@ -28,7 +28,7 @@ NODES = {"requiredDuringSchedulingIgnoredDuringExecution": {
     "nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}}
 FULL = {
     "databases": {"bank_a": BANK, "b": {**BANK, "kind": "mariadb", "settings": "unix_socket=/nowhere user=a"},
-                  "jobs": {**BANK, "kind": "redis", "settings": "unix_socket=/nowhere user=a"}},
+                  "jobs": {**BANK, "kind": "redis", "settings": "redis://a@127.0.0.1:6379/2"}},
     "coordinators": {"replicas": 5, "spread": {"nodes": "required", "zones": "required"},
                      "settings": {"max_transactions": 2000000, "restore_partial": False}},
     "agents": {"settings": {"stop_timeout": "1min"}, "files": [{"configMap": {"name": "ca"}}]},
@@ -297,6 +297,7 @@ def test_refusals(values, message):
     ({"databases": {"a": {**BANK, "settings": "host=db password=hunter2"}}}, "passwordSecret"),
     ({"databases": {"a": {**BANK, "settings": "host='db'sslpassword\n= hunter2"}}}, "passwordSecret"),
     ({"databases": {"a": {**BANK, "settings": "postgresql://app:hunter2@db/bank"}}}, "passwordSecret"),
+    ({"databases": {"a": {**BANK, "settings": "db=1 redis://:hunter2/ x@jobs"}}}, "passwordSecret"),
     ({"databases": {"a": {**BANK, "password": "hunter2"}}}, "'password' not allowed"),
     ({"agents": {"settings": {"password": "hunter2"}}}, "passwordSecret"),
     ({"agents": {"env": [{"name": "PGPASSWORD", "value": "hunter2"}]}}, "passwordSecret"),

@@ -22,10 +22,8 @@
 
 {{- /* These messages must not show the settings. */ -}}
 {{- range $name, $database := .Values.databases -}}
-  {{- if regexMatch "(?i)password\\s*=" .settings -}}
+  {{- if regexMatch "(?is)password\\s*=|://.*:.*@" .settings -}}
     {{- fail (printf "databases.%s.settings contains a password, which every reader of the pod could see. Put it into a Secret, and name that in databases.%s.passwordSecret." $name $name) -}}
-  {{- else if regexMatch "(?i)postgres(ql)?://|^\\s*\\w+://" .settings -}}
-    {{- fail (printf "databases.%s.settings is a URL. Write keyword=value pairs, such as \"host=db1 dbname=bank user=assent_agent\", and name the password's Secret in passwordSecret." $name) -}}
   {{- end -}}
 {{- end -}}
 
