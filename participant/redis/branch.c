@@ -248,10 +248,18 @@ void redis_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void
 
 static void redis_committed_in_one_phase(void *arg, const redisReply *reply, const char *error)
 {
-    if (strcmp(redis_text_at(reply, 0), "committed") == 0)
-        redis_branch_answer(arg, RM_DONE, NULL);
-    else
-        redis_branch_failed(arg, reply, error);
+    struct redis_branch *b = arg;
+    struct redis_witness *w;
+
+    if (strcmp(redis_text_at(reply, 0), "committed") != 0) {
+        redis_branch_failed(b, reply, error);
+        return;
+    }
+    w = &b->rm->last_one_phase;
+    memcpy(w->gid, b->gid, sizeof w->gid);
+    memcpy(w->server, b->rm->server, sizeof w->server);
+    w->began_ms = b->began_ms;
+    redis_branch_answer(b, RM_DONE, NULL);
 }
 
 void redis_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg)

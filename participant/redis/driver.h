@@ -64,6 +64,12 @@ enum redis_state {
     REDIS_UP,
 };
 
+/* A commit in one phase */
+struct redis_witness {
+    char gid[GID_SIZE], server[REDIS_TOKEN_SIZE];
+    uint64_t began_ms; /* in the server's time; its receipt is not older */
+};
+
 /* The replicas of one server. A reconnect must not forget one, because it may have been promoted. */
 struct redis_replicas {
     unsigned n_awaited, n_confirmed;
@@ -99,6 +105,7 @@ struct redis_rm {
     char predecessor[41]; /* the replication id of the primary that the server once followed */
     bool lacks_log; /* the append-only file is switched off, or its first version is still being written */
 
+    struct redis_witness last_one_phase;
     LIST_HEAD(, redis_branch) branches;
     size_t branch_bytes; /* memory of the running branches */
     unsigned references; /* timers and links that must end before `closed` is called */

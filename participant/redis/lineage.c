@@ -15,15 +15,26 @@ enum {
     AT_CUTOFF,
     AT_OLD_STATE,
     AT_WITNESS_STATE = AT_OLD_STATE + 3,
-    AT_WITNESS_TIME = AT_WITNESS_STATE + 2
+    AT_WITNESS_TIME = AT_WITNESS_STATE + 2,
+    AT_ONE_PHASE_STATE
 };
 
 struct redis_lineage {
     char server[REDIS_TOKEN_SIZE], time[24], gid[GID_SIZE]; /* the old position; "": it lacks that part */
     char witness[GID_SIZE];
+    struct redis_witness one_phase;
     rm_lineage_cb done;
     void *arg;
 };
+
+/* The leader never hears of a commit in one phase, so the agent looks for its own last one on a successor. That
+ * ends when an operator accepts the server, because the position then no longer names the old one. */
+static bool redis_lacks_one_phase(const struct redis_lineage *l, const redisReply *reply)
+{
+    return strcmp(l->one_phase.server, l->server) == 0 &&
+           l->one_phase.began_ms > redis_number_at(reply, AT_CUTOFF) &&
+           !redis_is_applied(redis_text_at(reply, AT_ONE_PHASE_STATE));
+}
 
 static void redis_lineage_read(void *arg, const redisReply *reply, const char *error)
 {
@@ -35,8 +46,9 @@ static void redis_lineage_read(void *arg, const redisReply *reply, const char *e
     struct rm_lineage_answer a = {.is_successor = l->server[0] != '\0' && strcmp(l->server, server) != 0,
                                   .lacks_witness = l->witness[0] != '\0' && !has_witness};
 
-    if (!has_old)
-        snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed before", l->gid);
+    if (!has_old || (a.is_successor && redis_lacks_one_phase(l, reply)))
+        snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed before",
+                 has_old ? l->one_phase.gid : l->gid);
     snprintf(a.position, sizeof a.position, "%.10s %.20s %s", server,
              has_witness ? redis_text_at(reply, AT_WITNESS_TIME) : l->time, has_witness ? l->witness : l->gid);
     if (error == NULL && *server == '\0')
@@ -49,9 +61,9 @@ void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_li
 {
     struct redis_lineage *l = memory_require(1, sizeof *l, "a check of the server");
 
-    *l = (struct redis_lineage){.done = done, .arg = arg};
+    *l = (struct redis_lineage){.one_phase = redis_rm_of(rm)->last_one_phase, .done = done, .arg = arg};
     (void)sscanf(question->position, "%10s %23s %99s", l->server, l->time, l->gid);
     snprintf(l->witness, sizeof l->witness, "%s", question->gid);
     redis_run(redis_rm_of(rm), REDIS_FIT_SERVER, redis_read_lua,
-              (const char *[]){"states", l->gid, l->witness, NULL}, redis_lineage_read, l);
+              (const char *[]){"states", l->gid, l->witness, l->one_phase.gid, NULL}, redis_lineage_read, l);
 }

@@ -124,16 +124,17 @@ static struct world_server *add_sentinels(void)
     return s[2];
 }
 
-/* Returns whether a row and its job have committed. Otherwise both are rolled back. */
-static bool commit_job(tx_client *client)
+/* Returns whether a row and its job have committed. Otherwise both are rolled back. Without a row, the commit
+ * has one phase. */
+static bool commit_job(tx_client *client, bool has_row)
 {
     txn *t = kit_begin(client);
     struct tx_error e;
     int rc = TX_EROLLBACK;
 
-    if (txn_exec(t, "bank_a", "INSERT INTO receipts VALUES ($1)", 1, WORLD_ARGS(txn_id(t)), NULL, &e) ==
-            TX_OK &&
-        txn_exec(t, "queue", "RPUSH", 2, WORLD_ARGS("mail", txn_id(t)), NULL, &e) == TX_OK)
+    if ((!has_row || txn_exec(t, "bank_a", "INSERT INTO receipts VALUES ($1)", 1, WORLD_ARGS(txn_id(t)), NULL,
+                              &e) == TX_OK) &&
+        txn_exec(t, "queue", "RPUSH", 2, WORLD_ARGS("mail", "job"), NULL, &e) == TX_OK)
         rc = txn_commit(t, TXN_COMPLETED, &e);
     txn_free(t);
     if (rc == TX_EROLLBACK)
@@ -158,34 +159,53 @@ static void test_a_planned_failover_loses_no_job(void **state)
     unsigned before = 0, after = 0;
 
     (void)state;
+    while (!commit_job(client, false))
+        assert_true(world_now_ms() < end_ms);
     while (after < KIT_LOAD_PROGRESS) {
         assert_true(world_now_ms() < end_ms);
-        *(is_promoted ? &after : &before) += commit_job(client);
+        *(is_promoted ? &after : &before) += commit_job(client, true);
         has_begun = has_begun || (before >= KIT_LOAD_PROGRESS && world_sentinel_fail_over(sentinel));
         is_promoted = world_server_logged(replica, "MODE enabled");
     }
     tx_client_close(client);
     assert_true(world_wait(KIT_SETTLE_MS, has_nothing_prepared, replica));
-    assert_int_equal(world_redis_number(replica, "LLEN mail"), before + after);
+    assert_int_equal(world_redis_number(replica, "LLEN mail"), 1 + before + after);
     assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"), before + after);
     assert_true(world_process_logged(kit.redis_agent, "epoch=1"));
 }
 
 /* The replica is cut off, so the agent gives it up. The Sentinel promotes it all the same. */
-static void test_a_failover_to_an_abandoned_replica_is_noticed(void **state)
+static void check_abandoned_replica(bool has_row)
 {
     struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis),
                         *sentinel = add_sentinels();
     uint64_t end_ms = world_now_ms() + 4 * (uint64_t)KIT_SETTLE_MS;
     tx_client *client = kit_client(&kit);
 
-    (void)state;
+    while (!commit_job(client, true))
+        assert_true(world_now_ms() < end_ms);
     world_redis_do(replica, "CONFIG SET masterauth wrong");
     world_redis_do(kit.redis, "CLIENT KILL TYPE replica");
-    while (!commit_job(client) || !world_sentinel_fail_over(sentinel))
+    world_process_await(kit.redis_agent, "event=replica_lost", KIT_SETTLE_MS);
+    while (!commit_job(client, has_row) || !world_sentinel_fail_over(sentinel))
+        assert_true(world_now_ms() < end_ms);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "queue", "--yes"), 0, "accepted");
+    while (!commit_job(client, true))
         assert_true(world_now_ms() < end_ms);
     tx_client_close(client);
-    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
+}
+
+static void test_a_failover_to_an_abandoned_replica_is_noticed(void **state)
+{
+    (void)state;
+    check_abandoned_replica(true);
+}
+
+static void test_a_lost_one_phase_commit_is_noticed(void **state)
+{
+    (void)state;
+    check_abandoned_replica(false);
 }
 
 int main(int argc, char **argv)
@@ -197,6 +217,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_doctor_advises_min_replicas_to_write, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_planned_failover_loses_no_job, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_failover_to_an_abandoned_replica_is_noticed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_lost_one_phase_commit_is_noticed, set_up, tear_down),
     };
 
     kit_main(argc, argv);
