@@ -201,6 +201,44 @@ int backup_check_successor(const struct backup *old, const struct backup *fresh,
     return rc;
 }
 
+struct coverage {
+    uint64_t generation, confirmed_index;
+    const struct decision *dropped;
+};
+
+/* A decision from before a restore has an index of another log. */
+static bool find_dropped(void *arg, const struct decision *d)
+{
+    struct coverage *c = arg;
+
+    if (!d->ended && d->verdict != VERDICT_STAGED && d->id.session > c->generation &&
+        d->index > c->confirmed_index)
+        c->dropped = d;
+    return c->dropped == NULL;
+}
+
+int backup_check_salvage(const struct backup *old, uint64_t confirmed_index, struct tx_error *e)
+{
+    struct coverage c = {.confirmed_index = confirmed_index};
+    char id[TXID_TEXT_SIZE];
+    struct ledger *l;
+    int rc = open_ledger(old, &l, e);
+
+    if (rc == TX_OK) {
+        c.generation = ledger_generation(l);
+        ledger_each_decision(l, find_dropped, &c);
+    }
+    if (c.dropped != NULL) {
+        txid_format(&c.dropped->id, id);
+        rc = err_set(e, TX_EREFUSED,
+                     "this backup has the decision of %s, which the node cannot confirm. Keep the backup, "
+                     "restore it, and repeat later revocations of keys",
+                     id);
+    }
+    ledger_free(l);
+    return rc;
+}
+
 int backup_rewind(struct backup *b, const char *point, const char *path, struct tx_error *e)
 {
     if (b->point == NULL)

@@ -40,6 +40,9 @@ int backup_decode(struct backup *b, const void *data, size_t len, const char *na
  * the group was restored between the two. */
 int backup_check_successor(const struct backup *old, const struct backup *fresh, bool *is_new_log,
                            struct tx_error *e);
+/* Checks that a salvage of the same log keeps the unfinished decisions of `old`. The salvage's own index does
+ * not show that: it is the end of the log. TX_EREFUSED, TX_ENOMEM. */
+int backup_check_salvage(const struct backup *old, uint64_t confirmed_index, struct tx_error *e);
 /* Marks the loaded ledger as lacking no decision, because the operator has restored all databases to `point`.
  * TX_EINVAL: the backup does not belong to that point. TX_ECORRUPT, TX_ENOMEM. */
 int backup_rewind(struct backup *b, const char *point, const char *path, struct tx_error *e);

@@ -53,6 +53,18 @@ static int check_successor(const struct backup *old, const char *name, const str
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", name);
 }
 
+static int check_previous(const struct backup_job *job, const struct saved_bytes *bytes, struct tx_error *e)
+{
+    const cJSON *salvage = json_member(job->description, "salvage");
+    bool is_new_log = false;
+    int rc = check_successor(&job->previous, job->previous_name, bytes, &is_new_log, e);
+
+    if (rc != TX_OK || !job->arguments->salvage || is_new_log)
+        return rc;
+    rc = backup_check_salvage(&job->previous, number_of(salvage, "confirmed_index"), e);
+    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", job->previous_name);
+}
+
 static enum exit_status write_copy(void *backup, FILE *f)
 {
     const struct backup *b = backup;
@@ -126,11 +138,10 @@ static enum exit_status begin_fetch(struct backup_job *job)
 static enum exit_status check_backup(struct backup_job *job, const struct saved_bytes *bytes)
 {
     struct tx_error e;
-    bool is_new_log;
     int rc = TX_OK;
 
     if (job->previous_name != NULL)
-        rc = check_successor(&job->previous, job->previous_name, bytes, &is_new_log, &e);
+        rc = check_previous(job, bytes, &e);
     if (rc == TX_OK)
         rc = prepare_replacement(job, bytes, &e);
     return rc == TX_OK ? EXIT_DONE : request_report_error(job->arguments, EXIT_REFUSED, &e);

@@ -102,12 +102,22 @@ static void test_the_survivor_makes_no_ordinary_backup(void **state)
     kit_hear(kit_start_patient(&kit, "ASSENT_CRASH=client.decided=kill"), &half_committed, KIT_SETTLE_MS);
     assert_int_equal(half_committed.n, 1);
     world_sql(kit.bank[0], "COMMIT PREPARED 'assent-%s-1'", half_committed.results[0].id);
+    assert_shell("txadmin backup late.backup", DONE, "log index");
     start_alone(SURVIVOR);
     assert_shell("txadmin --timeout 500ms backup assent.backup", SILENCE, "--salvage");
     assert_shell("txadmin --timeout 500ms backup dated", SILENCE, "--salvage");
     assert_shell("txadmin --timeout 500ms backup - >out", SILENCE, "--salvage");
     assert_shell("txadmin backup --salvage assent.backup", REFUSED, "never replaces");
     assert_shell("cmp good assent.backup && test ! -e dated && test ! -s out", DONE, "");
+}
+
+/* The log is as long as that backup's, but cannot confirm the half-committed transfer. */
+static void test_a_salvage_drops_no_decision_of_the_backup(void **state)
+{
+    (void)state;
+    assert_shell("txadmin backup poorer --salvage --previous late.backup", REFUSED,
+                 half_committed.results[0].id);
+    assert_shell("test ! -e poorer", DONE, "");
 }
 
 /* The key is still in the node's keys file. */
@@ -211,6 +221,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_overlapping_backups_succeed),
         cmocka_unit_test(test_the_survivor_makes_no_ordinary_backup),
+        cmocka_unit_test(test_a_salvage_drops_no_decision_of_the_backup),
         cmocka_unit_test(test_the_survivor_refuses_the_revoked_key),
         cmocka_unit_test(test_a_lagging_node_has_less_than_the_backup),
         cmocka_unit_test(test_salvage_and_restore),
