@@ -29,19 +29,32 @@ static int url_refuse(const struct pairs *p, struct tx_error *e)
                    s->prefix);
 }
 
+static bool begins_pair(const char *text)
+{
+    text += strspn(text, PAIR_LETTERS);
+    return text[strspn(text, PAIR_BLANKS)] == '=';
+}
+
+/* Whether the URL ends with its address or parameters, and the next @ belongs to a pair after it. */
+static bool ends_before_pair(const char *authority)
+{
+    const char *end = authority + strcspn(authority, "?@" PAIR_BLANKS),
+               *next = end + strcspn(end, "@" PAIR_BLANKS),
+               *colon = memrchr(authority, ':', (size_t)(end - authority));
+
+    return colon != NULL && (*authority == '[' || colon + 1 + strspn(colon + 1, "0123456789") == end) &&
+           begins_pair(next + strspn(next, PAIR_BLANKS));
+}
+
 /* Returns the length of USER:PASSWORD@, or 0. As in libpq, the password may contain blanks and question marks.
  */
 static size_t url_login_length(const char *authority)
 {
     size_t n = strcspn(authority, "@/");
 
+    if (ends_before_pair(authority))
+        return 0;
     return authority[n] == '@' && authority[strcspn(authority, ":@" PAIR_BLANKS)] == ':' ? n + 1 : 0;
-}
-
-static bool begins_pair(const char *text)
-{
-    text += strspn(text, PAIR_LETTERS);
-    return text[strspn(text, PAIR_BLANKS)] == '=';
 }
 
 size_t url_length(enum pairs_syntax syntax, const char *text)

@@ -35,6 +35,10 @@ static void test_new_forms_become_pairs(void **state)
         {"Postgres", "postgres://db/bank/", "dbname=bank host=db"},
         {"postgresql", "postgresql://db/bank ", "dbname=bank host=db"},
         {"postgresql", "postgresql://db/bank password_file=/p", "dbname=bank host=db password_file=/p"},
+        {"postgresql", "postgresql://db:1 user=a@b", "host=db port=1 user=a@b"},
+        {"postgresql", "postgresql://[::1] password=a@b", "host=::1 password=a@b"},
+        {"postgresql", "postgresql://a:1,b:2?sslmode=require password=a@b",
+         "host=a,b port=1,2 sslmode=require password=a@b"},
         {"postgresql", "host=a:1,b,[::1]:3 ssl=False", "host=a,b,::1 port=1,,3 sslmode=disable"},
         {"postgresql", "sslmode=verify-full ssl=True", "sslmode=verify-full"},
     };
