@@ -98,15 +98,22 @@ static int pairs_add_switch(struct pairs *p, const char *keyword, const char *va
     return pairs_append(p, "sslmode", is_on ? "require" : "disable", e);
 }
 
-/* Whether a password has slipped into a value that servers and libraries quote in their errors. libpq's
- * `options` may rightly set a variable such as app.token. */
+/* Whether a password has slipped into a value that servers and libraries quote in their errors. It would be at
+ * the end. libpq's `options` may rightly set a variable such as app.token, and a PKCS #11 key names its token.
+ */
 static bool swallows_secret(const char *keyword, const char *value)
 {
     char name[PAIR_KEYWORD_SIZE + 1];
+    const char *own;
 
     snprintf(name, sizeof name, "%s=", keyword);
-    if (strcmp(keyword, "options") == 0 && *value == '-')
+    if (strcmp(keyword, "options") == 0 && *value == '-') {
+        while ((own = strstr(value, " -")) != NULL)
+            value = own + 1;
         value += strcspn(value, ";,&");
+    } else if (strstr(value, "pkcs11:") != NULL && (own = strstr(value, "token=")) != NULL) {
+        value = own + strlen("token=");
+    }
     return !secret_within(name) && secret_suspected(value);
 }
 

@@ -69,6 +69,16 @@ static void test_released_forms_stay_as_they_are(void **state)
     }
 }
 
+static void test_values_with_keywords_of_their_own(void **state)
+{
+    static const char *const texts[] = {"options='-c search_path=a,b -c app.token=1'",
+                                        "sslkey=pkcs11:pkcs11:token=bank;object=agent"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        assert_normalized("postgresql", texts[i], texts[i]);
+}
+
 static void assert_refused(const char *kind, const char *text, const char *part)
 {
     struct tx_error e = {0};
@@ -97,9 +107,9 @@ static void test_contradictions(void **state)
 static void test_mistakes_never_show_the_password(void **state)
 {
     static const char *const kinds[] = {"postgresql", "mariadb", "mysql", "redis"};
-    static const char *const before[] = {"host=h",      "port=1",      "user=u",    "dbname=d",
-                                         "db=1",        "ssl=on",      "ssl-ca=/c", "sslmode=require",
-                                         "receipts=2d", "passfile=/p", "options=-v"};
+    static const char *const before[] = {"host=h",      "port=1",      "user=u",     "dbname=d",
+                                         "db=1",        "ssl=on",      "ssl-ca=/c",  "sslmode=require",
+                                         "receipts=2d", "passfile=/p", "options=-v", "sslkey=pkcs11:token=a"};
     static const char *const after[] = {";user=u;password=hunter",
                                         ",Pwd=hunter",
                                         "&pass=hunter",
@@ -144,6 +154,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_new_forms_become_pairs),
         cmocka_unit_test(test_released_forms_stay_as_they_are),
+        cmocka_unit_test(test_values_with_keywords_of_their_own),
         cmocka_unit_test(test_contradictions),
         cmocka_unit_test(test_mistakes_never_show_the_password),
     };
