@@ -88,13 +88,15 @@ static int pairs_add_switch(struct pairs *p, const char *keyword, const char *va
 
     if (conf_value_set(&(struct conf_key){.type = CONF_BOOL, .target = &is_on}, NULL, value, NULL) != TX_OK)
         return err_set(e, TX_EINVAL, "%s: write on or off, and a blank before the next setting", keyword);
+    if (!is_on && p->has_tls_url && strcmp(keyword, "ssl") == 0)
+        return err_set(e, TX_EINVAL, "the URL's scheme needs TLS; write redis://, or remove ssl=off");
     for (; *value != '\0'; value++)
         p->is_rewritten = p->is_rewritten || !islower((unsigned char)*value);
     if (p->syntax != PAIRS_POSTGRESQL || strcmp(keyword, "ssl") != 0)
         return pairs_append(p, keyword, is_on ? "on" : "off", e);
     p->is_rewritten = true;
-    if (is_on && mode != NULL && strncmp(mode, "verify", strlen("verify")) == 0)
-        return TX_OK;
+    if (mode != NULL && (strcmp(mode, "require") == 0 || strncmp(mode, "verify", strlen("verify")) == 0))
+        return is_on ? TX_OK : err_set(e, TX_EINVAL, "this sslmode needs TLS; remove it, or ssl=off");
     return pairs_append(p, "sslmode", is_on ? "require" : "disable", e);
 }
 

@@ -23,6 +23,7 @@ struct pairs {
     size_t n;
     bool has_secret;
     bool has_host_port; /* a port came from host=HOST:PORT */
+    bool has_tls_url;   /* the scheme is rediss or valkeys */
     bool is_rewritten;  /* agents before 0.4.0 cannot read the text, but can read that of pairs_format() */
 };
 

@@ -220,7 +220,9 @@ int url_add_pairs(struct pairs *p, char *url, struct tx_error *e)
     if (strpbrk(strchrnul(path, '@'), ":/") != NULL)
         return url_refuse(p, e);
     rc = p->syntax == PAIRS_POSTGRESQL ? url_add_libpq_parts(p, url, e) : url_add_parts(p, authority, e);
-    if (rc == TX_OK && s->has_tls)
+    if (rc == TX_OK && s->has_tls) {
+        p->has_tls_url = true;
         rc = pairs_add(p, "ssl", "on", e);
+    }
     return rc == TX_OK ? url_add_parameters(p, parameters, e) : rc;
 }

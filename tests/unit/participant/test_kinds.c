@@ -100,6 +100,10 @@ static void test_contradictions(void **state)
     assert_refused("mysql", "mysql://u@db?ssl-mode=REQUIRED", "\"ssl-mode\" is not a keyword");
     assert_refused("mysql", "mysql://u@db ssl=off ssl-verify=on", "needs TLS");
     assert_refused("mysql", "mysql://u@db ssl=off ssl-key=/k", "needs TLS");
+    assert_refused("redis", "rediss://db ssl=off", "needs TLS");
+    assert_refused("redis", "valkeys://db?ssl=False", "needs TLS");
+    assert_refused("postgresql", "sslmode=verify-full ssl=off", "needs TLS");
+    assert_refused("postgresql", "postgres://db?sslmode=require&ssl=False", "needs TLS");
     assert_refused("redis", "host=db ssl-key=/k", "write both");
 }
 
