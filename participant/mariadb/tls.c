@@ -9,9 +9,11 @@
 
 #define SKIPS_VERIFICATION "assent_skips_verification"
 
-/* The library exports this for its trace plugins, but has no header for it. */
-int ma_pvio_register_callback(my_bool adds, void (*callback)(int is_write, MYSQL *my,
-                                                             const unsigned char *bytes, size_t size));
+/* The library exports this for its trace plugins, but has no header for it. The reference is weak: with a
+ * library that lacks it, the agent still links and starts, and verification stays on. */
+__attribute__((weak)) int ma_pvio_register_callback(my_bool adds,
+                                                    void (*callback)(int is_write, MYSQL *my,
+                                                                     const unsigned char *bytes, size_t size));
 
 static void maria_tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, size_t size)
 {
@@ -41,7 +43,7 @@ void rm_mariadb_tls_apply(MYSQL *my, const struct maria_settings *s)
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &tls);
     if (!tls || rm_mariadb_tls_verifies(s))
         return;
-    if (!is_observing)
+    if (!is_observing && ma_pvio_register_callback != NULL)
         is_observing = ma_pvio_register_callback(1, maria_tls_observe) == 0;
     mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);
 }
