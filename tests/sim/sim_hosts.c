@@ -139,6 +139,8 @@ void hosts_check(unsigned server, struct host *h, const char *position, const ch
         snprintf(out->lacks, sizeof out->lacks, "it lacks step %" PRIu64 " of timeline %u", p.step, p.timeline);
     else if (h != NULL)
         h->is_excused = true;
+    if (h != NULL && h->kind == HOST_STANDBY && p.timeline == timeline)
+        h->is_logged = true;
     if (witness != NULL && !out->lacks_witness && witness->reached[WORK_COMMITTED] > p.step)
         p.step = witness->reached[WORK_COMMITTED];
     if (h == NULL && primaries[server].since_step > p.step)

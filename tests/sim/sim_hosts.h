@@ -15,6 +15,7 @@ struct host {
     struct server_id id;
     uint64_t step;   /* it has nothing that happened later */
     bool is_excused; /* a leader may take it for the primary: it has matched a position, or there was none */
+    bool is_logged;  /* a standby that has become the server in the position */
 };
 
 /* Whether the resource's agents have a gate. The others behave like those of release 0.3.0. */

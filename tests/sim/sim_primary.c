@@ -131,7 +131,8 @@ void sim_primary_note_rollback(const char *gid)
 
     if (w == NULL || check_is_meddled(&w->id) || w->reached[WORK_PREPARED] <= resources[server].unchecked_step)
         return;
-    if (h != NULL && host_has_prepared(h, w)) {
+    /* No gate stops applications that commit on their own connections after a standby has taken over. */
+    if (h != NULL && !h->is_logged && host_has_prepared(h, w)) {
         sim_about(w->id.session, w->id.sequence);
         sim_fail("atomicity: %s is committed, and is rolled back on a server that lacks the commit", gid);
     }
