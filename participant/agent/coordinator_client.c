@@ -372,7 +372,8 @@ static void coord_avoid_leader(struct coordinator_client *p, const char *why)
 static void coord_follow(struct coordinator_client *p, struct coordinator_conn *conn)
 {
     p->leader = conn;
-    p->lost_logged = p->none_logged = p->was_refused = false;
+    p->lost_logged = p->none_logged = false;
+    p->reception = RECEPTION_NONE;
     p->heard_ms = p->ready_ms = p->task_ms = coord_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
@@ -391,7 +392,7 @@ static void coord_leads(struct coordinator_client *p, struct coordinator_conn *c
 {
     if (conn == p->leader || coord_now(p) < conn->avoided_until_ms)
         return;
-    if (p->leader != NULL && p->was_refused)
+    if (p->leader != NULL && p->reception == RECEPTION_REFUSED)
         coord_avoid_leader(p, "it refuses the agent, and another coordinator leads");
     else if (p->leader != NULL && coord_leader_is_slow(p))
         coord_give_up(p, "no answer, and another coordinator leads");
@@ -432,9 +433,10 @@ static void coord_error(struct coordinator_client *p, struct coordinator_conn *c
         if (error->code == TX_EPROTO && request == p->pull_request)
             coord_refused(p, error->text);
         /* A refusal does not name its group, so the agent's own leader may be elsewhere. */
-        p->was_refused = error->code != TX_EPROTO;
-        if (p->was_refused)
+        if (error->code != TX_EPROTO && p->reception != RECEPTION_WORK) {
+            p->reception = RECEPTION_REFUSED;
             coord_ask_others(p);
+        }
     }
 }
 
@@ -469,7 +471,7 @@ static void coord_take_work(struct coordinator_client *p, const struct wire_work
 {
     p->trusted.group = p->trusted.group == 0 ? work->group : p->trusted.group;
     p->is_foreign = work->group != p->trusted.group;
-    p->was_refused = false;
+    p->reception = RECEPTION_WORK;
     if (p->is_foreign) {
         coord_avoid_leader(p, "it leads another group");
         coord_begin_search(p);

@@ -57,6 +57,9 @@ struct coordinator_conn {
     uint32_t last_too_new;     /* the last request before `known.version` was set */
 };
 
+/* The best answer that the present leader has given to a PULL. */
+enum coordinator_reception { RECEPTION_NONE, RECEPTION_REFUSED, RECEPTION_WORK };
+
 struct coordinator_client {
     struct coordinator_client_options options;
     struct coordinator_conn *conns[COORDINATOR_LIMIT]; /* owned */
@@ -77,7 +80,7 @@ struct coordinator_client {
     uint64_t
         refused_until_ms; /* after a refused PULL, coordinator_client_is_served() is false until this time */
     bool is_foreign;      /* the newest WORK came from another group */
-    bool was_refused;     /* the leader has refused the agent, and sent no WORK since */
+    enum coordinator_reception reception;
     struct trusted_keys trusted;
     struct buf out;
     struct wire_scratch *scratch;

@@ -1,6 +1,7 @@
 /* test_form: txadmin node form creates and completes a group, and never makes a second one under running
  * programs. */
 #include <cjson/cJSON.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -410,6 +411,28 @@ static void test_an_agent_returns_despite_a_stale_address(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, node_2_has_an_agent, NULL));
 }
 
+/* The other group has an agent of the same name and another key, so its leader only sends errors. */
+static void test_an_agent_returns_from_a_leader_that_refuses_it(void **state)
+{
+    struct world_process *agent, *namesake;
+    char key[WORLD_PATH_SIZE];
+
+    (void)state;
+    world_node_begin(kit.world, kit.node[2], 2);
+    agent = start_agent();
+    world_process_signal(agent, SIGSTOP);
+    stop_group_beside_another();
+    namesake = world_agent_new(kit.world, "namesake", NULL, 0,
+                               WORLD_ARGS("--name", "agent", "--identity",
+                                          world_identity(kit.world, "service", key), "--coordinators", AT(4),
+                                          "--resource.shop", "postgresql host=/nonexistent dbname=shop"));
+    world_process_start_ready(namesake, NULL);
+    world_process_signal(agent, SIGCONT);
+    world_process_await(agent, "state=refuses", KIT_SETTLE_MS);
+    world_process_start_ready(kit.node[2], NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, node_2_has_an_agent, NULL));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, open_world, close_world)
 
 int main(int argc, char **argv)
@@ -430,6 +453,7 @@ int main(int argc, char **argv)
         TEST(test_an_application_returns_to_its_group),
         TEST(test_an_application_returns_despite_a_stale_address),
         TEST(test_an_agent_returns_despite_a_stale_address),
+        TEST(test_an_agent_returns_from_a_leader_that_refuses_it),
     };
 
     kit_main(argc, argv);
