@@ -101,6 +101,8 @@ BEGIN
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_locks TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.replication_connection_configuration TO ',
                                      agent));
+    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.replication_applier_global_filters TO ',
+                                     agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', agent));
     IF applications <> '' THEN
@@ -124,10 +126,10 @@ DROP PROCEDURE assent.setup;
 DROP PROCEDURE assent.setup_execute;
 
 -- Without xa_detach_on_prepare, which came with 8.0.29, XA COMMIT can answer OK and commit nothing. Prepared branches
--- survive a crash only if every commit is forced to disk.
+-- survive a crash only if every commit is forced to disk, and with a binary log only from 8.0.30 on.
 SET @assent_detaches = NULL /*!80029 , @assent_detaches = @@global.xa_detach_on_prepare */;
 SELECT CASE
-           WHEN @assent_detaches IS NULL THEN 'upgrade to MySQL 8.0.29 or later'
+           WHEN @assent_detaches IS NULL OR (@@log_bin /*!80030 AND FALSE */) THEN 'upgrade to MySQL 8.0.30 or later'
            WHEN NOT @assent_detaches THEN 'set xa_detach_on_prepare = ON'
            WHEN @@innodb_flush_log_at_trx_commit <> 1 THEN 'set innodb_flush_log_at_trx_commit = 1'
            WHEN @@log_bin AND @@sync_binlog <> 1 THEN 'set sync_binlog = 1'

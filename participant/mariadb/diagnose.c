@@ -219,6 +219,57 @@ static void diagnose_rest(struct maria_diagnosis *d, struct maria_conn *c)
     diagnose_list(d);
 }
 
+static void diagnose_replication_filters(struct maria_diagnosis *d, const struct maria_result *result)
+{
+    char text[512], remedy[64];
+    MYSQL_ROW row;
+
+    if (result->error != 0) {
+        snprintf(remedy, sizeof remedy, "%s again", maria_rm_of(d->rm)->dialect->receipt_remedy);
+        rm_report_finding(d->answer, "warning", "filters", "the agent cannot read the replication filters",
+                          remedy);
+        return;
+    }
+    while (result->rows != NULL && mysql_num_fields(result->rows) == 2 &&
+           (row = mysql_fetch_row(result->rows)) != NULL) {
+        snprintf(text, sizeof text,
+                 "%.40s = %.300s can stop replication at an XA transaction when this server is a replica",
+                 row[0], row[1]);
+        rm_report_finding(d->answer, "warning", "filters", text,
+                          "remove that option, here and on each replica");
+    }
+}
+
+static void diagnose_binlog_filter(struct maria_diagnosis *d, const char *option, const char *value)
+{
+    char text[512];
+
+    if (*value == '\0')
+        return;
+    snprintf(text, sizeof text, "%s = %.300s " MARIA_FILTERED_XA_TEXT, option, value);
+    rm_report_finding(d->answer, "warning", "filters", text,
+                      MARIA_FILTER_REMEDY " and check XA RECOVER on each replica");
+}
+
+/* If the binary log's filters cannot be read, the check of restore points reports that. */
+static void filters_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+
+    diagnose_replication_filters(d, &reply->results[0]);
+    diagnose_binlog_filter(d, "binlog_do_db", rm_mariadb_text(reply, 1, FILTERS_DO));
+    diagnose_binlog_filter(d, "binlog_ignore_db", rm_mariadb_text(reply, 1, FILTERS_IGNORE));
+    diagnose_rest(d, c);
+}
+
+static void diagnose_filters(struct maria_diagnosis *d, struct maria_conn *c)
+{
+    const char *const sql[] = {d->views->replication_filters_sql, MARIA_BINLOG_STATUS};
+
+    d->job.replied = filters_replied;
+    rm_mariadb_send(c, sql, d->has_binlog && d->views->filters_xa ? 2 : 1, true);
+}
+
 static void requirements_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_diagnosis *d = (struct maria_diagnosis *)job;
@@ -229,7 +280,7 @@ static void requirements_replied(struct maria_job *job, struct maria_conn *c, co
         if (!rm_mariadb_requirement_is_met(reply, i))
             rm_report_finding(d->answer, r->is_optional ? "warning" : "error", r->check, r->problem, r->remedy);
     }
-    diagnose_rest(d, c);
+    diagnose_filters(d, c);
 }
 
 static void resource_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
@@ -251,7 +302,7 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
     diagnose_keys(d, reply);
     job->replied = requirements_replied;
     if (!rm_mariadb_requirements_send(c))
-        diagnose_rest(d, c);
+        diagnose_filters(d, c);
 }
 
 static void resource_start(struct maria_job *job, struct maria_conn *c)

@@ -68,6 +68,11 @@ static const struct maria_views mariadb_views = {
                      "prepared that is finished here",
     .replicas_remedy = "after a crash, check SHOW REPLICA STATUS and XA RECOVER on each replica, and rebuild "
                        "any that differs",
+    /* MDEV-33921 */
+    .replication_filters_sql =
+        "SELECT LOWER(VARIABLE_NAME), VARIABLE_VALUE FROM information_schema.GLOBAL_VARIABLES"
+        " WHERE VARIABLE_NAME RLIKE '^REPLICATE_(WILD_)?(DO|IGNORE)_' AND LENGTH(VARIABLE_VALUE) > 0 ORDER BY "
+        "1",
     .waits_sql = mariadb_waits_sql,
     .format_blocked = mariadb_format_blocked,
     .position_sql = "SELECT @@log_bin, @@gtid_binlog_pos, DATABASE()",
@@ -133,6 +138,10 @@ static const struct maria_requirement mysql_requirements[] = {
     {"xa_detach_on_prepare", "SELECT @@global.xa_detach_on_prepare",
      "it is off, so XA COMMIT can answer OK without committing", "SET PERSIST xa_detach_on_prepare = ON",
      false},
+    /* Earlier versions force only the binary log, and their recovery does not replay XA from it. */
+    {"crash safety", "SELECT NOT @@log_bin /*!80030 OR TRUE */",
+     "with the binary log on, MySQL before 8.0.30 can lose prepared branches and one-phase commits in a crash",
+     "upgrade to MySQL 8.0.30 or later", false},
     {"lock waits", "SELECT @@performance_schema", MYSQL_LOCKS_OFF, MYSQL_LOCKS_OFF_REMEDY, true},
     {"lock waits", "SELECT 1 FROM performance_schema.data_lock_waits, performance_schema.data_locks LIMIT 0",
      MYSQL_LOCKS_DENIED, MYSQL_LOCKS_DENIED_REMEDY, true},
@@ -145,6 +154,12 @@ static const struct maria_views mysql_views = {
     .replicas_risk = "a failover can lose branches, unless replication is semi-synchronous and never times out",
     .replicas_remedy = "set rpl_semi_sync_source_wait_point = AFTER_SYNC and a very large "
                        "rpl_semi_sync_source_timeout",
+    /* MySQL manual, "Restrictions on XA Transactions". The agent refuses a server with a channel, so only
+     * global filters can exist. */
+    .replication_filters_sql =
+        "SELECT LOWER(FILTER_NAME), FILTER_RULE"
+        " FROM performance_schema.replication_applier_global_filters WHERE FILTER_RULE <> '' ORDER BY 1",
+    .filters_xa = true,
     .waits_sql = mysql_waits_sql,
     .format_blocked = mysql_format_blocked,
     .shows_locks_sql = "SELECT @@performance_schema",

@@ -22,6 +22,10 @@
 /* Returns the binary log's file and offset, binlog_do_db and binlog_ignore_db. In MariaDB, the privilege for
  * the procedure's statement would also let the agent read the whole log. */
 #define MARIA_BINLOG_STATUS "CALL assent.binlog_status()"
+enum { FILTERS_FILE, FILTERS_OFFSET, FILTERS_DO, FILTERS_IGNORE };
+#define MARIA_FILTER_REMEDY "remove that option and restart the server, then take a new backup"
+#define MARIA_FILTERED_XA_TEXT \
+    "can keep XA COMMIT out of the binary log, so that a replica or a restore lacks committed rows"
 
 /* Among a wait's holders, this character and an InnoDB transaction's id stand for a detached branch. */
 #define MARIA_DETACHED "#"
@@ -38,10 +42,13 @@ struct maria_requirement {
 };
 
 struct maria_views {
-    const char *by_hand; /* the script that lists prepared branches */
+    const char *by_hand;                          /* the script that lists prepared branches */
     const struct maria_requirement *requirements; /* at most MARIA_RESULTS */
     unsigned n_requirements;
     const char *replicas_risk, *replicas_remedy;
+    const char *replication_filters_sql; /* returns the option and the value of each that is set */
+    /* The binary log's filters drop XA COMMIT and XA ROLLBACK by the session's current database. */
+    bool filters_xa;
 
     /* Returns the columns RM_WAIT_… for each waiting session. */
     const char *waits_sql;

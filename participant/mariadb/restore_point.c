@@ -11,9 +11,6 @@
 /* The statements of a position, and the columns of each. */
 enum { POSITION_SERVER, POSITION_FILTERS };
 enum { SERVER_HAS_LOG, SERVER_GTID, SERVER_DATABASE };
-enum { FILTERS_FILE, FILTERS_OFFSET, FILTERS_DO, FILTERS_IGNORE };
-
-#define FILTER_REMEDY "; remove that option and restart the server, then take a new backup"
 
 static void position_send(struct maria_conn *c, void *arg)
 {
@@ -42,6 +39,12 @@ static bool list_has(const char *list, const char *name)
     return false;
 }
 
+static bool log_has_filter(const struct maria_reply *reply)
+{
+    return *rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO) != '\0' ||
+           *rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_IGNORE) != '\0';
+}
+
 /* Returns whether a replay could lack the resource's rows or the receipts, and writes why. If binlog_do_db is
  * set, the server disregards binlog_ignore_db. */
 static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIMIT + 1])
@@ -54,14 +57,15 @@ static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIM
     *why = '\0';
     if (!rm_mariadb_is_true(reply, POSITION_SERVER, SERVER_HAS_LOG))
         strcpy(why, "the binary log is off; set log_bin and sync_binlog = 1, and restart the server");
-    for (size_t i = 0; i < 2 && *why == '\0' && (*only != '\0' || *ignored != '\0'); i++) {
+    for (size_t i = 0; i < 2 && *why == '\0' && log_has_filter(reply); i++) {
         if (*needed[i] == '\0')
             snprintf(why, TEXT_LIMIT + 1,
                      "%s may keep its rows out of the binary log; add dbname to the resource's settings",
                      option);
         else if (*only != '\0' ? !list_has(only, needed[i]) : list_has(ignored, needed[i]))
-            utf8_format(why, TEXT_LIMIT + 1, "%s keeps the database %.64s out of the binary log" FILTER_REMEDY,
-                        option, needed[i]);
+            utf8_format(why, TEXT_LIMIT + 1,
+                        "%s keeps the database %.64s out of the binary log; " MARIA_FILTER_REMEDY, option,
+                        needed[i]);
     }
     return *why != '\0';
 }
@@ -100,6 +104,9 @@ static bool position_answer(const struct maria_conn *c, const struct maria_reply
                  "%s again",
                  error, c->rm->dialect->receipt_remedy);
         cJSON_AddStringToObject(o, "warning", warning);
+    } else if (rm_mariadb_views(c->rm)->filters_xa && log_has_filter(reply)) {
+        cJSON_AddStringToObject(
+            o, "warning", "binlog_do_db or binlog_ignore_db " MARIA_FILTERED_XA_TEXT "; " MARIA_FILTER_REMEDY);
     }
     rm_report_send(o, "the agent is out of memory", done, arg);
     return true;
@@ -124,8 +131,8 @@ static bool probe_answer(const struct maria_conn *c, const struct maria_reply *r
         done(arg, "{}", NULL);
     else
         done(arg, NULL,
-             "binlog_do_db keeps the receipts out of the binary log, because it takes one name and no list; "
-             "remove that option and restart the server, then take a new backup");
+             "binlog_do_db keeps the receipts out of the binary log, because it takes one name and no "
+             "list; " MARIA_FILTER_REMEDY);
     return true;
 }
 

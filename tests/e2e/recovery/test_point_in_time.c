@@ -552,16 +552,34 @@ static void assert_filter(const char *first, const char *second, int code, const
     kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, text != NULL ? text : "can be created");
 }
 
+static void assert_doctor_says(const char *text)
+{
+    kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, text);
+}
+
 static void test_a_filtered_binary_log_is_refused(void **state)
 {
+    const char *drops_xa = world_is_mysql() ? "can keep XA COMMIT out" : NULL;
+
     (void)state;
     assert_filter("binlog-do-db=shop", NULL, 1, "binlog_do_db keeps the database bank out");
     assert_filter("binlog-do-db=bank", NULL, 1, "binlog_do_db keeps the database assent out");
     assert_filter("binlog-do-db=bank,assent", NULL, 1, "it takes one name and no list");
-    assert_filter("binlog-do-db=bank", "binlog-do-db=assent", 0, NULL);
+    assert_filter("binlog-do-db=bank", "binlog-do-db=assent", 0, drops_xa);
+    if (world_is_mysql())
+        assert_doctor_says("binlog_do_db = bank,assent");
     assert_filter("binlog-ignore-db=shop", "binlog-ignore-db=bank", 1,
                   "binlog_ignore_db keeps the database bank");
-    assert_filter("binlog-ignore-db=bank2", NULL, 0, NULL);
+    assert_filter("binlog-ignore-db=bank2", "replicate-wild-ignore-table=shop.%", 0, drops_xa);
+    assert_doctor_says("replicate_wild_ignore_table = shop.%");
+    if (world_is_mysql()) {
+        world_sql(kit.bank[1],
+                  "REVOKE SELECT ON performance_schema.replication_applier_global_filters FROM " AGENT);
+        assert_doctor_says("cannot read the replication filters");
+        assert_doctor_says("binlog_ignore_db = bank2");
+        world_sql(kit.bank[1],
+                  "GRANT SELECT ON performance_schema.replication_applier_global_filters TO " AGENT);
+    }
     world_sql(kit.bank[1], "REVOKE EXECUTE ON PROCEDURE assent.binlog_status FROM " AGENT);
     /* MySQL's position comes from the procedure too. */
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "unchecked", PATIENT), world_is_mysql(),

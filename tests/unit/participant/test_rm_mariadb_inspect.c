@@ -16,12 +16,14 @@ struct situation {
 
 static const struct situation situations[] = {
     /* The answers: (version|database|user|log forced|binary log forced|binary log on|replicas), the oldest
-     * receipt, the non-transactional tables, the binary log's position and filters if it is on, and XA RECOVER.
+     * receipt, the non-transactional tables, the replication filters, the binary log's position and filters if
+     * it is on, and XA RECOVER.
      */
     {DIAGNOSE,
-     {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()"},
+     {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()", "()"},
      "<server>\n"
      "<receipts>\n"
+     "<query>\n"
      "<query>\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
@@ -34,10 +36,11 @@ static const struct situation situations[] = {
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"},
     {DIAGNOSE,
-     {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", "(1|0-1-2|bank)", "(f|4|bank2,assent|)",
+     {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", "()", "(1|0-1-2|bank)", "(f|4|bank2,assent|)",
       ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()"},
      "<server>\n"
      "<receipts>\n"
+     "<query>\n"
      "<query>\n"
      "<query>\n"
      "CALL assent.binlog_status()\n"
@@ -62,9 +65,10 @@ static const struct situation situations[] = {
      "warning orphans: prepared by another coordinator group: assent-0000000000000002-2-5-0000000000000004-1 "
      "(0 s); this group does not finish them. If the \n"},
     {DIAGNOSE,
-     {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "(1|0-1-2|bank)", "(f|4||banks)", "!1142"},
+     {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "()", "(1|0-1-2|bank)", "(f|4||banks)", "!1142"},
      "<server>\n"
      "<receipts>\n"
+     "<query>\n"
      "<query>\n"
      "<query>\n"
      "CALL assent.binlog_status()\n"
@@ -322,7 +326,7 @@ static void test_long_lists(void **state)
     kit_ops->list(k.rm, "assent-", "assent-0000000000000001-2-3000-0000000000000004-1", 1, kit_listed, &k);
     kit_settle(&k);
     kit_assert_has(k.log, "\n0 of 3, 3 in doubt");
-    kit_script(&k, "(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", many_rows(11), "=0", "()",
+    kit_script(&k, "(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()", many_rows(11), "=0", "()",
                many_rows(11));
     ask(&k, &(struct situation){.asked = DIAGNOSE});
     kit_settle(&k);
