@@ -37,7 +37,7 @@ struct maria_branch {
     bool asks_counters; /* the request in flight is that of maria_branch_count() */
     bool is_victim;     /* maria_branch_count_victim() has sent its request */
     struct rm_branch_common common;
-    /* The session's id and the server's start time. They are kept after the connection is gone, so that
+    /* The session's id and its MARIADB_STAMP. They are kept after the connection is gone, so that
      * find_prepared() can ask whether the session still exists. */
     uint64_t thread, stamp;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
