@@ -494,7 +494,7 @@ static void test_old_server_only_mysql(void **state)
 
     (void)state;
     run_with_reply(t, 0, (struct tx_reply){.kind = TX_REPLY_OK, .text = "382E302E3238"}, &e);
-    assert_error(&e, TX_ESTATEMENT, "the server is 8.0.28; MySQL 8.0.29 or later is needed");
+    assert_error(&e, TX_ESTATEMENT, "the server is 8.0.28; MySQL 8.0.30 or later is needed");
     assert_int_equal(end(t, false, NULL), TX_OK);
     assert_commits();
 }

@@ -135,8 +135,8 @@ static void test_kinds_and_versions(void **state)
     } servers[] = {
         {"mysql", "8.0.29", FIT "NULL", ""},
         {"mysql", "9.6.0", FIT "0", ""},
-        {"mysql", "8.0.28", FIT "NULL", "MySQL 8.0.29 or later is needed"},
-        {"mariadb", "5.7.44-log", FIT "NULL", "MySQL 8.0.29 or later is needed"},
+        {"mysql", "8.0.28", FIT "NULL", "MySQL 8.0.30 or later is needed"},
+        {"mariadb", "5.7.44-log", FIT "NULL", "MySQL 8.0.30 or later is needed"},
         {"mariadb", "8.4.2", FIT "NULL", "is MySQL 8.4.2: write the kind mysql instead of mariadb"},
         {"mysql", NULL, FIT "NULL", "is MariaDB 10.11.6: write the kind mariadb instead of mysql"},
         {"mysql", "8.4.2", FIT "1", "group_replication_single_primary_mode"},
