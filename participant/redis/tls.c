@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <gnutls/gnutls.h>
+#include <gnutls/x509.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,7 @@
 struct redis_tls {
     gnutls_certificate_credentials_t credentials;
     gnutls_session_t session;
+    gnutls_typed_vdata_st expected[2]; /* of the server's certificate; the session borrows them */
 };
 
 /* Without ssl-ca, the system's authorities count. OpenSSL's variables replace them, as they do for redis-cli.
@@ -66,8 +68,11 @@ int redis_tls_start(struct redis_tls **out, const struct redis_settings *s, cons
         gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, t->credentials) < 0 ||
         (is_name && gnutls_server_name_set(t->session, GNUTLS_NAME_DNS, host, strlen(host)) < 0))
         return err_set(e, TX_EINVAL, "cannot set up TLS for host %s", host);
+    t->expected[0] = (gnutls_typed_vdata_st){GNUTLS_DT_DNS_HOSTNAME, (unsigned char *)host, 0};
+    t->expected[1] =
+        (gnutls_typed_vdata_st){GNUTLS_DT_KEY_PURPOSE_OID, (unsigned char *)GNUTLS_KP_TLS_WWW_SERVER, 0};
     if (s->ssl_verify)
-        gnutls_session_set_verify_cert(t->session, host, 0);
+        gnutls_session_set_verify_cert2(t->session, t->expected, 2, 0);
     gnutls_transport_set_int(t->session, fd);
     return TX_OK;
 }

@@ -98,6 +98,25 @@ static void test_each_connection_reads_the_files_again(void **state)
     await_up(&jobs);
 }
 
+/* This replaces the server's certificate for good, so it comes last. */
+static void test_a_clients_certificate_does_not_pass_for_the_servers(void **state)
+{
+    char path[WORLD_PATH_SIZE];
+    struct world_output o = world_run(
+        world, WORLD_ARGS("/bin/sh", "-c",
+                          "openssl req -x509 -key tls-server.key -CA tls-right.crt -CAkey tls-right.key "
+                          "-subj /CN=localhost -addext subjectAltName=DNS:localhost "
+                          "-addext extendedKeyUsage=clientAuth -out tls-client-only.crt"));
+
+    (void)state;
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+    assert_int_equal(chmod("tls-client-only.crt", 0644), 0);
+    world_redis_do(server, "CONFIG SET tls-cert-file %s", world_tls_file(world, "client-only", "crt", path));
+    connect_to("rediss://localhost", "ssl-ca=tls-right.crt" CLIENT);
+    await_down(&jobs, "the server's certificate");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -105,6 +124,7 @@ int main(void)
         TEST(test_the_servers_certificate_is_verified),
         TEST(test_the_server_wants_a_certificate),
         TEST(test_each_connection_reads_the_files_again),
+        TEST(test_a_clients_certificate_does_not_pass_for_the_servers),
     };
 
     return close_world(cmocka_run_group_tests(tests, open_group, NULL));
