@@ -80,13 +80,20 @@ void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 
 /* Questions to agents */
 
+/* Every node numbers its questions from 1, and an agent resends its answers to a new leader. The nonce keeps an
+ * answer about an earlier server from counting for the present one. */
+static uint64_t inspection_nonce(const struct pending_inspection *i)
+{
+    return i->generation != 0 ? i->generation ^ (i->since_ms << 24) : 0;
+}
+
 static struct wire_task inspection_item(const struct leader *ld, const struct task *task)
 {
     const struct pending_inspection *i =
         (const struct pending_inspection *)((const char *)task - offsetof(struct pending_inspection, task));
 
     return (struct wire_task){.kind = TASK_INSPECT,
-                              .id = {.group = ld->group, .sequence = i->number},
+                              .id = {.group = ld->group, .sequence = i->number, .nonce = inspection_nonce(i)},
                               .resource = i->resource,
                               .text = i->question,
                               .generation = i->generation};
@@ -143,7 +150,8 @@ void pending_answered(struct leader *ld, const struct known_agent *a, const stru
 
     DL_FOREACH_SAFE(ld->pending.inspections, i, next)
     {
-        if (i->number == r->id.sequence && was_asked(i, a, r)) {
+        if (i->number == r->id.sequence && (i->generation == 0 || r->id.nonce == inspection_nonce(i)) &&
+            was_asked(i, a, r)) {
             inspection_end(ld, i, true, r->text);
             return;
         }

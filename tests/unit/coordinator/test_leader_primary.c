@@ -17,6 +17,7 @@ struct fake_agent {
     const char *answer; /* to every question; NULL: none */
     uint64_t next_run;  /* where a new connection leads; 0: to the same server */
     uint64_t rollback_generation;
+    struct txid first_question;
     bool is_silent;
     bool was_primary; /* at any time since it connected */
 };
@@ -72,6 +73,8 @@ static void take_work(struct fake_agent *a, const struct wire_work *work)
             a->rollback_generation = t->generation;
         if (t->kind != TASK_INSPECT || a->answer == NULL)
             continue;
+        if (t->id.sequence == 1)
+            a->first_question = t->id;
         if (a->next_run != 0 && strstr(t->text, "\"reconnect\":true") != NULL)
             connect_to(a, a->next_run, DATABASE);
         pull(a, &(struct wire_report){
@@ -306,6 +309,20 @@ static void test_a_presumed_abort_names_its_generation(void **state)
     assert_int_equal(A->rollback_generation, A->resource.generation);
 }
 
+static void test_an_answer_to_an_earlier_leader_does_not_count(void **state)
+{
+    (void)state;
+    assert_int_equal(A->first_question.sequence, 1);
+    A->answer = NULL;
+    kit_fail_over(k);
+    connect_to(A, SECOND_RUN, DATABASE);
+    pass(100);
+    pull(A, &(struct wire_report){
+                .kind = REPORT_ANSWER, .id = A->first_question, .resource = "bank_b", .text = COMPLETE});
+    pass(100);
+    assert_false(A->was_primary);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -326,6 +343,7 @@ int main(void)
         TEST(test_a_new_leader_waits_for_the_primarys_agent),
         TEST(test_an_outdated_verdict_yields_to_the_right_server),
         TEST(test_an_outdated_verdict_ends_without_a_second_agent),
+        TEST(test_an_answer_to_an_earlier_leader_does_not_count),
         TEST(test_a_presumed_abort_names_its_generation),
     };
 
