@@ -53,7 +53,7 @@ enum {
     X(ROWS_ARE_YES, "the rows of a last statement count as a yes vote", 60)                      \
     X(VOTE_LOST, "a branch that voted yes is not durable", 60)                                   \
     X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                       \
-    X(DOUBT_WAITS, "a client in doubt does not resend its request", 200)                         \
+    X(DOUBT_WAITS, "a client in doubt does not resend its request", 500)                         \
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                   \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                    \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)   \
@@ -63,7 +63,7 @@ enum {
     X(OLD_VERDICT_COUNTS, "a verdict counts for a later connection", 200)                        \
     X(ROLLBACK_SURVIVES, "the rollback of a forgotten branch survives a reconnect", 300)         \
     X(BEHIND_BEGINS, "a server that lacks commits becomes the primary", 60)                      \
-    X(BEHIND_SETTLES, "a staged branch counts as missing on a server that lacks commits", 300)   \
+    X(BEHIND_SETTLES, "a staged branch counts as missing on a server that lacks commits", 500)   \
     X(SECOND_SERVER, "a server takes over while an agent reaches the primary", 60)               \
     X(BAR_FORGOTTEN, "a wrong server takes over while the right agent is away", 60)              \
     X(DATABASE_IGNORED, "all databases of a server count as the same", 60)                       \
@@ -72,7 +72,7 @@ enum {
     X(UNORDERED, "a node applies its entries differently from the others", 60)                   \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                           \
     X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                      \
-    X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 200)            \
+    X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 500)            \
     X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                     \
     X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)                  \
     X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                      \
