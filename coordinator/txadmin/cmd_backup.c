@@ -59,6 +59,12 @@ static int check_previous(const struct backup_job *job, const struct saved_bytes
     bool is_new_log = false;
     int rc = check_successor(&job->previous, job->previous_name, bytes, &is_new_log, e);
 
+    /* The caller replaces the file, so keep_old_backup() cannot copy it. */
+    if (is_new_log && job->path == NULL && !job->arguments->salvage)
+        return err_set(e, TX_EREFUSED,
+                       "%s: this backup is from before a restore, and may have decisions that the group lacks. "
+                       "Keep it under another name, and take one backup without --previous",
+                       job->previous_name);
     if (rc != TX_OK || !job->arguments->salvage || is_new_log)
         return rc;
     rc = backup_check_salvage(&job->previous, number_of(salvage, "confirmed_index"), e);

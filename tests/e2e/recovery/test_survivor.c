@@ -169,6 +169,8 @@ static void test_salvage_and_restore(void **state)
 static void test_backups_go_on_in_the_new_log(void **state)
 {
     (void)state;
+    assert_shell("txadmin backup - --previous=- <assent.backup >out", REFUSED, "from before a restore");
+    assert_shell("test ! -s out", DONE, "");
     assert_shell("txadmin backup assent.backup", DONE, "is now assent.backup.before-restore-1");
     assert_shell("cmp good assent.backup.before-restore-1", DONE, "");
     follow("### Keep several backups", "assent.backup");
