@@ -236,8 +236,10 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }
-    /* The branch was still prepared after the leader's request, so the scan was not late. */
-    if (before == AT_ROLLING_BACK && branch->asked && (event == ON_DONE || event == ON_FAILED))
+    /* The branch was still prepared after the leader's request, so the scan was not late. A failure does not
+     * prove that, so it does not count for a forgotten branch, whose order names a generation. */
+    if (before == AT_ROLLING_BACK && branch->asked &&
+        (event == ON_DONE || (event == ON_FAILED && branch->generation == 0)))
         agent_note_verdict(branch, VERDICT_ABORT);
     branch->state = rule->next;
     if (event == ON_INCOMPLETE && branch->text == NULL)
