@@ -36,9 +36,9 @@ static int mariadb_check_settings(const struct mariadb_dialect *d, const struct 
                        "innodb_flush_log_at_trx_commit is neither 1 nor 3: prepared branches can be lost; set "
                        "it to 1");
     if (strcmp(r->column[BEGUN_FORCES_BINLOG], "1") != 0)
-        return err_set(
-            e, TX_EINVAL,
-            "the binary log is on and sync_binlog is not 1: prepared branches can be lost; set it to 1");
+        return err_set(e, TX_EINVAL,
+                       "the binary log is on and sync_binlog is not 1: prepared branches can be lost; set it "
+                       "to 1" MARIADB_BINLOG_VERSION_TEXT);
     if (d->detaches && strcmp(r->column[BEGUN_DETACHES], "1") != 0)
         return err_set(e, TX_EINVAL,
                        "xa_detach_on_prepare is off: a commit can be lost; set it to ON, and reconnect");

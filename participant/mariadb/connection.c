@@ -132,7 +132,8 @@ static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply
                  rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_FLUSH_SETTING));
     else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_BINLOG))
         snprintf(out, TEXT_LIMIT + 1,
-                 "the binary log is on and sync_binlog is %s: prepared branches can be lost; set it to 1",
+                 "the binary log is on and sync_binlog is %s: prepared branches can be lost; set it to "
+                 "1" MARIADB_BINLOG_VERSION_TEXT,
                  rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_SYNC_SETTING));
     else if (!rm_mariadb_counters(reply, SESSION_IN_WRITES, &c->before))
         snprintf(out, TEXT_LIMIT + 1, "the session's counters are missing");

@@ -138,10 +138,6 @@ static const struct maria_requirement mysql_requirements[] = {
     {"xa_detach_on_prepare", "SELECT @@global.xa_detach_on_prepare",
      "it is off, so XA COMMIT can answer OK without committing", "SET PERSIST xa_detach_on_prepare = ON",
      false},
-    /* Earlier versions force only the binary log, and their recovery does not replay XA from it. */
-    {"crash safety", "SELECT NOT @@log_bin /*!80030 OR TRUE */",
-     "with the binary log on, MySQL before 8.0.30 can lose prepared branches and one-phase commits in a crash",
-     "upgrade to MySQL 8.0.30 or later", false},
     {"lock waits", "SELECT @@performance_schema", MYSQL_LOCKS_OFF, MYSQL_LOCKS_OFF_REMEDY, true},
     {"lock waits", "SELECT 1 FROM performance_schema.data_lock_waits, performance_schema.data_locks LIMIT 0",
      MYSQL_LOCKS_DENIED, MYSQL_LOCKS_DENIED_REMEDY, true},

@@ -96,7 +96,9 @@ static inline bool mariadb_is_rolled_back(unsigned error)
 /* SQL: whether the server flushes XA PREPARE, and the commit of a prepared branch, to disk before it
  * answers. */
 #define MARIADB_FORCES_LOG "@@innodb_flush_log_at_trx_commit IN (1, 3)"
-#define MARIADB_FORCES_BINLOG "(NOT @@log_bin OR @@sync_binlog = 1)"
+/* MySQL 8.0.29 forces only the binary log, and its recovery does not replay XA from there. */
+#define MARIADB_FORCES_BINLOG "(NOT @@log_bin OR @@sync_binlog = 1 AND LEFT(@@version, 6) <> '8.0.29')"
+#define MARIADB_BINLOG_VERSION_TEXT ". If it is 1 already, upgrade MySQL to 8.0.30 or later"
 /* SQL: whether the server also flushes a one-phase commit before it answers. With the binary log on, InnoDB
  * skips this flush, because the recovery of the binary log would commit the transaction. But that recovery
  * ignores XA, so after a crash the branch is prepared instead of committed. On such a server, prepare a branch
