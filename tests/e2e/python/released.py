@@ -18,7 +18,8 @@ def number(request):
 @pytest.fixture(scope="module")
 def release(number, tmp_path_factory):
     directory = tmp_path_factory.mktemp("release")
-    run("git", "archive", "-o", directory / "files.tar", COMMITS[number], "examples/transfer.py", "libtx/python")
+    run("git", "archive", "-o", directory / "files.tar", COMMITS[number],
+        "examples/transfer.py", "libtx/python")
     run("tar", "-xf", "files.tar", cwd=directory)
     return directory
 

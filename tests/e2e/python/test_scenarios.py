@@ -9,7 +9,8 @@ from scenario_runs import HARNESS, kind_of
 
 
 @pytest.mark.parametrize("adapter, scenario", [
-    (adapter, scenario) for adapter in DRIVERS for scenario in run(HARNESS, "--list", kind_of(adapter)).split()])
+    (adapter, scenario) for adapter in DRIVERS
+    for scenario in run(HARNESS, "--list", kind_of(adapter)).split()])
 def test_scenario(read_scenarios, adapter, scenario):
     output, name = read_scenarios(adapter), f"{adapter}.{scenario}\n"
     if f"[       OK ] {name}" not in output:
