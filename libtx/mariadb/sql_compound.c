@@ -6,10 +6,10 @@
 #include "libtx/mariadb/sql_internal.h"
 
 #define COUNTERS FROM_COUNTERS("information_schema.SESSION_STATUS")
-#define WRITES "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', 0, VARIABLE_VALUE))"
+#define WRITES "SUM(IF(" IS_UNDO ", 0, VARIABLE_VALUE))"
 
 /* It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
-#define BEGUN BEGUN_WITH("NOT @@log_bin")
+#define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin")
 
 /* The columns of SQL_ASK. Takes the key. */
 #define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"

@@ -5,14 +5,16 @@
 #include "libtx/mariadb/sql.h"
 
 /* SELECT COUNTS FROM_COUNTERS(…) reads the session's counters in two columns: writes plus rollbacks, and
- * rollbacks alone (UNDONE). MariaDB has separate counters for internal temporary tables. MySQL counts them as
- * writes, so a branch that only reads may be prepared. Keep it short: apart from the commit, reading the
- * counters takes most of the server's time for a branch, and each further CAST or IF adds a tenth. */
-#define UNDONE "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0))"
+ * rollbacks alone (UNDONE). Those include an application's ROLLBACK that the server has refused. MariaDB has
+ * separate counters for internal temporary tables. MySQL counts them as writes, so a branch that only reads may
+ * be prepared. Keep it short: apart from the commit, reading the counters takes most of the server's time for a
+ * branch, and each further CAST or IF adds a tenth. */
+#define IS_UNDO "RIGHT(VARIABLE_NAME, 8) = 'ROLLBACK'"
+#define UNDONE "SUM(IF(" IS_UNDO ", VARIABLE_VALUE, 0))"
 #define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
 #define FROM_COUNTERS(table)                 \
     " FROM " table " WHERE VARIABLE_NAME IN" \
-    " ('HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE')"
+    " ('COM_ROLLBACK', 'HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE')"
 
 /* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
 #define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
@@ -25,8 +27,8 @@
 #define MARKER "@assent_branch"
 
 /* The columns of SQL_BEGIN before the location. `own` is the column that differs between the dialects. */
-#define BEGUN_WITH(own) \
-    COUNTS ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", " own ", CONNECTION_ID(), " MARIADB_STAMP
+#define BEGUN_WITH(counts, own) \
+    counts ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", " own ", CONNECTION_ID(), " MARIADB_STAMP
 
 /* A text as a column of a single value. CONCAT_WS would skip a null. */
 #define IN_HEX(text) "IFNULL(HEX(LEFT(CAST(" text " AS BINARY), 127)), '00')"

@@ -16,24 +16,38 @@
 #define SELECT_ONE_VALUE(columns, from) \
     "SELECT CAST(CONVERT(CONCAT_WS(',', " columns ") USING ascii) AS BINARY)" from " LIMIT 1"
 
+/* MySQL's table of counters lacks Com_rollback. Only SHOW has it, and copies it into a variable for the next
+ * query. */
+#define ROLLBACKS "@assent_rollbacks"
+#define COPY_ROLLBACKS \
+    "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', " ROLLBACKS " := Value + 0, 0) < 0; "
+#define PLUS_ROLLBACKS " + IFNULL(" ROLLBACKS ", 0)"
+#define ALL_COUNTS "SUM(VARIABLE_VALUE)" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS
+
 /* It also sets the marker. Takes the key and the dialect's detaches_sql. */
-#define BEGUN BEGUN_WITH("IF(LENGTH(" MARKER " := %s), %s, 0)")
+#define BEGUN BEGUN_WITH(ALL_COUNTS, "IF(LENGTH(" MARKER " := %s), %s, 0)")
 
 /* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the key. */
-#define ASKED COUNTS ", " MARKER " <=> %s, 1"
+#define ASKED ALL_COUNTS ", " MARKER " <=> %s, 1"
 
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
 #define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
+
+/* A caller that sees the application's errors also sees its ROLLBACK, and saves these requests. */
+static const char *plain_copy_rollbacks(const struct mariadb_facts *f)
+{
+    return f->allows_undo ? "" : COPY_ROLLBACKS;
+}
 
 static void plain_begin(const struct mariadb_facts *f, char *to, size_t size)
 {
     const struct mariadb_dialect *d = f->dialect;
 
     snprintf(to, size,
-             f->for_any_driver ? "XA START %s; " SELECT_ONE_VALUE(
+             f->for_any_driver ? "XA START %s; %s" SELECT_ONE_VALUE(
                                      BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"), COUNTERS)
-                               : "XA START %s; SELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1",
-             f->xid, f->key, d->detaches_sql, d->session_status);
+                               : "XA START %s; %sSELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1",
+             f->xid, plain_copy_rollbacks(f), f->key, d->detaches_sql, d->session_status);
 }
 
 static void plain_ask(const struct mariadb_facts *f, char *to, size_t size)
@@ -86,17 +100,16 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_BEGIN:
         plain_begin(f, sql, size);
         break;
-    case SQL_ASK:
-        plain_ask(f, sql, size);
-        break;
     case SQL_CONFIRM_COUNTERS: /* only SHOW has this counter */
         snprintf(sql, size, "SHOW SESSION STATUS WHERE Variable_name = '" STARTS "' AND Value <> '0'");
         break;
     case SQL_END_READ_ONLY:
         plain_end_read_only(f, sql, size);
         break;
+    case SQL_ASK:
     case SQL_CHECK:
-        n = plain_check_branch(f, sql, size);
+        n = which == SQL_CHECK ? plain_check_branch(f, sql, size) : 0;
+        n += (size_t)snprintf(sql + n, size - n, "%s", plain_copy_rollbacks(f));
         plain_ask(f, sql + n, size - n);
         break;
     case SQL_PREPARE:

@@ -176,6 +176,11 @@ void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate)
                 "%s: its branch may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
                 "connection" PG_ENDED_REMEDY,
                 b->resource);
+    else if (fate == PG_OVERRUN)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: its branch was rolled back on its connection, and later statements there may have "
+                "committed by themselves" PG_ENDED_REMEDY,
+                b->resource);
     else if (fate != PG_HELD)
         branch_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
                          "connection, or the connection was closed" PG_ENDED_REMEDY);

@@ -17,6 +17,7 @@ enum pg_fate {
     PG_HELD,        /* the connection is in the transaction, which may have failed */
     PG_DOUBTFUL,    /* somebody sent ROLLBACK or ROLLBACK TO SAVEPOINT; only PG_MARKER shows which */
     PG_ROLLED_BACK, /* the transaction was rolled back; the connection may be in another one */
+    PG_OVERRUN,     /* it was rolled back, and later statements may have committed by themselves */
     PG_COMMITTED,   /* somebody committed the transaction; the connection may be in another one */
     PG_UNKNOWN,     /* the transaction has ended, but libtx cannot find out how */
 };

@@ -333,8 +333,12 @@ static void caller_take_failure(struct txn_branch *b)
         return;
     l->found = guard_read_error(l->response.sqlstate);
     b->was_ended |= l->found == FOUND_LEFT;
-    if (strstr(l->response.text, GUARD_LEFT) != NULL)
-        branch_refuse(b, GUARD_LEFT ", was reset, or was used during the commit" PG_ENDED_REMEDY);
+    if (l->found == FOUND_LEFT && strstr(l->response.text, GUARD_LEFT) == NULL)
+        l->found = FOUND_FAILED; /* another check, or a deferred trigger, has the guard's SQLSTATE */
+    if (l->found == FOUND_LEFT)
+        branch_refuse(b, GUARD_LEFT ", or was reset" PG_ENDED_REMEDY);
+    else if (strstr(l->response.text, GUARD_STRAYED) != NULL)
+        branch_refuse(b, GUARD_STRAYED "; finish all its statements first");
     else if (b->op == OP_PREPARE) /* it may have only read, so that the next branch should be asked first */
         client_note_write(b->txn->client, b->resource, false);
 }
@@ -440,7 +444,10 @@ static void caller_take_rollback(struct txn_branch *b, const struct conn_reply *
     enum guard_finding found =
         reply->kind == TX_REPLY_ERROR ? guard_read_error(reply->sqlstate) : FOUND_NOTHING;
 
-    if (reply->kind == TX_REPLY_OK) {
+    if (reply->kind == TX_REPLY_OK && l->found == FOUND_LEFT && l->has_begun) {
+        caller_explain_fate(b, PG_OVERRUN);
+        caller_end(b, ANSWER_NO);
+    } else if (reply->kind == TX_REPLY_OK) {
         caller_end(b, ANSWER_YES);
     } else if (l->stage == STAGE_GUARDED_ROLLBACK && (found == FOUND_LEFT || found == FOUND_FAILED)) {
         l->found = found;

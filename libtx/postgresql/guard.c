@@ -39,15 +39,18 @@ void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns,
                char out[CONN_SQL_SIZE])
 {
     bool selects = *columns != '\0';
-    char moved[192] = "";
+    char first_case[GID_SIZE + 256] = "";
 
     if (pid != 0)
-        snprintf(moved, sizeof moved,
+        snprintf(first_case, sizeof first_case,
                  " WHEN pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.<>) %d THEN " FAIL(GUARD_MOVED), pid);
+    else if (op == OP_COMMIT_READ_ONLY)
+        snprintf(first_case, sizeof first_case,
+                 " WHEN " PG_MARKER_IS "'%s' AND NOT " WROTE_NOTHING " THEN " FAIL(GUARD_STRAYED), gid);
     snprintf(out, CONN_SQL_SIZE,
-             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s'%s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s", moved, gid,
-             op == OP_COMMIT_READ_ONLY ? " AND " WROTE_NOTHING : "", selects ? "ROW(" : "''", columns,
-             selects ? ")::pg_catalog.text" : "", *statement != '\0' ? "; " : "", statement);
+             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s' THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s", first_case,
+             gid, selects ? "ROW(" : "''", columns, selects ? ")::pg_catalog.text" : "",
+             *statement != '\0' ? "; " : "", statement);
 }
 
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE])
@@ -101,7 +104,7 @@ bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding fou
         snprintf(out, CONN_SQL_SIZE, "ROLLBACK");
         return true;
     }
-    if (is_adopted && found == FOUND_NOTHING) {
+    if (found == FOUND_NOTHING) {
         guard_sql(gid, 0, OP_ROLLBACK, "", "ROLLBACK", out);
         return false;
     }
@@ -128,8 +131,8 @@ enum pg_fate guard_read_fate(const char *gid, const char *marker)
         return PG_UNKNOWN;
     if (strcmp(marker + n, COMMITTED) == 0)
         return PG_COMMITTED;
-    return strcmp(marker + n, ROLLED_BACK) == 0 ? PG_ROLLED_BACK : PG_UNKNOWN;
+    return strcmp(marker + n, ROLLED_BACK) == 0 ? PG_OVERRUN : PG_UNKNOWN;
 }
 
-_Static_assert((int)PG_COLUMNS_SQL_SIZE + PG_STATEMENT_SIZE + GID_SIZE + 768 <= CONN_SQL_SIZE,
+_Static_assert((int)PG_COLUMNS_SQL_SIZE + PG_STATEMENT_SIZE + 2 * GID_SIZE + 768 <= CONN_SQL_SIZE,
                "a guarded command");

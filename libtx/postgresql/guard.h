@@ -20,6 +20,7 @@
 #define GUARD_SQLSTATE "42704"
 #define GUARD_LEFT "the connection has left its branch"
 #define GUARD_MOVED "the connection leads to another session"
+#define GUARD_STRAYED "the connection was used during the commit"
 #define GUARD_HAS_WORK "the connection has uncommitted work"
 
 /* What is known about a branch that must be rolled back. */

@@ -67,6 +67,19 @@ static void track_forget(struct pg_track *t)
     t->in_block = t->savepoint = t->wrote = t->notified = false;
 }
 
+/* Call it after updating the fate. A command that follows an error shows that the block is over. */
+static void track_note_later(struct pg_track *t, const char *tag)
+{
+    bool ends = track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION");
+    bool is_in_block = t->in_block && !t->failed;
+
+    if (t->fate == PG_HELD || track_is(tag, "ROLLBACK") || track_is(tag, "SET") || track_is(tag, "RESET") ||
+        track_is(tag, "SHOW") || track_is(tag, "DISCARD ALL"))
+        return;
+    t->ran_after_end |= t->fate == PG_ROLLED_BACK && (is_in_block ? ends : !ends);
+    t->ran_after_doubt |= t->fate == PG_DOUBTFUL && !t->begun_again;
+}
+
 void pg_track_command(struct pg_track *t, const char *tag)
 {
     bool begins = track_is(tag, "BEGIN") || track_is(tag, "START TRANSACTION");
@@ -74,6 +87,10 @@ void pg_track_command(struct pg_track *t, const char *tag)
     if (*tag == '\0')
         return;
     t->fate = track_next(t, tag);
+    if (!begins)
+        track_note_later(t, tag);
+    if (t->failed && !track_is(tag, "ROLLBACK"))
+        t->in_block = false;
     if (track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION") ||
         (track_is(tag, "ROLLBACK") && !t->savepoint) || (begins && (!t->in_block || t->failed)))
         track_forget(t);
@@ -100,6 +117,7 @@ void pg_track_lost(struct pg_track *t)
 {
     if (t->fate == PG_HELD || t->fate == PG_DOUBTFUL)
         t->fate = PG_ROLLED_BACK;
+    t->ran_after_doubt = false;
     track_forget(t);
 }
 
@@ -121,6 +139,11 @@ enum pg_fate pg_track_marked(const struct pg_track *t, bool marked)
     if (!t->unmarked)
         return PG_ROLLED_BACK;
     return t->begun_again ? PG_DOUBTFUL : PG_HELD;
+}
+
+enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, bool is_lost)
+{
+    return fate == PG_ROLLED_BACK && (t->ran_after_end || (t->ran_after_doubt && !is_lost)) ? PG_OVERRUN : fate;
 }
 
 /* The watch */

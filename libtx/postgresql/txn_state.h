@@ -27,7 +27,10 @@ struct pg_track {
     bool notified;  /* NOTIFY was sent; it writes only at the commit */
 
     bool uses_savepoints; /* the connection has set a savepoint at any time */
-    bool begun_again;     /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
+    /* A command may have committed since the transaction was rolled back; or since the ROLLBACK that led to
+     * PG_DOUBTFUL, if that has ended it. */
+    bool ran_after_end, ran_after_doubt;
+    bool begun_again; /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
     bool unmarked; /* the transaction may lack PG_MARKER: it got none, or lost it by RESET ALL, or by ROLLBACK
                       to a savepoint from before it was enlisted */
     bool failed;   /* a statement failed; `sqlstate` and `text` have its error */
@@ -53,6 +56,10 @@ enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType sta
 /* Returns the transaction's fate once the server has said whether PG_MARKER names the branch. PG_DOUBTFUL:
  * nobody can find out whose transaction is open. */
 enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
+
+/* Returns PG_OVERRUN in place of PG_ROLLED_BACK if a later command may have committed. If the connection is
+ * lost, a doubtful ROLLBACK counts as one to a savepoint. */
+enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, bool is_lost);
 
 /* The watch. It lives as long as its connection.
  *

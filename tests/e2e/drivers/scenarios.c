@@ -187,30 +187,48 @@ static void savepoint_after_failure(struct scene *s)
     roll_back_to_savepoint(start(s), true);
 }
 
-/* MariaDB refuses COMMIT and ROLLBACK inside a branch, so only XA can end one. */
-static void end_xa_branch(struct program *p, bool commits)
+/* The application ends its branch. A binding refuses that if it can. Otherwise libtx reports what it knows. */
+
+/* Returns whether the statement has succeeded. */
+static bool attempt(struct program *p, const char *sql)
 {
-    char xid[XA_XID_SQL_SIZE];
-    struct txid id;
+    execute(p, sql, OK | FAILED);
+    return p->code == TX_OK;
+}
+
+/* MariaDB refuses COMMIT and ROLLBACK inside a branch, so only XA can end one. */
+static bool attempt_xa_end(const struct scene *s, struct program *p, bool commits)
+{
+    char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 32];
+    struct txid id = {0};
 
     program_do(p, "id");
-    assert_true(txid_parse(p->text, &id));
+    assert_true(txid_parse(p->text, &id) || (s->traits & TRAIT_TESTING) != 0);
     xa_xid_format(&id, 1, xid);
-    program_do(p, "sql %s XA END %s", p->banks[0]->resource, xid);
-    program_do(p, commits ? "sql %s XA COMMIT %s ONE PHASE" : "sql %s XA ROLLBACK %s", p->banks[0]->resource,
-               xid);
+    snprintf(sql, sizeof sql, "XA END %s", xid);
+    if (!attempt(p, sql))
+        return false;
+    snprintf(sql, sizeof sql, commits ? "XA COMMIT %s ONE PHASE" : "XA ROLLBACK %s", xid);
+    execute(p, sql, OK);
+    return true;
+}
+
+static unsigned results_of_rollback(const char *command)
+{
+    return strcmp(command, "rollback") == 0 ? OK : ROLLED_BACK;
 }
 
 /* The results that `command` may have after the application has ended the first branch. */
 static unsigned results_after_end(const struct scene *s, bool commits, const char *command)
 {
-    unsigned exact = commits ? HEURISTIC : strcmp(command, "rollback") == 0 ? OK : ROLLED_BACK;
-
     if ((s->traits & TRAIT_MARIADB) != 0 && (!commits || world_is_mysql()))
         return HAZARD; /* the session's counters do not show what it has committed */
-    if ((s->traits & TRAIT_STEPS) != 0 && is_pooled(&s->programs[0]))
-        return exact | HAZARD; /* the evidence stays in a session that the connection no longer has */
-    return exact;
+    if ((s->traits & TRAIT_HANDLES) != 0)
+        return commits ? HEURISTIC : results_of_rollback(command);
+    if (!commits)
+        return HAZARD; /* the steps cannot see whether a write has followed */
+    /* Behind the pooler, the evidence stays in a session that the connection no longer has. */
+    return is_pooled(&s->programs[0]) ? HEURISTIC | HAZARD : HEURISTIC;
 }
 
 static void end_branch_early(struct scene *s, bool commits)
@@ -219,14 +237,15 @@ static void end_branch_early(struct scene *s, bool commits)
 
     for (int i = 0; i < 4; i++) {
         const char *command = i < 2 ? "commit" : "rollback";
+        bool has_ended;
 
         program_write(p, 2 - i % 2);
         if ((s->traits & TRAIT_MARIADB) != 0)
-            end_xa_branch(p, commits);
+            has_ended = attempt_xa_end(s, p, commits);
         else
-            execute(p, commits ? "COMMIT" : "ROLLBACK", OK);
-        end(p, command, results_after_end(s, commits, command));
-        program_assert_marks(p, commits, false);
+            has_ended = attempt(p, commits ? "COMMIT" : "ROLLBACK");
+        end(p, command, has_ended ? results_after_end(s, commits, command) : results_of_rollback(command));
+        program_assert_marks(p, has_ended && commits, false);
     }
     assert_commits(p);
 }
@@ -252,7 +271,11 @@ static void application_begins_again(struct scene *s)
         bool commits = i < 2;
 
         program_write(p, 2 - i % 2);
-        execute(p, commits ? "COMMIT AND CHAIN" : "ROLLBACK", OK);
+        if (!attempt(p, commits ? "COMMIT AND CHAIN" : "ROLLBACK")) {
+            execute(p, "BEGIN", FAILED);
+            end(p, "commit", ROLLED_BACK);
+            continue;
+        }
         if (!commits)
             execute(p, "BEGIN", OK);
         write_extra_mark(p, foreign);
@@ -265,6 +288,57 @@ static void application_begins_again(struct scene *s)
     assert_commits(p);
 }
 
+/* The application ignores all errors. If its later write commits, it must not hear of a rollback. */
+static void writes_after_own_rollback(struct scene *s)
+{
+    struct program *p = start(s);
+    char later[NAME_SIZE];
+
+    for (int i = 0; i < 8; i++) {
+        const char *command = i % 4 < 2 ? "commit" : "rollback";
+        bool has_ended;
+
+        program_write(p, 2 - i % 2);
+        if (i >= 4)
+            execute(p, "SAVEPOINT s", OK); /* the command tag of ROLLBACK is now ambiguous */
+        has_ended = attempt(p, i < 4 ? "ROLLBACK" : "/* declined */ ROLLBACK");
+        snprintf(later, sizeof later, "%s_later", p->mark);
+        program_send_mark(p, p->banks[0], later);
+        program_expect(p, (s->traits & (TRAIT_HANDLES | TRAIT_BLIND)) != 0 ? OK : FAILED);
+        end(p, command, has_ended ? HAZARD : results_of_rollback(command));
+        program_assert_marks(p, false, false);
+        assert_true(has_ended || !bank_keeps(p->banks[0], later));
+    }
+    assert_commits(p);
+}
+
+/* The branch that the application wants undone has only read, and the other one has written. */
+static void reader_rolls_back(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int round = 0; round < 2; round++) {
+        program_write(p, 1);
+        program_do(p, "enlist %s", p->banks[1]->resource);
+        program_send(p, "sql %s ROLLBACK", p->banks[1]->resource);
+        program_expect(p, OK | FAILED);
+        end(p, "commit", p->code == TX_OK ? results_after_end(s, false, "commit") : ROLLED_BACK);
+        program_assert_marks(p, false, false);
+    }
+}
+
+static void lost_after_own_commit(struct scene *s)
+{
+    struct program *p = start(s);
+    bool has_ended;
+
+    program_write(p, 2);
+    has_ended = attempt(p, "COMMIT");
+    tcp_proxy_cut(p->banks[0]->proxy);
+    execute(p, "SELECT 1", FAILED);
+    end(p, "commit", has_ended ? HEURISTIC | HAZARD : ROLLED_BACK);
+}
+
 static void refused_commit_and_rollback(struct scene *s)
 {
     struct program *p = start(s);
@@ -275,8 +349,9 @@ static void refused_commit_and_rollback(struct scene *s)
         end(p, "rollback", OK);
         program_write(p, n);
         execute(p, "ROLLBACK", FAILED);
-        end(p, "commit", OK);
+        end(p, "commit", ROLLED_BACK);
     }
+    assert_commits(p);
 }
 
 /* Executes `sql` before the first request of a commit, then before the second one, and so on. */
@@ -304,8 +379,8 @@ static void stray_statement(struct scene *s)
     } strays[] = {
         {"SELECT 1", OK, OK},
         {"INSERT INTO accounts VALUES (1, 0)", OK | ROLLED_BACK, OK | ROLLED_BACK}, /* a duplicate key */
-        {"ROLLBACK", OK | ROLLED_BACK, OK},
-        {"COMMIT", OK | HEURISTIC, OK},
+        {"ROLLBACK", OK | ROLLED_BACK | HAZARD, OK | ROLLED_BACK},
+        {"COMMIT", OK | ROLLED_BACK | HEURISTIC, OK | ROLLED_BACK},
         {"BEGIN", OK, OK},
     };
     struct program *p = start(s);
@@ -589,39 +664,47 @@ static const struct exclusion raises_failures = {TRAIT_RAISES_ERRORS,
 static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no deferred constraints"};
 static const struct exclusion refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT and BEGIN in a branch"};
 static const struct exclusion allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT in a branch"};
+static const struct exclusion cannot_know = {TRAIT_BLIND, "only the caller of the steps has seen the COMMIT"};
 static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the connection to itself"};
 static const struct exclusion has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"};
 static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
 
-#define DIRECT(f, exclusion)           \
-    {                                  \
-#f, f, ROUTE_DIRECT, exclusion \
+#define DIRECT(f, exclusion)                 \
+    {                                        \
+#f, f, ROUTE_DIRECT, exclusion, true \
     }
-#define REPLICATED(f)                            \
-    {                                            \
-#f, f, ROUTE_REPLICATED, &has_no_standby \
+#define WITHOUT_DAEMONS(f, exclusion)         \
+    {                                         \
+#f, f, ROUTE_DIRECT, exclusion, false \
     }
-#define POOLED(f)                                     \
-    {                                                 \
-        "pooled_" #f, f, ROUTE_POOLED, &has_no_pooler \
+#define REPLICATED(f)                                  \
+    {                                                  \
+#f, f, ROUTE_REPLICATED, &has_no_standby, true \
+    }
+#define POOLED(f)                                           \
+    {                                                       \
+        "pooled_" #f, f, ROUTE_POOLED, &has_no_pooler, true \
     }
 
 const struct scenario scenarios[] = {
-    DIRECT(commit, NULL),
-    DIRECT(commit_with_reader, NULL),
-    DIRECT(rollback, NULL),
-    DIRECT(ignored_failure, &raises_failures),
-    DIRECT(handled_failure, &ends_at_failure),
-    DIRECT(deferred_failure, &defers_nothing),
-    DIRECT(savepoint, NULL),
-    DIRECT(savepoint_after_failure, &counts_failures),
-    DIRECT(application_commits, NULL),
-    DIRECT(application_rolls_back, NULL),
-    DIRECT(application_begins_again, &refuses_end),
-    DIRECT(refused_commit_and_rollback, &allows_end),
+    WITHOUT_DAEMONS(commit, NULL),
+    WITHOUT_DAEMONS(commit_with_reader, NULL),
+    WITHOUT_DAEMONS(rollback, NULL),
+    WITHOUT_DAEMONS(ignored_failure, &raises_failures),
+    WITHOUT_DAEMONS(handled_failure, &ends_at_failure),
+    WITHOUT_DAEMONS(deferred_failure, &defers_nothing),
+    WITHOUT_DAEMONS(savepoint, NULL),
+    WITHOUT_DAEMONS(savepoint_after_failure, &counts_failures),
+    WITHOUT_DAEMONS(application_commits, NULL),
+    WITHOUT_DAEMONS(application_rolls_back, NULL),
+    WITHOUT_DAEMONS(application_begins_again, &refuses_end),
+    WITHOUT_DAEMONS(refused_commit_and_rollback, &allows_end),
+    WITHOUT_DAEMONS(writes_after_own_rollback, NULL),
+    WITHOUT_DAEMONS(reader_rolls_back, NULL),
+    WITHOUT_DAEMONS(lost_after_own_commit, &cannot_know),
     DIRECT(stray_statement, &has_no_gap),
     DIRECT(lost_while_beginning, NULL),
-    DIRECT(lost_while_working, NULL),
+    WITHOUT_DAEMONS(lost_while_working, NULL),
     DIRECT(lost_while_committing, NULL),
     DIRECT(lost_while_rolling_back, NULL),
     DIRECT(lost_one_phase_commit, NULL),

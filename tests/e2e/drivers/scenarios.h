@@ -4,7 +4,7 @@
 
 #include "tests/e2e/drivers/harness.h"
 
-/* What an adapter is. It has one trait of each pair; the last pair is only for MariaDB. */
+/* What an adapter is. It has one trait of each of the first three pairs; the third is only for MariaDB. */
 enum trait {
     TRAIT_POSTGRESQL = 1,
     TRAIT_MARIADB = 2,
@@ -12,6 +12,8 @@ enum trait {
     TRAIT_STEPS = 8,           /* it executes the requests of txn_step() */
     TRAIT_RETURNS_ERRORS = 16, /* the application could overlook a failed statement */
     TRAIT_RAISES_ERRORS = 32,  /* it has TX_RAISES_ERRORS */
+    TRAIT_BLIND = 64,          /* it uses the steps, and passes on any SQL of the application */
+    TRAIT_TESTING = 128,       /* it uses a testing client */
 };
 
 /* What a scenario gets: two programs that are not started yet, with the same banks. */
@@ -33,6 +35,7 @@ struct scenario {
     void (*run)(struct scene *s);
     enum route route;
     const struct exclusion *exclusion; /* NULL if it applies to all */
+    bool needs_daemons;                /* it does not apply to a testing client */
 };
 
 extern const struct scenario scenarios[];

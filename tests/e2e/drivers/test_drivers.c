@@ -27,9 +27,9 @@ struct adapter {
 static struct adapter c_adapters[] = {
     C_ADAPTER("enlist_pg", TRAIT_POSTGRESQL | TRAIT_HANDLES),
     C_ADAPTER("enlist_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_HANDLES),
-    C_ADAPTER("steps_pg", TRAIT_POSTGRESQL | TRAIT_STEPS),
-    C_ADAPTER("steps_pg_plain", TRAIT_POSTGRESQL | TRAIT_STEPS),
-    C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_STEPS),
+    C_ADAPTER("steps_pg", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_BLIND),
+    C_ADAPTER("steps_pg_plain", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_BLIND),
+    C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_STEPS | TRAIT_BLIND),
 };
 
 static struct pairing {
@@ -86,9 +86,12 @@ static int tear_down(void **state)
     return 0;
 }
 
-static bool applies(const struct scenario *s, unsigned traits)
+/* Returns why the scenario does not apply, or NULL. */
+static const char *find_exclusion(const struct scenario *s, unsigned traits)
 {
-    return s->exclusion == NULL || (s->exclusion->traits & traits) == 0;
+    if (s->needs_daemons && (traits & TRAIT_TESTING) != 0)
+        return "a testing client has no daemons";
+    return s->exclusion != NULL && (s->exclusion->traits & traits) != 0 ? s->exclusion->reason : NULL;
 }
 
 static void add_tests(struct adapter *a)
@@ -96,8 +99,8 @@ static void add_tests(struct adapter *a)
     for (const struct scenario *s = scenarios; s->name != NULL; s++) {
         struct pairing *pairing = &pairings[n_tests];
 
-        if (!applies(s, a->traits)) {
-            printf("# %s.%s does not apply: %s\n", a->name, s->name, s->exclusion->reason);
+        if (find_exclusion(s, a->traits) != NULL) {
+            printf("# %s.%s does not apply: %s\n", a->name, s->name, find_exclusion(s, a->traits));
             continue;
         }
         assert_true(n_tests < TEST_LIMIT);
@@ -110,11 +113,22 @@ static void add_tests(struct adapter *a)
 /* Returns the traits of a KIND on the command line, or 0. */
 static unsigned parse_kind(const char *kind)
 {
-    if (strcmp(kind, "postgresql") == 0)
-        return TRAIT_STEPS | TRAIT_POSTGRESQL;
-    if (strcmp(kind, "mariadb") == 0)
-        return TRAIT_STEPS | TRAIT_MARIADB | TRAIT_RETURNS_ERRORS;
-    return strcmp(kind, "mariadb-raising") == 0 ? TRAIT_STEPS | TRAIT_MARIADB | TRAIT_RAISES_ERRORS : 0;
+    static const struct {
+        const char *name;
+        unsigned traits;
+    } kinds[] = {
+        {"postgresql", TRAIT_POSTGRESQL},
+        {"mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS},
+        {"mariadb-raising", TRAIT_MARIADB | TRAIT_RAISES_ERRORS},
+        {"postgresql-testing", TRAIT_POSTGRESQL | TRAIT_TESTING},
+        {"mariadb-testing", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_TESTING},
+    };
+
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        if (strcmp(kind, kinds[i].name) == 0)
+            return TRAIT_STEPS | kinds[i].traits;
+    }
+    return 0;
 }
 
 /* Reads NAME KIND PROGRAM [ARGUMENT…], several times with "--" between them. Each "--" becomes the NULL that
@@ -143,7 +157,7 @@ static bool add_given_adapters(char **args)
 static void list_scenarios(unsigned traits)
 {
     for (const struct scenario *s = scenarios; s->name != NULL; s++) {
-        if (applies(s, traits))
+        if (find_exclusion(s, traits) == NULL)
             puts(s->name);
     }
 }
@@ -162,7 +176,7 @@ int main(int argc, char **argv)
     } else if (!add_given_adapters(argv + 1)) {
         fputs("usage: test_drivers [NAME KIND /PATH/TO/PROGRAM [ARGUMENT...] [-- NAME ...]]\n"
               "       test_drivers --list KIND\n"
-              "KIND is postgresql, mariadb or mariadb-raising.\n",
+              "KIND is postgresql, mariadb, mariadb-raising, postgresql-testing or mariadb-testing.\n",
               stderr);
         return 2;
     }
