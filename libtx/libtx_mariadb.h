@@ -31,11 +31,11 @@ extern "C" {
  * Writes to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
  *
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
- * and the branch continues. SAVEPOINT and ROLLBACK TO are allowed. mysql_reset_connection(),
- * mysql_change_user() and a reconnect (a connection pool may do these) end the branch: the server rolls it
- * back, and the whole transaction is rolled back with it. But what the application writes on the connection
- * afterwards is, or may be, committed. In this case txn_commit() and txn_rollback() return TX_EHEURISTIC or
- * TX_EHAZARD, and leave the connection alone.
+ * and the branch continues. A refused ROLLBACK forbids the commit. SAVEPOINT and ROLLBACK TO are allowed.
+ * mysql_reset_connection(), mysql_change_user() and a reconnect (a connection pool may do these) end the
+ * branch: the server rolls it back, and the whole transaction is rolled back with it. But what the application
+ * writes on the connection afterwards is, or may be, committed. In this case txn_commit() and txn_rollback()
+ * return TX_EHEURISTIC or TX_EHAZARD, and leave the connection alone.
  *
  * If MariaDB writes a binary log, the library prepares even a transaction's only branch before it commits
  * it, because such a server could otherwise lose the branch in a crash. That costs two more forced writes. It

@@ -106,8 +106,7 @@ static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
 
     l->gone = fate != PG_HELD;
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
-    pg_branch_explain_fate(b,
-                           pg_track_overrun(&l->watch->track, fate, PQstatus(l->watch->conn) != CONNECTION_OK));
+    pg_branch_explain_fate(b, pg_track_overrun(&l->watch->track, fate, PQtransactionStatus(l->watch->conn)));
 }
 
 /* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */

@@ -68,13 +68,14 @@ static void track_forget(struct pg_track *t)
 }
 
 /* Call it after updating the fate. A command that follows an error shows that the block is over. */
-static void track_note_later(struct pg_track *t, const char *tag)
+static void track_note_later(struct pg_track *t, const char *tag, bool begins)
 {
     bool ends = track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION");
     bool is_in_block = t->in_block && !t->failed;
 
-    if (t->fate == PG_HELD || track_is(tag, "ROLLBACK") || track_is(tag, "SET") || track_is(tag, "RESET") ||
-        track_is(tag, "SHOW") || track_is(tag, "DISCARD ALL"))
+    t->left_chain |= t->fate != PG_HELD && (begins || ends);
+    if (t->fate == PG_HELD || begins || track_is(tag, "ROLLBACK") || track_is(tag, "SET") ||
+        track_is(tag, "RESET") || track_is(tag, "SHOW") || track_is(tag, "DISCARD ALL"))
         return;
     t->ran_after_end |= t->fate == PG_ROLLED_BACK && (is_in_block ? ends : !ends);
     t->ran_after_doubt |= t->fate == PG_DOUBTFUL && !t->begun_again;
@@ -87,8 +88,7 @@ void pg_track_command(struct pg_track *t, const char *tag)
     if (*tag == '\0')
         return;
     t->fate = track_next(t, tag);
-    if (!begins)
-        track_note_later(t, tag);
+    track_note_later(t, tag, begins);
     if (t->failed && !track_is(tag, "ROLLBACK"))
         t->in_block = false;
     if (track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION") ||
@@ -141,8 +141,12 @@ enum pg_fate pg_track_marked(const struct pg_track *t, bool marked)
     return t->begun_again ? PG_DOUBTFUL : PG_HELD;
 }
 
-enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, bool is_lost)
+enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, PGTransactionStatusType status)
 {
+    bool is_lost = status == PQTRANS_UNKNOWN;
+
+    if ((status == PQTRANS_INTRANS || status == PQTRANS_INERROR) && !t->left_chain)
+        return fate; /* it was ROLLBACK AND CHAIN, and the later commands are still uncommitted */
     return fate == PG_ROLLED_BACK && (t->ran_after_end || (t->ran_after_doubt && !is_lost)) ? PG_OVERRUN : fate;
 }
 

@@ -30,6 +30,7 @@ struct pg_track {
     /* A command may have committed since the transaction was rolled back; or since the ROLLBACK that led to
      * PG_DOUBTFUL, if that has ended it. */
     bool ran_after_end, ran_after_doubt;
+    bool left_chain;  /* a BEGIN, COMMIT or PREPARE TRANSACTION has followed either */
     bool begun_again; /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
     bool unmarked; /* the transaction may lack PG_MARKER: it got none, or lost it by RESET ALL, or by ROLLBACK
                       to a savepoint from before it was enlisted */
@@ -59,7 +60,7 @@ enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
 
 /* Returns PG_OVERRUN in place of PG_ROLLED_BACK if a later command may have committed. If the connection is
  * lost, a doubtful ROLLBACK counts as one to a savepoint. */
-enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, bool is_lost);
+enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, PGTransactionStatusType status);
 
 /* The watch. It lives as long as its connection.
  *

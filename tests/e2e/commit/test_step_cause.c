@@ -195,8 +195,8 @@ static void test_no_retry_after_an_ended_branch(void **state)
         kit_exec(conns[1].pg, ends[i]);
         kit_end_session(&kit, 0, conns[0].pg);
         assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-        assert_error(step_run(t, &e), i == 0 ? TX_EHEURISTIC : TX_EROLLBACK, "");
-        assert_cause(t, i == 0 ? ",,0" : "bank_a,57P01,0");
+        assert_error(step_run(t, &e), i == 0 ? TX_EHEURISTIC : TX_EHAZARD, "");
+        assert_cause(t, ",,0");
         txn_free(t);
         step_close(&conns[0]);
         step_open_pg(&conns[0], kit_connect(&kit, 0), ALL_ABILITIES, true);

@@ -140,18 +140,16 @@ static void test_what_the_server_refuses(void **state)
 {
     const char *const refused[] = {
         "COMMIT",
-        "ROLLBACK",
         "COMMIT RELEASE",
-        "ROLLBACK AND CHAIN",
         "BEGIN",
         "XA START 'other'",
         world_is_mysql() ? "EXECUTE ends" : "EXECUTE IMMEDIATE 'COMMIT'",
-        world_is_mysql() ? "CALL ends()" : "BEGIN NOT ATOMIC ROLLBACK; END",
         "CREATE TABLE d (id int)",
         "TRUNCATE receipts",
         "DROP TABLE IF EXISTS d",
         "LOCK TABLES accounts WRITE",
     };
+    const char *const rollbacks[] = {"ROLLBACK", "ROLLBACK AND CHAIN", "CALL ends()"};
     txn *t;
 
     (void)state;
@@ -164,6 +162,13 @@ static void test_what_the_server_refuses(void **state)
     }
     assert_committed(t);
     assert_int_equal(kit_receipts(&kit, "refused"), 2);
+    for (size_t i = 0; i < sizeof rollbacks / sizeof *rollbacks; i++) {
+        t = begin_both("declined");
+        assert_int_not_equal(mysql_query(my, rollbacks[i]), 0);
+        assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_EROLLBACK);
+        txn_free(t);
+    }
+    assert_int_equal(kit_receipts(&kit, "declined"), 0);
     kit_assert_sound(&kit);
 }
 

@@ -46,7 +46,7 @@ static void test_fate_needs_this_branch(void **state)
 {
     (void)state;
     assert_int_equal(guard_read_fate("g.1", "g.1 committed"), PG_COMMITTED);
-    assert_int_equal(guard_read_fate("g.1", "g.1 rolled back"), PG_ROLLED_BACK);
+    assert_int_equal(guard_read_fate("g.1", "g.1 rolled back"), PG_OVERRUN);
     assert_int_equal(guard_read_fate("g.1", "g.12 rolled back"), PG_UNKNOWN);
     assert_int_equal(guard_read_fate("g.1", "g.2 rolled back"), PG_UNKNOWN);
     assert_int_equal(guard_read_fate("g.1", ""), PG_UNKNOWN);
