@@ -108,8 +108,10 @@ static void test_stray_write_after_the_question(void **state)
         assert_int_equal(step_run(t, &e), TX_OK);
         query(conn.mariadb, "SELECT * FROM accounts");
         assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-        assert_int_equal(txn_step(t, &r), TX_QUERY);
-        step_serve(t, &r);
+        for (int i = world_is_mysql() ? 2 : 1; i > 0; i--) { /* the question's requests */
+            assert_int_equal(txn_step(t, &r), TX_QUERY);
+            step_serve(t, &r);
+        }
         if (strays)
             query(conn.mariadb, "INSERT INTO receipts VALUES ('stray')");
         assert_int_equal(step_run(t, &e), strays ? TX_EROLLBACK : TX_OK);

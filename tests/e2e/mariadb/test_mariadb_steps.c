@@ -144,7 +144,7 @@ static bool await_query(txn *t, struct tx_request *r)
 /* The number of the request that commits a single branch. */
 static int commit_request(void)
 {
-    return world_dialect()->has_compounds ? 1 : 5;
+    return world_dialect()->has_compounds ? 1 : 6;
 }
 
 /* Ends the transaction. Before statement number `at`, the session changes. With `repeats`, the old session has
@@ -399,11 +399,11 @@ static void test_mangled_value(void **state)
         txn *t = begin_writer(false);
 
         start_end(t, true);
-        run_with_reply(t, 0, reply, &e);
+        run_with_reply(t, world_dialect()->has_compounds ? 0 : 1, reply, &e);
         assert_error(&e, TX_EROLLBACK, "is not the statement's value");
         txn_free(t);
         t = start_enlist();
-        run_with_reply(t, world_dialect()->has_compounds ? 0 : 1, reply, &e);
+        run_with_reply(t, world_dialect()->has_compounds ? 0 : 2, reply, &e);
         assert_int_equal(end(t, false, NULL), TX_OK);
         assert_error(&e, TX_ESTATEMENT, "is not the statement's value");
         assert_usable();
