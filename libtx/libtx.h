@@ -231,6 +231,15 @@ TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
  * After every result but these two the caller may use the enlisted connections for other work. */
 TX_API TX_MUST_USE int txn_commit(txn *t, enum txn_return when, struct tx_error *error);
 
+enum tx_result {
+    TX_RESULT_COMMITTED,
+    TX_RESULT_ROLLED_BACK,
+    TX_RESULT_UNKNOWN, /* all or part of the work may be committed, so do not run it again unchecked */
+};
+
+/* Says what a commit's return code proves. It does not apply to the codes of other calls. */
+TX_API enum tx_result tx_result_of(int code);
+
 /* Rolls back all branches. An unreachable branch is not an error: its server or its agent rolls it back.
  * TX_EHEURISTIC, TX_EHAZARD: somebody else has committed a branch, or may have. TX_EINVAL: the transaction was
  * already over. TX_ENOMEM: nothing was done. */

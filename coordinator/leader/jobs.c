@@ -45,7 +45,7 @@ struct leader_job {
 
 static void job_reply(struct leader *ld, const struct reply_to *to, int code, const char *text)
 {
-    const struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, NULL}};
+    const struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, NULL, .cause = {0}}};
 
     leader_reply(ld, to, &m);
 }

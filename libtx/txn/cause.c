@@ -92,6 +92,13 @@ int tx_is_temporary(const char *sqlstate, unsigned number)
     return cause_is_listed(TX_OK, sqlstate != NULL && number == 0 ? sqlstate : "", number);
 }
 
+enum tx_result tx_result_of(int code)
+{
+    if (code == TX_OK || code == TX_ETIMEOUT)
+        return TX_RESULT_COMMITTED;
+    return code == TX_EROLLBACK || code == TX_EDEADLOCK ? TX_RESULT_ROLLED_BACK : TX_RESULT_UNKNOWN;
+}
+
 struct tx_cause cause_of_code(int code)
 {
     return (struct tx_cause){.is_temporary = cause_is_listed(code, "", 0)};

@@ -140,6 +140,14 @@ static bool conn_is_valid_reply(const struct tx_reply *reply)
     return reply != NULL && (unsigned)reply->kind <= TX_REPLY_OK;
 }
 
+/* Drivers use SQLSTATE class HY for their own errors, which prove nothing about the server. MariaDB and MySQL
+ * send HY000 too, but with a number. */
+static bool conn_is_driver_error(const struct tx_reply *reply)
+{
+    return reply->kind == TX_REPLY_ERROR && reply->number == 0 && reply->sqlstate != NULL &&
+           strncmp(reply->sqlstate, "HY", 2) == 0;
+}
+
 bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *reply)
 {
     struct exchange *x = b->exchange;
@@ -156,7 +164,7 @@ bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *r
         conn_answer_lost(x);
         return true;
     }
-    x->reply.kind = reply->kind;
+    x->reply.kind = conn_is_driver_error(reply) ? TX_REPLY_LOST : reply->kind;
     x->reply.warned = reply->warned != 0;
     x->reply.number = reply->number;
     snprintf(x->reply.sqlstate, sizeof x->reply.sqlstate, "%s", reply->sqlstate != NULL ? reply->sqlstate : "");

@@ -550,7 +550,7 @@ bool agent_exec_is_complete(const struct agent_branch *branch, const char *evide
 static void exec_send_finished(struct agent_server *s, const struct reply_to *to, int code, const char *text,
                                const char *evidence)
 {
-    struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence}};
+    struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence, .cause = {0}}};
 
     exec_reply(s, to, &m);
 }

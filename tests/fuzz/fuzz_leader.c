@@ -421,8 +421,9 @@ static void put_decide(struct buf *to, uint64_t sequence, uint8_t kind, uint8_t 
 
 static void put_report(struct buf *to, uint64_t number, uint64_t sequence, uint8_t kind)
 {
-    const struct wire_report reports[] = {{kind, {FUZZ_GROUP, 1, sequence, 5}, 1, "a", 60000, "xid=7", "text"},
-                                          {kind, {FUZZ_GROUP, 1, sequence, 5}, 2, "b", 60000, NULL, "text"}};
+    const struct wire_report reports[] = {
+        {kind, {FUZZ_GROUP, 1, sequence, 5}, 1, "a", 60000, "xid=7", "text", {0}},
+        {kind, {FUZZ_GROUP, 1, sequence, 5}, 2, "b", 60000, NULL, "text", {0}}};
     const struct wire_message m = {WIRE_PULL, .pull = {1, number, "bank", "tcp://h:1", 0, NULL, 2, reports, 0}};
 
     put_request(to, BANK, &m);

@@ -130,8 +130,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const struct wire_resource resources[] = {
         {.name = "a", .kind = "postgresql", .up = 1, .in_doubt = 2},
         {.name = "b", .by_registry = 1, .error = "down"}};
-    static const struct wire_report reports[] = {{REPORT_PREPARED, {7, 1, 2, 9}, 1, "a", 0, "xid=5", NULL},
-                                                 {REPORT_ANSWER, {0, 0, 9, 0}, 0, "a", 0, NULL, "{}"}};
+    static const struct wire_report reports[] = {{REPORT_PREPARED, {7, 1, 2, 9}, 1, "a", 0, "xid=5", NULL, {0}},
+                                                 {REPORT_ANSWER, {0, 0, 9, 0}, 0, "a", 0, NULL, "{}", {0}}};
     static const struct wire_task items[] = {
         {TASK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL, "order 1", 77},
         {TASK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop", NULL, 0},
@@ -144,7 +144,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop", 0}},
         {WIRE_SESSION, .session = {7, 1, nodes, {1000, 200, {NULL, 0}}}},
         {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, acks, "order 1"}},
-        {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused", 1}},
+        {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused", 1, .cause = {0}}},
         {WIRE_HEARTBEAT, .heartbeat = {1, 5, acks, 1, &label, {NULL, 0}}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes, {1000, 200, {NULL, 0}}}},
         {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, acks, 1, &label, {NULL, 0}}},
@@ -160,7 +160,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_ADMIN_REPLY, .admin = {"{}"}},
         {WIRE_EXEC, .exec = {id, 1, 1, 60000, 0, "a", "SELECT $1", 1, cells, 6, "order 1",
                              (const uint8_t[]){TXN_NUMBER}, true}},
-        {WIRE_ROWS, .rows = {TX_OK, NULL, 1, 2, 1, cells, sizeof cells, 7, NULL, false}},
+        {WIRE_ROWS, .rows = {TX_OK, NULL, 1, 2, 1, cells, sizeof cells, 7, NULL, false, .cause = {0}}},
         {WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "division by zero"}},
         {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, id, 1, "a", "xid=7"}},
         {WIRE_FINISHED, .finished = {TX_EINDOUBT, "lost", "xid=7"}},

@@ -150,6 +150,20 @@ struct wire_decide {
     const char *label; /* the name from txn_set_name(); may be NULL */
 };
 
+enum wire_reason {
+    WIRE_REASON_UNSTATED,    /* only the text says why, as before version 10 */
+    WIRE_REASON_REFUSED,     /* the error's code, or the database's, says all that is known */
+    WIRE_REASON_UNAVAILABLE, /* a connection, server, agent or session was lost, or takes no work for now */
+    WIRE_REASON_CONFLICT,    /* the database has rolled the branch back in favour of another transaction */
+};
+
+/* Why a statement, branch or transaction has failed. All zero before version 10. */
+struct wire_cause {
+    uint8_t reason;   /* enum wire_reason */
+    char sqlstate[6]; /* PostgreSQL's code; "": none */
+    uint32_t number;  /* MariaDB's or MySQL's code; 0: none */
+};
+
 struct wire_decided {
     uint8_t verdict;    /* the decision in the log; never NONE. STAGED only if the request was STAGED */
     uint8_t completed;  /* 1: every remote branch is finished */
@@ -158,6 +172,8 @@ struct wire_decided {
     /* 1 asks the client to report its finished direct branches at once, because a snapshot or a Redis branch
      * may be waiting for them. Since version 8. */
     uint8_t report_at_once;
+    struct wire_cause cause; /* of an ABORT */
+    const char *resource;    /* the resource to blame for an ABORT; may be NULL. Since version 10 */
 };
 
 /* Keeps the session alive, and carries acknowledgements if no other request does. Also used for
@@ -287,6 +303,8 @@ struct wire_report {
     uint64_t age_ms;
     const char *evidence; /* may be NULL */
     const char *text;     /* may be NULL */
+    /* Of REPORT_REFUSED. */
+    struct wire_cause cause;
 };
 
 /* The state of one resource as its agent sees it. The agent sends all of them in its first PULL to a leader,
@@ -452,6 +470,7 @@ struct wire_rows {
     /* The agent does not begin the branch, because it is stopping or its resource is down. It will never
      * prepare a copy of this statement. The code is TX_EUNREACHABLE. Since version 9. */
     bool is_declined;
+    struct wire_cause cause;
 };
 
 enum wire_finish_op {
@@ -491,6 +510,7 @@ struct wire_finished {
      * is or may be committed. */
     int32_t code;
     const char *text, *evidence;
+    struct wire_cause cause;
 };
 
 struct wire_error {

@@ -41,8 +41,8 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_EXEC_BINARY)
         *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_EROLLBACK, .text = "lost", .epoch = 5}};
     else if (in->type == WIRE_FINISH)
-        *out =
-            (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->evidence}};
+        *out = (struct wire_message){WIRE_FINISHED,
+                                     .finished = {scene->rollback_code, "text", scene->evidence, .cause = {0}}};
     else
         return kit_answer_well(in, out);
     return 1;

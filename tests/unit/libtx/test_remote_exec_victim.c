@@ -17,7 +17,8 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     if (in->type == WIRE_LOCATE)
         *out = (struct wire_message){.type = WIRE_LOCATED, .located = {.address = k->address}};
     else if (in->type == WIRE_FINISH)
-        *out = (struct wire_message){.type = WIRE_FINISHED, .finished = {rollback_code, "ended", NULL}};
+        *out = (struct wire_message){.type = WIRE_FINISHED,
+                                     .finished = {rollback_code, "ended", NULL, .cause = {0}}};
     else
         return kit_answer_well(in, out);
     return 1;

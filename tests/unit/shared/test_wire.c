@@ -25,9 +25,9 @@ static const struct wire_definition some_definitions[] = {{"bank_a", 7, "postgre
                                                           {"bank_c", 1, NULL, NULL}};
 static const struct wire_standing some_standings[] = {{77, STANDING_BEHIND}, {UINT64_MAX, STANDING_UNCHECKED}};
 static const struct wire_report some_reports[] = {
-    {REPORT_PREPARED, {1, 2, 3, 4}, 1, "bank_a", 0, "xid=5", NULL},
-    {REPORT_FOUND, {5, 6, 7, 8}, 2, "bank_b", 123456789012, NULL, "since long"},
-    {REPORT_ANSWER, {0, 0, 9, 0}, 0, "bank_a", 0, NULL, "{\"rows\":[]}"}};
+    {REPORT_PREPARED, {1, 2, 3, 4}, 1, "bank_a", 0, "xid=5", NULL, {0}},
+    {REPORT_FOUND, {5, 6, 7, 8}, 2, "bank_b", 123456789012, NULL, "since long", {0}},
+    {REPORT_ANSWER, {0, 0, 9, 0}, 0, "bank_a", 0, NULL, "{\"rows\":[]}", {0}}};
 static const struct wire_task some_items[] = {
     {TASK_COMMIT, {1, 2, 3, 4}, 1, BRANCH_REMOTE, "bank_a", "xid=5", NULL, NULL, "order 1", 77},
     {TASK_PREPARE, {1, 2, 3, 5}, 1, BRANCH_REMOTE, "bank_a", NULL, NULL, "shop", NULL, 0},
@@ -54,7 +54,8 @@ static struct wire_message samples[] = {
     {WIRE_SESSION, .session = {0x8899AABBCCDDEEFF, 42, NODES}},
     {WIRE_DECIDE,
      .decide = {SAMPLE_ID, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, SAMPLE_ACKS, "order 1"}},
-    {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure", 1}},
+    {WIRE_DECIDED,
+     .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure", 1, .cause = {0}}},
     {WIRE_HEARTBEAT, .heartbeat = {12, 0x1234567890, SAMPLE_ACKS}},
     {WIRE_HEARTBEAT_OK, .heartbeat_ok = {NODES}},
     {WIRE_CLOSE_SESSION, .heartbeat = {12, 0x1234567890, SAMPLE_ACKS}},
@@ -88,16 +89,16 @@ static struct wire_message samples[] = {
     {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
     {WIRE_DECIDE,
      .decide = {SAMPLE_ID, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, SAMPLE_ACKS, "order 1"}},
-    {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 0, HEURISTIC_NONE, NULL}},
-    {WIRE_DECIDED, .decided = {VERDICT_STAGED, 0, HEURISTIC_NONE, NULL}},
+    {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 0, HEURISTIC_NONE, NULL, .cause = {0}}},
+    {WIRE_DECIDED, .decided = {VERDICT_STAGED, 0, HEURISTIC_NONE, NULL, .cause = {0}}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", NULL, NULL}},
     {WIRE_PULL, .pull = {77, 89, "agent_1", NULL, 0, NULL, 0, NULL, 0}},
     {WIRE_WORK, .work = {.keys_version = 7}},
     {WIRE_WORK, .work = {.group = 1}},
-    {WIRE_ROWS, .rows = {TX_ESTATEMENT, "42601: syntax error", 0, 0, 0, NULL, 0}},
+    {WIRE_ROWS, .rows = {TX_ESTATEMENT, "42601: syntax error", 0, 0, 0, NULL, 0, .cause = {0}}},
     {WIRE_FINISH, .finish = {FINISH_EVIDENCE, SAMPLE_ID, 3, "bank_a", "statements=2"}},
     {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, SAMPLE_ID, 3, "bank_a", NULL}},
-    {WIRE_FINISHED, .finished = {TX_OK, NULL, NULL}},
+    {WIRE_FINISHED, .finished = {TX_OK, NULL, NULL, .cause = {0}}},
     {WIRE_FINISHED, .finished = {TX_OK, NULL, "xid=5 epoch=1700000000.123456"}},
     {WIRE_ERROR, .error = {TX_EBUSY, "too many sessions", NULL}},
 };
@@ -585,9 +586,9 @@ static void enumerated_fields_are_checked(void **state)
     struct wire_definition unmarked = {"a", 0, NULL, NULL}, no_settings = {"a", 1, "postgresql", NULL};
     struct wire_definition no_kind = {"a", 1, NULL, ""}, no_name = {"", 1, NULL, NULL};
     struct wire_definition odd_kind = {"a", 1, "post gresql", ""};
-    struct wire_report report_0 = {0, id, 1, "a", 0, NULL, NULL};
-    struct wire_report report_12 = {REPORT_ANSWER + 1, id, 1, "a", 0, NULL, NULL};
-    struct wire_report report_unnumbered = {REPORT_HAZARD, id, 0, "a", 0, NULL, NULL};
+    struct wire_report report_0 = {0, id, 1, "a", 0, NULL, NULL, {0}};
+    struct wire_report report_12 = {REPORT_ANSWER + 1, id, 1, "a", 0, NULL, NULL, {0}};
+    struct wire_report report_unnumbered = {REPORT_HAZARD, id, 0, "a", 0, NULL, NULL, {0}};
     struct wire_task item_0 = {0, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL, 0};
     struct wire_task item_5 = {TASK_INSPECT + 1, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL, 0};
     struct wire_task item_kind = {TASK_COMMIT, id, 1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL, NULL, 0};

@@ -210,8 +210,8 @@ static void encoding_without_memory(void **state)
 static void whole_message_has_a_bound(void **state)
 {
     char *s = letters(MESSAGE_LIMIT / 2);
-    struct wire_report reports[] = {{REPORT_ANSWER, id, 0, "a", 0, NULL, s},
-                                    {REPORT_ANSWER, id, 0, "a", 0, NULL, s}};
+    struct wire_report reports[] = {{REPORT_ANSWER, id, 0, "a", 0, NULL, s, {0}},
+                                    {REPORT_ANSWER, id, 0, "a", 0, NULL, s, {0}}};
     struct wire_message m = {WIRE_PULL, .pull = {.name = "a", .n_reports = 1, .reports = reports}};
     struct buf b = encoded(&m);
 
@@ -302,7 +302,8 @@ static void every_client_fits(void **state)
 /* Encodes `text` as a reason and returns how much of it arrives. */
 static size_t arrives(const char *text)
 {
-    struct wire_message m = {WIRE_DECIDED, .decided = {VERDICT_ABORT, 0, HEURISTIC_NONE, text}}, back;
+    struct wire_message m = {WIRE_DECIDED, .decided = {VERDICT_ABORT, 0, HEURISTIC_NONE, text, .cause = {0}}},
+                        back;
     struct buf b = encoded(&m);
     size_t n;
 
@@ -371,7 +372,7 @@ static void cells_are_counted(void **state)
 {
     static const uint32_t rows[] = {0, 1, 3, UINT32_MAX};
     static const uint16_t columns[] = {1, 3, 6, UINT16_MAX};
-    struct wire_message m = {WIRE_ROWS, .rows = {TX_OK, NULL, 0, 2, 2, cells.data, cells.len}};
+    struct wire_message m = {WIRE_ROWS, .rows = {TX_OK, NULL, 0, 2, 2, cells.data, cells.len, .cause = {0}}};
     struct buf b;
 
     (void)state;
