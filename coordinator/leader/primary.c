@@ -233,13 +233,16 @@ static void judge(struct primary *p, struct binding *b)
     }
 }
 
+/* A server that has passed this leader's check stays the primary if somebody deletes its data. */
 static void recheck_if_due(struct primary *p)
 {
     const struct binding *b = find_on_primary(p, (struct server_id){0});
 
+    if (b != NULL && is_known_complete(p, b))
+        p->is_inherited = false;
     if (b == NULL || lineage_problem(p->leader, p->served->name) == NULL)
         p->is_rechecked = false;
-    else if (!p->is_rechecked)
+    else if (p->is_inherited && !p->is_rechecked)
         question_ask(p, b, b);
 }
 

@@ -91,6 +91,28 @@ static void test_a_branch_whose_commit_is_lost_waits_for_the_operator(void **sta
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 1);
 }
 
+/* Applications' test suites do this. */
+static void test_jobs_go_on_after_the_server_was_emptied(void **state)
+{
+    tx_client *client = kit_client(&kit);
+
+    (void)state;
+    for (int i = 0; i <= KIT_LOAD_PROGRESS; i++) {
+        txn *t = kit_begin(client);
+
+        snprintf(id, sizeof id, "%s", txn_id(t));
+        assert_int_equal(txn_exec(t, "jobs", "LPUSH", 2, WORLD_ARGS("mail", "4711"), NULL, NULL), TX_OK);
+        kit_commit(t, TXN_COMPLETED);
+        if (i > 0)
+            continue;
+        kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+        world_redis_do(kit.redis, "FLUSHDB");
+        kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
+    }
+    tx_client_close(client);
+    assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), KIT_LOAD_PROGRESS);
+}
+
 static void test_doctor_advises_min_replicas_to_write(void **state)
 {
     (void)state;
@@ -214,6 +236,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_a_lost_branch_is_a_hazard, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_branch_whose_commit_is_lost_waits_for_the_operator, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_jobs_go_on_after_the_server_was_emptied, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_doctor_advises_min_replicas_to_write, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_planned_failover_loses_no_job, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_failover_to_an_abandoned_replica_is_noticed, set_up, tear_down),

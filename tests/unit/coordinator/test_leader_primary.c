@@ -300,6 +300,18 @@ static void test_an_outdated_verdict_ends_without_a_second_agent(void **state)
     assert_verdict(A, BEHIND);
 }
 
+static void test_a_checked_primary_that_loses_data_stays_the_primary(void **state)
+{
+    (void)state;
+    fail_over();
+    pass(1500);
+    A->answer = LAGGING;
+    connect_to(A, FIRST_RUN, DATABASE);
+    pass(1500);
+    assert_non_null(lineage_problem(k->d, "bank_b"));
+    assert_verdict(A, PRIMARY);
+}
+
 static void test_a_presumed_abort_names_its_generation(void **state)
 {
     (void)state;
@@ -344,6 +356,7 @@ int main(void)
         TEST(test_an_outdated_verdict_yields_to_the_right_server),
         TEST(test_an_outdated_verdict_ends_without_a_second_agent),
         TEST(test_an_answer_to_an_earlier_leader_does_not_count),
+        TEST(test_a_checked_primary_that_loses_data_stays_the_primary),
         TEST(test_a_presumed_abort_names_its_generation),
     };
 
