@@ -313,7 +313,11 @@ void redis_reconnect(struct rm *rm)
 
 static void redis_tick_connected(struct redis_rm *rm)
 {
-    if (rm->is_retired && STAILQ_EMPTY(&rm->sent) && STAILQ_EMPTY(&rm->held)) {
+    bool is_drained = rm->is_retired && STAILQ_EMPTY(&rm->sent) && STAILQ_EMPTY(&rm->held);
+
+    if (is_drained && !rm->is_up) {
+        redis_disconnect(rm, rm->error); /* the requests that wait must not reach the next generation */
+    } else if (is_drained) {
         redis_link_close(rm->link);
         rm->link = NULL;
         rm->is_retired = false;

@@ -423,6 +423,23 @@ static void test_concurrent_large_branches_arrive_whole(void **state)
     check_large_branches(server);
 }
 
+/* The next connection may lead to a server that the leader has not checked. */
+static void test_a_call_that_waits_for_a_reconnect_fails_when_the_resource_goes_down(void **state)
+{
+    (void)state;
+    prepare(gid(1), "INCR n");
+    RUN_UNTIL(!redis_rm_of(jobs.rm)->is_checking);
+    world_redis_do(server, "CONFIG SET appendfsync everysec");
+    RUN_UNTIL(redis_rm_of(jobs.rm)->is_checking);
+    ops->reconnect(jobs.rm);
+    ops->rollback(jobs.rm, &(struct rm_prepared){.gid = gid(1)}, on_answer, NULL);
+    await_down(&jobs, "appendfsync");
+    world_redis_do(server, "CONFIG SET appendfsync always");
+    RUN_UNTIL(got.has_come && jobs.is_up);
+    assert_int_equal(got.code, RM_UNKNOWN);
+    expect_reply(server, "EXISTS assent:jobs:prepared", "1");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -444,6 +461,7 @@ int main(void)
         TEST(test_old_receipts_expire_without_a_wrong_answer),
         TEST(test_lists_have_pages_and_keep_groups_and_resources_apart),
         TEST(test_an_unknown_format_is_left_alone),
+        TEST(test_a_call_that_waits_for_a_reconnect_fails_when_the_resource_goes_down),
     };
 
     return close_world(cmocka_run_group_tests(tests, open_world, NULL));
