@@ -524,7 +524,10 @@ static bool conn_is_overdue(const struct rm_conn *c, uint64_t now)
 static bool pool_is_silent(const struct rm_pool *p, uint64_t now)
 {
     for (const struct rm_conn *c = p->conns; c != NULL; c = c->next) {
-        if (c->job == NULL && c->query == NULL && conn_is_overdue(c, now) && p->heard_ms <= c->since_ms)
+        /* A login can take less than a millisecond. Cleaning begins in the millisecond of the last answer. */
+        bool has_heard = c->state == RM_CONN_OPENING ? p->heard_ms >= c->since_ms : p->heard_ms > c->since_ms;
+
+        if (c->job == NULL && c->query == NULL && conn_is_overdue(c, now) && !has_heard)
             return true;
     }
     return false;

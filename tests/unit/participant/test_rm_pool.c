@@ -421,6 +421,22 @@ static void test_a_rejected_work_can_be_withdrawn(void **state)
     end();
 }
 
+/* A full pooler answers the login, perhaps within the same millisecond, and then lets the session wait. */
+static void test_a_full_pooler_is_not_silent(void **state)
+{
+    struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
+
+    (void)state;
+    begin(1);
+    x.pool.options.gate = &gate;
+    x.grows = true;
+    submit("12");
+    expect("1@1 +2 ");
+    rm_conn_heard(conn(2));
+    expect_after(RM_CONNECT_TIMEOUT_MS + 2 * RM_TICK_MS, "-2 +3 ");
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -437,6 +453,7 @@ int main(void)
         cmocka_unit_test(test_number_of_connections),
         cmocka_unit_test(test_it_follows_the_socket),
         cmocka_unit_test(test_a_rejected_work_can_be_withdrawn),
+        cmocka_unit_test(test_a_full_pooler_is_not_silent),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
