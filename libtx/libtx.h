@@ -213,6 +213,13 @@ TX_API int txn_set_name(txn *t, const char *name);
  * back at once, because the others wait for this transaction's locks. */
 TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
 
+/* Makes the branch on `resource` commit after those in the other databases, so that its row locks protect
+ * their data too. Only Redis commits later still. Several marked branches commit together. Sends no message.
+ * libtx(3) says which branches need no mark, and which failures break the order.
+ *
+ * TX_EINVAL leaves the transaction as it was: it is over, or has no branch on the resource yet. */
+TX_API TX_MUST_USE int txn_commit_last(txn *t, const char *resource, struct tx_error *error);
+
 /* Commits all branches or none. Returns:
  * 0              committed; with TXN_DECISION_LOGGED, branches may still be finishing
  * TX_EROLLBACK   rolled back everywhere; msg says why

@@ -110,6 +110,7 @@ struct txn_branch {
     bool is_identified; /* this commit has asked which database the agent serves (identify.h) */
     bool was_ended;     /* the program has ended it on its connection, so later statements may be committed */
     bool detaches;      /* once it is prepared, it does not need the driver's leave() */
+    bool is_last;       /* it commits after the branches without this mark */
     bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have

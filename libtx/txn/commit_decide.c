@@ -286,7 +286,7 @@ static void commit_carry_out(struct commit *c, struct txn_branch *b)
 void commit_enter_carry_out(struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_PREPARED)
+        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && !commit_get_branch(c, i)->is_last)
             commit_carry_out(c, commit_get_branch(c, i));
     }
     if (c->when == TXN_DECISION_LOGGED)
@@ -299,6 +299,12 @@ bool commit_step_carry_out(struct commit *c)
 {
     bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
 
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_PREPARED) {
+            commit_carry_out(c, commit_get_branch(c, i));
+            return true;
+        }
+    }
     if (c->when == TXN_DECISION_LOGGED) {
         commit_enter(c, PHASE_OVER);
         return true;

@@ -118,6 +118,22 @@ struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
     return NULL;
 }
 
+int txn_commit_last(txn *t, const char *resource, struct tx_error *error)
+{
+    struct txn_branch *b;
+
+    if (txn_check_idle(t, error) != TX_OK)
+        return txn_note_code(t, TX_EINVAL);
+    b = resource != NULL ? txn_find_branch(t, resource) : NULL;
+    if (b == NULL)
+        return err_set(error, txn_note_code(t, TX_EINVAL),
+                       "\"%.80s\" cannot commit last, because it has no branch in this transaction; enlist it "
+                       "or execute a statement on it first",
+                       resource != NULL ? resource : "");
+    b->is_last = true;
+    return TX_OK;
+}
+
 static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
 {
     if (resource == NULL || !wire_name_valid(resource))
