@@ -75,6 +75,11 @@ enum txn_enlist_flag {
 TX_API TX_MUST_USE int txn_enlist(txn *t, const char *resource, tx_conn *conn, unsigned flags,
                                   struct tx_error *error);
 
+/* Reports that an INSERT, UPDATE, DELETE or MERGE has changed rows in the connection's present branch. The
+ * commit then need not ask the server, which saves a round trip. Call it before txn_start_commit(). Does nothing
+ * if the connection is not enlisted. */
+TX_API void tx_conn_note_write(tx_conn *conn);
+
 /* The results are those of txn_commit() and txn_rollback(). TX_EINVAL: the transaction is over, has an
  * operation in progress, or has a branch of txn_enlist_pg() or txn_enlist_mariadb(). TX_ENOMEM. */
 TX_API TX_MUST_USE int txn_start_commit(txn *t, enum txn_return when, struct tx_error *error);

@@ -28,6 +28,12 @@ static void conn_give_up(struct exchange *x)
         conn_answer_lost(x);
 }
 
+void tx_conn_note_write(tx_conn *conn)
+{
+    if (conn != NULL && conn->branch != NULL)
+        conn->branch->exchange->has_written = true;
+}
+
 /* For drivers */
 
 bool conn_is_usable(const struct txn_branch *b)

@@ -65,6 +65,7 @@ enum exchange_state {
 struct exchange {
     struct tx_conn *conn; /* NULL once the transaction is over */
     unsigned flags;       /* from txn_enlist() */
+    bool has_written;     /* from tx_conn_note_write() */
     enum exchange_state state;
     enum tx_action action;
     uint64_t id;
