@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
+_UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.export() or t.enlist() was rolled "
+                   "back, and their branches have no savepoints. Move that call after the nested block")
 _log = logging.getLogger("assent")
 
 
@@ -149,6 +151,8 @@ class Core(abc.ABC):
         self._check_idle()
         self._is_busy = True
         try:
+            if commit and not all(has_survived() for has_survived in self.outbox.bypasses):
+                self.veto(_UNDONE_IN_PART)
             if commit and not self._veto:
                 await self._empty_outbox()
             await self._conclude(commit)
@@ -243,7 +247,9 @@ class Core(abc.ABC):
     def export(self, resource: str) -> str:
         name = encode("the resource", resource)
         self._check_idle()
-        return self._export(name)
+        context = self._export(name)
+        self.outbox.note_bypass()
+        return context
 
     async def enlist(self, resource: str, connection: object, is_managed: bool = False,
                      is_begun: bool = False) -> None:
@@ -258,11 +264,15 @@ class Core(abc.ABC):
             self.outbox.resources.add(resource)
         else:
             await self._alone(self._enlist, resource, connection, is_managed, is_begun)
+            if not is_managed:
+                self.outbox.note_bypass()
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
                       last: bool) -> dict[str, Rows]:
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
         queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
+        if not self.outbox.resources.issuperset(made):
+            self.outbox.note_bypass()
         results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
         for command in queued.values():
             self.outbox.add(command)

@@ -37,6 +37,7 @@ class Outbox:
         self.resources: set[str] = set()
         # A framework replaces this. The result says at the commit whether work from this moment has survived.
         self.watch_savepoints: Callable[[], Callable[[], bool]] = lambda: _always
+        self.bypasses: set[Callable[[], bool]] = set()  # those results, for work that was not kept here
         self._mutex = threading.RLock()  # A pipeline does not take turns with the commit.
         self._is_closed = False
         self._entries: list[tuple[Command, Callable[[], bool]]] = []
@@ -46,6 +47,10 @@ class Outbox:
         if self._databases.setdefault(resource, number) != number:
             raise UsageError(f"{resource}: this client uses Redis's database {number}, but another one in the "
                              f"transaction uses {self._databases[resource]}. Each needs a resource of its own")
+
+    def note_bypass(self) -> None:
+        """Call this for work that takes effect in its branch at once, where no savepoint can undo it."""
+        self.bypasses.add(self.watch_savepoints())
 
     def add(self, command: Command) -> None:
         has_survived = _always if self._is_closed else self.watch_savepoints()

@@ -87,12 +87,7 @@ def test_set_rollback_on_any_alias(alias, is_used):
 
 @once
 @each_server
-def test_a_caught_error_rolls_back_unless_it_had_a_savepoint(alias):
-    with atomic(*ALL):
-        add_everywhere(1)
-        with pytest.raises(IntegrityError):
-            Account.objects.using(alias).create(id=1, balance=0)
-    assert gains() == [0, 0, 0]
+def test_a_savepoint_contains_a_caught_error(alias):
     with atomic(*ALL):
         with pytest.raises(IntegrityError), transaction.atomic(alias):
             Account.objects.using(alias).create(id=1, balance=0)
@@ -208,7 +203,7 @@ def test_a_hook_that_fails(amount):
 
 @each_server
 def test_a_connection_that_the_program_closes(alias):
-    with atomic(*ALL) as t:
+    with pytest.raises(assent.RolledBack, match=f"{alias}: .*closed"), atomic(*ALL) as t:
         add_everywhere(1)
         transaction.on_commit(pytest.fail)
         connections[alias].close()

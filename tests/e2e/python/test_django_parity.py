@@ -3,6 +3,7 @@
 import contextlib
 import io
 
+import assent
 import django_site
 import pytest
 import wrapt
@@ -103,7 +104,7 @@ def rollback_on_every_connection(block):
 
 
 def closing_old_connections(block):
-    with block:
+    with contextlib.suppress(assent.RolledBack), block:  # Django's own block does not report its rollback.
         add("default", 1)
         close_old_connections()
 

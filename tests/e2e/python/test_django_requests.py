@@ -1,5 +1,7 @@
 """ATOMIC_REQUESTS with Assent's middleware. This module is also the URLconf."""
 
+import functools
+
 import assent
 import django_site
 import pytest
@@ -64,7 +66,7 @@ async def exempt_asynchronous(request):
 
 
 for each in ALL:
-    transaction.non_atomic_requests(each)(exempt_asynchronous)
+    exempt_asynchronous = transaction.non_atomic_requests(each)(exempt_asynchronous)
 
 urlpatterns = [path("pay/<ending>", pay, name="pay"), path("touch/", touch), path("touch/<aliases>", touch),
                *(path(view.__name__, view)
@@ -114,6 +116,17 @@ def test_an_exempt_alias_commits_each_statement(get):
     for _ in range(2):
         assert get("/half_exempt").status_code == 503
     assert gains() == [0, 2, 0]
+
+
+@once
+def test_djangos_decorator_may_return_a_wrapper(monkeypatch):
+    def mark_a_copy(view, alias):
+        copy = functools.wraps(view)(functools.partial(view))
+        copy._non_atomic_requests = {alias, *getattr(view, "_non_atomic_requests", ())}
+        return copy
+
+    monkeypatch.setattr(transaction, "_non_atomic_requests", mark_a_copy)
+    assert (Client().get("/pay/well").status_code, gains()) == (200, [1, 1, 1])
 
 
 @once

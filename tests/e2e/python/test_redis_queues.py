@@ -89,6 +89,23 @@ def test_rq(site, r):
     assert first.get_status() == "finished"
 
 
+if hasattr(rq, "RateLimit"):
+    @pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+    def test_rq_options_that_bypass_the_pipeline(package, r):
+        queue, unique = rq.Queue(connection=r), {"job_id": "one", "unique": True}
+        with package.Client() as client, client.transaction() as t:
+            pipe = enlisted(t, r)
+            with pytest.raises(assent.UsageError, match="jobs: .*unique="):
+                queue.enqueue(send_mail, "now", pipeline=pipe, **unique)
+            with pytest.raises(assent.UsageError, match="unique="):
+                queue.enqueue_in(datetime.timedelta(1), send_mail, "later", pipeline=pipe, **unique)
+            with pytest.raises(assent.UsageError, match="rate_limit="):
+                queue.enqueue(send_mail, "limited", pipeline=pipe, rate_limit=rq.RateLimit("mail", 1))
+        assert list_keys(r) == []
+        queue.enqueue(send_mail, "outside", pipeline=r.pipeline(), **unique)
+        assert queue.job_ids == ["one"]
+
+
 @once
 @override_settings(RQ_QUEUES={"default": {"URL": URL}})
 def test_django_rq(site, r):

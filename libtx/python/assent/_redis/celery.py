@@ -5,28 +5,17 @@ Passing a producer would not do, because chains and chords do not hand it on to 
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from .._outbox import Command
+from .._replacing import replacing
 from ..errors import UsageError
 from .pipeline import enlist_pipeline
 from .scope import Enlistment, find_enlistment
 
 if TYPE_CHECKING:
     from .._core import Core
-
-
-@contextlib.contextmanager
-def _replacing(target: object, name: str, replacement: object) -> Iterator[None]:
-    own = vars(target)
-    earlier = {name: own[name]} if name in own else {}
-    try:
-        own[name] = replacement
-        yield
-    finally:
-        own.pop(name, None)
-        own.update(earlier)
 
 
 def _divert_publishing(channel: Any, core: "Core", resource: str) -> Callable[..., object]:
@@ -38,7 +27,7 @@ def _divert_publishing(channel: Any, core: "Core", resource: str) -> Callable[..
             pipeline = client.pipeline()
             enlist_pipeline(core, resource, pipeline)
             pipeline.smembers = client.smembers  # reads an exchange's bindings
-            with _replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
+            with replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
                 publish(*arguments, **options)
 
     def publish_in_test(*arguments: object, **options: object) -> None:
@@ -69,7 +58,7 @@ class _Sender:
             raise UsageError(f"{resource}: the task is not sent, because the transaction has ended without a "
                              "commit. Send it after the block, from code that did not start inside the block")
         channel = producer.channel  # The caller has it to itself.
-        with _replacing(channel, "basic_publish", _divert_publishing(channel, core, resource)):
+        with replacing(channel, "basic_publish", _divert_publishing(channel, core, resource)):
             return send(retry=False)  # Another attempt would take a new channel, which sends at once.
 
     def _is_retry(self, message: Any) -> bool:

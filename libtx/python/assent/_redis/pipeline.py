@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from .._outbox import Command
 from ..errors import UsageError
+from .rq import guard_queues
 
 if TYPE_CHECKING:
     from .._core import Core
@@ -53,13 +54,21 @@ class _Diversion:
                          "one that it depends on")
 
 
+def _find_diversion(pipeline: object) -> _Diversion | None:
+    owner = getattr(getattr(pipeline, "pipeline_execute_command", None), "__self__", None)
+    return owner if isinstance(owner, _Diversion) else None
+
+
+def _find_resource(pipeline: object) -> str | None:
+    return diversion.resource if (diversion := _find_diversion(pipeline)) else None
+
+
 def enlist_pipeline(core: "Core", resource: str, pipeline: Any) -> None:
     """Raises before it changes anything."""
     if inspect.iscoroutinefunction(pipeline.reset) and not core.runtime.is_async:
         raise TypeError(f"{resource}: expected a synchronous pipeline, not one of redis.asyncio. Use "
                         "assent.AsyncClient")
-    earlier = getattr(pipeline.pipeline_execute_command, "__self__", None)
-    if isinstance(earlier, _Diversion) and earlier.core.is_open:
+    if (earlier := _find_diversion(pipeline)) and earlier.core.is_open:
         if (earlier.core, earlier.resource) != (core, resource):
             raise UsageError(f"{resource}: the pipeline is enlisted already, for {earlier.resource}")
     diversion = _Diversion(core, resource, pipeline)
@@ -67,6 +76,7 @@ def enlist_pipeline(core: "Core", resource: str, pipeline: Any) -> None:
         diversion.refuse_watch()
     adopted = [diversion.make_command(words) for words, _ in pipeline.command_stack]
     core.outbox.note_database(resource, int(pipeline.connection_pool.connection_kwargs.get("db") or 0))
+    guard_queues(_find_resource)
     diversion.install()
     pipeline.command_stack.clear()
     for command in adopted:

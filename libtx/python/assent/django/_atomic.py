@@ -10,10 +10,12 @@ from typing import ParamSpec, TypeVar
 from asgiref.local import Local
 from asgiref.sync import iscoroutinefunction
 from django.db import Error as DjangoError, connections
+from django.db.transaction import TransactionManagementError
 from django.utils.asyncio import async_unsafe
 
 from .. import Error, Hazard, RolledBack, Transaction, UsageError
 from .._causes import blame, read_codes
+from .._journal import Journal
 from ._database import Database, is_in_test_case, is_in_transaction
 from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
 from ._transaction import LazyTransaction
@@ -30,7 +32,7 @@ _current = Local(thread_critical=True)  # the scope of Django's connections
 @dataclasses.dataclass
 class _InnerBlock:
     aliases: Sequence[str]
-    earlier_remote_calls: int
+    position: int  # in the journal
 
 
 @dataclasses.dataclass(eq=False)
@@ -38,7 +40,7 @@ class _Witness:
     """An on_commit hook on each database of an inner block. It vanishes when Django undoes that part."""
 
     parts: int
-    left: int  # the parts that are known to remain
+    left: int = 0  # the parts that are known to remain
 
     def __call__(self) -> None:
         self.left += 1
@@ -78,11 +80,11 @@ class _Work:
     """The outermost block and all that is inside. Each inner block covers every database of the transaction."""
 
     def __init__(self, name: str | None) -> None:
-        self.transaction = LazyTransaction(get_client(), name, self.watch_savepoints)
+        self.journal = Journal()
+        self.transaction = LazyTransaction(get_client(), name, self.journal.watch)
         self.databases: dict[str, Database] = {}
         self.inner: list[_InnerBlock] = []
         self.witnesses: list[_Witness] = []
-        self.has_commands = False
 
     def add(self, aliases: Sequence[str]) -> None:
         """An alias that an inner block adds stays until the end, because a branch cannot end earlier."""
@@ -91,12 +93,16 @@ class _Work:
             _check_alias(alias, self.transaction._core.is_real)
         for alias in new:
             enlist = functools.partial(self.transaction._enlist_managed, find_resource(alias))
-            database = self.databases[alias] = Database(alias, enlist)
+            database = self.databases[alias] = Database(alias, enlist, self.journal)
             for _ in self.inner:
                 database.enter_savepoint()
 
-    def needs_rollback(self) -> bool:
-        return any(database.needs_rollback for database in self.databases.values())
+    def is_rollback_wanted(self) -> bool:
+        return any(database.is_rollback_wanted for database in self.databases.values())
+
+    def find_broken(self) -> Database | None:
+        """Django would roll it back silently. Here that drops the other databases' work too."""
+        return next((database for database in self.databases.values() if database.needs_rollback), None)
 
     # Inner blocks
 
@@ -107,14 +113,16 @@ class _Work:
                 database.enter_savepoint()
                 undo.callback(database.leave_savepoint, keep=True)
             undo.pop_all()
-        self.inner.append(_InnerBlock(aliases, self.transaction.remote_calls))
+        self.inner.append(_InnerBlock(aliases, self.journal.position))
 
     def leave_inner(self, has_failed: bool) -> None:
         block = self.inner.pop()
-        has_remote_work = self.transaction.remote_calls > block.earlier_remote_calls
-        keep = not has_failed and not self.needs_rollback()
+        keep = not has_failed and not self.is_rollback_wanted()
         kept: list[Database] = []
-        failure = None
+        failure: BaseException | None = None
+        if keep and (broken := self.find_broken()):
+            keep, failure = False, TransactionManagementError(
+                f"the inner atomic() is rolled back on all aliases: {broken.describe_damage()}")
         for database in sorted(self.databases.values(), key=lambda each: not each.is_active):
             try:
                 database.leave_savepoint(keep)
@@ -123,32 +131,21 @@ class _Work:
             except BaseException as error:
                 keep, failure = False, failure or error
         if keep:
-            self.watch_parts(block, has_remote_work)
-        elif has_remote_work:
-            self.transaction._core.veto("rolled back, because an inner atomic() with remote statements was "
-                                        "rolled back. Remote statements have no savepoints")
-        elif kept:
+            return self.watch_parts(block)
+        self.journal.undo(block.position)
+        if kept:
             self.transaction._core.veto("rolled back, because an inner atomic() could release only some of its "
                                         f"savepoints: {failure}")
         if failure:
             raise failure
 
-    def watch_parts(self, block: _InnerBlock, has_remote_work: bool) -> None:
+    def watch_parts(self, block: _InnerBlock) -> None:
         """One of Django's own blocks around this one can still undo it in a single database."""
         used = [self.databases[alias] for alias in block.aliases if self.databases[alias].is_active]
-        if len(used) + has_remote_work > 1 and any(database.has_foreign_block for database in used):
-            self.witnesses.append(_Witness(parts=len(used) + has_remote_work, left=int(has_remote_work)))
+        if len(used) > 1 and any(database.has_foreign_block for database in used):
+            self.witnesses.append(_Witness(parts=len(used)))
             for database in used:
                 database.wrapper.on_commit(self.witnesses[-1])
-
-    def watch_savepoints(self) -> Callable[[], bool]:
-        """A Redis command is dropped with any block around it, even one of Django's on a single database."""
-        nested = [each.wrapper for each in self.databases.values() if each.wrapper.savepoint_ids]
-        witness = _Witness(parts=len(nested), left=0)
-        for wrapper in nested:
-            wrapper.on_commit(witness)
-        self.has_commands = True
-        return lambda: witness.left >= witness.parts
 
     def hear_witnesses(self) -> None:
         for database in self.databases.values():
@@ -167,7 +164,7 @@ class _Work:
     def leave(self, exception: BaseException | None) -> None:
         try:
             if not self.transaction._core.is_inherited():
-                self.end(commit=exception is None and not self.needs_rollback())
+                self.end(commit=exception is None and not self.is_rollback_wanted())
         except BaseException as failure:
             self.transaction.__exit__(type(failure), failure, None)
             raise
@@ -176,7 +173,7 @@ class _Work:
     def end(self, commit: bool) -> None:
         with contextlib.ExitStack() as afterwards:
             try:
-                if self.witnesses or self.has_commands:
+                if self.witnesses:
                     self.hear_witnesses()
                 if commit:
                     self.check_databases()
@@ -191,6 +188,10 @@ class _Work:
 
     def check_databases(self) -> None:
         """Find what libtx cannot see, and for the testing client what would fail a PREPARE."""
+        if broken := self.find_broken():
+            self.transaction._end(commit=False)
+            verdict = RolledBack(f"rolled back: {broken.describe_damage()}", self.transaction.id or None)
+            raise blame(verdict, find_resource(broken.wrapper.alias), None, None) from broken.caught_error
         try:
             for alias, database in self.databases.items():
                 database.refuse_stray_work()
@@ -213,7 +214,7 @@ class _Work:
     def commit_one_by_one(self) -> None:
         """The testing client leaves the connections to Django."""
         core = self.transaction._core
-        has_committed = self.transaction.remote_calls > 0
+        has_committed = bool(core.outbox.bypasses)
         failure = None
         for alias, database in self.databases.items():
             try:

@@ -12,6 +12,8 @@ from typing import Any
 from django.db import DatabaseError, ProgrammingError, connections, transaction
 
 from .. import UsageError
+from .._journal import Journal
+from .._replacing import replacing
 
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
 _BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
@@ -71,7 +73,7 @@ class Database:
     In a `TestCase`, the transaction is a savepoint in the test's own, and its hooks stay there.
     """
 
-    def __init__(self, alias: str, enlist: Callable[[object], None]) -> None:
+    def __init__(self, alias: str, enlist: Callable[[object], None], journal: Journal) -> None:
         self.wrapper = wrapper = connections[alias]
         self.is_active = False
         self._enlist = enlist
@@ -81,9 +83,16 @@ class Database:
         self._unsent: list[str] = []  # savepoints that wait for the first use
         self._earlier_hooks = len(wrapper.run_on_commit) if self._is_in_test else 0
         self._earlier_blocks = len(wrapper.savepoint_ids)
+        self._earlier_error = getattr(wrapper, "rollback_exc", None)
+        self._journal = journal
+        self._positions: dict[str, int] = {}  # in the journal, by savepoint
+        self._wanted_in: set[str] | None = None  # the savepoints around the program's set_rollback(True)
         self._start_waiting()
-        self._connect, self._had_own_connect = wrapper.connect, "connect" in vars(wrapper)
-        wrapper.connect = self._guard_connect
+        self._hooks = contextlib.ExitStack()
+        self._intercept("connect", self._guard_connect)
+        self._intercept("set_rollback", self._watch_set_rollback)
+        self._intercept("savepoint", self._watch_savepoint)
+        self._intercept("savepoint_rollback", self._watch_savepoint_rollback)
         if self._is_in_test:
             self.enter_savepoint()
 
@@ -96,10 +105,48 @@ class Database:
         """True inside one of Django's own atomic blocks that began during the transaction."""
         return len(self.wrapper.savepoint_ids) > self._earlier_blocks + len(self._inner)
 
-    def _guard_connect(self) -> None:
+    @property
+    def is_rollback_wanted(self) -> bool:
+        """True from set_rollback(True) until the end of the block that this call rolls back."""
+        return (self.needs_rollback and self._wanted_in is not None
+                and self._wanted_in.issubset(self.wrapper.savepoint_ids))
+
+    @property
+    def caught_error(self) -> Exception | None:
+        """Django keeps it from version 4.2 on, even beyond its transaction."""
+        error = getattr(self.wrapper, "rollback_exc", None)
+        return None if error is self._earlier_error else error
+
+    def describe_damage(self) -> str:
+        alias = self.wrapper.alias
+        if self.wrapper.closed_in_transaction:
+            return f"{alias}: the connection was closed inside the block. Close it afterwards"
+        return (f"{alias}: an error was caught inside the block, and Django cannot commit after it. To go on, "
+                f'put transaction.atomic("{alias}") inside the `try`. To give up, call set_rollback(True)')
+
+    # Calls for which Django has no signal
+
+    def _intercept(self, name: str, method: Callable[..., object]) -> None:
+        """Until `close()`, the method gets the wrapper's own one and its arguments."""
+        replacement = functools.partial(method, getattr(self.wrapper, name))
+        self._hooks.enter_context(replacing(self.wrapper, name, replacement))
+
+    def _watch_set_rollback(self, original: Callable[[bool], None], rollback: bool) -> None:
+        original(rollback)
+        self._wanted_in = set(filter(None, self.wrapper.savepoint_ids)) if rollback else None
+
+    def _watch_savepoint(self, original: Callable[[], str]) -> str:
+        self._positions[sid := original()] = self._journal.position
+        return sid
+
+    def _watch_savepoint_rollback(self, original: Callable[[str], None], sid: str) -> None:
+        original(sid)
+        self._journal.undo(self._positions.get(sid, self._journal.position))
+
+    def _guard_connect(self, original: Callable[[], None]) -> None:
         """Some backends reconnect after an error. Django would forget the block, and commit each statement."""
         if not self.wrapper.in_atomic_block:
-            self._connect()
+            original()
         elif not self.is_active:
             self.activate()
         else:
@@ -248,9 +295,7 @@ class Database:
                 self._exit(self._outermost, keep)
                 self._drop_if_broken()
         finally:
-            del self.wrapper.connect
-            if self._had_own_connect:
-                self.wrapper.connect = self._connect
+            self._hooks.close()
             if not self.is_active:
                 self._stop_waiting()
 

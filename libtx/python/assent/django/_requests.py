@@ -37,7 +37,7 @@ def _wrap_view(view: Callable[..., Any]) -> Callable[..., Any]:
             return view(request, *arguments, **keywords)
 
     for alias in connections:
-        transaction.non_atomic_requests(alias)(run)
+        run = transaction.non_atomic_requests(alias)(run)
     return run
 
 

@@ -1,11 +1,10 @@
 """The `Transaction` of a block. It begins at its first use, so a block without work needs no coordinator."""
 
 import contextlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from typing import Any
 
-from .. import Client, Parameter, Rows, Transaction
-from .._redis import find_sender
+from .. import Client, Transaction
 from .._runtime import run_now
 
 _NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to commit. To roll back, raise an "
@@ -17,7 +16,6 @@ class LazyTransaction(Transaction):
                  watch_savepoints: Callable[[], Callable[[], bool]]) -> None:
         self._client, self._name, self._watch_savepoints = client, name, watch_savepoints
         self._is_waiting = True
-        self.remote_calls = 0  # work that no savepoint covers
         self._renew()
 
     def _renew(self) -> None:
@@ -39,19 +37,6 @@ class LazyTransaction(Transaction):
                     raise
                 self._is_waiting = False
         return self._mutex
-
-    def enlist(self, resource: str, connection: object) -> None:
-        self.remote_calls += find_sender(connection) is None
-        super().enlist(resource, connection)
-
-    def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
-                    last: bool = False) -> dict[str, Rows]:
-        self.remote_calls += not self._core.outbox.resources.issuperset(statements)
-        return super().execute_all(statements, last=last)
-
-    def export(self, resource: str) -> str:
-        self.remote_calls += 1
-        return super().export(resource)
 
     def _end(self, commit: bool) -> None:
         if self._is_waiting:

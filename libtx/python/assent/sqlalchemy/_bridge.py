@@ -11,6 +11,7 @@ from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 
 from .. import AsyncTransaction, RolledBack, Transaction, UsageError
+from .._journal import Journal
 from ._connections import (begin_adapter, choose_commit, explaining_early_listeners,
                            find_driver_connection, is_autocommit, is_lost, is_mariadb, release, settle)
 from ._watch import Watch
@@ -43,6 +44,8 @@ class Bridge:
         self.branches: dict[str, Connection] = {}  # by resource
         self.has_autocommit = False
         self.released: set[object] = set()  # the session's nested transactions that have committed
+        self.journal = Journal()  # for Connection.begin_nested(), which the session does not see
+        self.positions: dict[Connection, list[int]] = {}  # of the open savepoints
         transaction._core.outbox.watch_savepoints = self.watch_savepoints
         self.stage = _Stage.WORKING
         self.failure: BaseException | None = None  # why the session rolls back
@@ -137,7 +140,7 @@ class Bridge:
             return None
         return resource, self.branches[resource]
 
-    # Redis commands
+    # Savepoints, for the work outside of the session
 
     def watch_savepoints(self) -> Callable[[], bool]:
         """It watches for commits, because SQLAlchemy has no event for some of its rollbacks."""
@@ -146,7 +149,17 @@ class Bridge:
             if each.nested:
                 around.append(each)
             each = each.parent
-        return lambda: all(each in self.released or each.is_active for each in around)
+        has_survived = self.journal.watch()
+        return lambda: has_survived() and all(each in self.released or each.is_active for each in around)
+
+    def on_savepoint(self, connection: Connection) -> None:
+        self.positions.setdefault(connection, []).append(self.journal.position)
+
+    def on_savepoint_end(self, connection: Connection, is_undone: bool) -> None:
+        if positions := self.positions.get(connection):  # A test's savepoint is older than the block.
+            position = positions.pop()
+            if is_undone:
+                self.journal.undo(position)
 
     def after_commit(self, session: Session) -> None:
         self.released.add(session.get_nested_transaction())

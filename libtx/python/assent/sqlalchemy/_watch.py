@@ -184,6 +184,24 @@ def _on_options(connection: Connection, options: dict[str, Any]) -> None:
                          "engine, or pass it to the first session.connection() in execution_options")
 
 
+@_listens_to_connections("savepoint")
+def _on_savepoint(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_savepoint(connection)
+
+
+@_listens_to_connections("release_savepoint")
+def _on_release(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_savepoint_end(connection, is_undone=False)
+
+
+@_listens_to_connections("rollback_savepoint")
+def _on_undo(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_savepoint_end(connection, is_undone=True)
+
+
 @_listens_to_connections("commit")
 def _on_commit(connection: Connection) -> None:
     if (watch := _watches.get(connection)) is not None:
