@@ -159,6 +159,11 @@ static int do_id(char *args, struct tx_error *e)
     return answer(e, TX_OK, txn_id(current));
 }
 
+static int do_last(char *args, struct tx_error *e)
+{
+    return txn_commit_last(current, args, e);
+}
+
 static int do_plan(char *args, struct tx_error *e)
 {
     (void)args;
@@ -201,7 +206,7 @@ static int execute(char *line, struct tx_error *e)
     } commands[] = {
         {"open", do_open},   {"connect", do_connect}, {"begin", do_begin},   {"enlist", do_enlist},
         {"sql", do_sql},     {"id", do_id},           {"commit", do_commit}, {"rollback", do_rollback},
-        {"stray", do_stray}, {"strayed", do_strayed}, {"plan", do_plan},
+        {"stray", do_stray}, {"strayed", do_strayed}, {"plan", do_plan},     {"last", do_last},
     };
     const char *name = strsep(&line, " ");
 

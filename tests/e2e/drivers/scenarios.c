@@ -11,6 +11,7 @@ enum {
     SESSION_MS = 30000,
     SHORT_SESSION_MS = 2000, /* recovery begins only when a killed program's session has expired */
     WRONG_ANSWER_MS = 500,   /* time for an answer to show that must not come */
+    TAKE_OVER_MS = 800,      /* agents take a decided branch over a little later than this */
     NAME_SIZE = 2 * MARK_SIZE,
 };
 
@@ -392,6 +393,57 @@ static void stray_statement(struct scene *s)
     }
 }
 
+/* The order of commits. A row lock in the second bank protects a write to the first. */
+
+static bool is_row_locked(struct bank *b)
+{
+    return bank_ask(b, "SELECT id FROM accounts WHERE id = 2 FOR UPDATE SKIP LOCKED") == 0;
+}
+
+/* Holds the first bank's connection before each request of the commit. Agents may use another order, so the
+ * check ends if the machine is so slow that they take over. */
+static void assert_lock_outlasts_write(struct program *p)
+{
+    struct bank *b = p->banks[0];
+    uint64_t released_ms = world_now_ms();
+
+    tcp_proxy_hold_at(b->proxy, 1);
+    program_send(p, "commit");
+    while (program_await_hold(p, b)) {
+        world_sleep_ms(WRONG_ANSWER_MS / 10);
+        if (!is_row_locked(p->banks[1]) && !bank_shows(b, p->mark) &&
+            world_now_ms() - released_ms < TAKE_OVER_MS)
+            fail_msg("%s: the lock has ended before the write is committed", p->mark);
+        released_ms = world_now_ms();
+        tcp_proxy_hold_at(b->proxy, 2);
+    }
+    program_assert_outcome(p, OK);
+    assert_false(is_row_locked(p->banks[1]));
+}
+
+static void reader_keeps_its_lock(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int round = 0; round < 2; round++) { /* the second one follows a transaction that wrote to both */
+        program_write(p, 1);
+        program_do(p, "enlist %s", p->banks[1]->resource);
+        program_do(p, "sql %s SELECT id FROM accounts WHERE id = 2 FOR UPDATE", p->banks[1]->resource);
+        assert_lock_outlasts_write(p);
+        assert_commits(p);
+    }
+}
+
+static void marked_writer_commits_last(struct scene *s)
+{
+    struct program *p = start(s);
+
+    program_write(p, 2);
+    program_do(p, "sql %s UPDATE accounts SET balance = balance + 1 WHERE id = 2", p->banks[1]->resource);
+    program_do(p, "last %s", p->banks[1]->resource);
+    assert_lock_outlasts_write(p);
+}
+
 /* Lost connections */
 
 /* Returns false if the command ends before the turn that the proxy is to hold. */
@@ -702,6 +754,8 @@ const struct scenario scenarios[] = {
     WITHOUT_DAEMONS(writes_after_own_rollback, NULL),
     WITHOUT_DAEMONS(reader_rolls_back, NULL),
     WITHOUT_DAEMONS(lost_after_own_commit, &cannot_know),
+    WITHOUT_DAEMONS(reader_keeps_its_lock, NULL),
+    WITHOUT_DAEMONS(marked_writer_commits_last, NULL),
     DIRECT(stray_statement, &has_no_gap),
     DIRECT(lost_while_beginning, NULL),
     WITHOUT_DAEMONS(lost_while_working, NULL),
