@@ -51,6 +51,7 @@ const struct maria_dialect maria_dialect_mysql = {
     .has_coarse_counters = true,
     .lists_one_phase = true,
     .reads_offsets = true,
+    .derives_types = true,
     .facts_sql = FACTS(MYSQL_VARIABLES) ", NOT @@xa_detach_on_prepare, " MYSQL_IS_IN_GROUP
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
     .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",

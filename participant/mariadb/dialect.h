@@ -36,6 +36,8 @@ struct maria_dialect {
     /* The server converts a date and time with an offset. But it takes 03:04:05+02:00 for 2003-04-05 02:00,
      * without a warning. */
     bool reads_offsets;
+    /* A placeholder's type comes from the statement, and not from its value; see placeholders.h. */
+    bool derives_types;
 
     const char *facts_sql; /* what the agent checks in a new session */
     const char *role_sql;  /* whether the server is a replica */

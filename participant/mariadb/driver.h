@@ -127,6 +127,7 @@ struct maria_request {
     char *sql[MARIA_RESULTS]; /* the agent's own statements; the request owns the strings */
     /* The application's statement, or NULL; borrowed until replied() or dropped(). */
     const struct rm_statement *statement;
+    char *cast_sql; /* owned; replaces the statement's text (placeholders.h), unless it is NULL */
     bool statement_sent;
     unsigned sets; /* result sets that the statement has returned so far */
 };

@@ -19,6 +19,7 @@
 #include "libtx/shared/db/values.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
+#include "participant/mariadb/placeholders.h"
 
 enum {
     /* This many bytes hold any number or timestamp. A longer value is fetched again into a separate buffer. */
@@ -247,6 +248,8 @@ bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes)
 
 static const char *io_sql(const struct maria_conn *c)
 {
+    if (c->request.cast_sql != NULL)
+        return c->request.cast_sql;
     return c->request.statement_sent ? c->request.statement->text : c->request.sql[c->request.next];
 }
 
@@ -346,12 +349,16 @@ static void io_stmt_error(struct maria_conn *c)
         io_query_error(c);
 }
 
-bool rm_mariadb_io_in_transaction(const struct maria_conn *c)
+static bool io_has_status(const struct maria_conn *c, unsigned flag)
 {
     unsigned status = 0;
 
-    return mariadb_get_infov(c->my, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 &&
-           (status & SERVER_STATUS_IN_TRANS) != 0;
+    return mariadb_get_infov(c->my, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 && (status & flag) != 0;
+}
+
+bool rm_mariadb_io_in_transaction(const struct maria_conn *c)
+{
+    return io_has_status(c, SERVER_STATUS_IN_TRANS);
 }
 
 static bool io_failed(struct maria_conn *c)
@@ -378,6 +385,8 @@ static enum maria_op io_next_statement(struct maria_conn *c)
     memset(&c->reply.results[c->reply.n++], 0, sizeof *c->reply.results);
     if (q->statement->n_values == 0)
         return MARIA_QUERY;
+    if (c->rm->dialect->derives_types)
+        q->cast_sql = placeholders_cast(q->statement, !io_has_status(c, SERVER_STATUS_NO_BACKSLASH_ESCAPES));
     c->stmt = mysql_stmt_init(c->my);
     if (c->stmt == NULL)
         memory_exhausted("a statement");
@@ -496,6 +505,12 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
         io_error(c, MARIADB_WRONG_ARGUMENTS, text);
         return MARIA_STMT_CLOSE;
     }
+    if (c->rm->dialect->derives_types && c->request.cast_sql == NULL) {
+        io_error(c, MARIADB_WRONG_ARGUMENTS,
+                 "the agent cannot locate the placeholders (?), so a value could change. Remove versioned "
+                 "comments, and quote names with backticks");
+        return MARIA_STMT_CLOSE;
+    }
     if (bind_values(&c->bind, s, c->rm->dialect, &e) != TX_OK) {
         io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
         return MARIA_STMT_CLOSE;
@@ -593,6 +608,7 @@ static void io_free_request(struct maria_conn *c)
 {
     for (unsigned i = 0; i < c->request.n_sql; i++)
         free(c->request.sql[i]);
+    free(c->request.cast_sql);
     memset(&c->request, 0, sizeof c->request);
     bind_release(&c->bind);
 }

@@ -81,14 +81,17 @@ static void test_values_are_parameters(void **state)
     free(big);
 }
 
-static int exec_typed(struct rm_branch *w, const char *sql, enum txn_type type, const char *value)
+static int exec_statement(struct rm_branch *w, const struct rm_statement *s)
 {
-    const struct rm_statement s = {sql, 1, &value, false, (const uint8_t[]){(uint8_t)type}};
-
     seen.rows_came = false;
-    assert_int_equal(ops->exec(w, &s, executed, NULL, NULL), TX_OK);
+    assert_int_equal(ops->exec(w, s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
     return seen.code;
+}
+
+static int exec_typed(struct rm_branch *w, const char *sql, enum txn_type type, const char *value)
+{
+    return exec_statement(w, &(struct rm_statement){sql, 1, &value, false, (const uint8_t[]){(uint8_t)type}});
 }
 
 static void test_values_keep_their_types(void **state)
@@ -116,6 +119,41 @@ static void test_values_keep_their_types(void **state)
     }
     assert_int_equal(exec_typed(w, "SELECT 1 + ?", TXN_FLOAT, "nan"), TX_ESTATEMENT);
     assert_non_null(strstr(seen.text, world_dialect()->name));
+    abandon(w);
+}
+
+/* MySQL would derive these placeholders' types from the statement. */
+static void test_values_in_expressions(void **state)
+{
+    static const struct {
+        const char *expression;
+        uint8_t type;
+        const char *values[2], *result;
+    } cases[] = {
+        {"FLOOR(? * ?)", TXN_NUMBER, {"1.15", "100"}, "115"},
+        {"? + ?", TXN_NUMBER, {"9007199254740993", "2"}, "9007199254740995"},
+        {"ABS(?) - (?)", TXN_NUMBER, {"-0.3", "0.1"}, "0.2"},
+        {"? + ? > 1", TXN_NUMBER, {"1", "1E-35"}, "1"},
+        {"? + ?", TXN_NUMBER, {"18446744073709551614", "1"}, "18446744073709551615"},
+        {"(SELECT 7 LIMIT ?, ?)", TXN_NUMBER, {"0", "1"}, "7"},
+        {"NTILE(?) OVER (ORDER BY NULL) + ?", TXN_NUMBER, {"2", "1"}, "2"},
+        {"ADDTIME(?, ?)", TXN_TEXT, {"2024-01-02 10:00:00", "01:00:00"}, "2024-01-02 11:00:00"},
+        {"? + INTERVAL ? DAY", TXN_TEXT, {"2024-01-02 10:00:00", "1"}, "2024-01-03 10:00:00"},
+        {"HOUR(TIMEDIFF(?, ?))", TXN_TEXT, {"2024-01-03 10:00:00", "2024-01-02 09:00:00"}, "25"},
+        {"(? = CONVERT(? USING latin1))", TXN_TEXT, {"1-a", "1-a"}, "1"},
+    };
+    char gid[GID_SIZE], sql[128];
+    struct rm_branch *w = begin(gid, "SELECT 1");
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const uint8_t types[] = {cases[i].type, cases[i].type};
+
+        snprintf(sql, sizeof sql, "SELECT %s AS v", cases[i].expression);
+        if (exec_statement(w, &(struct rm_statement){sql, 2, cases[i].values, false, types}) != TX_OK)
+            fail_msg("%s: %s", sql, seen.text);
+        CELLS("v", cases[i].result);
+    }
     abandon(w);
 }
 
@@ -632,6 +670,7 @@ int main(void)
         TEST(test_rows_are_text),
         TEST(test_values_are_parameters),
         TEST(test_values_keep_their_types),
+        TEST(test_values_in_expressions),
         TEST(test_procedures),
         TEST(test_statements_that_end_it),
         TEST(test_statement_that_ends_it_by_another),

@@ -1,0 +1,79 @@
+/* test_placeholders: which of MySQL's placeholders get a cast, and which cast. */
+#include <stdlib.h>
+
+#include "participant/mariadb/placeholders.h"
+#include "tests/lib/assertions.h"
+
+static char *cast(const char *sql, enum txn_type type, const char *value, bool has_escapes)
+{
+    const uint8_t types[] = {(uint8_t)type};
+
+    return placeholders_cast(&(struct rm_statement){sql, 1, &value, false, types}, has_escapes);
+}
+
+static void assert_cast(const char *sql, enum txn_type type, const char *value, const char *expected)
+{
+    char *text = cast(sql, type, value, true);
+
+    assert_non_null(text);
+    assert_string_equal(text, expected);
+    free(text);
+}
+
+static void test_types(void **state)
+{
+    (void)state;
+    assert_cast("-?", TXN_NUMBER, "-1E+3", "-CAST(? AS SIGNED)");
+    assert_cast("-?", TXN_NUMBER, "18446744073709551615", "-CAST(? AS UNSIGNED)");
+    assert_cast("-?", TXN_NUMBER, "18446744073709551616", "-CAST(? AS DECIMAL(20,0))");
+    assert_cast("-?", TXN_NUMBER, "-12.50", "-CAST(? AS DECIMAL(4,2))");
+    assert_cast("-?", TXN_NUMBER, "1E-31", "-(? + 0.0)");
+    assert_cast("-?", TXN_NUMBER, "1); DROP", "-?");
+    assert_cast("-?", TXN_NUMBER, NULL, "-?");
+    assert_cast("-?", TXN_FLOAT, "1", "-?");
+    assert_cast("f(?)", TXN_TEXT, "2024-01-02 '", "f(CONCAT(?))");
+    assert_cast("f(?)", TXN_TEXT, "12", "f(?)");
+}
+
+static void test_places(void **state)
+{
+    static const char *const unchanged[] = {"SELECT ?",
+                                            "UPDATE t SET a = ?",
+                                            "(SELECT 1 LIMIT 1, ?)",
+                                            "a IN (1, ?)",
+                                            "call p(?)",
+                                            "INSERT INTO t VALUES (NOW()), (?)",
+                                            "LAG(f(a), ?)",
+                                            "OVER (ROWS ? PRECEDING)",
+                                            ")) ?"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof unchanged / sizeof *unchanged; i++)
+        assert_cast(unchanged[i], TXN_NUMBER, "1", unchanged[i]);
+    assert_cast("SELECT?*2", TXN_NUMBER, "1", "SELECT CAST(? AS SIGNED)*2");
+    assert_cast("VALUES (f(?))", TXN_NUMBER, "1", "VALUES (f(CAST(? AS SIGNED)))");
+    assert_cast("VALUES (1) ON f(?)", TXN_NUMBER, "1", "VALUES (1) ON f(CAST(? AS SIGNED))");
+}
+
+static void test_quotes_and_comments(void **state)
+{
+#define INERT "'-?''\\'-?' \"-?\" `-?\\` /* -? */ # -?\n-- -?\n2*/*?*/"
+    (void)state;
+    assert_cast(INERT "1--?", TXN_NUMBER, "1", INERT "1--CAST(? AS SIGNED)");
+    assert_cast("/*!80000 -? */", TXN_NUMBER, "1", "/*!80000 -CAST(? AS SIGNED) */");
+    assert_null(cast("'\\'' ?", TXN_NUMBER, "1", false));
+    assert_null(cast("'?\\", TXN_NUMBER, "1", true));
+    assert_null(cast("/* ?", TXN_NUMBER, "1", true));
+    assert_null(cast("? + ?", TXN_NUMBER, "1", true));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_types),
+        cmocka_unit_test(test_places),
+        cmocka_unit_test(test_quotes_and_comments),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
