@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <time.h>
 #include <utlist.h>
@@ -16,11 +17,38 @@ enum {
     HEARTBEAT_MS = 1000, /* timeout of one heartbeat */
     HEARTBEAT_RETRY_MS = 200,
     CLOSE_MS = 2000,
+    CLOSING_POLL_MS = 250,    /* how often an attempt to open a session checks whether the client is closing */
     KEEPALIVES = 4,           /* heartbeats per session timeout */
     HEARTBEAT_MOST_MS = 5000, /* the longest time between two heartbeats */
 };
 
 /* opening */
+
+/* Like rpc_sync(), but gives up if the client is closing. The mutex must not be held. */
+static int session_call(struct app_session *s, struct rpc *rpc, const struct wire_message *m,
+                        uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
+{
+    struct waiter *w = rpcs_waiter_take(s->rpcs);
+    bool is_closing = false;
+    int rc;
+
+    rpc->rpcs = NULL;
+    while ((rc = rpc_try(rpc, s->rpcs, w, m, NULL, WIRE_SESSION, deadline_ms, reply, e)) == RPC_PENDING &&
+           !is_closing) {
+        uint64_t due_ms = rpc_due_ms(rpc), poll_ms = clock_now_ms() + CLOSING_POLL_MS;
+
+        rpcs_wait(s->rpcs, w, NULL, 0, MIN(due_ms, poll_ms));
+        pthread_mutex_lock(&s->mutex);
+        is_closing = s->closing;
+        pthread_mutex_unlock(&s->mutex);
+    }
+    if (rc == RPC_PENDING) {
+        rpc_end(rpc);
+        rc = err_set(e, TX_EINVAL, "the client is closing");
+    }
+    rpcs_waiter_give(s->rpcs, w);
+    return rc;
+}
 
 /* Asks for a session with a new nonce. The mutex must not be held; `opening` protects s->group. */
 static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *nonce, struct wire_session *out,
@@ -39,7 +67,7 @@ static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *non
                                                 .transaction_timeout_ms = s->transaction_timeout_ms,
                                                 .name = s->name,
                                                 .group = s->group};
-    rc = rpc_sync(&rpc, s->rpcs, &m, NULL, WIRE_SESSION, now + timeout_ms, &reply, e);
+    rc = session_call(s, &rpc, &m, now + timeout_ms, &reply, e);
     if (rc == TX_OK) {
         *out = reply->session;
         open_txns_apply_answer(&s->open_txns, out->session, &out->detection);
@@ -517,7 +545,7 @@ void session_abandon(struct app_session *s)
 
 void session_close(struct app_session *s)
 {
-    uint64_t deadline;
+    uint64_t deadline = clock_now_ms() + CLOSE_MS;
     int rc;
 
     pthread_mutex_lock(&s->mutex);
@@ -526,7 +554,6 @@ void session_close(struct app_session *s)
     pthread_mutex_unlock(&s->mutex);
     rc = s->has_keeper ? pthread_join(s->keeper, NULL) : 0;
     assert(rc == 0);
-    deadline = clock_now_ms() + CLOSE_MS;
     session_send_last(s, deadline);
     resends_drain(&s->resends, deadline);
     session_release(s);

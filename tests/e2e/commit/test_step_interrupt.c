@@ -295,6 +295,22 @@ static void test_interrupted_wait_for_a_session(void **state)
     transfer("after the session");
 }
 
+/* Without a limit of its own, closing would take an hour. */
+static void test_close_does_not_wait_for_a_session(void **state)
+{
+    txn *t;
+
+    (void)state;
+    freeze_coordinator();
+    new_client(3600000);
+    t = start(0);
+    run_until_waiting(t);
+    assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, 200), 0);
+    txn_free(t);
+    tx_client_close(client);
+    client = NULL;
+}
+
 static void test_interrupted_begin(void **state)
 {
     struct tx_request r[2];
@@ -388,6 +404,7 @@ int main(int argc, char **argv)
         TEST(test_interrupt_after_the_statement),
         TEST(test_interrupted_search_for_an_agent),
         TEST(test_interrupted_wait_for_a_session),
+        TEST(test_close_does_not_wait_for_a_session),
         TEST(test_interrupted_begin),
         TEST(test_other_interrupts_do_nothing),
         TEST(test_requests_have_the_limit_of_their_phase),
