@@ -159,17 +159,20 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
         const char *resource = m->branches[i].resource;
         const struct ledger_resource *known = ledger_get_resource(ld->ledger, resource);
 
-        if (known == NULL)
+        if (known == NULL) {
+            transactions_blame(t, resource, WIRE_CAUSE_REFUSED);
             transactions_reason(t,
                                 "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "
                                 "correct the name",
                                 resource, resource);
-        else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
-                 resources_first_agent(ld, resource) == NULL)
+        } else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
+                   resources_first_agent(ld, resource) == NULL) {
+            transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
             transactions_reason(t, "no running agent serves resource %s", resource);
-        else if (m->verdict == VERDICT_STAGED && cannot_resolve_staged(known->kind))
+        } else if (m->verdict == VERDICT_STAGED && cannot_resolve_staged(known->kind)) {
             transactions_reason(t, "resource %s is of kind %s, and takes no part in parallel commit", resource,
                                 known->kind);
+        }
     }
 }
 

@@ -98,6 +98,9 @@ struct leader_txn {
     enum origin origin;
     /* Set if a vote, or the lack of one, made the leader propose ABORT. */
     enum decision_cause cause;
+    /* The resource that `reason` blames, or NULL, and what it has failed with. The log keeps only `reason`. */
+    char *blamed;
+    struct wire_cause failure;
     char *reason;        /* why an abort is proposed; may be NULL */
     char *label;         /* the transaction's business name; may be NULL */
     uint64_t started_ms; /* when the transaction was created, on the monotonic clock */

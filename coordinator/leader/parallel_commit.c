@@ -29,6 +29,7 @@ void parallel_commit_resume(struct leader *ld, struct leader_txn *t)
 {
     load_staged_record(ld, t, ledger_decision(ld->ledger, t->id.session, t->id.sequence));
     transactions_set_text(&t->reason, NULL); /* drop the reason of an abort that the ledger refused */
+    transactions_set_text(&t->blamed, NULL);
     transactions_step(ld, t, COMMIT_STAGE_LOGGED);
     if (t->client_session == NULL)
         transactions_step(ld, t, COMMIT_CLIENT_SILENT);
@@ -99,9 +100,11 @@ void parallel_commit_take_vote(struct leader *ld, struct leader_txn *t, struct c
         return;
     t->origin = ORIGIN_INSPECTION;
     t->commit.agents_finish = true;
-    if (refused)
+    if (refused) {
+        transactions_blame(t, b->resource, WIRE_CAUSE_UNAVAILABLE);
         transactions_reason(t, "branch %u on %s is not prepared, and can no longer be prepared: %s",
                             (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
+    }
     transactions_do(ld, t,
                     commit_fsm_vote(&t->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
                                     transactions_keep_evidence(t, b, r->evidence)));

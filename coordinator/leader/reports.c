@@ -16,7 +16,10 @@
 static void explain_refusal(struct leader_txn *t, const char *owning_agent, const struct known_agent *voter,
                             const struct wire_report *r)
 {
-    if (owning_agent != NULL && strcmp(owning_agent, voter->address) != 0)
+    bool is_stand_in = owning_agent != NULL && strcmp(owning_agent, voter->address) != 0;
+
+    transactions_blame(t, r->resource, is_stand_in ? WIRE_CAUSE_UNAVAILABLE : r->cause);
+    if (is_stand_in)
         transactions_reason(t, "branch %u on %s was not prepared, and its agent at %s did not vote",
                             (unsigned)r->branch, r->resource, owning_agent);
     else

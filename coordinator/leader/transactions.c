@@ -185,6 +185,7 @@ static void release_txn(struct leader_txn *t)
     free(t->commit.branches);
     free(t->waiters);
     free(t->reason);
+    free(t->blamed);
     free(t->label);
 }
 
@@ -293,6 +294,14 @@ void transactions_reason(struct leader_txn *t, const char *format, ...)
     transactions_set_text(&t->reason, text);
 }
 
+void transactions_blame(struct leader_txn *t, const char *resource, struct wire_cause failure)
+{
+    if (t->reason != NULL)
+        return;
+    transactions_set_text(&t->blamed, resource);
+    t->failure = failure;
+}
+
 /* Answers */
 
 void transactions_ask_again(struct leader *ld, struct leader_txn *t)
@@ -302,12 +311,24 @@ void transactions_ask_again(struct leader *ld, struct leader_txn *t)
     keep_waiters(t, 0);
 }
 
-static const char *over_reason(const struct leader *ld, uint64_t session)
+static void explain_presumed_abort(const struct leader *ld, uint64_t session, struct wire_decided *out)
 {
     const struct session *s = ledger_session(ld->ledger, session);
-
     /* A closed session may leave the ledger at once, so a missing one counts as closed. */
-    return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
+    bool has_expired = s != NULL && s->state == SESSION_EXPIRED;
+
+    out->reason = has_expired ? "session expired" : "session closed";
+    out->cause = has_expired ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED;
+}
+
+/* Adds the cause if the logged reason is the one that this leader proposed. The log may have cut it short. */
+static void explain_logged_abort(const struct leader_txn *t, struct wire_decided *out)
+{
+    if (t == NULL || t->reason == NULL || out->reason == NULL ||
+        strncmp(t->reason, out->reason, strlen(out->reason)) != 0)
+        return;
+    out->resource = t->blamed;
+    out->cause = t->blamed != NULL ? t->failure : WIRE_CAUSE_REFUSED;
 }
 
 /* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. `t` may be
@@ -350,8 +371,10 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
         m.decided.heuristic = (uint8_t)decision->heuristic;
         m.decided.reason =
             decision->verdict == VERDICT_COMMIT ? explain_heuristic(decision, text) : txn_name_reason(decision);
+        if (decision->verdict == VERDICT_ABORT)
+            explain_logged_abort(t, &m.decided);
     } else if (m.decided.verdict == VERDICT_ABORT) {
-        m.decided.reason = over_reason(ld, id->session);
+        explain_presumed_abort(ld, id->session, &m.decided);
     }
     leader_reply(ld, to, &m);
     crash_point(CRASH_COORD_ANSWERED);
@@ -790,6 +813,7 @@ static void transactions_check_timers(struct leader *ld, struct leader_txn *t)
             ask_votes(ld, t);
             return;
         }
+        transactions_blame(t, resource_without_vote(t), WIRE_CAUSE_UNAVAILABLE);
         transactions_reason(t, "resource %s did not vote within %u ms", resource_without_vote(t),
                             ld->options.vote_timeout_ms);
         t->origin = ORIGIN_COORDINATOR;

@@ -7,6 +7,7 @@
 #define ASSENT_LEADER_TRANSACTIONS_H
 
 #include "coordinator/leader/leader_internal.h"
+#include "libtx/shared/protocol/wire_cause.h"
 
 struct leader_txn_start {
     struct txid id;
@@ -24,6 +25,8 @@ bool transactions_full(const struct leader *ld);
 struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_start *start);
 /* Sets the reason for the abort that will be proposed, unless the transaction has a reason already. */
 void transactions_reason(struct leader_txn *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Precedes transactions_reason() if a resource is to blame. */
+void transactions_blame(struct leader_txn *t, const char *resource, struct wire_cause failure);
 /* Carries out the actions that a commit_fsm_step() returned. */
 void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions);
 /* Passes the event to the state machine, and carries out its actions. */

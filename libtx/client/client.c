@@ -198,7 +198,7 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
         return rc;
     if (id == NULL || !txid_parse(id, &m.outcome.id))
         return err_set(error, TX_EINVAL,
-                       "\"%.100s\" is not a transaction id; pass the text that txn_id() returned",
+                       "\"%.100s\" is not a transaction id; pass a transaction's id unchanged",
                        id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
     kept = resends_verdict(&client->session.resends, &m.outcome.id);

@@ -346,7 +346,8 @@ void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 
     mariadb_explain(&b->cause, b->resource, b->op, r);
     b->detail = cause_of_database("", is_own ? 0 : r->error);
-    b->detail.is_temporary |= r->error == MARIADB_UNDONE || r->error == MARIADB_LATE;
+    b->detail.is_temporary |=
+        r->error == MARIADB_UNDONE || r->error == MARIADB_LATE || r->error == MARIADB_SERVER_READ_ONLY;
 }
 
 bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)

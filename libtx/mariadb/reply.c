@@ -21,7 +21,7 @@ enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *
 
 #define MARIADB_SETUP_REMEDY \
     "run sql/setup-mariadb.sql or setup-mysql.sql with the connection's user among its @applications"
-#define MARIADB_XA_REMEDY "leave XA, COMMIT and ROLLBACK on the connection to txn_commit() and txn_rollback()"
+#define MARIADB_XA_REMEDY "leave XA, COMMIT and ROLLBACK on the connection to Assent"
 
 static const struct {
     unsigned error;
@@ -39,7 +39,7 @@ static const struct {
     {MARIADB_RB_ROLLBACK, "retry the transaction"},
     {MARIADB_RB_TIMEOUT, "retry the transaction"},
     {MARIADB_RB_DEADLOCK, "retry the transaction"},
-    {1290, "enlist a connection to the primary, not to a read-only server"},
+    {MARIADB_SERVER_READ_ONLY, "enlist a connection to the primary, not to a read-only server"},
     {MARIADB_INTERRUPTED, "find out who sends KILL QUERY"},
     {MARIADB_RMFAIL, MARIADB_XA_REMEDY},
     {MARIADB_NOTA, MARIADB_XA_REMEDY},

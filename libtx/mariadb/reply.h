@@ -23,6 +23,9 @@ enum {
     MARIADB_STRAYED = 30009,       /* a branch that had only read has written since */
 };
 
+/* An option of the server forbids the statement. For libtx's own statements, that option is read_only. */
+enum { MARIADB_SERVER_READ_ONLY = 1290 };
+
 struct mariadb_reply {
     unsigned error; /* the error code; 0: success */
     bool rows;      /* a row arrived; `column` has its first values, with "" for null */

@@ -202,7 +202,7 @@ static void caller_refuse_begin(struct txn_branch *b)
 
     if (strstr(r->text, GUARD_HAS_WORK) != NULL)
         branch_refuse(b, "begin: " GUARD_HAS_WORK
-                         ", which is rolled back now; enlist it first, or with TXN_ADOPT");
+                         ", which is rolled back now; enlist it first, before any statement");
     else if (strcmp(r->sqlstate, "25P01") == 0)
         branch_refuse(b,
                       "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
@@ -328,7 +328,7 @@ static void caller_take_failure(struct txn_branch *b)
 
     caller_take_response(b);
     if (strstr(l->response.text, GUARD_MOVED) != NULL)
-        branch_refuse(b, "prepare: " GUARD_MOVED "; create a new tx_conn after each reconnect");
+        branch_refuse(b, "prepare: " GUARD_MOVED "; enlist a new connection after each reconnect");
     if (!was_guarded)
         return;
     l->found = guard_read_error(l->response.sqlstate);
@@ -422,7 +422,7 @@ static void caller_explain_fate(struct txn_branch *b, enum pg_fate fate)
         err_set(
             &b->cause, TX_EHAZARD,
             "%s: its branch was ended on its connection, and may be committed: the session does not show how, "
-            "as after RESET ALL or PREPARE, behind a pooler or with TXN_ADOPT" PG_ENDED_REMEDY,
+            "as after RESET ALL or PREPARE, behind a pooler or if enlisted late" PG_ENDED_REMEDY,
             b->resource);
     else
         pg_branch_explain_fate(b, fate);

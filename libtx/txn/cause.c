@@ -33,7 +33,8 @@ static const struct {
     {{TX_EBUSY}, {"53300"}, {1040}},
 };
 
-/* How an agent's text begins if it has lost the branch through no fault of the transaction. */
+/* How an agent's text begins if it has lost the branch through no fault of the transaction. Add
+ * nothing here: a new failure states its cause (struct wire_cause). */
 static const char *const agent_losses[] = {
     "the server has rolled the branch back", /* MariaDB's deadlock, which a procedure has hidden */
     "its transaction was aborted, or its session has ended",
@@ -177,4 +178,24 @@ struct tx_cause cause_of_abort(const char *reason)
         return cause_blame(cause, resource);
     }
     return cause_of_code(strcmp(reason, "session expired") == 0 ? TX_ESESSION : TX_EROLLBACK);
+}
+
+/* Reading messages */
+
+struct tx_cause cause_of_answer(int code, const struct wire_cause *stated, const char *text)
+{
+    struct tx_cause cause = cause_of_database(stated->sqlstate, stated->number);
+
+    if (stated->reason == WIRE_REASON_UNSTATED)
+        return cause_of_agent(code, text);
+    cause.is_temporary |= stated->reason != WIRE_REASON_REFUSED || cause_is_listed(code, "", 0);
+    return cause;
+}
+
+struct tx_cause cause_of_decision(const struct wire_decided *decided)
+{
+    if (decided->cause.reason == WIRE_REASON_UNSTATED)
+        return cause_of_abort(decided->reason != NULL ? decided->reason : "");
+    return cause_blame(cause_of_answer(TX_EROLLBACK, &decided->cause, NULL),
+                       decided->resource != NULL ? decided->resource : "");
 }

@@ -6,11 +6,20 @@
 #include <stdbool.h>
 
 #include "libtx/libtx_step.h"
+#include "libtx/shared/protocol/wire.h"
 
 /* Returns the cause of an error about which only its code is known. */
 struct tx_cause cause_of_code(int code);
 /* Returns the cause of a database's error. `sqlstate` is "" and `number` is 0 if it has none. */
 struct tx_cause cause_of_database(const char *sqlstate, unsigned number);
+/* Returns the cause of an agent's answer. `text` may be NULL, and counts only if no reason is stated. */
+struct tx_cause cause_of_answer(int code, const struct wire_cause *stated, const char *text);
+/* Returns the cause of a coordinator's ABORT, with the resource to blame. */
+struct tx_cause cause_of_decision(const struct wire_decided *decided);
+
+/* The next two read sentences. Programs before 0.4.0 and services send nothing else, and neither does a leader
+ * that knows an abort only from the log. */
+
 /* Returns the cause of an agent's answer with this code and text. `text` may be NULL. */
 struct tx_cause cause_of_agent(int code, const char *text);
 /* Returns the cause of a coordinator's decision to abort, with the resource that its reason names. */

@@ -55,7 +55,7 @@ static void commit_end_operation(struct commit *c, struct txn_branch *b)
 static void commit_abandon(struct commit *c, struct txn_branch *b)
 {
     bool votes = c->phase == PHASE_VOTE || c->phase == PHASE_STAGE;
-    const char *setting = votes ? "transaction_timeout_ms" : "commit_timeout_ms";
+    const char *setting = votes ? "the transaction timeout" : "the commit timeout";
     uint32_t ms = commit_phase_timeout_ms(c, c->phase);
     enum branch_op op = b->op;
 

@@ -42,6 +42,7 @@ struct commit {
     int code; /* what txn_commit() returns */
     struct tx_error error;
     struct tx_cause cause;               /* of TX_EROLLBACK */
+    struct tx_cause abort_cause;         /* from the coordinator's ABORT */
     enum verdict verdict;                /* the logged or presumed decision; NONE: unknown */
     enum verdict proposed;               /* the verdict of the last request */
     enum heuristic heuristic;            /* the worst heuristic outcome that the coordinator has reported */

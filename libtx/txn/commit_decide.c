@@ -114,6 +114,8 @@ int commit_answer(struct commit *c, char *reason, struct tx_error *e)
         c->verdict = (enum verdict)reply->decided.verdict;
         c->completed = reply->decided.completed;
         c->report_at_once = reply->decided.report_at_once;
+        if (c->verdict == VERDICT_ABORT)
+            c->abort_cause = cause_of_decision(&reply->decided);
         if (reply->decided.heuristic > c->heuristic)
             c->heuristic = (enum heuristic)reply->decided.heuristic;
         if (c->verdict == VERDICT_COMMIT && reply->decided.reason != NULL)
@@ -186,7 +188,7 @@ static void commit_undecided(struct commit *c, int rc, const struct tx_error *e)
         if (c->proposed == VERDICT_COMMIT)
             commit_keep_resending(c, VERDICT_COMMIT);
         c->code =
-            err_set(&c->error, TX_EINDOUBT, "the outcome of %s is not known yet, ask tx_client_outcome(): %s",
+            err_set(&c->error, TX_EINDOUBT, "the outcome of %s is not known yet, look it up by this id: %s",
                     c->txn->text, e->msg);
         commit_enter(c, rc == TX_ETIMEOUT && commit_remote(c) > 0 ? PHASE_EXPLAIN : PHASE_OVER);
     }
@@ -215,11 +217,10 @@ static void commit_blame_agents(struct commit *c)
         if (b->kind == BRANCH_REMOTE)
             n += (size_t)snprintf(names + n, sizeof names - n, "%s%s", n > 0 ? " or " : "", b->resource);
     }
-    err_set(
-        &c->error, TX_EINDOUBT,
-        "the outcome of %s is not known yet, ask tx_client_outcome(): no answer from the agent of %s within "
-        "%u ms, see commit_timeout_ms",
-        c->txn->text, names, (unsigned)c->txn->client->commit_timeout_ms);
+    err_set(&c->error, TX_EINDOUBT,
+            "the outcome of %s is not known yet, look it up by this id: no answer from the agent of %s within "
+            "%u ms, see the commit timeout",
+            c->txn->text, names, (unsigned)c->txn->client->commit_timeout_ms);
 }
 
 bool commit_step_explain(struct commit *c)
@@ -247,7 +248,7 @@ void commit_apply_answer(struct commit *c, int rc, const char *reason, const str
         commit_enter(c, PHASE_CARRY_OUT);
     } else {
         if (c->code == TX_OK)
-            c->cause = txn_fit_cause(c->txn, cause_of_abort(reason));
+            c->cause = txn_fit_cause(c->txn, c->abort_cause);
         snprintf(why, sizeof why, "rolled back: %s", reason);
         commit_fail(c, TX_EROLLBACK, why);
         commit_enter(c, PHASE_ROLLBACK);

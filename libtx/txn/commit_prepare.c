@@ -101,7 +101,8 @@ static bool commit_ready(struct commit *c)
 
     if (age_ms > timeout_ms)
         c->code = err_set(&c->error, TX_EROLLBACK,
-                          "rolled back: the transaction is %llu ms old, transaction_timeout_ms is %u",
+                          "rolled back: the transaction is %llu ms old, and its timeout is %u ms; shorten it, "
+                          "or raise the timeout",
                           (unsigned long long)age_ms, (unsigned)timeout_ms);
     if (t->failure.code != TX_OK)
         commit_repeat_failure(c);

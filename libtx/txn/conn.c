@@ -88,8 +88,7 @@ int conn_check_free(const struct tx_conn *conn, const struct txn *t, struct tx_e
     if (conn == NULL)
         return err_set(e, TX_EINVAL, "the connection is NULL");
     if (conn->snapshot != NULL)
-        return err_set(e, TX_EINVAL,
-                       "the connection is in a snapshot already, for %s, until tx_snapshot_free()",
+        return err_set(e, TX_EINVAL, "the connection is in a snapshot already, for %s, until that is freed",
                        conn->branch->resource);
     if (conn->branch != NULL)
         return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", conn->branch->resource,
@@ -99,7 +98,7 @@ int conn_check_free(const struct tx_conn *conn, const struct txn *t, struct tx_e
                        "the connection's last transaction was freed before its commit or rollback was done, "
                        "or its snapshot before it was closed; close the connection");
     if (conn->state != CONN_USABLE)
-        return err_set(e, TX_EINVAL, "the connection had to be closed; use a new one, with a new tx_conn");
+        return err_set(e, TX_EINVAL, "the connection had to be closed; use a new one");
     return TX_OK;
 }
 

@@ -55,8 +55,7 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return err_set(e, TX_EINVAL,
                        "%s is enlisted with a connection; execute the statement on that connection", resource);
     if (*out != NULL && ((struct remote_link *)(*out)->link)->last)
-        return err_set(e, TX_EINVAL,
-                       "%s has had its last statement; only txn_commit() or txn_rollback() follows", resource);
+        return err_set(e, TX_EINVAL, "%s has had its last statement; commit or roll back now", resource);
     if (*out != NULL)
         return TX_OK;
     l = calloc(1, sizeof *l);
@@ -122,7 +121,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
 static void remote_explain(struct txn_branch *b, int code, const char *text)
 {
     err_set(&b->cause, code, "%s: %s", b->resource, text);
-    b->detail = txn_fit_cause(b->txn, cause_blame(cause_of_agent(code, text), b->resource));
+    b->detail = cause_blame(cause_of_code(code), b->resource);
 }
 
 /* The operations of struct branch_driver */
@@ -190,6 +189,7 @@ static void remote_take_finished(struct txn_branch *b, const struct wire_finishe
     b->rollback_pending = b->rollback_pending && w->code != TX_OK;
     b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
     remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
+    b->detail = txn_fit_cause(b->txn, cause_blame(cause_of_answer(w->code, &w->cause, w->text), b->resource));
 }
 
 /* The evidence has arrived, so the client can ask for the commit. If that request cannot be sent, nothing is

@@ -548,8 +548,8 @@ static struct tx_cause exec_cause(const struct execution *x)
 {
     const struct txn *t = x->branch->txn;
     bool is_answered = x->reply != NULL && x->reply->rows.code != TX_OK;
-    struct tx_cause cause =
-        is_answered ? cause_of_agent(x->rc, x->reply->rows.text) : txn_cause_of_code(t, x->rc);
+    struct tx_cause cause = is_answered ? cause_of_answer(x->rc, &x->reply->rows.cause, x->reply->rows.text)
+                                        : txn_cause_of_code(t, x->rc);
 
     if (x->rc == TX_ENOTFOUND && strstr(x->error.msg, "no running agent") != NULL) /* it may be restarting */
         cause.is_temporary = 1;

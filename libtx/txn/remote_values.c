@@ -56,7 +56,8 @@ int remote_check_values(const struct txn_typed_statement *s, struct tx_error *e)
             return err_set(e, TX_EINVAL, "%s: parameter %d has the unknown type %d; use one of enum txn_type",
                            s->resource, i + 1, (int)v->type);
         if (v->data != NULL && v->type != TXN_BYTES && memchr(v->data, 0, v->length) != NULL)
-            return err_set(e, TX_EINVAL, "%s: parameter %d contains a zero byte; pass binary data as TXN_BYTES",
+            return err_set(e, TX_EINVAL,
+                           "%s: parameter %d contains a zero byte; pass binary data as bytes, not as text",
                            s->resource, i + 1);
     }
     return TX_OK;

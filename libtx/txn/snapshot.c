@@ -34,7 +34,7 @@ static void conn_time_out(struct snapshot_conn *p, unsigned timeout_ms)
 {
     p->driver->abandon(p);
     p->is_running = false;
-    err_set(&p->error, TX_ETIMEOUT, "no answer within %u ms (commit_timeout_ms); open a new connection",
+    err_set(&p->error, TX_ETIMEOUT, "no answer within %u ms (the commit timeout); open a new connection",
             timeout_ms);
 }
 
@@ -101,7 +101,7 @@ int tx_snapshot_new(tx_client *client, tx_snapshot **out, struct tx_error *error
 static int check_closed(const tx_snapshot *s, struct tx_error *e)
 {
     if (s->is_open)
-        return err_set(e, TX_EINVAL, "the snapshot is open; call tx_snapshot_close() first");
+        return err_set(e, TX_EINVAL, "the snapshot is open; close it first");
     return client_check_process(s->client, e);
 }
 

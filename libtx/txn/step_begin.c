@@ -63,7 +63,7 @@ static bool begin_run_branch(struct txn_branch *b)
         if (clock_now_ms() < b->txn->steps->deadline_ms)
             return true;
         b->driver->abandon(b);
-        err_set(&b->cause, TX_ETIMEOUT, "%s: begin: no answer within %u ms, see transaction_timeout_ms",
+        err_set(&b->cause, TX_ETIMEOUT, "%s: begin: no answer within %u ms, see the transaction timeout",
                 b->resource, (unsigned)b->txn->client->transaction_timeout_ms);
         b->detail = cause_of_code(TX_ETIMEOUT);
     }

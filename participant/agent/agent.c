@@ -76,7 +76,7 @@ static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
 
         if (branch == NULL || branch->state != AT_ACTIVE)
             continue;
-        branch_table_set_text(&branch->text, why);
+        agent_explain(branch, WIRE_CAUSE_UNAVAILABLE, why);
         agent_log(branch, LOG_INFO, "abandoned", why);
         agent_event(branch, ON_TIMEOUT);
     }
@@ -134,7 +134,8 @@ static bool agent_refuse_unordered(struct agent_branch *branch, enum task_kind k
                                        .id = branch->key.id,
                                        .branch = (uint16_t)branch->key.number,
                                        .resource = branch->resource->name,
-                                       .text = agent_why_unordered(branch->resource)};
+                                       .text = agent_why_unordered(branch->resource),
+                                       .cause = WIRE_CAUSE_REFUSED};
 
     if (report.text == NULL || (kind != TASK_PREPARE && kind != TASK_COMMIT) || branch->state == AT_COMMITTED)
         return false;
@@ -171,8 +172,8 @@ static void agent_take_task(struct agent *a, const struct wire_task *task)
     branch->by_application =
         branch->by_application || (branch->state == AT_NONE && task->branch_kind == BRANCH_DIRECT);
     if (task->kind == TASK_PREPARE && !agent_exec_may_prepare(branch, task->owner)) {
-        branch_table_set_text(&branch->text,
-                              "the branch was begun by a client that does not own the transaction");
+        agent_explain(branch, WIRE_CAUSE_REFUSED,
+                      "the branch was begun by a client that does not own the transaction");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
         /* A last statement that is under way may still prepare the branch. Clearing `asked` keeps the agent
@@ -363,7 +364,7 @@ static void agent_tick_branch(struct agent_branch *branch, uint64_t now)
     if (branch->state == AT_ACTIVE && agent_exec_is_overdue(branch, now)) {
         snprintf(text, sizeof text, "the application was silent for %u ms; the branch was rolled back",
                  branch->statements->timeout_ms);
-        branch_table_set_text(&branch->text, text);
+        agent_explain(branch, WIRE_CAUSE_REFUSED, text);
         agent_log(branch, LOG_INFO, "timeout", text);
         agent_event(branch, ON_TIMEOUT);
     }

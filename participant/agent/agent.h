@@ -142,7 +142,7 @@ bool agent_may_retry(const struct branch_quota *quota);
 void agent_retry_now(struct resource *r);
 
 /* Rolls back the branches of this resource in which applications still work. */
-void agent_abandon(struct resource *r, const char *why);
+void agent_abandon(struct resource *r, struct wire_cause cause, const char *why);
 
 /* Whether the resource has a branch that has not ended. */
 bool agent_is_busy(const struct resource *r);
@@ -150,8 +150,12 @@ bool agent_is_busy(const struct resource *r);
 /* Writes a log line about a branch. Apart from LOG_DEBUG, only a few lines a second are written. */
 void agent_log(const struct agent_branch *branch, enum log_level level, const char *event, const char *text);
 
-/* Ends an active branch that its resource has rolled back, usually because the connection broke. `arg` is the
- * struct agent_branch. */
+/* Notes why the branch fails. `text` may be NULL. */
+void agent_explain(struct agent_branch *branch, struct wire_cause cause, const char *text);
+
+/* Ends an active branch that its resource has rolled back. */
+void agent_fail_branch(struct agent_branch *branch, struct wire_cause cause, const char *why);
+/* Calls agent_fail_branch() for a broken connection. `arg` is the struct agent_branch. */
 void agent_branch_lost(void *arg, const char *why);
 
 #endif

@@ -16,6 +16,12 @@ enum {
     AGENT_FAILING_MAX = 8, /* AGENT_RETRIES is halved at most this many times while retries fail */
 };
 
+void agent_explain(struct agent_branch *branch, struct wire_cause cause, const char *text)
+{
+    branch->cause = cause;
+    branch_table_set_text(&branch->text, text);
+}
+
 /* Actions of the rules */
 
 static void agent_answered(void *arg, const struct rm_answer *answer);
@@ -28,7 +34,8 @@ static void agent_report_branch(struct agent_branch *branch, int kind, const cha
                                  .resource = branch->resource->name,
                                  .age_ms = kind == REPORT_FOUND ? branch->age_ms : 0,
                                  .evidence = branch->evidence,
-                                 .text = text};
+                                 .text = text,
+                                 .cause = branch->cause};
 
     if (kind == 0 || !branch->asked)
         return;
@@ -119,7 +126,7 @@ static bool agent_pass_gate(struct agent_branch *branch, unsigned actions)
     if (why == NULL)
         return true;
     if (branch->state != AT_LOOKING)
-        branch_table_set_text(&branch->text, why);
+        agent_explain(branch, WIRE_CAUSE_UNAVAILABLE, why);
     agent_event(branch, ON_UNKNOWN);
     return false;
 }
@@ -243,8 +250,8 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
         agent_note_verdict(branch, VERDICT_ABORT);
     branch->state = rule->next;
     if (event == ON_INCOMPLETE && branch->text == NULL)
-        branch_table_set_text(&branch->text,
-                              "a statement is under way or missing: the agent was restarted meanwhile");
+        agent_explain(branch, WIRE_CAUSE_UNAVAILABLE,
+                      "a statement is under way or missing: the agent was restarted meanwhile");
     agent_log(branch, LOG_DEBUG, branch_event_name(event), rule->reason);
     agent_entered(branch, before);
     if (branch->state == before && agent_is_in_phase_two(branch) && branch->stuck != NULL)
@@ -285,7 +292,7 @@ static void agent_note_text(struct agent_branch *branch, const struct rm_answer 
     const char *text = branch->state == AT_LOOKING ? agent_not_prepared_text(branch, answer) : answer->text;
 
     if (text != branch->text && (branch->state != AT_ABANDONING || answer->outcome != RM_DONE))
-        branch_table_set_text(&branch->text, text);
+        agent_explain(branch, branch->state == AT_LOOKING ? WIRE_CAUSE_UNAVAILABLE : answer->cause, text);
 }
 
 bool agent_may_retry(const struct branch_quota *quota)
@@ -335,14 +342,17 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
     agent_event(branch, agent_failure_lasts(branch, answer) ? ON_FAILED : answer_events[answer->outcome]);
 }
 
-void agent_branch_lost(void *arg, const char *why)
+void agent_fail_branch(struct agent_branch *branch, struct wire_cause cause, const char *why)
 {
-    struct agent_branch *branch = arg;
-
     if (branch->agent->closing || branch->state != AT_ACTIVE)
         return;
-    branch_table_set_text(&branch->text, why);
+    agent_explain(branch, cause, why);
     agent_event(branch, ON_LOST);
+}
+
+void agent_branch_lost(void *arg, const char *why)
+{
+    agent_fail_branch(arg, WIRE_CAUSE_UNAVAILABLE, why);
 }
 
 void agent_retry_now(struct resource *r)
@@ -356,7 +366,7 @@ void agent_retry_now(struct resource *r)
     }
 }
 
-void agent_abandon(struct resource *r, const char *why)
+void agent_abandon(struct resource *r, struct wire_cause cause, const char *why)
 {
     struct agent_branch *branch, *next;
 
@@ -364,7 +374,7 @@ void agent_abandon(struct resource *r, const char *why)
     {
         if (branch->resource != r || branch->state != AT_ACTIVE)
             continue;
-        branch_table_set_text(&branch->text, why);
+        agent_explain(branch, cause, why);
         agent_event(branch, ON_TIMEOUT);
     }
 }

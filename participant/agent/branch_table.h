@@ -130,11 +130,12 @@ struct agent_branch {
     uint64_t generation; /* of the newest order to roll back; see struct wire_task */
     uint64_t retry_ms;   /* when RETRY is due; 0: never */
     unsigned backoff_ms;
-    char *evidence, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
-    char *txn_name;        /* owned; the transaction's name, for the log; may be NULL */
-    char *backend;         /* owned; the database session to end when resolving a staged branch (struct
-                              rm_find_request), or NULL */
-    char *stuck;           /* owned; the last reported reason for being stuck, to avoid repeating it */
+    char *evidence, *text;   /* owned; may be NULL. `text` says why the branch ended as it did */
+    char *txn_name;          /* owned; the transaction's name, for the log; may be NULL */
+    char *backend;           /* owned; the database session to end when resolving a staged branch (struct
+                                rm_find_request), or NULL */
+    char *stuck;             /* owned; the last reported reason for being stuck, to avoid repeating it */
+    struct wire_cause cause; /* goes with `text` */
     struct branch_statements *statements; /* owned; NULL: no application used the branch here */
 };
 

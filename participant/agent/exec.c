@@ -80,11 +80,17 @@ void agent_exec_send_error(struct agent_server *s, const struct reply_to *to, in
     exec_reply(s, to, &m);
 }
 
-void agent_exec_send_rows_error(struct agent_server *s, const struct reply_to *to, int code, const char *text)
+static void exec_send_failure(struct agent_server *s, const struct reply_to *to, int code,
+                              struct wire_cause cause, const char *text)
 {
-    struct wire_message m = {.type = WIRE_ROWS, .rows = {.code = code, .text = text}};
+    struct wire_message m = {.type = WIRE_ROWS, .rows = {.code = code, .text = text, .cause = cause}};
 
     exec_reply(s, to, &m);
+}
+
+void agent_exec_send_rows_error(struct agent_server *s, const struct reply_to *to, int code, const char *text)
+{
+    exec_send_failure(s, to, code, WIRE_CAUSE_REFUSED, text);
 }
 
 /* Who may use a branch */
@@ -207,7 +213,7 @@ static void exec_executed(void *arg, const struct wire_rows *rows, bool lost)
         agent_log(branch, LOG_WARN, "heuristic", rows->text);
     b->unsure = b->last && rows->code != TX_OK && rows->code != TX_ESTATEMENT;
     if (lost)
-        agent_branch_lost(branch, rows->text);
+        agent_fail_branch(branch, rows->cause, rows->text);
     else if (b->last && rows->code == TX_OK && branch->state == AT_ACTIVE)
         agent_event(branch, ON_TASK_PREPARE);
 }
@@ -334,7 +340,7 @@ static void exec_execute(struct agent_server *s, struct agent_branch *branch, co
     if (rc != TX_OK) {
         agent_exec_send_rows_error(s, from, rc, e.msg);
         if (b->number == 0)
-            agent_branch_lost(branch, e.msg);
+            agent_fail_branch(branch, WIRE_CAUSE_REFUSED, e.msg);
         return;
     }
     branch_table_set_text(&branch->txn_name, x->label);
@@ -448,7 +454,8 @@ static void exec_decline(struct agent_server *s, const struct reply_to *to)
                                             .text = s->agent->stopping
                                                         ? "its agent is stopping; start another one"
                                                         : "its agent cannot reach it; see txadmin doctor",
-                                            .is_declined = true}};
+                                            .is_declined = true,
+                                            .cause = WIRE_CAUSE_UNAVAILABLE}};
 
     branch_table_outdate_epochs(&s->agent->branches);
     exec_reply(s, to, &m);
@@ -469,7 +476,9 @@ void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, con
     if (branch == NULL && e.code == TX_EDENIED)
         agent_exec_log_denial(s, "exec", x->resource, e.msg);
     if (branch == NULL) {
-        agent_exec_send_rows_error(s, from, e.code, e.msg);
+        /* TX_EROLLBACK means that the agent has lost the branch. */
+        exec_send_failure(s, from, e.code, e.code == TX_EROLLBACK ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED,
+                          e.msg);
         return;
     }
     branch->touched_ms = agent_now(s->agent);
@@ -484,8 +493,8 @@ void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, con
     else if ((rule->actions & DO_EXEC) != 0)
         exec_execute(s, branch, x, sql, from);
     else
-        agent_exec_send_rows_error(s, from, TX_EROLLBACK,
-                                   branch->text != NULL ? branch->text : "the branch was rolled back");
+        exec_send_failure(s, from, TX_EROLLBACK, branch->cause,
+                          branch->text != NULL ? branch->text : "the branch was rolled back");
 }
 
 int agent_exec_join(struct agent_server *s, const struct wire_exec *x, struct tx_error *e)
@@ -505,7 +514,7 @@ int agent_exec_join(struct agent_server *s, const struct wire_exec *x, struct tx
         return err_set(e, TX_EROLLBACK, "%s",
                        branch->text != NULL ? branch->text : "the branch was rolled back");
     if (exec_begin_rm_branch(branch) == NULL) {
-        agent_branch_lost(branch, "no memory for a branch");
+        agent_fail_branch(branch, WIRE_CAUSE_REFUSED, "no memory for a branch");
         return err_set(e, TX_ENOMEM, "no memory for a branch");
     }
     exec_count(branch->statements, x);
@@ -547,10 +556,10 @@ bool agent_exec_is_complete(const struct agent_branch *branch, const char *evide
 
 /* WIRE_FINISH: an application asks for evidence, a commit in one phase, a rollback, or an outcome */
 
-static void exec_send_finished(struct agent_server *s, const struct reply_to *to, int code, const char *text,
-                               const char *evidence)
+static void exec_send_finished(struct agent_server *s, const struct reply_to *to, int code,
+                               struct wire_cause cause, const char *text, const char *evidence)
 {
-    struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence, .cause = {0}}};
+    struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence, cause}};
 
     exec_reply(s, to, &m);
 }
@@ -604,7 +613,7 @@ void agent_exec_answer_finish(struct agent_branch *branch)
            : b->damage == TX_EHAZARD  ? RM_UNCHECKED_TEXT
                                       : branch->text;
     b->finish_asked = false;
-    exec_send_finished(&branch->agent->server, &b->finish_origin, code,
+    exec_send_finished(&branch->agent->server, &b->finish_origin, code, branch->cause,
                        text != NULL || code == TX_OK ? text : tx_strerror(code),
                        exec_answer_evidence(branch, intact));
 }
@@ -627,7 +636,8 @@ static void exec_status_known(void *arg, const struct rm_answer *a)
 
     q->server->asking--;
     q->resource->asked--;
-    exec_send_finished(q->server, &q->origin, code, a->text != NULL ? a->text : tx_strerror(code),
+    exec_send_finished(q->server, &q->origin, code, WIRE_CAUSE_UNAVAILABLE,
+                       a->text != NULL ? a->text : tx_strerror(code),
                        a->outcome == RM_HAZARD ? NULL : q->evidence);
     free(q);
 }
@@ -638,14 +648,14 @@ static void exec_status(struct agent_server *s, const struct wire_finish *f, con
     struct status_asked *q;
 
     if (r == NULL || f->evidence == NULL) {
-        exec_send_finished(s, from, TX_EINDOUBT,
+        exec_send_finished(s, from, TX_EINDOUBT, WIRE_CAUSE_UNAVAILABLE,
                            r == NULL ? "this agent does not serve the resource"
                                      : "without a proof the outcome cannot be established",
                            f->evidence);
         return;
     }
     if (agent_why_unchecked(r) != NULL) {
-        exec_send_finished(s, from, TX_EINDOUBT, agent_why_unchecked(r), f->evidence);
+        exec_send_finished(s, from, TX_EINDOUBT, WIRE_CAUSE_UNAVAILABLE, agent_why_unchecked(r), f->evidence);
         return;
     }
     q = r->asked < ASKING_LIMIT - s->asking ? calloc(1, sizeof *q) : NULL;
@@ -672,19 +682,20 @@ static void exec_evidence_known(void *arg, const struct rm_answer *a)
     b->has_evidence = code == TX_OK;
     if (b->has_evidence)
         branch_table_set_text(&branch->evidence, a->evidence);
-    exec_send_finished(&branch->agent->server, &b->evidence_origin, code,
+    exec_send_finished(&branch->agent->server, &b->evidence_origin, code, a->cause,
                        a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->evidence);
 }
 
 static void exec_no_evidence(struct agent_server *s, const struct agent_branch *branch,
                              const struct reply_to *from)
 {
-    exec_send_finished(s, from, TX_EROLLBACK,
-                       branch != NULL && branch->text != NULL
-                           ? branch->text
-                           : "the branch is not known here: rolled back after its timeout, or the agent was "
-                             "restarted",
-                       NULL);
+    if (branch != NULL && branch->text != NULL)
+        exec_send_finished(s, from, TX_EROLLBACK, branch->cause, branch->text, NULL);
+    else
+        exec_send_finished(s, from, TX_EROLLBACK, WIRE_CAUSE_UNAVAILABLE,
+                           "the branch is not known here: rolled back after its timeout, or the agent was "
+                           "restarted",
+                           NULL);
 }
 
 /* Gets the evidence that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as
@@ -697,7 +708,7 @@ static void exec_get_evidence(struct agent_server *s, const struct wire_finish *
     if (b == NULL || branch_result(branch->state) == TX_EROLLBACK) {
         exec_no_evidence(s, branch, from);
     } else if (b->has_evidence) {
-        exec_send_finished(s, from, TX_OK, NULL, branch->evidence);
+        exec_send_finished(s, from, TX_OK, WIRE_CAUSE_UNSTATED, NULL, branch->evidence);
     } else if (branch->state != AT_ACTIVE) {
         agent_exec_send_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
     } else if (b->awaits_evidence) {
@@ -732,7 +743,8 @@ static void exec_answer_gone(struct agent_server *s, const struct wire_finish *f
 
     if (branch != NULL && branch->state == AT_ACTIVE)
         agent_event(branch, ON_INCOMPLETE);
-    exec_send_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->evidence);
+    exec_send_finished(s, from, TX_EINDOUBT, WIRE_CAUSE_UNAVAILABLE,
+                       "the agent was restarted during the commit", f->evidence);
 }
 
 /* Returns the branch that must be finished. If the agent doesn't know it, it is added to the table, so that a

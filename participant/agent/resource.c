@@ -43,7 +43,7 @@ void resource_take_verdict(struct resource *r, uint64_t generation, enum standin
              standing_name(standing), refusal != NULL ? refusal : "");
     r->reconnect_ms = agent_now(r->agent) + RESOURCE_RECONNECT_MS;
     if (was_open)
-        agent_abandon(r, RM_REPLACED_TEXT);
+        agent_abandon(r, WIRE_CAUSE_UNAVAILABLE, RM_REPLACED_TEXT);
     if (standing_may_finish(standing))
         resource_begin_recovery(r);
     r->ops->resume(r->rm);
@@ -190,7 +190,8 @@ static void resource_leave(struct resource *r)
         return;
     resource_log(r, LOG_INFO, "leaving", "removed from the registry");
     r->leaving = true;
-    agent_abandon(r, "the resource was removed from the registry; the branch was rolled back");
+    agent_abandon(r, WIRE_CAUSE_REFUSED,
+                  "the resource was removed from the registry; the branch was rolled back");
     recovery_request_scan(r, true);
     r->scan.fresh = r->scan.clear = false;
 }

@@ -65,7 +65,7 @@ static struct maria_commit_prepared *commit_prepared_of(struct maria_job *job)
  * because the branch's statements ran in it. */
 static void commit_prepared_end(struct maria_commit_prepared *p, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence};
+    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}};
 
     if (p->conn != NULL && p->phase == PHASE_DETACHED)
         rm_mariadb_conn_release_counted(p->conn, true);
@@ -171,7 +171,7 @@ static void commit_prepared_start(struct maria_job *job, struct maria_conn *c)
 static void commit_prepared_own_done(struct maria_commit_prepared *p, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
-    struct rm_answer a = {RM_FAILED, p->text, NULL};
+    struct rm_answer a = {RM_FAILED, p->text, NULL, {0}};
 
     if (failed == NULL) {
         commit_prepared_end(p, RM_DONE, NULL);

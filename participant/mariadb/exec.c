@@ -62,6 +62,21 @@ static void maria_branch_over(struct maria_branch *b)
         rm_mariadb_conn_release(c, false);
 }
 
+/* Takes the cause of the branch's next answer from `r`, which may be NULL, and writes its text.
+ *
+ * A switchover begins with read_only. Its error number stands for other options too, but the option's name is
+ * the same in every language. */
+static void maria_branch_note_error(struct maria_branch *b, const struct maria_result *r,
+                                    char text[TEXT_LIMIT + 1])
+{
+    rm_mariadb_error_text(r, text, TEXT_LIMIT + 1);
+    if (r == NULL)
+        return;
+    if (r->error == ER_OPTION_PREVENTS_STATEMENT && strstr(r->text, "-read-only") != NULL)
+        b->common.cause = WIRE_CAUSE_UNAVAILABLE;
+    b->common.cause.number = r->error;
+}
+
 /* Sending XA commands */
 
 /* Sends XA END and the command that ends the branch. */
@@ -163,7 +178,7 @@ static bool maria_branch_has_only_read(const struct maria_branch *b, const struc
 static void maria_branch_refuse(struct maria_branch *b, const struct maria_result *r, const char *text)
 {
     if (text == NULL)
-        rm_mariadb_error_text(r, b->text, sizeof b->text);
+        maria_branch_note_error(b, r, b->text);
     else
         snprintf(b->text, sizeof b->text, "%s", text);
     maria_branch_rollback(b, RM_BRANCH_REFUSING);
@@ -251,6 +266,8 @@ static void maria_branch_prepared(struct maria_branch *b, const struct maria_rep
         bool is_read_only = reply->n == 1 && failure != NULL && failure->error == ER_WRONG_VALUE_FOR_VAR;
 
         b->sent = reply->n == statements;
+        if (is_read_only)
+            b->common.cause = WIRE_CAUSE_UNAVAILABLE;
         maria_branch_refuse(b, failure, is_read_only ? MARIA_READ_ONLY_TEXT : NULL);
         return;
     }
@@ -299,7 +316,7 @@ void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done,
 static void maria_branch_refuse_evidence(struct maria_branch *b, const struct maria_result *r)
 {
     if (!b->failed)
-        rm_mariadb_error_text(r, b->failure, sizeof b->failure);
+        maria_branch_note_error(b, r, b->failure);
     snprintf(b->text, sizeof b->text, "%s", b->failure);
     b->failed = true;
     b->phase = RM_BRANCH_READY;
@@ -344,6 +361,7 @@ static void maria_branch_receipt_written(struct maria_branch *b, const struct ma
         return;
     if (rm_mariadb_is_true(reply, reply->n - 1, 2)) {
         snprintf(b->failure, sizeof b->failure, "%s", MARIA_READ_ONLY_TEXT);
+        b->common.cause = WIRE_CAUSE_UNAVAILABLE;
         b->failed = true;
     }
     if (at == NULL || forced == NULL || b->failed) {
@@ -478,7 +496,7 @@ static void maria_branch_rows_result(struct maria_branch *b, const struct maria_
     if (b->common.refused != NULL) {
         maria_branch_fail(b, TX_ETOOBIG, b->common.refused);
     } else if (r->error != 0) {
-        rm_mariadb_error_text(r, text, sizeof text);
+        maria_branch_note_error(b, r, text);
         maria_branch_fail(b, TX_ESTATEMENT, text);
     } else {
         rm_branch_answer_rows(&b->common, r->affected, NULL, false);
@@ -494,7 +512,7 @@ static void maria_branch_gone(struct maria_branch *b, int code, const char *why)
 /* Handles a failed XA START. Usually the xid is taken, because the branch was prepared before a restart. */
 static void maria_branch_not_begun(struct maria_branch *b, const struct maria_result *r)
 {
-    rm_mariadb_error_text(r, b->text, sizeof b->text);
+    maria_branch_note_error(b, r, b->text);
     maria_branch_gone(b, TX_EROLLBACK, b->text);
 }
 
@@ -610,6 +628,7 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
         maria_branch_gone(b, TX_EHAZARD, RM_UNCHECKED_TEXT ": FLUSH STATUS has reset the session's counters");
     } else if (b->result.error == 0 && !rm_mariadb_io_in_transaction(b->conn)) {
         b->conn->base.broken = true;
+        b->common.cause = WIRE_CAUSE_CONFLICT;
         maria_branch_gone(b, TX_EROLLBACK, VICTIM_TEXT);
     } else {
         maria_branch_statement_over(b);

@@ -24,7 +24,7 @@ static void client_job_end(struct maria_client_job *j, struct maria_conn *c, enu
 {
     if (c != NULL)
         rm_mariadb_conn_release(c, true);
-    j->done(j->arg, &(struct rm_answer){outcome, j->text, NULL});
+    j->done(j->arg, &(struct rm_answer){outcome, j->text, NULL, {0}});
     free(j);
 }
 

@@ -157,7 +157,7 @@ struct maria_status {
 
 static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, s->evidence};
+    struct rm_answer a = {outcome, text, s->evidence, {0}};
 
     if (s->conn != NULL)
         rm_mariadb_conn_release(s->conn, true);

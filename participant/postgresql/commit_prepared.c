@@ -84,7 +84,7 @@ struct pg_commit_prepared {
 /* Gives the connection back, answers, and frees `p`. */
 static void commit_prepared_end(struct pg_commit_prepared *p, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence};
+    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}};
 
     if (p->conn != NULL)
         rm_pg_conn_release(p->conn, true);

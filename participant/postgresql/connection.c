@@ -193,7 +193,7 @@ static bool conn_take(struct pg_conn *c)
     case PGRES_COPY_OUT:
     case PGRES_COPY_BOTH:
         PQclear(r);
-        rm_conn_lost(&c->base, "COPY is not possible through an agent");
+        rm_conn_close(&c->base, TX_EROLLBACK, "COPY is not possible through an agent");
         return false;
     default:
         conn_keep(c, r);

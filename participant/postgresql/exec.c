@@ -17,6 +17,16 @@ static struct pg_branch *pg_branch_of(struct pg_job *job)
     return (struct pg_branch *)job;
 }
 
+/* Takes the text and the cause of the branch's next answer from `r`, which may be NULL. */
+static void pg_branch_note_error(struct pg_branch *b, const PGresult *r)
+{
+    const char *sqlstate = r != NULL ? PQresultErrorField(r, PG_DIAG_SQLSTATE) : NULL;
+
+    rm_pg_error_text(r, b->text, sizeof b->text);
+    if (sqlstate != NULL)
+        snprintf(b->common.cause.sqlstate, sizeof b->common.cause.sqlstate, "%.5s", sqlstate);
+}
+
 /* Ending a branch */
 
 /* Ends the branch, and gives its connection back. */
@@ -46,9 +56,8 @@ static void pg_branch_rollback(struct pg_branch *b, enum rm_branch_phase phase)
 /* Votes no. If the transaction is still open, rolls it back first. */
 static void pg_branch_refuse(struct pg_branch *b, const PGresult *r, const char *text)
 {
-    if (text == NULL)
-        rm_pg_error_text(r, b->text, sizeof b->text);
-    else
+    pg_branch_note_error(b, r);
+    if (text != NULL)
         snprintf(b->text, sizeof b->text, "%s", text);
     if (PQtransactionStatus(b->conn->pg) != PQTRANS_IDLE) {
         pg_branch_rollback(b, RM_BRANCH_REFUSING);
@@ -212,7 +221,7 @@ static void pg_branch_evidence_known(struct pg_branch *b, const PGresult *r)
     if (rm_pg_is_sqlstate(r, "25P02"))
         snprintf(b->text, sizeof b->text, "a statement in this branch had failed");
     else
-        rm_pg_error_text(r, b->text, sizeof b->text);
+        pg_branch_note_error(b, r);
     rm_branch_answer_evidence(&b->common, RM_REFUSED, b->text);
 }
 
@@ -269,7 +278,7 @@ static void pg_branch_abandoned(struct pg_branch *b, const PGresult *r)
     bool done = !b->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
 
     if (!done)
-        rm_pg_error_text(r, b->text, sizeof b->text);
+        pg_branch_note_error(b, r);
     pg_branch_over(b);
     rm_branch_answer(&b->common, done ? RM_DONE : RM_UNKNOWN, done ? NULL : b->text, NULL);
 }
@@ -370,7 +379,7 @@ static void pg_branch_rows_result(struct pg_branch *b, const PGresult *r, const 
         return;
     }
     if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK && status != PGRES_EMPTY_QUERY) {
-        rm_pg_error_text(r, b->text, sizeof b->text);
+        pg_branch_note_error(b, r);
         rm_branch_answer_error(&b->common, TX_ESTATEMENT, b->text, lost);
         return;
     }

@@ -28,7 +28,8 @@ struct redis_branch {
     } evidence, ending;
     const char *action; /* for prepare.lua, whose reply goes to `replied` */
     redis_reply_cb replied;
-    unsigned references; /* the agent's, and one for each request */
+    struct wire_cause cause; /* why the action has failed */
+    unsigned references;     /* the agent's, and one for each request */
 };
 
 static struct redis_branch *redis_branch_hold(struct rm_branch *handle)
@@ -89,7 +90,8 @@ void redis_branches_orphan(struct redis_rm *rm)
 static void redis_collected(void *arg, const redisReply *none, const char *error)
 {
     struct redis_branch *b = arg;
-    const struct wire_rows rows = {.code = error == NULL ? TX_OK : TX_EUNREACHABLE, .text = error};
+    const struct wire_rows rows = {
+        .code = error == NULL ? TX_OK : TX_EUNREACHABLE, .text = error, .cause = WIRE_CAUSE_UNAVAILABLE};
 
     (void)none;
     if (error == NULL && b->began_ms == 0)
@@ -144,7 +146,7 @@ int redis_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
 
 static void redis_branch_answer(struct redis_branch *b, enum rm_outcome outcome, const char *text)
 {
-    const struct rm_answer a = {.outcome = outcome, .text = text};
+    const struct rm_answer a = {.outcome = outcome, .text = text, .cause = b->cause};
 
     b->ending.done(b->ending.arg, &a);
     redis_branch_release(b);
@@ -156,14 +158,30 @@ static bool redis_is_refusal(const redisReply *reply, const char *error)
     return reply != NULL && error != NULL && strstr(error, "script:") == NULL;
 }
 
+/* Whether the connection was lost, or the error's code shows a restart, a failover or a busy server. */
+static bool redis_is_outage(const redisReply *reply, const char *error)
+{
+    static const char *const codes[] = {"READONLY ", "LOADING ", "MASTERDOWN ", "NOREPLICAS ", "BUSY "};
+
+    if (reply == NULL)
+        return true;
+    for (size_t i = 0; error != NULL && i < sizeof codes / sizeof *codes; i++) {
+        if (strncmp(error, codes[i], strlen(codes[i])) == 0)
+            return true;
+    }
+    return strcmp(redis_text_at(reply, 2), "temporary") == 0;
+}
+
 /* Answers for every reply of prepare.lua that is not a success. */
 static void redis_branch_failed(struct redis_branch *b, const redisReply *reply, const char *error)
 {
     const char *state = redis_text_at(reply, 0);
+    bool was_rolled_back = strcmp(state, "aborted") == 0 || strcmp(state, "fenced") == 0;
 
+    b->cause = was_rolled_back || redis_is_outage(reply, error) ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED;
     if (strcmp(state, "refused") == 0)
         redis_branch_answer(b, RM_REFUSED, redis_text_at(reply, 1));
-    else if (strcmp(state, "aborted") == 0 || strcmp(state, "fenced") == 0)
+    else if (was_rolled_back)
         redis_branch_answer(b, RM_REFUSED, "the branch was rolled back before");
     else if (redis_is_refusal(reply, error))
         redis_branch_answer(b, RM_REFUSED, error);
@@ -178,6 +196,7 @@ static void redis_branch_send(void *arg, const redisReply *none, const char *err
 
     (void)none;
     if (error != NULL) {
+        b->cause = WIRE_CAUSE_UNAVAILABLE;
         redis_branch_answer(b, RM_REFUSED, error);
         return;
     }
@@ -222,7 +241,7 @@ static void redis_evidence_ready(void *arg, const redisReply *none, const char *
 {
     struct redis_branch *b = arg;
     char evidence[GID_SIZE + 64], token[REDIS_TOKEN_SIZE];
-    struct rm_answer a = {.outcome = RM_REFUSED, .text = error};
+    struct rm_answer a = {.outcome = RM_REFUSED, .text = error, .cause = WIRE_CAUSE_UNAVAILABLE};
 
     (void)none;
     if (error == NULL) {

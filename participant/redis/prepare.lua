@@ -1,7 +1,7 @@
 -- prepare: votes on a branch, and then stores or applies it.
 -- Arguments: 'prepare' or 'commit', the gid, when the branch began, the id of the only server that may take it
 -- or '', and for each command the number of its words and the words.
--- Reply: the branch's state or 'refused', and a text.
+-- Reply: the branch's state or 'refused', and a text. 'temporary' follows if a retry can succeed.
 local action, gid, began, only_server = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4]
 local KEY_STEP = {DEL = 1, UNLINK = 1, MSET = 2}
 local SHRINKS = {LREM = 1, LTRIM = 1, SREM = 1, HDEL = 1, ZREM = 1, ZREMRANGEBYSCORE = 1, ZREMRANGEBYRANK = 1,
@@ -120,9 +120,9 @@ local state, text = look_up(gid)
 if state ~= 'unknown' then
   return {state, text}
 elseif began <= cutoff then
-  return {'refused', 'the branch is older than the receipts, so it may have been finished before'}
+  return {'refused', 'the branch is older than the receipts, so it may have been finished before', 'temporary'}
 elseif only_server ~= '' and only_server ~= server then
-  return {'refused', 'another server has taken over; retry the transaction'}
+  return {'refused', 'another server has taken over; retry the transaction', 'temporary'}
 end
 
 local commands, i = {}, 5

@@ -56,6 +56,7 @@ void rm_branch_expect_rows(struct rm_branch_common *c, rm_rows_cb done, void *ar
     c->n_rows = 0;
     c->n_columns = 0;
     c->refused = NULL;
+    c->cause = WIRE_CAUSE_REFUSED;
     buf_reset(&c->cells);
 }
 
@@ -104,7 +105,7 @@ void rm_branch_answer_rows(struct rm_branch_common *c, uint64_t affected, const 
 
 void rm_branch_answer_error(struct rm_branch_common *c, int code, const char *text, bool lost)
 {
-    branch_answer_statement(c, &(struct wire_rows){.code = code, .text = text}, lost);
+    branch_answer_statement(c, &(struct wire_rows){.code = code, .text = text, .cause = c->cause}, lost);
 }
 
 /* TX_EUNKNOWN (a broken connection) is reported as TX_EROLLBACK, because the server then rolls the open
@@ -125,7 +126,7 @@ const char *rm_branch_evidence(const struct rm_branch_common *c)
 
 void rm_branch_answer_evidence(struct rm_branch_common *c, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_branch_evidence(c) : NULL};
+    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_branch_evidence(c) : NULL, c->cause};
     rm_answer_cb done = c->evidence_done;
 
     c->has_evidence = outcome == RM_DONE;
@@ -146,7 +147,7 @@ static void branch_refuse_evidence(struct rm_branch_common *c, const char *text)
 void rm_branch_answer(struct rm_branch_common *c, enum rm_outcome outcome, const char *text,
                       const char *evidence)
 {
-    struct rm_answer a = {outcome, text, evidence};
+    struct rm_answer a = {outcome, text, evidence, c->cause};
     rm_answer_cb done = c->done;
 
     c->done = NULL;
@@ -157,6 +158,8 @@ void rm_branch_answer(struct rm_branch_common *c, enum rm_outcome outcome, const
 void rm_branch_answer_dropped(struct rm_branch_common *c, enum rm_branch_phase phase, int code,
                               const char *text)
 {
+    if (code == TX_EUNKNOWN || code == TX_EUNREACHABLE)
+        c->cause = WIRE_CAUSE_UNAVAILABLE;
     switch (phase) {
     case RM_BRANCH_READY:
         c->lost(c->lost_arg, text);

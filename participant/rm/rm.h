@@ -14,7 +14,7 @@
 #include <uv.h>
 
 #include "libtx/shared/db/restore_point.h"
-#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/protocol/wire_cause.h"
 #include "libtx/shared/util/err.h"
 #include "participant/rm/gate.h"
 
@@ -45,6 +45,8 @@ struct rm_answer {
     enum rm_outcome outcome;
     const char *text;     /* a human-readable reason; may be NULL */
     const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
+    /* Why a running branch has failed. A service has only its text, and states none. */
+    struct wire_cause cause;
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);
 

@@ -253,7 +253,7 @@ static int service_branch_exec(struct rm_branch *handle, const struct rm_stateme
     struct service_job *job;
 
     if (b->rm->service->callbacks.exec == NULL)
-        return err_set(e, TX_EREFUSED, "this service takes no statements; call it with txn_export()'s context");
+        return err_set(e, TX_EREFUSED, "this service takes no statements; call it with an exported context");
     job = service_job_new(b->rm, SERVICE_EXEC, b->branch, arg);
     if (job == NULL || !exec_copy(job, s)) {
         if (job != NULL)

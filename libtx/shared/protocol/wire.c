@@ -83,6 +83,10 @@ static void encode_decided(struct wire_writer *w, const struct wire_message *m)
     wire_put_text(w, m->decided.reason);
     if (w->version >= 8)
         buf_put_u8(w->to, m->decided.report_at_once);
+    if (w->version >= 10 && m->decided.verdict == VERDICT_ABORT) {
+        wire_put_cause(w, &m->decided.cause);
+        wire_put_optional(w, m->decided.resource, NAME_LIMIT);
+    }
 }
 
 static void decode_decided(struct wire_reader *r, struct wire_message *m)
@@ -93,6 +97,10 @@ static void decode_decided(struct wire_reader *r, struct wire_message *m)
     m->decided.reason = wire_get_optional(r, "reason", TEXT_LIMIT);
     if (r->version >= 8)
         m->decided.report_at_once = wire_get_enum(r, "report at once", 0, 1);
+    if (r->version >= 10 && m->decided.verdict == VERDICT_ABORT) {
+        m->decided.cause = wire_get_cause(r);
+        m->decided.resource = wire_get_optional(r, "resource", NAME_LIMIT);
+    }
 }
 
 static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m)
@@ -343,6 +351,8 @@ static void encode_report(struct wire_writer *w, const struct wire_report *p)
         wire_put_json(w, p->text);
     else
         wire_put_text(w, p->text);
+    if (p->kind == REPORT_REFUSED)
+        wire_put_cause(w, &p->cause);
 }
 
 static void decode_report(struct wire_reader *r, struct wire_report *p)
@@ -356,6 +366,7 @@ static void decode_report(struct wire_reader *r, struct wire_report *p)
     p->age_ms = wire_get_u64(r, "age");
     p->evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
     p->text = wire_get_optional(r, "text", p->kind == REPORT_ANSWER ? JSON_LIMIT : TEXT_LIMIT);
+    p->cause = p->kind == REPORT_REFUSED ? wire_get_cause(r) : (struct wire_cause){0};
 }
 
 static void encode_pull(struct wire_writer *w, const struct wire_message *m)
@@ -591,6 +602,8 @@ static void encode_rows(struct wire_writer *w, const struct wire_message *m)
     wire_put_early_vote(w, x->early_vote);
     if (w->version >= 9)
         buf_put_u8(w->to, x->is_declined);
+    if (x->code != TX_OK)
+        wire_put_cause(w, &x->cause);
 }
 
 static void decode_rows(struct wire_reader *r, struct wire_message *m)
@@ -607,6 +620,8 @@ static void decode_rows(struct wire_reader *r, struct wire_message *m)
     x->early_vote = wire_get_early_vote(r);
     if (r->version >= 9)
         x->is_declined = wire_get_enum(r, "declined", 0, 1);
+    if (x->code != TX_OK)
+        x->cause = wire_get_cause(r);
 }
 
 static void encode_finish(struct wire_writer *w, const struct wire_message *m)
@@ -634,6 +649,8 @@ static void encode_finished(struct wire_writer *w, const struct wire_message *m)
     buf_put_u32(w->to, (uint32_t)m->finished.code);
     wire_put_text(w, m->finished.text);
     wire_put_optional(w, m->finished.evidence, EVIDENCE_LIMIT);
+    if (m->finished.code != TX_OK)
+        wire_put_cause(w, &m->finished.cause);
 }
 
 static void decode_finished(struct wire_reader *r, struct wire_message *m)
@@ -641,6 +658,8 @@ static void decode_finished(struct wire_reader *r, struct wire_message *m)
     m->finished.code = wire_get_code(r);
     m->finished.text = wire_get_text(r, m->finished.code);
     m->finished.evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
+    if (m->finished.code != TX_OK)
+        m->finished.cause = wire_get_cause(r);
 }
 
 static void encode_job(struct wire_writer *w, const struct wire_message *m)

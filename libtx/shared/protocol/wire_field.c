@@ -524,3 +524,29 @@ const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n)
     }
     return labels;
 }
+
+/* Causes */
+
+void wire_put_cause(struct wire_writer *w, const struct wire_cause *cause)
+{
+    if (w->version < 10)
+        return;
+    buf_put_u8(w->to, cause->reason);
+    wire_put_str(w, cause->sqlstate, sizeof cause->sqlstate - 1);
+    buf_put_u32(w->to, cause->number);
+}
+
+struct wire_cause wire_get_cause(struct wire_reader *r)
+{
+    struct wire_cause cause = {0};
+    const char *sqlstate;
+
+    if (r->version < 10)
+        return cause;
+    cause.reason = wire_get_enum(r, "cause", WIRE_REASON_UNSTATED, WIRE_REASON_CONFLICT);
+    sqlstate = wire_get_str(r, "sqlstate", sizeof cause.sqlstate - 1);
+    if (sqlstate != NULL)
+        memcpy(cause.sqlstate, sqlstate, strlen(sqlstate) + 1);
+    cause.number = wire_get_u32(r, "error number");
+    return cause;
+}

@@ -102,4 +102,9 @@ void wire_get_list(struct wire_reader *r, const char *field, struct wire_list *l
 void wire_put_detection(struct wire_writer *w, const struct wire_detection *d);
 void wire_get_detection(struct wire_reader *r, struct wire_detection *d);
 
+/* Causes. Before version 10 these functions write and read nothing. */
+
+void wire_put_cause(struct wire_writer *w, const struct wire_cause *cause);
+struct wire_cause wire_get_cause(struct wire_reader *r);
+
 #endif

@@ -80,7 +80,7 @@ static void test_server_that_does_not_prepare(void **state)
     (void)state;
     assert_int_equal(kill(backend, SIGSTOP), 0);
     assert_reported(client, t, TX_EROLLBACK,
-                    WORLD_ARGS("bank_b: prepare: no answer within 1500 ms", "transaction_timeout_ms"));
+                    WORLD_ARGS("bank_b: prepare: no answer within 1500 ms", "the transaction timeout"));
     kill(backend, SIGCONT);
     kit_assert_sound(&kit);
 }
@@ -97,7 +97,7 @@ static void test_agent_that_does_not_prepare(void **state)
     if (txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('slow')", 0, NULL, NULL, &e) != TX_OK)
         fail_msg("txn_exec: %s", e.msg);
     world_process_signal(kit.agent[1], SIGSTOP);
-    assert_reported(client, t, TX_EINDOUBT, WORLD_ARGS("the agent of bank_b", "2000 ms", "commit_timeout_ms"));
+    assert_reported(client, t, TX_EINDOUBT, WORLD_ARGS("the agent of bank_b", "2000 ms", "the commit timeout"));
     world_process_signal(kit.agent[1], SIGCONT);
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }

@@ -1,5 +1,5 @@
-/* test_outage_cause: txn_cause() calls the errors of everyday outages temporary. For remote branches that rests
- * on the words of agents, coordinators and database libraries. bank_b is MariaDB. */
+/* test_outage_cause: txn_cause() calls the errors of everyday outages temporary. bank_a is PostgreSQL, bank_b
+ * is MariaDB, and jobs is Redis. */
 #include <stdio.h>
 
 #include "libtx/client/client.h"
@@ -9,7 +9,9 @@
 /* What a transaction does after its first statement. */
 enum next { NEXT_STATEMENT, NEXT_ONE_PHASE, NEXT_TWO_PHASES, NEXTS };
 
-static const char *const banks[] = {"bank_a", "bank_b"};
+enum { POSTGRESQL, MARIADB, REDIS, KINDS };
+
+static const char *const resources[] = {"bank_a", "bank_b", "jobs", NULL};
 static struct kit kit;
 static tx_client *client;
 static struct tx_error e;
@@ -33,17 +35,32 @@ static int tear_down(void **state)
     return 0;
 }
 
-static int write_row(txn *t, int bank)
+static struct world_server *server_of(int kind)
+{
+    return kind == REDIS ? kit.redis : kit.bank[kind];
+}
+
+static int write_row(txn *t, int kind, bool is_last)
 {
     static int n;
     char sql[64];
+    struct txn_statement s = {.resource = resources[kind], .text = sql};
+    const char *const job[] = {"mail", "job"};
 
     snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('row %d')", ++n);
-    return txn_exec(t, banks[bank], sql, 0, NULL, NULL, &e);
+    if (kind == REDIS)
+        s = (struct txn_statement){resources[kind], "LPUSH", 2, job, NULL};
+    return txn_exec_all(t, &s, 1, is_last, &e);
+}
+
+static long long count_rows(int kind)
+{
+    return kind == REDIS ? world_redis_number(kit.redis, "LLEN mail")
+                         : world_sql_number(kit.bank[kind], "SELECT count(*) FROM receipts");
 }
 
 /* Frees the transaction. */
-static void assert_temporary(txn *t, int rc)
+static void assert_temporary(txn *t, int kind, int rc)
 {
     struct tx_cause cause;
 
@@ -52,52 +69,147 @@ static void assert_temporary(txn *t, int rc)
     assert_int_not_equal(rc, TX_OK);
     if (!cause.is_temporary)
         fail_msg("not temporary: %d %s", rc, e.msg);
+    assert_string_equal(cause.resource, resources[kind]);
 }
 
-static void begin_writers(txn *writers[2][NEXTS])
+static void begin_writers(txn *writers[NEXTS], int kind)
 {
-    for (int bank = 0; bank < 2; bank++) {
-        for (enum next next = 0; next < NEXTS; next++) {
-            writers[bank][next] = kit_begin(client);
-            assert_int_equal(write_row(writers[bank][next], bank), TX_OK);
-        }
-        (void)txn_id(writers[bank][NEXT_TWO_PHASES]);
+    for (enum next next = 0; next < NEXTS; next++) {
+        writers[next] = kit_begin(client);
+        assert_int_equal(write_row(writers[next], kind, false), TX_OK);
     }
+    (void)txn_id(writers[NEXT_TWO_PHASES]);
 }
 
-static void end_writers(txn *writers[2][NEXTS])
+static void end_writers(txn *writers[NEXTS], int kind)
 {
-    for (int bank = 0; bank < 2; bank++) {
-        for (enum next next = 0; next < NEXTS; next++) {
-            txn *t = writers[bank][next];
+    for (enum next next = 0; next < NEXTS; next++) {
+        txn *t = writers[next];
 
-            assert_temporary(t, next == NEXT_STATEMENT ? write_row(t, bank) : txn_commit(t, TXN_COMPLETED, &e));
-        }
+        assert_temporary(t, kind,
+                         next == NEXT_STATEMENT ? write_row(t, kind, false) : txn_commit(t, TXN_COMPLETED, &e));
     }
 }
 
 static void test_restarted_agents(void **state)
 {
-    txn *writers[2][NEXTS];
+    txn *writers[KINDS][NEXTS];
 
     (void)state;
-    begin_writers(writers);
-    for (int bank = 0; bank < 2; bank++)
-        world_process_kill(kit.agent[bank]);
+    for (int kind = 0; kind < KINDS; kind++) {
+        begin_writers(writers[kind], kind);
+        world_process_kill(kind == REDIS ? kit.redis_agent : kit.agent[kind]);
+    }
     kit_settle(&kit);
-    end_writers(writers);
+    for (int kind = 0; kind < KINDS; kind++)
+        end_writers(writers[kind], kind);
 }
 
-static void test_restarted_databases(void **state)
+static bool are_all_down(void *arg)
 {
-    txn *writers[2][NEXTS];
+    (void)arg;
+    return world_resources_up(kit.world, resources) == 0;
+}
+
+static void test_servers_lost_before_the_vote(void **state)
+{
+    txn *during[KINDS][NEXTS], *after[KINDS][NEXTS];
 
     (void)state;
-    begin_writers(writers);
-    for (int bank = 0; bank < 2; bank++)
-        world_server_kill(kit.bank[bank]);
+    for (int kind = 0; kind < KINDS; kind++) {
+        begin_writers(during[kind], kind);
+        begin_writers(after[kind], kind);
+        world_server_kill(server_of(kind));
+    }
+    assert_true(world_wait(KIT_SETTLE_MS, are_all_down, NULL));
+    for (int kind = 0; kind < KINDS; kind++) {
+        txn *fresh = kit_begin(client);
+
+        end_writers(during[kind], kind);
+        assert_temporary(fresh, kind, write_row(fresh, kind, false));
+    }
     kit_settle(&kit);
-    end_writers(writers);
+    end_writers(after[POSTGRESQL], POSTGRESQL);
+    end_writers(after[MARIADB], MARIADB);
+    /* The agent holds Redis's commands until the vote, so these branches have lost nothing. */
+    for (enum next next = 0; next < NEXTS; next++) {
+        assert_int_equal(txn_commit(after[REDIS][next], TXN_COMPLETED, &e), TX_OK);
+        txn_free(after[REDIS][next]);
+    }
+    assert_int_equal(count_rows(REDIS), NEXTS);
+}
+
+static bool has_prepared(void *server)
+{
+    return world_prepared_count(server) > 0;
+}
+
+static void test_servers_lost_after_the_vote(void **state)
+{
+    txn *t = kit_begin(client);
+
+    (void)state;
+    for (int kind = 0; kind < KINDS; kind++)
+        assert_int_equal(write_row(t, kind, false), TX_OK);
+    for (int kind = 0; kind < KINDS; kind++) {
+        assert_int_equal(write_row(t, kind, true), TX_OK);
+        assert_true(world_wait(KIT_SETTLE_MS, has_prepared, server_of(kind)));
+    }
+    for (int kind = 0; kind < KINDS; kind++) {
+        world_server_kill(server_of(kind));
+        world_server_start(server_of(kind));
+    }
+    assert_int_equal(tx_result_of(txn_commit(t, TXN_COMPLETED, &e)), TX_RESULT_COMMITTED);
+    txn_free(t);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    for (int kind = 0; kind < KINDS; kind++)
+        assert_int_equal(count_rows(kind), 2);
+}
+
+static void test_switchover_of_mariadb(void **state)
+{
+    txn *writers[NEXTS];
+
+    (void)state;
+    begin_writers(writers, MARIADB);
+    /* In MySQL, read_only stops the agent's commits, but not its statements. */
+    world_sql(kit.bank[MARIADB], "SET GLOBAL read_only = ON");
+    for (enum next next = 0; next < NEXTS; next++) {
+        txn *t = writers[next];
+        int rc = next == NEXT_STATEMENT ? write_row(t, MARIADB, false) : TX_OK;
+
+        assert_temporary(t, MARIADB, rc != TX_OK ? rc : txn_commit(t, TXN_COMPLETED, &e));
+    }
+    world_sql(kit.bank[MARIADB], "SET GLOBAL read_only = OFF");
+}
+
+/* The new primary's port has no server, so the data stays. */
+static void test_switchover_of_redis(void **state)
+{
+    txn *t = kit_begin(client);
+
+    (void)state;
+    (void)txn_id(t);
+    assert_int_equal(write_row(t, REDIS, false), TX_OK);
+    world_redis_do(kit.redis, "REPLICAOF 127.0.0.1 %u", world_port(kit.world));
+    assert_temporary(t, REDIS, txn_commit(t, TXN_COMPLETED, &e));
+    world_redis_do(kit.redis, "REPLICAOF NO ONE");
+}
+
+static void test_wrong_type_in_redis_lasts(void **state)
+{
+    txn *t = kit_begin(client);
+    struct tx_cause cause;
+
+    (void)state;
+    (void)txn_id(t);
+    world_redis_do(kit.redis, "SET mail text");
+    assert_int_equal(write_row(t, REDIS, false), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    txn_cause(t, &cause, sizeof cause);
+    txn_free(t);
+    assert_string_equal(cause.resource, "jobs");
+    assert_false(cause.is_temporary);
 }
 
 /* The code changes when the leader notices that the agent is gone. */
@@ -112,8 +224,8 @@ static void test_stopped_agent(void **state)
         txn *t = kit_begin(client);
 
         assert_true(i < KIT_SETTLE_MS / 100);
-        rc = write_row(t, 0);
-        assert_temporary(t, rc);
+        rc = write_row(t, POSTGRESQL, false);
+        assert_temporary(t, POSTGRESQL, rc);
         world_sleep_ms(100);
     }
 }
@@ -121,15 +233,19 @@ static void test_stopped_agent(void **state)
 static int open_group(void **state)
 {
     (void)state;
-    kit_open(&kit, "outage-cause", &(struct kit_options){.mariadb = true});
+    kit_open(&kit, "outage-cause", &(struct kit_options){.mariadb = true, .redis = true});
     return 0;
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_wrong_type_in_redis_lasts, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_restarted_agents, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_restarted_databases, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_servers_lost_before_the_vote, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_servers_lost_after_the_vote, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_switchover_of_mariadb, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_switchover_of_redis, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_stopped_agent, set_up, tear_down),
     };
 

@@ -232,8 +232,8 @@ static void test_earlier_work_is_never_committed(void **state)
     (void)state;
     kit_exec(conns[0].pg, "BEGIN");
     kit_move(conns[0].pg, "earlier", -1);
-    assert_error(step_run(t, &e), TX_ESTATEMENT, "TXN_ADOPT");
-    assert_error(commit(t), TX_EROLLBACK, "TXN_ADOPT");
+    assert_error(step_run(t, &e), TX_ESTATEMENT, "enlist it first");
+    assert_error(commit(t), TX_EROLLBACK, "enlist it first");
     assert_int_equal(kit_receipts(&kit, "earlier"), 0);
     kit_assert_usable(conns[0].pg);
     kit_assert_usable(conns[1].pg);

@@ -316,7 +316,7 @@ static void test_begun_keeps_its_options(void **state)
 static void test_begun_is_refused(void **state)
 {
     static const char *const cases[][2] = {{"SELECT 1", "in no transaction"},
-                                           {"BEGIN; INSERT INTO receipts VALUES ('early')", "TXN_ADOPT"}};
+                                           {"BEGIN; INSERT INTO receipts VALUES ('early')", "enlist it first"}};
 
     (void)state;
     for (int i = 0; i < 2; i++) {

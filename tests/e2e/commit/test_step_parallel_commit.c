@@ -237,7 +237,7 @@ static void test_only_the_named_session_prepares(void **state)
     t = begin_transfer();
     start_commit(t, TXN_DECISION_LOGGED);
     expect_rollback(t);
-    assert_non_null(strstr(e.msg, "new tx_conn"));
+    assert_non_null(strstr(e.msg, "after each reconnect"));
 }
 
 static void test_freeing_in_the_middle_is_atomic(void **state)
@@ -294,6 +294,7 @@ int main(int argc, char **argv)
         TEST(test_a_no_is_final),
         UNCLEAR("a lost vote is not a no", NULL),
         UNCLEAR("a cancelled PREPARE is not a no", "57014"),
+        UNCLEAR("a driver's own error is not a no", "HY000"),
         UNCLEAR("an error that may be a crash is not a no", "53000"),
         TEST(test_a_prepare_repeated_after_a_reconnect_is_not_a_no),
         TEST(test_only_the_named_session_prepares),

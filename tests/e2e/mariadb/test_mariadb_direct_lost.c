@@ -165,7 +165,7 @@ static void test_preparing_takes_too_long(void **state)
     mysql_close(blocker);
     assert_int_equal(rc, TX_EROLLBACK);
     assert_non_null(strstr(c.e.msg, "bank_b: prepare: no answer within 4"));
-    assert_non_null(strstr(c.e.msg, "transaction_timeout_ms"));
+    assert_non_null(strstr(c.e.msg, "the transaction timeout"));
     assert_int_not_equal(mysql_ping(my), 0);
     assert_nothing_happened("hangs");
 }

@@ -87,6 +87,68 @@ static void test_reasons_of_coordinators(void **state)
     assert_cause(cause_of_abort(""), ",,0,0");
 }
 
+static void test_results(void **state)
+{
+    (void)state;
+    for (int code = 1; code >= TX_ELOCKLOST - 1; code--) {
+        assert_int_equal(tx_result_of(code) == TX_RESULT_COMMITTED, code == TX_OK || code == TX_ETIMEOUT);
+        assert_int_equal(tx_result_of(code) == TX_RESULT_ROLLED_BACK,
+                         code == TX_EROLLBACK || code == TX_EDEADLOCK);
+    }
+}
+
+static struct tx_cause cause_in_version(uint8_t version, const struct wire_message *m)
+{
+    static struct wire_scratch scratch;
+    struct wire_message back;
+    struct tx_cause cause;
+    struct buf b;
+
+    buf_init(&b);
+    assert_int_equal(wire_encode_in(version, m, &b), TX_OK);
+    assert_int_equal(wire_decode(&back, b.data, b.len, &scratch, NULL), TX_OK);
+    if (back.type == WIRE_DECIDED)
+        cause = cause_of_decision(&back.decided);
+    else if (back.type == WIRE_ROWS)
+        cause = cause_of_answer(back.rows.code, &back.rows.cause, back.rows.text);
+    else
+        cause = cause_of_answer(back.finished.code, &back.finished.cause, back.finished.text);
+    buf_release(&b);
+    return cause;
+}
+
+static void test_text_counts_only_in_older_messages(void **state)
+{
+    static const struct {
+        struct wire_message message;
+        const char *old, *new;
+    } cases[] = {
+        {{WIRE_ROWS,
+          .rows = {.code = TX_EROLLBACK, .text = "connection lost", .cause = {WIRE_REASON_REFUSED, "", 0}}},
+         ",,0,1",
+         ",,0,0"},
+        {{WIRE_FINISHED, .finished = {TX_EROLLBACK, "why", NULL, {WIRE_REASON_UNAVAILABLE, "", 1290}}},
+         ",,0,0",
+         ",,1290,1"},
+        {{WIRE_DECIDED, .decided = {.verdict = VERDICT_ABORT,
+                                    .reason = "why",
+                                    .cause = {WIRE_REASON_REFUSED, "40001", 0},
+                                    .resource = "a"}},
+         ",,0,0",
+         "a,40001,0,1"},
+        {{WIRE_DECIDED,
+          .decided = {.verdict = VERDICT_ABORT, .reason = "branch 1 on a voted no: 1213: old agent"}},
+         "a,,1213,1",
+         "a,,1213,1"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < COUNT(cases); i++) {
+        assert_cause(cause_in_version(9, &cases[i].message), cases[i].old);
+        assert_cause(cause_in_version(10, &cases[i].message), cases[i].new);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -95,6 +157,8 @@ int main(void)
         cmocka_unit_test(test_codes),
         cmocka_unit_test(test_texts_of_agents),
         cmocka_unit_test(test_reasons_of_coordinators),
+        cmocka_unit_test(test_results),
+        cmocka_unit_test(test_text_counts_only_in_older_messages),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

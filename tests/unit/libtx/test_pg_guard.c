@@ -52,13 +52,23 @@ static void test_fate_needs_this_branch(void **state)
     assert_int_equal(guard_read_fate("g.1", ""), PG_UNKNOWN);
 }
 
+/* A cancel request can hit the guard itself, so the rollback must check again. */
+static void test_cancelled_guard_has_not_passed(void **state)
+{
+    char sql[CONN_SQL_SIZE];
+
+    (void)state;
+    assert_int_equal(guard_read_error("57014"), FOUND_NOTHING);
+    assert_false(guard_rollback_sql("g.1", false, guard_read_error("57014"), sql));
+    assert_true(guard_rollback_sql("g.1", false, guard_read_error("23505"), sql));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_row_with_nulls_and_quotes),
-        cmocka_unit_test(test_long_field_is_cut),
-        cmocka_unit_test(test_other_values_are_no_row),
-        cmocka_unit_test(test_fate_needs_this_branch),
+        cmocka_unit_test(test_row_with_nulls_and_quotes),      cmocka_unit_test(test_long_field_is_cut),
+        cmocka_unit_test(test_other_values_are_no_row),        cmocka_unit_test(test_fate_needs_this_branch),
+        cmocka_unit_test(test_cancelled_guard_has_not_passed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -109,7 +109,7 @@ static void answer(enum rm_outcome outcome, const char *text, const char *eviden
 {
     assert_true(n_waiting > 0);
     n_waiting--;
-    waiting[n_waiting].done(waiting[n_waiting].arg, &(struct rm_answer){outcome, text, evidence});
+    waiting[n_waiting].done(waiting[n_waiting].arg, &(struct rm_answer){outcome, text, evidence, {0}});
     note_reply();
 }
 
@@ -321,9 +321,9 @@ static void test_a_silent_resource_leaves_questions_to_others(void **state)
 static void test_the_application_learns_why_a_branch_was_abandoned(void **state)
 {
     (void)state;
-    agent_abandon(shop, "another resource");
+    agent_abandon(shop, WIRE_CAUSE_REFUSED, "another resource");
     assert_happened("");
-    agent_abandon(bank, "removed");
+    agent_abandon(bank, WIRE_CAUSE_REFUSED, "removed");
     agent_branch_lost(branch, "too late");
     answer(RM_DONE, NULL, NULL);
     ask(FINISH_EVIDENCE, NULL);

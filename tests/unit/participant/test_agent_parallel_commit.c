@@ -113,7 +113,7 @@ static void fake_commit(struct rm *r, const struct rm_prepared *f, rm_answer_cb 
 {
     snprintf(r->committed_by, sizeof r->committed_by, "%s", f->evidence == NULL ? "nothing" : f->evidence);
     r->by_application = f->by_application;
-    fake_answer((struct rm_answer){RM_DONE, NULL, NULL}, done, arg);
+    fake_answer((struct rm_answer){RM_DONE, NULL, NULL, {0}}, done, arg);
 }
 
 static void fake_list(struct rm *r, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
@@ -210,9 +210,10 @@ static void answers(struct rm_answer first, struct rm_answer then)
         rm.answers[i] = i == 0 ? first : then;
 }
 
-static const struct rm_answer prepared = {RM_DONE, NULL, "xid=5"}, gone = {RM_NOT_FOUND, "it is gone", NULL},
-                              alive = {RM_UNKNOWN, "it lives", NULL},
-                              forbidden = {RM_FAILED, "GRANT this", NULL};
+static const struct rm_answer prepared = {RM_DONE, NULL, "xid=5", {0}},
+                              gone = {RM_NOT_FOUND, "it is gone", NULL, {0}},
+                              alive = {RM_UNKNOWN, "it lives", NULL, {0}},
+                              forbidden = {RM_FAILED, "GRANT this", NULL, {0}};
 
 static void votes_yes_for_what_is_prepared(void **state)
 {
