@@ -92,6 +92,16 @@ class BaseTransaction:
         with self._turn():
             self._core.set_name(name)
 
+    def commit_last(self, resource: str) -> None:
+        """Commit this enlisted or used resource after the other databases, so its row locks protect them too.
+
+        >>> with client.transaction() as t:
+        ...     t.enlist("bank_a", conn_a)
+        ...     t.commit_last("bank_a")
+        """
+        with self._turn():
+            self._core.commit_last(resource)
+
     def export(self, resource: str) -> str:
         """Return the context to send along with one request to the service that takes part as `resource`.
 

@@ -8,6 +8,9 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from ._arguments import lock_arguments
+from ._drivers import make_sentry
+from ._drivers.sentry import Sentry
+from ._gate import ENDING, Gate
 from ._libtx import TxnStatement, encode
 from ._outbox import Command, Outbox, make_command
 from ._redis import find_sender
@@ -44,6 +47,8 @@ class Core(abc.ABC):
         self.refusal: str | None = None  # why the program may not call commit() or rollback()
         self.outbox = Outbox()
         self.scope = Scope()
+        self.gate = Gate()
+        self.sentries: list[Sentry] = []
         self._name = name
         self._pid: int | None = None  # None until it begins
         self._id: str | None = None  # None until somebody needs it
@@ -76,6 +81,10 @@ class Core(abc.ABC):
 
     @abc.abstractmethod
     def _export(self, resource: bytes) -> str:
+        pass
+
+    @abc.abstractmethod
+    def _commit_last(self, resource: bytes) -> None:
         pass
 
     @abc.abstractmethod
@@ -149,22 +158,36 @@ class Core(abc.ABC):
 
     async def end(self, commit: bool) -> None:
         self._check_idle()
+        outer = ENDING.get()
         self._is_busy = True
         try:
+            ENDING.set(self.gate)
             if commit and not all(has_survived() for has_survived in self.outbox.bypasses):
                 self.veto(_UNDONE_IN_PART)
-            if commit and not self._veto:
+            if commit and not self._veto and not self.gate.make_error():
                 await self._empty_outbox()
+            if refusal := await self._stop_statements():
+                self.veto(refusal.text)
             await self._conclude(commit)
             if commit and self._veto and self.verdict is None:
-                self.verdict = RolledBack(self._veto, self._read_id())
+                self.verdict = refusal or RolledBack(self._veto)
+                self.verdict.transaction_id = self._read_id() or None
             await self._close()
         except BaseException as mishap:  # from a signal handler, for example
             await self._close()
             self._keep_outcome_visible(mishap)
             raise
+        finally:
+            ENDING.set(outer)
         if self.verdict:
             raise self.verdict
+
+    async def _stop_statements(self) -> RolledBack | None:
+        """Return the gate's objection to a commit."""
+        self.gate.is_ending = True
+        for sentry in self.sentries:
+            await sentry.settle(self.runtime)
+        return self.gate.make_error()
 
     async def _empty_outbox(self) -> None:
         try:
@@ -206,7 +229,12 @@ class Core(abc.ABC):
         self.outbox.close()
         if self._id is None:
             self._id = self._read_id()
-        await self._free()
+        try:
+            await self._free()
+        finally:
+            for sentry in self.sentries:
+                sentry.withdraw()
+            self.sentries = []
 
     @property
     def is_undone(self) -> bool:
@@ -247,9 +275,16 @@ class Core(abc.ABC):
     def export(self, resource: str) -> str:
         name = encode("the resource", resource)
         self._check_idle()
+        self.gate.check_open()
         context = self._export(name)
         self.outbox.note_bypass()
         return context
+
+    def commit_last(self, resource: str) -> None:
+        name = encode("the resource", resource)
+        self._check_idle()
+        if resource not in self.outbox.resources:  # Redis is last anyway.
+            self._commit_last(name)
 
     async def enlist(self, resource: str, connection: object, is_managed: bool = False,
                      is_begun: bool = False) -> None:
@@ -263,12 +298,18 @@ class Core(abc.ABC):
             enlist_sender(self, resource, connection)
             self.outbox.resources.add(resource)
         else:
+            sentry = make_sentry(self.gate, resource, connection)
             await self._alone(self._enlist, resource, connection, is_managed, is_begun)
             if not is_managed:
                 self.outbox.note_bypass()
+            if sentry:
+                self.sentries.append(sentry)
+                sentry.post()
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
                       last: bool) -> dict[str, Rows]:
+        if self.is_open:
+            self.gate.check_open()
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
         queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
         if not self.outbox.resources.issuperset(made):

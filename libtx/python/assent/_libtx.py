@@ -12,6 +12,7 @@ SONAME = "libtx.so.0"
 BUNDLED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libtx-core.so.0")  # only in a wheel
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
 TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME, TXN_BYTES = range(5)
+TX_RESULT_COMMITTED = 0
 TXN_CONTEXT_SIZE = 256
 TX_POSTGRESQL, TX_MARIADB, TX_MYSQL = 1, 2, 3
 TX_SCRIPT_VALUE, TX_WARNINGS, TX_RAISES_ERRORS = 1, 2, 4
@@ -76,6 +77,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_conn_new": (c_int, _OUT, c_int, c_uint, c_uint64, c_void_p, _ERROR),
     "tx_conn_free": (None, c_void_p),
     "tx_is_temporary": (c_int, c_char_p, c_uint),
+    "tx_result_of": (c_int, c_int),
     "tx_set_owner": (None, c_uint64),
     "tx_lock_acquire": (c_int, c_void_p, c_char_p, c_int, c_int, _OUT, _ERROR),
     "tx_lock_interrupt": (None, c_void_p, c_uint64),
@@ -107,6 +109,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_id": (c_char_p, c_void_p),
     "txn_set_name": (c_int, c_void_p, c_char_p),
     "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
+    "txn_commit_last": (c_int, c_void_p, c_char_p, _ERROR),
     "txn_check": (c_int, c_void_p, _ERROR),
     "txn_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
     "txn_free": (None, c_void_p),

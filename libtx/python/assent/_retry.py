@@ -9,6 +9,7 @@ from typing import Any, ParamSpec, TypeVar, cast, overload
 
 from ._async_client import _tasks
 from ._causes import is_temporary_exception
+from ._drivers.sentry import PsycopgSentry
 from ._runs import RUNS, Run, find_open_blocks
 from ._runtime import Runtime, find_runtime, run_now
 from .errors import Error, RolledBack, UsageError
@@ -26,6 +27,10 @@ _random = random.SystemRandom()  # It leaves the program's seeded generator alon
 def _may_repeat(run: Run, failure: Exception) -> bool:
     if not all(core.is_undone for core in run.cores) or any(failure is each for each in run.exhausted):
         return False
+    if run.has_older_work:
+        failure.add_note("assent.retry has not run the function again, because the rollback has also undone "
+                         "statements from before the call. Move them into the function, or commit them first")
+        return False
     if isinstance(failure, Error):
         # Its transaction may have run in another thread, which may have committed others unseen.
         is_unseen = not run.cores and (isinstance(failure, RolledBack) or failure.transaction_id is not None)
@@ -36,9 +41,10 @@ def _may_repeat(run: Run, failure: Exception) -> bool:
 async def _repeat(call: Callable[[], Awaitable[T]], attempts: int, runtime: Runtime) -> T:
     if find_open_blocks():  # The function may write in that transaction, and nothing would undo its first run.
         return await call()
+    PsycopgSentry.wrap_driver()  # It fills Run.begun.
     outer, attempt, pause_ms = RUNS.get(), 1, FIRST_PAUSE_MS
     while True:
-        token = RUNS.set((*outer, run := Run()))
+        token = RUNS.set((*outer, run := Run(is_repetition=attempt > 1)))
         try:
             return await call()
         except Exception as failure:

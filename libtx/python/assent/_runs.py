@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 class Run:
     """One call of the function, with the tasks that it starts."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_repetition: bool) -> None:
+        self.is_repetition = is_repetition
+        self.begun: weakref.WeakSet[object] = weakref.WeakSet()  # connections whose transactions it has begun
+        self.has_older_work = False  # which a rollback undoes, and the next run would not do again
         self.cores: list["Core"] = []
         self.escaped: list[BaseException] = []  # exceptions that have left a block
         self.exhausted: list[BaseException] = []  # exceptions for which an inner helper has used all attempts
@@ -36,6 +39,18 @@ def note_begin(core: "Core") -> None:
         if run.is_replaced:
             raise UsageError("this task is left from a failed run that assent.retry has repeated, so its work "
                              "would be done twice. Wait for all tasks inside the retried function")
+
+
+def note_adoption(resource: str, connection: object) -> None:
+    """The connection brings an open transaction into a block."""
+    for run in RUNS.get():
+        if connection in run.begun:
+            continue
+        if run.is_repetition:
+            raise UsageError(f"{resource}: the connection's transaction is older than this run of "
+                             "assent.retry, so the failed run's work could commit too. Call its rollback(), "
+                             "and enlist it before its first statement")
+        run.has_older_work = True
 
 
 def note_exception(exception: BaseException) -> None:

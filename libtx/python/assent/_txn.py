@@ -9,13 +9,13 @@ from ._backend import Holder
 from ._core import Core
 from ._drivers.link import Purpose
 from ._handle import Handle
-from ._libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxCause, TxError,
-                     TxnStatement, encode, libtx)
+from ._libtx import (TX_RESULT_COMMITTED, TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED,
+                     TxCause, TxError, TxnStatement, encode, libtx)
 from ._lock import LibtxHolder
 from ._rows import Rows, read_rows
 from ._runtime import Runtime
 from ._steps import Steps
-from .errors import Error, InDoubt, Timeout, UsageError
+from .errors import Error, InDoubt, UsageError
 
 TX_ENOMEM = -2
 
@@ -84,6 +84,9 @@ class LibtxCore(Core):
         context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)
         self._call(self._libtx.txn_export, resource, context)
         return context.value.decode()
+
+    def _commit_last(self, resource: bytes) -> None:
+        self._call(self._libtx.txn_commit_last, resource)
 
     async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
         await self._work(self._libtx.txn_lock, self._libtx.txn_start_lock, name, shared, wait_ms)
@@ -174,7 +177,7 @@ class LibtxCore(Core):
             return
         code = result.code
         self._is_over = code not in (UsageError.code, TX_ENOMEM)
-        self.is_committed = commit and code in (0, Timeout.code)
+        self.is_committed = commit and self._libtx.tx_result_of(code) == TX_RESULT_COMMITTED
         self.is_completed = commit and code == 0 and self.wait
         if code and self.is_committed:  # An exception would invite a second run.
             _log.warning("%s", result.to_exception(self._read_id()))

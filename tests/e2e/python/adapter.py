@@ -1,4 +1,4 @@
-"""adapter.py DRIVER: runs the commands of ../drivers/README.md with the package's public interface."""
+"""adapter.py DRIVER[_testing]: runs the commands of ../drivers/README.md with the package's public interface."""
 
 import asyncio
 import contextlib
@@ -7,6 +7,7 @@ import sys
 from unittest import mock
 
 import assent
+import assent.testing
 from assent._drivers import find_link_class
 from drivers import DRIVERS, done, entered
 
@@ -22,15 +23,17 @@ class Failure(Exception):
 
 
 class Adapter:
-    def __init__(self, driver):
-        self.driver = driver
+    def __init__(self, name):
+        self.driver = DRIVERS[name.removesuffix("_testing")]
+        self.is_testing = name not in DRIVERS
         self.connections = {}
         self.block = contextlib.AsyncExitStack()
         self.patches = contextlib.ExitStack()  # for the next commit
         self.wait = True
 
     async def do_open(self, timeout_ms):
-        self.client = self.driver.make_client(session_timeout_ms=int(timeout_ms))
+        options = {"package": assent.testing, "unsafe_outside_tests": True} if self.is_testing else {}
+        self.client = self.driver.make_client(**options, session_timeout_ms=int(timeout_ms))
 
     async def do_connect(self, resource, port):
         if resource in self.connections:
@@ -55,10 +58,15 @@ class Adapter:
     async def do_sql(self, resource, *words):
         try:
             await self.driver.sql(self.connections[resource], " ".join(words))
+        except assent.RolledBack as refusal:
+            raise Failure(TX_ESTATEMENT, refusal)
         except self.driver.errors as error:
             if re.search("canceling statement|interrupted", str(error)):
                 self.t.export("nobody")  # raises Deadlock in a victim, and leaves its block open
             raise Failure(TX_ESTATEMENT, error)
+
+    async def do_last(self, resource):
+        self.t.commit_last(resource)
 
     async def do_id(self):
         return self.t.id
@@ -114,4 +122,4 @@ class Adapter:
 
 
 if __name__ == "__main__":
-    asyncio.run(Adapter(DRIVERS[sys.argv[1]]).serve())
+    asyncio.run(Adapter(sys.argv[1]).serve())

@@ -37,8 +37,8 @@ class Driver:
         module = self.module
         return (module.PostgresError, module.InterfaceError) if self.name == "asyncpg" else module.Error
 
-    def make_client(self, **options):
-        return (assent.AsyncClient if self.is_async else assent.Client)(**options)
+    def make_client(self, package=assent, **options):
+        return (package.AsyncClient if self.is_async else package.Client)(**options)
 
     async def connect(self, port, **options):
         options |= dict(host="127.0.0.1", port=int(port), user="app")

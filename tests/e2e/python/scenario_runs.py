@@ -10,10 +10,13 @@ from banks import BUILD
 from drivers import DRIVERS
 
 HARNESS = BUILD / "tests/e2e/test_drivers"
+ADAPTERS = [*DRIVERS, "psycopg2_testing", "asyncpg_testing", "pymysql_testing"]
 ADAPTERS_PER_LANE = 5  # A lane is a process of the harness, with its own servers.
 
 
 def kind_of(adapter):
+    if adapter not in DRIVERS:
+        return kind_of(adapter.removesuffix("_testing")).removesuffix("-raising") + "-testing"
     return "mariadb-raising" if DRIVERS[adapter].is_mariadb else "postgresql"
 
 

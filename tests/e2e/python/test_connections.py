@@ -13,7 +13,8 @@ import psycopg
 import psycopg2
 import pytest
 from assent._libtx import libtx
-from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, assert_usable, balances, move, sql, wait_until
+from banks import (BANK_A, BANK_B, MOVED, UNCHANGED, admin, assert_usable, balances, move, sql, unseen_sql,
+                   wait_until)
 
 only_psycopg = pytest.mark.parametrize("driver", [psycopg])
 only_psycopg2 = pytest.mark.parametrize("driver", [psycopg2])
@@ -66,7 +67,7 @@ def test_an_error_after_an_early_commit_says_committed(client, a, b, error):
 def test_a_later_error_does_not_hide_a_heuristic_outcome(client, a, b):
     with pytest.raises(assent.Heuristic), client.transaction() as t:
         move(t, a, b)
-        sql(a, "COMMIT")
+        unseen_sql(a, "COMMIT")
         with pytest.raises(assent.Heuristic):
             t.commit()
         raise assent.RolledBack("another transaction")
@@ -165,7 +166,7 @@ def test_ctrl_c_while_libtx_works(client, a, b, monkeypatch, name, expected):
 def test_commit_as_a_statement_is_reported(client, a, b):
     with pytest.raises(assent.Heuristic, match="bank_a: its branch is committed"), client.transaction() as t:
         move(t, a, b)
-        sql(a, "COMMIT")
+        unseen_sql(a, "COMMIT")
     assert balances() == [990, 1000]
     assert_usable(a)
 
@@ -173,7 +174,7 @@ def test_commit_as_a_statement_is_reported(client, a, b):
 def test_prepare_as_a_statement_is_reported(client, a, b):
     with pytest.raises(assent.Hazard), client.transaction() as t:
         move(t, a, b)
-        sql(a, "PREPARE TRANSACTION 'mine'")
+        unseen_sql(a, "PREPARE TRANSACTION 'mine'")
     sql(admin(BANK_A), "ROLLBACK PREPARED 'mine'")
 
 
@@ -305,5 +306,5 @@ def test_ctrl_c_does_not_hide_a_heuristic_outcome(client, a, b, monkeypatch, cap
     monkeypatch.setattr(libtx(), "txn_start_commit", interrupted)
     with pytest.raises(KeyboardInterrupt) as caught, client.transaction() as t:
         move(t, a, b)
-        sql(a, "COMMIT")
+        unseen_sql(a, "COMMIT")
     assert isinstance(caught.value.__cause__, assent.Heuristic) and t.id in caplog.text

@@ -108,13 +108,14 @@ async def test_own_commit_and_rollback_raise_only_inside_a_block(s):
 
     async with entered(s.client.snapshot({s.resource: s.conn})):
         await assert_forbidden("snapshot")
-    async with s.transaction() as t:
-        await s.move(t)
-        await assert_forbidden("two-phase transaction")
+    with pytest.raises(assent.RolledBack, match="tried to end"):
+        async with s.transaction() as t:
+            await s.move(t)
+            await assert_forbidden("two-phase transaction")
     for end in s.conn.rollback, s.conn.commit:
         await s.sql(DEBIT)
         await done(end())
-    assert s.balances() == [980, 1010]
+    assert s.balances() == [990, 1000]
 
 
 @pytest.mark.parametrize("cursor_class", ["DictCursor", "SSCursor"])

@@ -8,12 +8,13 @@ import assent
 import assent.testing
 import django.db
 import django_site
+import psycopg
 import pytest
 import sqlalchemy
 from assent.django import atomic as django_atomic
 from assent.sqlalchemy import atomic
-from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql
-from scene import with_drivers
+from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql, unseen_sql
+from scene import CREDIT, DEBIT, with_drivers
 from sqlalchemy.orm import Session
 from test_errors import skew
 
@@ -86,6 +87,31 @@ async def test_the_errors_of_every_driver(s):
     assert (statements, s.balances()) == ([], MOVED)
 
 
+@pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("debit, error", [("before the call", psycopg.errors.SerializationFailure),
+                                          ("enlisted late", assent.UsageError), ("enlisted early", None)])
+def test_adopted_work_commits_once_or_not_at_all(package, a, b, debit, error):
+    @assent.retry
+    def transfer(statements):
+        if debit != "before the call":
+            sql(a, DEBIT)
+        with client.transaction() as t:
+            if debit != "enlisted late":
+                t.enlist("bank_a", a)
+            t.enlist("bank_b", b)
+            sql(b, statements.pop(0))
+            if debit == "enlisted late":
+                t.enlist("bank_a", a)
+
+    if debit == "before the call":
+        sql(a, DEBIT)
+    with package.Client() as client, pytest.raises(error) if error else contextlib.nullcontext():
+        transfer([CONFLICT, CREDIT])
+    a.rollback()
+    assert balances() == (UNCHANGED if error else MOVED)
+
+
 def test_it_sees_through_sqlalchemy(client, orm):
     def work():
         with Session(orm.engine_a) as session, atomic(client, session, {"bank_a": orm.engine_a}):
@@ -149,7 +175,7 @@ def test_an_earlier_transaction_forbids_it(client, fake, a, earlier):
             elif earlier == "heuristic":
                 with client.transaction() as t:
                     t.enlist("bank_a", a)
-                    sql(a, "UPDATE accounts SET balance = 0 WHERE id = 1; COMMIT")
+                    unseen_sql(a, "UPDATE accounts SET balance = 0 WHERE id = 1; COMMIT")
                     t.rollback()
             else:
                 commit(client) if earlier == "committed" else commit(fake, assent.InDoubt)

@@ -4,12 +4,11 @@ import re
 
 import pytest
 from banks import run
-from drivers import DRIVERS
-from scenario_runs import HARNESS, kind_of
+from scenario_runs import ADAPTERS, HARNESS, kind_of
 
 
 @pytest.mark.parametrize("adapter, scenario", [
-    (adapter, scenario) for adapter in DRIVERS
+    (adapter, scenario) for adapter in ADAPTERS
     for scenario in run(HARNESS, "--list", kind_of(adapter)).split()])
 def test_scenario(read_scenarios, adapter, scenario):
     output, name = read_scenarios(adapter), f"{adapter}.{scenario}\n"

@@ -158,7 +158,7 @@ def test_a_listener_fails_after_the_commit(transfer, session, orm, name):
 @pytest.mark.parametrize("name", ["after_rollback", "after_soft_rollback", "after_transaction_end", "checkin"])
 @pytest.mark.parametrize("statement, outcome, why", [
     ("INSERT INTO once VALUES (1), (1)", assent.RolledBack, "duplicate key"),
-    ("COMMIT", assent.Heuristic, "committed"), ("SELECT 1 / 0", exc.DataError, "zero")])
+    ("COMMIT", assent.RolledBack, "tried to end"), ("SELECT 1 / 0", exc.DataError, "zero")])
 def test_a_listener_does_not_hide_a_failure(transfer, session, orm, name, statement, outcome, why):
     with contextlib.ExitStack() as stack, pytest.raises(outcome, match=why), transfer():
         session.flush()

@@ -13,7 +13,8 @@ import django_site
 import psycopg
 import pytest
 from assent.django import atomic, get_client
-from banks import BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, move, python, sql
+from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, move, python, sql,
+                   unseen_sql)
 from django.db import connections
 from django.test import override_settings
 from drivers import done, entered
@@ -90,8 +91,7 @@ def test_rejected_calls_leave_the_transaction_usable(each, a, b, connect):
             (assent.UsageError, "bank_a", lambda: t.export("bank_a")),
             (assent.UsageError, "not a transaction id", lambda: each.outcome("nonsense")),
             (TypeError, "cannot enlist", lambda: t.enlist("bank_c", object())),
-            (Exception, "two-phase", a.commit),
-            (Exception, "two-phase", a.rollback),
+            (assent.UsageError, "no branch", lambda: t.commit_last("bank_c")),
         ]:
             with pytest.raises(kind, match=text):
                 call()
@@ -126,9 +126,9 @@ def test_the_last_connection_cannot_commit(each, a, b, spoil, sqlstate, retryabl
 
 @pytest.mark.parametrize("end", ["commit", "rollback"])
 def test_a_commit_as_text_is_reported(each, a, b, end):
-    with pytest.raises((assent.Heuristic, assent.Hazard)), each.transaction() as t:
+    with pytest.raises(assent.Heuristic), each.transaction() as t:
         move(t, a, b)
-        sql(a, "COMMIT")
+        unseen_sql(a, "COMMIT")
         getattr(t, end)()
     assert balances() == [990, 1000]
 
@@ -283,10 +283,11 @@ async def test_mariadb_commits_nothing_unnoticed(s):
         with pytest.raises(assent.UsageError, match="in a transaction"):
             t.enlist("bank_m", s.conn)
     s.conn.rollback()
-    with pytest.raises(assent.Hazard):
+    with pytest.raises(s.driver.errors, match="XAER_RMFAIL"):
         async with s.transaction() as t:
             t.enlist("bank_m", s.conn)
-            await s.sql("COMMIT")
+            await s.sql(EMPTY)
+            await s.sql("TRUNCATE accounts")
     assert s.balances() == UNCHANGED
 
 
@@ -339,7 +340,7 @@ def test_a_commit_or_close_of_sqlite_is_noticed(fake, lite):
         t.enlist("shop", conn)
 
 
-@pytest.mark.parametrize("order, kind, balance", [(1, assent.Heuristic, 0), (-1, assent.RolledBack, 1000)])
+@pytest.mark.parametrize("order, kind, balance", [(-1, assent.Heuristic, 0), (1, assent.RolledBack, 1000)])
 def test_it_reports_half_a_commit(fake, lite, order, kind, balance):
     good, bad = lite(), lite()
     with pytest.raises(kind, match="FOREIGN KEY") as caught, fake.transaction() as t:

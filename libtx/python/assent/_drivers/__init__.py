@@ -2,30 +2,32 @@
 
 import sys
 
+from .._gate import Gate
 from .._runtime import Runtime
 from .asyncpg import AsyncpgLink
 from .link import Link, Purpose
 from .mariadb import AiomysqlLink, MysqlclientLink, PymysqlLink
 from .psycopg import AsyncPsycopgLink, PsycopgLink
 from .psycopg2 import Psycopg2Link
+from .sentry import AsyncpgSentry, MariadbSentry, Psycopg2Sentry, PsycopgSentry, Sentry
 
 # The module and class of each kind of connection.
-LINKS: dict[tuple[str, str], type[Link]] = {
-    ("psycopg", "Connection"): PsycopgLink,
-    ("psycopg", "AsyncConnection"): AsyncPsycopgLink,
-    ("psycopg2.extensions", "connection"): Psycopg2Link,
-    ("asyncpg", "Connection"): AsyncpgLink,
-    ("asyncpg.pool", "PoolConnectionProxy"): AsyncpgLink,
-    ("pymysql.connections", "Connection"): PymysqlLink,
-    ("MySQLdb.connections", "Connection"): MysqlclientLink,
-    ("aiomysql", "Connection"): AiomysqlLink,
+LINKS: dict[tuple[str, str], tuple[type[Link], type[Sentry]]] = {
+    ("psycopg", "Connection"): (PsycopgLink, PsycopgSentry),
+    ("psycopg", "AsyncConnection"): (AsyncPsycopgLink, PsycopgSentry),
+    ("psycopg2.extensions", "connection"): (Psycopg2Link, Psycopg2Sentry),
+    ("asyncpg", "Connection"): (AsyncpgLink, AsyncpgSentry),
+    ("asyncpg.pool", "PoolConnectionProxy"): (AsyncpgLink, AsyncpgSentry),
+    ("pymysql.connections", "Connection"): (PymysqlLink, MariadbSentry),
+    ("MySQLdb.connections", "Connection"): (MysqlclientLink, MariadbSentry),
+    ("aiomysql", "Connection"): (AiomysqlLink, MariadbSentry),
 }
 
 
 def find_link_class(resource: str, connection: object, is_async: bool) -> type[Link]:
     """`__class__` sees through a transparent proxy, such as tracing libraries hand out."""
     given = f"{type(connection).__module__}.{type(connection).__name__}"
-    for (module, name), link_class in LINKS.items():
+    for (module, name), (link_class, _) in LINKS.items():
         if not issubclass(connection.__class__, getattr(sys.modules.get(module), name, ())):
             continue
         if link_class.is_async == is_async:
@@ -42,3 +44,12 @@ def find_link_class(resource: str, connection: object, is_async: bool) -> type[L
 def make_link(resource: str, connection: object, purpose: Purpose, runtime: Runtime) -> Link:
     """Raises `TypeError` or `UsageError` if the connection is unfit, and leaves it as it was."""
     return find_link_class(resource, connection, runtime.is_async)(resource, connection, purpose, runtime)
+
+
+def make_sentry(gate: Gate, resource: str, connection: object) -> Sentry | None:
+    """Return None for an unknown driver."""
+    for (module, name), (_, sentry_class) in LINKS.items():
+        connection_class = getattr(sys.modules.get(module), name, None)
+        if connection_class and issubclass(connection.__class__, connection_class):
+            return sentry_class(gate, resource, connection, connection_class)
+    return None

@@ -8,6 +8,7 @@ from typing import Any, ClassVar, NoReturn
 from .._libtx import TX_MARIADB, TX_MYSQL, TX_RAISES_ERRORS, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
+from .sentry import MariadbSentry, note_own_end
 from .task_link import TaskLink
 from .watchdog import Watch
 
@@ -65,6 +66,7 @@ class MariadbLink(Link):
     def _forbid(self) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:
             self.refuse("the connection's begin(), commit() and rollback() cannot be used during a snapshot")
+        note_own_end(self.connection)
         self.refuse("the connection's begin(), commit() and rollback() cannot be used during a two-phase "
                     "transaction. Leave the block to commit, or raise an exception to roll back")
 
@@ -178,6 +180,8 @@ class AiomysqlLink(TaskLink, MariadbLink):
     async def begin(self) -> None:
         """aiomysql does not notice two statements at once, and could give libtx the other one's reply."""
         async def query_in_turn(*arguments: object, **options: object) -> object:
+            if sentry := MariadbSentry.find(self.connection):
+                sentry.admit("")  # Its turn might come only after the block.
             async with self._turn:
                 return await query(*arguments, **options)
 

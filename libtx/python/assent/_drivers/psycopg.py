@@ -7,8 +7,10 @@ import time
 from typing import Any, NoReturn
 
 from .._libtx import TX_POSTGRESQL, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._runs import note_adoption
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
+from .sentry import note_own_end
 
 # From libpq-fe.h
 PQTRANS_IDLE, PQTRANS_ACTIVE, PQTRANS_INTRANS = range(3)
@@ -18,6 +20,7 @@ PG_DIAG_SQLSTATE, PG_DIAG_MESSAGE_PRIMARY = b"CM"
 CLEAN_UP_SECONDS = 2  # the wait for a cancelled statement
 RESET_SECONDS = 30
 LOCK_POLL_MS = 5
+ENDING_METHODS = "commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback"
 
 
 class _Passage:
@@ -101,6 +104,8 @@ class PsycopgLink(Link):
         has_modes = (conn.isolation_level, conn.read_only, conn.deferrable) != (None, None, None)
         if self._status == PQTRANS_INTRANS:
             await self._refuse_own_block()
+            if self.purpose is Purpose.OWN:
+                note_adoption(self.resource, conn)
             self.flags = TXN_ADOPT
         elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and has_modes):
             self._had_autocommit = conn.autocommit
@@ -112,7 +117,7 @@ class PsycopgLink(Link):
             self.flags = TXN_BEGUN
         conn.add_notice_handler(self._note)
         self._is_guarded = True
-        conn.commit = conn.rollback = self._forbid
+        vars(conn).update(dict.fromkeys(ENDING_METHODS, self._forbid))
 
     async def _refuse_own_block(self) -> None:
         """psycopg shows such a block only in the reason that it gives for refusing a change."""
@@ -123,9 +128,10 @@ class PsycopgLink(Link):
                 self.refuse("the connection is inside its own transaction(), which would commit it alone. "
                             "Enlist it first")
 
-    def _forbid(self) -> NoReturn:
+    def _forbid(self, xid: object = None) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:
             self.refuse("the connection's commit() and rollback() cannot be used during a snapshot")
+        note_own_end(self.connection)
         self.refuse("the connection's commit() and rollback() cannot be used during a two-phase transaction. "
                     "Leave the block to commit, or raise an exception to roll back")
 
@@ -202,8 +208,8 @@ class PsycopgLink(Link):
         conn = self.connection
         try:
             if self._is_guarded:
-                vars(conn).pop("commit", None)
-                vars(conn).pop("rollback", None)
+                for name in ENDING_METHODS:
+                    vars(conn).pop(name, None)
                 self._is_guarded = False
                 conn.remove_notice_handler(self._note)
             if (self._has_tpc or not is_clean) and not conn.closed:

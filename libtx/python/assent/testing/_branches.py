@@ -3,27 +3,28 @@
 import abc
 import contextlib
 import inspect
-import itertools
 import sys
+import uuid
 from typing import Any, NoReturn
 
 from .._causes import blame, read_codes
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
+from .._drivers.sentry import note_own_end
 from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TXN_ADOPT, TXN_BEGUN
 from .._runtime import IDLE_WAIT_MS, Runtime
-from ..errors import Error, RolledBack, StatementError, UsageError
+from ..errors import Error, Hazard, Heuristic, RolledBack, StatementError, UsageError
 
 ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766
 NO_SAVEPOINT = "25P01", "3B001", 1305
 IN_FAILED_TRANSACTION = "25P02"
 READ_MARK = "SELECT current_setting('assent.testing', true)"
 
-_numbers = itertools.count(1)
-
 
 class Failed(Exception):
     """A statement of assent.testing has failed."""
+
+    outcome: type[Error] = RolledBack
 
     def __init__(self, resource: str, text: str, sqlstate: str | None = None, number: int | None = None,
                  is_lost: bool = False) -> None:
@@ -39,7 +40,8 @@ class Failed(Exception):
 
 
 class Ended(Failed):
-    def __init__(self, resource: str) -> None:
+    def __init__(self, resource: str, outcome: type[Error] = Hazard) -> None:
+        self.outcome = outcome
         super().__init__(resource, "the connection's own transaction has ended inside the block, so its work "
                          "may be committed. Leave the commit and rollback to the block")
 
@@ -47,10 +49,12 @@ class Ended(Failed):
 class Branch(abc.ABC):
     """`begin()`, `vote()`, `commit()` and `roll_back()` raise `Failed`."""
 
+    has_written = True  # unless vote() finds out that it has not
+
     def __init__(self, resource: str, purpose: Purpose) -> None:
         self.resource = resource
         self._is_snapshot = purpose is Purpose.SNAPSHOT
-        self._mark = f"assent_{next(_numbers)}"  # it disappears with the transaction
+        self._mark = f"assent_{uuid.uuid4().hex}"  # it disappears with the transaction
 
     @abc.abstractmethod
     async def _run(self, sql: str) -> object:
@@ -96,7 +100,8 @@ class LinkBranch(Branch):
         super().__init__(link.resource, link.purpose)
         self._link = link
         self._is_postgresql = link.kind == TX_POSTGRESQL
-        self._is_open = False
+        self._is_xa = not (self._is_postgresql or self._is_snapshot)
+        self._is_open = self._is_committing = False
 
     async def _run(self, sql: str) -> bytes | None:
         link = self._link
@@ -142,32 +147,43 @@ class LinkBranch(Branch):
         elif self._is_snapshot:
             await self._run("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             await self._run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+        elif self._is_xa:  # so that the server refuses what it refuses in a real branch, such as DDL
+            await self._run(f"XA START '{self._mark}'")
         else:
             if not self._link.flags & (TXN_ADOPT | TXN_BEGUN):
                 await self._run("BEGIN")
             # PostgreSQL would refuse SET TRANSACTION after a savepoint. Only a commit keeps the first value.
-            await self._run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}"
-                            if self._is_postgresql else f"SAVEPOINT {self._mark}")
+            await self._run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}")
 
     async def seize(self) -> bool:
         return await self._link.seize()
 
     async def vote(self) -> None:
-        if not self._is_postgresql:
-            await self._use_savepoint("RELEASE")
+        if self._is_xa:
+            await self._run(f"XA END '{self._mark}'")
         elif await self._run(READ_MARK) != self._mark.encode():
             raise Ended(self.resource)
         else:
             await self._run("SET CONSTRAINTS ALL IMMEDIATE")
+            self.has_written = await self._run("SELECT pg_current_xact_id_if_assigned()::text") is not None
 
     async def commit(self) -> None:
-        await self._run("COMMIT")
+        self._is_committing = True
+        await self._run(f"XA COMMIT '{self._mark}' ONE PHASE" if self._is_xa else "COMMIT")
         self._is_open = False
 
     async def roll_back(self) -> None:
-        await self._run("ROLLBACK")
+        has_left = False
+        with contextlib.suppress(Failed):  # The branch has failed, or has voted.
+            if self._is_xa:
+                await self._run(f"XA END '{self._mark}'")
+            elif not (self._is_snapshot or self._is_committing):
+                has_left = await self._run(READ_MARK) != self._mark.encode()
+        await self._run(f"XA ROLLBACK '{self._mark}'" if self._is_xa else "ROLLBACK")
         self._is_open = False
         if self._is_postgresql and await self._run(READ_MARK) == f"{self._mark}_kept".encode():
+            raise Ended(self.resource, Heuristic)
+        if has_left:
             raise Ended(self.resource)
 
     async def give_back(self, is_clean: bool) -> None:
@@ -213,6 +229,7 @@ class SavepointBranch(Branch):
         return not any(read_codes(cause))
 
     def _forbid(self) -> NoReturn:
+        note_own_end(self._connection)
         raise UsageError(f"{self.resource}: the connection's commit() and rollback() cannot be used inside the "
                          "block. Leave the block to commit, or raise an exception to roll back")
 

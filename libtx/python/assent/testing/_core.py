@@ -114,6 +114,7 @@ class StandInCore(Core):
         self._resources: dict[str, object] = {}  # the connection, or None for a service
         self._branches: list[Branch] = []  # the program's own connections
         self._managed: list[str] = []
+        self.last: set[str] = set()  # the resources that commit after the others
         self._is_left_to_framework = False
         self._owners = [Owner(runtime)]  # its own, then those of required locks
         self._commands: list[Command] = []  # from the start of the commit until Redis has them
@@ -203,6 +204,11 @@ class StandInCore(Core):
         self._contexts += 1
         return f"{self._read_id()}/{name}/{self._contexts}"
 
+    def _commit_last(self, resource: bytes) -> None:
+        if (name := check_resource(resource)) not in self._resources:
+            raise UsageError(f"{name} has no branch in this transaction yet; enlist or use it first")
+        self.last.add(name)
+
     async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
         self._check_failure()
         try:
@@ -269,10 +275,12 @@ class StandInCore(Core):
             try:
                 await branch.vote()
             except Failed as cause:
-                return cause.explain(Hazard if isinstance(cause, Ended) else RolledBack, "", self._read_id())
+                return cause.explain(cause.outcome, "", self._read_id())
         return None
 
     async def _commit(self) -> None:
+        self._branches.reverse()
+        self._branches.sort(key=lambda branch: (not branch.has_written, branch.resource in self.last))
         for count, branch in enumerate(self._branches):
             self.verdict = InDoubt("the commit was given up before its end", self._key)
             _outcomes[self._key] = Outcome.FORGOTTEN
@@ -302,8 +310,8 @@ class StandInCore(Core):
             try:
                 await branch.roll_back()
             except Ended as cause:
-                if not isinstance(self.verdict, (Heuristic, Hazard)):
-                    self.verdict = cause.explain(Hazard, "", self._read_id())
+                if not isinstance(self.verdict, (Heuristic, cause.outcome)):
+                    self.verdict = cause.explain(cause.outcome, "", self._read_id())
             except Failed:  # The server rolls back for a lost connection.
                 pass
 

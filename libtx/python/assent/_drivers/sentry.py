@@ -1,0 +1,225 @@
+"""Shows the program's statements on an enlisted connection to its transaction's gate.
+
+No driver has a hook that can refuse a statement, and cursors may be older than the block. So the first use of a
+driver wraps the public methods of its classes, as tracing libraries do. Other connections pass unchecked.
+"""
+
+import contextlib
+import functools
+import inspect
+import sys
+import time
+from collections.abc import Callable
+from typing import Any, ClassVar
+
+from .._gate import ENDING, Gate
+from .._runs import RUNS, find_open_blocks
+from .._runtime import Runtime, find_runtime, run_now
+from ..errors import UsageError
+from .link import unwrap
+
+PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
+POLL_MS = 5
+SETTLE_SECONDS = 2
+SQL_ARGUMENTS = "query", "sql", "statement", "command"
+
+_sentries: dict[int, "Sentry"] = {}  # by the id() of the connection
+
+
+def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
+    def inherited(self: Any, /, *arguments: Any, **options: Any) -> Any:
+        return getattr(super(owner, self), name)(*arguments, **options)
+
+    def find_sql(arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
+        if not takes_sql:
+            return ""
+        return arguments[0] if arguments else next((options[k] for k in SQL_ARGUMENTS if k in options), "")
+
+    def call(self: Any, /, *arguments: Any, **options: Any) -> Any:
+        if (sentry := kind.find(self)) is None:
+            return method(self, *arguments, **options)
+        ticket = object()
+        try:
+            sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
+            sentry.admit(find_sql(arguments, options))
+            return method(self, *arguments, **options)
+        finally:
+            sentry.running.discard(ticket)
+
+    async def call_async(self: Any, /, *arguments: Any, **options: Any) -> Any:
+        return await call(self, *arguments, **options)
+
+    original = getattr(owner, name)
+    method = original if name in vars(owner) else inherited
+    wrapper = call_async if inspect.iscoroutinefunction(original) else call
+    setattr(owner, name, functools.update_wrapper(wrapper, original))
+
+
+@functools.cache
+def _wrap_class(kind: type["Sentry"], owner: Any) -> None:
+    for name in *kind.sql_methods, *kind.other_methods:
+        if hasattr(owner, name):
+            with contextlib.suppress(TypeError):  # a class in C
+                _wrap(kind, owner, name, name in kind.sql_methods)
+
+
+def note_own_end(connection: object) -> None:
+    """The program has called a method such as rollback(), and may ignore the refusal."""
+    if sentry := _sentries.get(id(connection)):
+        sentry.gate.note_own_end(sentry.resource, "a method of the connection")
+
+
+class Sentry:
+    """Watches one connection from `post()` to `withdraw()`."""
+
+    is_postgresql: ClassVar[bool] = True
+    plain_method: ClassVar[str] = "fileno"  # for unwrap()
+    sql_methods: ClassVar[tuple[str, ...]]  # their first argument is SQL
+    other_methods: ClassVar[tuple[str, ...]] = ()
+
+    def __init__(self, gate: Gate, resource: str, connection: object, connection_class: type) -> None:
+        self.gate = gate
+        self.resource = resource
+        self.connection = unwrap(connection, self.plain_method)
+        self.running: set[object] = set()  # the blocking calls under way
+        self.wrap_driver(connection_class)
+
+    @classmethod
+    def wrap_driver(cls, connection_class: type) -> None:
+        _wrap_class(cls, connection_class)
+
+    @classmethod
+    def find(cls, target: Any) -> "Sentry | None":
+        """Return the sentry that must admit a call of one of the target's methods."""
+        sentry = _sentries.get(id(target))
+        return None if sentry is None or ENDING.get() is sentry.gate else sentry
+
+    def post(self) -> None:
+        _sentries[id(self.connection)] = self
+
+    def withdraw(self) -> None:
+        if _sentries.get(id(self.connection)) is self:
+            del _sentries[id(self.connection)]
+
+    async def settle(self, runtime: Runtime) -> None:
+        """Wait until the link can see each statement that was admitted."""
+
+    def admit(self, sql: Any) -> None:
+        if self.gate.is_ending:
+            raise UsageError(f"{self.resource}: the connection's transaction is ending, so the statement would "
+                             "commit alone. Wait for other threads and tasks inside the block")
+        text = self._read(sql)
+        self.gate.check(self.resource, text, self.is_postgresql, self._has_escapes() if "\\" in text else None)
+
+    def _read(self, sql: Any) -> str:
+        if isinstance(sql, str):
+            return sql
+        if isinstance(sql, (bytes, bytearray)):
+            return sql.decode("latin-1")
+        if hasattr(sql, "as_string"):
+            return str(sql.as_string(self.connection))
+        return " ? ".join(getattr(sql, "strings", ()))  # a template string; the driver rejects anything else
+
+    def _has_escapes(self) -> bool:
+        return bool(self.connection.info.parameter_status("standard_conforming_strings") == "off")
+
+
+class MariadbSentry(Sentry):
+    is_postgresql = False
+    plain_method = "thread_id"
+    sql_methods = ("query",)
+
+    def _has_escapes(self) -> bool:
+        return len(self.connection.escape_string("\\")) > 1
+
+
+class AsyncpgSentry(Sentry):
+    """It sees a prepared statement only when the program prepares it."""
+
+    plain_method = "get_server_pid"
+    sql_methods = "execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "prepare", "cursor"
+    other_methods = "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
+
+    def _has_escapes(self) -> bool:
+        return getattr(self.connection.get_settings(), "standard_conforming_strings", None) == "off"
+
+
+class PsycopgSentry(Sentry):
+    sql_methods = "execute", "executemany", "stream", "copy"
+
+    @classmethod
+    def wrap_driver(cls, connection_class: type | None = None) -> None:
+        for name in "Cursor", "AsyncCursor", "ServerCursor", "AsyncServerCursor":
+            _wrap_class(cls, getattr(sys.modules.get("psycopg"), name, None))
+
+    @classmethod
+    def find(cls, target: Any) -> Sentry | None:
+        conn = target.connection
+        for run in RUNS.get():
+            if conn.pgconn.transaction_status == PQTRANS_IDLE:
+                run.begun.add(conn)
+        return super().find(conn)
+
+    def admit(self, sql: Any) -> None:
+        if not self.gate.is_ending:  # Otherwise the statement waits for the lock that the link holds.
+            super().admit(sql)
+
+
+@functools.cache
+def _make_psycopg2_cursor() -> type:
+    return type("cursor", (sys.modules["psycopg2.extensions"].cursor,), {})
+
+
+@functools.cache
+def _watch_psycopg2_refusals() -> None:
+    """psycopg2 refuses commit() and rollback() in C. The only trace is an error that names no connection."""
+    def note(error: Exception, /, *arguments: object, **options: object) -> None:
+        initialize(error, *arguments, **options)
+        if arguments and arguments[0] in refusals:
+            for core in find_open_blocks():
+                if names := [each.resource for each in core.sentries if isinstance(each, Psycopg2Sentry)]:
+                    core.gate.note_own_end(names[0] if len(names) == 1 else None, "a method of the connection")
+
+    refusals = [f"{name} cannot be used during a two-phase transaction" for name in ("commit", "rollback")]
+    error_class = sys.modules["psycopg2"].ProgrammingError
+    initialize, error_class.__init__ = error_class.__init__, note
+
+
+class Psycopg2Sentry(Sentry):
+    """The plain cursor is a class in C. The block gets a subclass, but an older plain cursor stays unseen."""
+
+    sql_methods = "execute", "executemany", "copy_expert"
+    other_methods = "callproc", "copy_from", "copy_to"
+    _factory: object = None
+
+    @classmethod
+    def wrap_driver(cls, connection_class: type) -> None:
+        _watch_psycopg2_refusals()
+        for owner in type.__subclasses__(_make_psycopg2_cursor().__bases__[0]):
+            _wrap_class(cls, owner)
+
+    @classmethod
+    def find(cls, target: Any) -> Sentry | None:
+        """Another thread waits for the end of the commit, as with psycopg 3."""
+        while (sentry := super().find(target.connection)) and sentry.gate.is_ending:
+            run_now(find_runtime().wait([], POLL_MS))
+        return sentry
+
+    def post(self) -> None:
+        super().post()
+        self._factory = self.connection.cursor_factory
+        if self._factory in (None, *_make_psycopg2_cursor().__bases__):
+            self.connection.cursor_factory = _make_psycopg2_cursor()
+
+    def withdraw(self) -> None:
+        if self.connection.cursor_factory is _make_psycopg2_cursor():
+            self.connection.cursor_factory = self._factory
+        super().withdraw()
+
+    async def settle(self, runtime: Runtime) -> None:
+        deadline = time.monotonic() + SETTLE_SECONDS
+        while self.running and self.connection.info.transaction_status != PQTRANS_ACTIVE:
+            if time.monotonic() > deadline:  # The statement must not arrive between two requests.
+                self.connection.close()
+                return
+            await runtime.wait([], POLL_MS)

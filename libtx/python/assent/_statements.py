@@ -1,0 +1,96 @@
+"""Finds SQL that would end the transaction."""
+
+import functools
+import re
+from collections.abc import Iterator
+
+_KEYWORD = re.compile(r"commit|rollback|abort|end|prepare|begin|start|xa", re.I)
+_ORDINARY = re.compile(r"\s*(?:select|insert|update|delete|with)\b", re.I)
+_COMMENT_MARK = re.compile(r"/\*|\*/")
+_LETTER = r"[^\x00-@\[-^`{-\x7f]"  # also the underscore, and all that is not ASCII
+_WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
+# MariaDB's compound statements: how they start, and the words after which an inner statement can start.
+_COMPOUNDS = {"BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}
+_OPENERS = {"ATOMIC", "BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", "SQLEXCEPTION"}
+
+
+def _quoted(quote: str, has_escapes: bool) -> str:
+    part = rf"[^{quote}\\]++|\\." if has_escapes else f"[^{quote}]++"
+    return f"{quote}(?:{part}|{quote}{quote})*+{quote}?"
+
+
+@functools.cache
+def _compile_token(is_postgresql: bool, has_escapes: bool) -> re.Pattern[str]:
+    if is_postgresql:
+        blank = r"--[^\r\n]*"
+        others = [r"(?P<nested>/\*)", "[eE]" + _quoted("'", True), _quoted('"', False),
+                  rf"(?P<tag>\$(?:{_LETTER}(?:{_LETTER}|[0-9])*+)?\$).*?(?:(?P=tag)|\Z)"]
+    else:  # The server executes the inside of /*! */.
+        blank = r"(?:#|--(?=[\x00- ]))[^\n]*|/\*M?!\d*|\*/(?!\*)|/\*.*?(?:\*/|\Z)"
+        others = [_quoted('"', has_escapes), _quoted("`", False)]
+    kinds = [rf"(?P<blank>\s+|{blank})", *others, _quoted("'", has_escapes), f"(?P<word>{_WORD})", "."]
+    return re.compile("|".join(kinds), re.S | re.A)
+
+
+def _skip_nested_comment(text: str, at: int) -> int:
+    depth = 1
+    for mark in _COMMENT_MARK.finditer(text, at):
+        depth += 1 if mark[0] == "/*" else -1
+        if depth == 0:
+            return mark.end()
+    return len(text)
+
+
+def _split(text: str, token: re.Pattern[str]) -> Iterator[list[str]]:
+    """Yield each statement's words in capitals. Any other token becomes "?"."""
+    at = 0
+    words: list[str] = []
+    while found := token.match(text, at):
+        at = found.end()
+        if found.lastgroup == "nested":
+            at = _skip_nested_comment(text, at)
+        elif found[0] == ";":
+            yield words
+            words = []
+        elif found.lastgroup != "blank":
+            words.append(found[0].upper() if found.lastgroup == "word" else "?")
+    yield words
+
+
+def _commits_or_rolls_back(words: list[str]) -> bool:
+    return words[:1] == ["COMMIT"] or (words[:1] == ["ROLLBACK"] and "TO" not in words[1:3])
+
+
+def _ends_on_postgresql(statements: Iterator[list[str]]) -> bool:
+    is_in_body = False  # of a function, which END closes
+    for words in filter(None, statements):
+        if is_in_body:
+            is_in_body = words[0] != "END"
+        elif words[0] == "CREATE":
+            is_in_body = ("BEGIN", "ATOMIC") in zip(words, words[1:]) and words[-2:] != ["ATOMIC", "END"]
+        elif (_commits_or_rolls_back(words) or words[0] in ("END", "ABORT")
+              or (words[:2] == ["PREPARE", "TRANSACTION"] and "AS" not in words)):
+            return True
+    return False
+
+
+def _ends_on_mariadb(statements: Iterator[list[str]]) -> bool:
+    is_compound = False
+    for words in filter(None, statements):
+        if (_commits_or_rolls_back(words) or words in (["BEGIN"], ["BEGIN", "WORK"])
+                or words[:2] == ["START", "TRANSACTION"] or (words[0] == "XA" and words[1:2] != ["RECOVER"])):
+            return True
+        is_compound |= words[0] in _COMPOUNDS
+        # Before the END of a CASE expression, the word is a column's name.
+        if is_compound and any(word in _OPENERS and _commits_or_rolls_back(words[i:i + 3])
+                               and "END" not in words[i:] for i, word in enumerate(words, 1)):
+            return True
+    return False
+
+
+def ends_transaction(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> bool:
+    """`has_escapes`: a backslash escapes in a plain string. None stands for the server's default."""
+    if (text.find(";", 0, -1) < 0 and _ORDINARY.match(text)) or not _KEYWORD.search(text):
+        return False
+    token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
+    return (_ends_on_postgresql if is_postgresql else _ends_on_mariadb)(_split(text, token))

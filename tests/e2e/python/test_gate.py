@@ -1,0 +1,137 @@
+"""The program tries to end its transaction, or uses a connection at the wrong time."""
+
+import asyncio
+import concurrent.futures
+import json
+
+import assent
+import assent.testing
+import psycopg.sql
+import psycopg2.extras
+import psycopg2.sql
+import pytest
+from assent._statements import ends_transaction
+from banks import MOVED, ROOT, UNCHANGED, balances, move, sql, unseen_sql
+from drivers import done
+from scene import CREDIT, DEBIT, MARIADB, with_drivers
+from test_asyncpg import make_pool
+
+LATE = "UPDATE accounts SET balance = 0 WHERE id = 2"
+both_clients = pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+
+
+def test_the_shared_statements():
+    lines = (ROOT / "tests/e2e/drivers/statements.tsv").read_text().splitlines()
+    cases = [line.split("\t") for line in lines if not line.startswith("#")]
+    assert cases
+    for database, verdict, text in cases:
+        for each in ["postgresql", "mariadb"] if database == "both" else [database]:
+            assert ends_transaction(json.loads(text), each == "postgresql") == (verdict == "ends"), (each, text)
+
+
+@pytest.mark.parametrize("is_sql", [True, False], ids=["sql", "method"])
+@both_clients
+@with_drivers()
+async def test_nothing_follows_an_ignored_rollback(s, package, is_sql):
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    with pytest.raises(assent.RolledBack, match="tried to end") as caught:
+        async with s.transaction() as t:
+            await s.move(t)
+            with pytest.raises((assent.Error, psycopg2.ProgrammingError)):
+                method = "reset" if s.driver.name == "asyncpg" else "rollback"
+                await done(s.sql("SELECT 1; /* no */ ROLLBACK") if is_sql else getattr(s.conn, method)())
+            for call in (lambda: s.sql(DEBIT), lambda: s.partner.sql(s.other, CREDIT),
+                         lambda: t.execute("jobs", "INCR", ["n"]), lambda: t.export("stock")):
+                with pytest.raises(assent.RolledBack):
+                    await done(call())
+    assert (caught.value.resource, caught.value.retryable) == (s.resource, False)
+    await s.assert_moves()
+
+
+def test_an_older_cursor_and_composed_sql(client, driver, a, b):
+    cursor = a.cursor() if driver is psycopg else a.cursor(cursor_factory=psycopg2.extras.RealDictCursor)
+    factory = a.cursor_factory
+    for statement in b"COMMIT", driver.sql.SQL("COMMIT"):
+        with pytest.raises(assent.RolledBack, match="tried to end"), client.transaction() as t:
+            move(t, a, b)
+            cursor.execute(query=statement)
+    assert (balances(), a.cursor_factory) == (UNCHANGED, factory)
+
+
+@with_drivers("asyncpg")
+async def test_a_pools_proxy(s):
+    async with make_pool() as pool, pool.acquire() as conn:
+        with pytest.raises(assent.RolledBack, match="tried to end"):
+            async with s.transaction() as t:
+                await s.move(t, conn)
+                await conn.execute("COMMIT")
+        await s.assert_moves(conn)
+
+
+@both_clients
+def test_an_unseen_rollback_is_a_hazard_and_is_not_retried(package, a, b):
+    @assent.retry
+    def transfer():
+        with client.transaction() as t:
+            move(t, a, b)
+            unseen_sql(a, "ROLLBACK")
+            unseen_sql(a, DEBIT)
+            sql(b, "DO 'BEGIN RAISE serialization_failure; END'")
+
+    with package.Client() as client, pytest.raises(assent.Hazard):
+        transfer()
+    assert balances() == [990, 1000]
+
+
+@pytest.mark.parametrize("mode", ["", "NO_BACKSLASH_ESCAPES"])
+@with_drivers(*MARIADB)
+async def test_values_are_not_taken_for_sql(s, mode):
+    await s.sql(f"SET sql_mode = '{mode}'")
+    async with s.transaction() as t:
+        await s.move(t)
+        cursor = await done(s.conn.cursor())
+        await done(cursor.execute("DO %s, %s, %s", ["\\", "; COMMIT; ", "'; COMMIT; "]))
+    assert s.balances() == MOVED
+
+
+@with_drivers(*MARIADB)
+async def test_a_savepoint_before_the_first_write_undoes_a_duplicate(s):
+    for _ in range(2):
+        async with s.transaction() as t:
+            await s.enlist(t)
+            await s.sql("SAVEPOINT early")
+            with pytest.raises(s.driver.module.IntegrityError):
+                await s.sql("INSERT INTO accounts VALUES (1, 0)")
+            await s.sql("ROLLBACK TO early")
+            await s.sql(DEBIT)
+            await done(t.enlist("bank_b", s.other))
+            await s.partner.sql(s.other, CREDIT)
+    assert s.balances() == [980, 1020]
+
+
+def test_another_threads_statement_waits_for_the_commit(client, a, b, meddler):
+    def meddle():
+        late.append(threads.submit(sql, b, LATE))
+        concurrent.futures.wait(late, timeout=0.2)
+
+    late = []
+    meddler.before_phase_two(meddle)
+    with concurrent.futures.ThreadPoolExecutor(1) as threads, client.transaction() as t:
+        move(t, a, b)
+    late[0].result()
+    b.rollback()
+    assert (balances(1), balances(2)) == (MOVED, UNCHANGED)
+
+
+@with_drivers("asyncpg", "aiomysql")
+async def test_another_tasks_statement_during_the_commit_is_refused(s, meddler):
+    async def meddle():
+        await is_due.wait()
+        await s.sql(LATE)
+
+    is_due, late = asyncio.Event(), asyncio.create_task(meddle())
+    meddler.before_phase_two(is_due.set)
+    await s.assert_moves()
+    with pytest.raises(assent.UsageError, match="is ending"):
+        await late
