@@ -4,7 +4,7 @@ import asyncio
 import logging
 import os
 import select
-from collections.abc import Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from ._runtime import IDLE_WAIT_MS, Awaited, Cooperative
@@ -30,6 +30,9 @@ class Tasks(Cooperative):
             return asyncio.current_task() is not None
         except RuntimeError:
             return False
+
+    def call_later(self, wait_ms: int, action: Callable[[], None]) -> Callable[[], object]:
+        return asyncio.get_running_loop().call_later(wait_ms / 1000, action).cancel
 
     def make_mutex(self) -> asyncio.Lock:
         return asyncio.Lock()

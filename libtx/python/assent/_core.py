@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ._arguments import lock_arguments
 from ._drivers import make_sentry
+from ._drivers.link import Link
 from ._drivers.sentry import Sentry
+from ._expiry import Expiry
 from ._gate import ENDING, Gate
 from ._libtx import TxnStatement, encode
 from ._outbox import Command, Outbox, make_command
@@ -37,7 +39,7 @@ class Core(abc.ABC):
     # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
     is_real = True
 
-    def __init__(self, runtime: Runtime, name: str | None, wait: bool) -> None:
+    def __init__(self, runtime: Runtime, name: str | None, wait: bool, timeout_ms: int) -> None:
         self.runtime = runtime
         self.wait = wait
         self.is_open = False
@@ -49,6 +51,7 @@ class Core(abc.ABC):
         self.scope = Scope()
         self.gate = Gate()
         self.sentries: list[Sentry] = []
+        self._expiry = Expiry(runtime, timeout_ms)
         self._name = name
         self._pid: int | None = None  # None until it begins
         self._id: str | None = None  # None until somebody needs it
@@ -96,6 +99,10 @@ class Core(abc.ABC):
         pass
 
     @abc.abstractmethod
+    def _list_links(self) -> list[Link]:
+        pass
+
+    @abc.abstractmethod
     async def _conclude(self, commit: bool) -> None:
         """Commit unless there is a veto, or roll back. Record the outcome, even if this raises."""
 
@@ -128,6 +135,7 @@ class Core(abc.ABC):
         try:
             note_begin(self)
             await self._begin()
+            self._expiry.start(self._expire)
             self.scope.open(is_guest=self.is_open)  # A framework has announced it, maybe in another thread.
             self.is_open = True
             if self._name is not None:
@@ -135,8 +143,21 @@ class Core(abc.ABC):
         except BaseException:
             self.is_open, self._id, self._is_ended = False, "", True
             self.scope.close()
+            await self._expiry.stop()
             await self._free()
             raise
+
+    def _expire(self, why: str) -> bool:
+        """Return False if a call is under way, and so a connection is left for later."""
+        self.gate.shut(why)
+        if self._is_busy:
+            return False
+        busy = {sentry.resource for sentry in self.sentries if sentry.running}
+        for link in self._list_links():
+            if link.resource not in busy:
+                with contextlib.suppress(link.driver_error, OSError):  # It is closed already.
+                    link.cut()
+        return not busy
 
     async def leave(self, exception: BaseException | None) -> None:
         self.scope.close()
@@ -184,6 +205,7 @@ class Core(abc.ABC):
 
     async def _stop_statements(self) -> RolledBack | None:
         """Return the gate's objection to a commit."""
+        await self._expiry.stop()
         self.gate.is_ending = True
         for sentry in self.sentries:
             await sentry.settle(self.runtime)
@@ -229,6 +251,7 @@ class Core(abc.ABC):
         self.outbox.close()
         if self._id is None:
             self._id = self._read_id()
+        await self._expiry.stop()
         try:
             await self._free()
         finally:

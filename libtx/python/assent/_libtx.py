@@ -76,6 +76,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),
     "tx_conn_new": (c_int, _OUT, c_int, c_uint, c_uint64, c_void_p, _ERROR),
     "tx_conn_free": (None, c_void_p),
+    "tx_conn_note_write": (None, c_void_p),
     "tx_is_temporary": (c_int, c_char_p, c_uint),
     "tx_result_of": (c_int, c_int),
     "tx_set_owner": (None, c_uint64),

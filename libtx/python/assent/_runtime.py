@@ -64,6 +64,10 @@ class Runtime(abc.ABC):
         """Like `call()`, but a cancelled caller need not wait. So the function must clean up after itself."""
         return await self.call(function)
 
+    def call_later(self, wait_ms: int, action: Callable[[], None]) -> Callable[[], object] | None:
+        """Set a timer in the event loop, and return a function that cancels it. None: there is no loop."""
+        return None
+
     @abc.abstractmethod
     def current(self) -> object:
         """Return the running thread, greenlet or task."""
@@ -178,6 +182,11 @@ class Greenlets(Cooperative, BlockingRuntime):
 
     async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
         poll(self._gevent.select.poll(), awaited, timeout_ms)
+
+    def call_later(self, wait_ms: int, action: Callable[[], None]) -> Callable[[], object]:
+        timer = self._gevent.get_hub().loop.timer(wait_ms / 1000, ref=False)
+        timer.start(self._gevent.spawn, action)
+        return lambda: timer.close()
 
     def current(self) -> object:
         return self._gevent.getcurrent()

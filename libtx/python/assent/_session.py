@@ -85,7 +85,7 @@ class Session(Backend):
                 await handle.close(runtime)
 
     def make_transaction(self, runtime: Runtime, name: str | None, wait: bool) -> Core:
-        return LibtxCore(self._acquire, runtime, name, wait)
+        return LibtxCore(self._acquire, runtime, name, wait, self._options.transaction_timeout_ms)
 
     def make_holder(self, runtime: Runtime) -> Holder:
         return LibtxHolder(self._acquire, runtime)

@@ -143,6 +143,10 @@ class Steps:
             raise
         return link
 
+    @property
+    def links(self) -> list[Link]:
+        return list(self._links.values())
+
     async def seize_all(self) -> list[str]:
         """Keep others from using the connections. Return the resources whose statements had to be cancelled."""
         return [link.resource for link in self._links.values() if not await link.seize()]

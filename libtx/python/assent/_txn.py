@@ -7,7 +7,7 @@ from typing import Any
 
 from ._backend import Holder
 from ._core import Core
-from ._drivers.link import Purpose
+from ._drivers.link import Link, Purpose
 from ._handle import Handle
 from ._libtx import (TX_RESULT_COMMITTED, TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED,
                      TxCause, TxError, TxnStatement, encode, libtx)
@@ -24,8 +24,8 @@ _log = logging.getLogger("assent")
 
 class LibtxCore(Core):
     def __init__(self, acquire_client: Callable[[], Handle], runtime: Runtime, name: str | None,
-                 wait: bool) -> None:
-        super().__init__(runtime, name, wait)
+                 wait: bool, timeout_ms: int) -> None:
+        super().__init__(runtime, name, wait, timeout_ms)
         self._acquire_client = acquire_client
         self._client: Handle | None = None
         self._libtx = libtx()
@@ -141,15 +141,24 @@ class LibtxCore(Core):
         exception.sqlstate = cause.sqlstate.decode(errors="replace") or None
         exception.number = cause.number or None
         exception.retryable = bool(cause.is_temporary)
+        if isinstance(exception, InDoubt) and exception.transaction_id:
+            exception.add_note("Do not run it again before client.outcome(error.transaction_id) has answered")
         return exception
 
     # The end
+
+    def _list_links(self) -> list[Link]:
+        return self._steps.links
 
     async def _conclude(self, commit: bool) -> None:
         if busy := await self._steps.seize_all():
             self.veto(f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
                       "threads and tasks, and read or close every stream, inside the block")
         if commit and not self._veto:
+            writers = {sentry.resource for sentry in self.sentries if sentry.has_written}
+            for link in self._steps.links:
+                if link.resource in writers:
+                    self._libtx.tx_conn_note_write(link.tx_conn.address)
             await self._run_end(True, self._libtx.txn_start_commit,
                                 TXN_COMPLETED if self.wait else TXN_DECISION_LOGGED)
             return

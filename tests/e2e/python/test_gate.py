@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import json
 
 import assent
@@ -10,10 +11,12 @@ import psycopg.sql
 import psycopg2.extras
 import psycopg2.sql
 import pytest
+from assent._drivers.psycopg2 import Psycopg2Link
+from assent._libtx import libtx
 from assent._statements import ends_transaction
-from banks import MOVED, ROOT, UNCHANGED, balances, move, sql, unseen_sql
-from drivers import done
-from scene import CREDIT, DEBIT, MARIADB, with_drivers
+from banks import MOVED, ROOT, UNCHANGED, balances, growing_timeouts_ms, move, sql, unseen_sql
+from drivers import done, entered
+from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, with_drivers
 from test_asyncpg import make_pool
 
 LATE = "UPDATE accounts SET balance = 0 WHERE id = 2"
@@ -135,3 +138,56 @@ async def test_another_tasks_statement_during_the_commit_is_refused(s, meddler):
     await s.assert_moves()
     with pytest.raises(assent.UsageError, match="is ending"):
         await late
+
+
+async def outlast_the_timeout(s, package):
+    for timeout_ms in growing_timeouts_ms():
+        s.conn, s.other, seen = await s.connect(), await s.connect_other(), None
+        async with entered(s.driver.make_client(package, transaction_timeout_ms=timeout_ms)) as s.client:
+            with pytest.raises(assent.Error) as caught:
+                async with s.transaction() as t:
+                    await s.move(t)
+                    seen = await asyncio.to_thread(s.balances)  # waits for the row locks
+                    with contextlib.suppress(assent.RolledBack, s.driver.errors):
+                        await s.sql(DEBIT)
+        if seen:
+            break
+    assert (caught.type, caught.value.retryable) == (assent.RolledBack, False)
+    assert caught.match("transaction_timeout_ms") and seen == s.balances() == UNCHANGED
+
+
+@with_drivers()
+async def test_the_timeout_frees_the_rows_of_a_waiting_block(s):
+    await outlast_the_timeout(s, assent)
+
+
+@with_drivers("pymysql")
+async def test_the_testing_client_has_the_timeout_too(s):
+    await outlast_the_timeout(s, assent.testing)
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+@pytest.mark.parametrize("last, first", [("bank_a", "bank_b"), ("bank_b", "bank_a")])
+@both_clients
+def test_commit_last(package, a, b, last, first, monkeypatch):
+    def note(link, request, *others, send=Psycopg2Link.send):
+        if request.startswith(b"COMMIT"):
+            order.append(link.resource)
+        return send(link, request, *others)
+
+    order = []
+    monkeypatch.setattr(Psycopg2Link, "send", note)
+    with package.Client() as client, client.transaction() as t:
+        move(t, a, b)
+        t.commit_last(last)
+    assert (order, balances()) == ([first, last], MOVED)
+
+
+@with_drivers("psycopg", "psycopg_async", "psycopg2", "asyncpg")
+async def test_libtx_hears_only_of_changed_rows(s, monkeypatch):
+    monkeypatch.setattr(libtx(), "tx_conn_note_write", (notes := []).append)
+    for statement, count in (LOCK_OTHER, 0), (DEBIT + " AND false", 0), (DEBIT, 1):
+        async with s.transaction() as t:
+            await s.enlist(t)
+            await (s.conn.execute if s.driver.name == "asyncpg" else s.sql)(statement)
+        assert len(notes) == count

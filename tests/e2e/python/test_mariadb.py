@@ -193,6 +193,7 @@ async def test_a_server_that_does_not_answer_does_not_hang_the_commit(s):
         sql(admin(BANK_M), "UNLOCK TABLES")
 
     for timeout_ms in growing_timeouts_ms():
+        s.conn, s.other = await s.connect(), await s.connect_other()
         rescue = threading.Timer(120, unlock)
         async with entered(s.driver.make_client(transaction_timeout_ms=timeout_ms)) as client:
             try:

@@ -165,5 +165,9 @@ class AsyncpgLink(TaskLink):
             if self._transaction is not None:
                 await self._transaction.rollback()
 
+    def cut(self) -> None:
+        if self.connection.is_in_transaction():  # Otherwise libtx must ask how the branch ended.
+            self.close()
+
     def abort(self) -> None:
         self.connection.terminate()

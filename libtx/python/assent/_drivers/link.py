@@ -107,6 +107,10 @@ class Link(abc.ABC):
     def disconnect(self) -> None:
         """Close the connection without waiting, even in the middle of a request, or for the second time."""
 
+    def cut(self) -> None:
+        """Make the server roll back. A timer calls it between statements, for a blocking driver in a thread."""
+        self.close()
+
     def has_reconnected(self) -> bool:
         """libtx notices a new session in a branch, but not in a snapshot."""
         return False

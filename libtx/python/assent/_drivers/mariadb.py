@@ -10,7 +10,7 @@ from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .sentry import MariadbSentry, note_own_end
 from .task_link import TaskLink
-from .watchdog import Watch
+from .watchdog import Watch, shut_down
 
 SERVER_STATUS_IN_TRANS = 1
 CLIENT_ERRORS = range(2000, 3000)
@@ -164,6 +164,9 @@ class MysqlclientLink(PymysqlLink):
         finally:
             is_in_time = watch.end()
         return reply if is_in_time else lost(f"no answer within {wait_ms} ms")
+
+    def cut(self) -> None:
+        shut_down(self.connection.fileno)
 
 
 class AiomysqlLink(TaskLink, MariadbLink):

@@ -11,6 +11,7 @@ from .._runs import note_adoption
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .sentry import note_own_end
+from .watchdog import shut_down
 
 # From libpq-fe.h
 PQTRANS_IDLE, PQTRANS_ACTIVE, PQTRANS_INTRANS = range(3)
@@ -233,6 +234,10 @@ class PsycopgLink(Link):
         await self._await(conn.tpc_rollback() if self._has_tpc else conn.rollback())
         if self._had_autocommit:
             await self._set_autocommit(True)
+
+    def cut(self) -> None:
+        if self._pgconn.transaction_status != PQTRANS_IDLE:  # Otherwise libtx must ask how the branch ended.
+            shut_down(self.connection.fileno)
 
     def disconnect(self) -> None:
         self.connection.close()

@@ -7,7 +7,7 @@ from typing import Any
 from .._libtx import TX_POSTGRESQL, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
-from .watchdog import Watch
+from .watchdog import Watch, shut_down
 
 
 class Psycopg2Link(Link):
@@ -100,6 +100,11 @@ class Psycopg2Link(Link):
             (conn.tpc_rollback if self._has_tpc else conn.rollback)()
         if self._had_autocommit:
             conn.autocommit = True
+
+    def cut(self) -> None:
+        """An idle connection stays, because libtx must ask how its branch ended."""
+        if self.connection.get_transaction_status() != self._names.TRANSACTION_STATUS_IDLE:
+            shut_down(self.connection.fileno)
 
     def disconnect(self) -> None:
         self.connection.close()

@@ -7,6 +7,7 @@ driver wraps the public methods of its classes, as tracing libraries do. Other c
 import contextlib
 import functools
 import inspect
+import re
 import sys
 import time
 from collections.abc import Callable
@@ -22,6 +23,7 @@ PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 POLL_MS = 5
 SETTLE_SECONDS = 2
 SQL_ARGUMENTS = "query", "sql", "statement", "command"
+WRITING_TAG = re.compile(r"(INSERT 0|UPDATE|DELETE|MERGE) [1-9]")
 
 _sentries: dict[int, "Sentry"] = {}  # by the id() of the connection
 
@@ -42,17 +44,24 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         try:
             sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
             sentry.admit(find_sql(arguments, options))
-            return method(self, *arguments, **options)
+            return sentry.note_result(self, name, method(self, *arguments, **options))
         finally:
             sentry.running.discard(ticket)
 
     async def call_async(self: Any, /, *arguments: Any, **options: Any) -> Any:
-        return await call(self, *arguments, **options)
+        if (sentry := kind.find(self)) is None:
+            return await method(self, *arguments, **options)
+        sentry.admit(find_sql(arguments, options))
+        sentry.running.add(ticket := object())
+        try:
+            return sentry.note_result(self, name, await method(self, *arguments, **options))
+        finally:
+            sentry.running.discard(ticket)
 
     original = getattr(owner, name)
     method = original if name in vars(owner) else inherited
-    wrapper = call_async if inspect.iscoroutinefunction(original) else call
-    setattr(owner, name, functools.update_wrapper(wrapper, original))
+    is_async = any(map(inspect.iscoroutinefunction, [original, inspect.unwrap(original)]))
+    setattr(owner, name, functools.update_wrapper(call_async if is_async else call, original))
 
 
 @functools.cache
@@ -81,7 +90,8 @@ class Sentry:
         self.gate = gate
         self.resource = resource
         self.connection = unwrap(connection, self.plain_method)
-        self.running: set[object] = set()  # the blocking calls under way
+        self.running: set[object] = set()  # the calls under way
+        self.has_written = False  # PostgreSQL has reported changed rows
         self.wrap_driver(connection_class)
 
     @classmethod
@@ -110,6 +120,13 @@ class Sentry:
                              "commit alone. Wait for other threads and tasks inside the block")
         text = self._read(sql)
         self.gate.check(self.resource, text, self.is_postgresql, self._has_escapes() if "\\" in text else None)
+
+    def note_result(self, target: Any, method: str, result: Any) -> Any:
+        """Return the result."""
+        if self.is_postgresql and not self.has_written and method.startswith("execute"):
+            tag = result if isinstance(result, str) else getattr(target, "statusmessage", None)
+            self.has_written = bool(WRITING_TAG.match(tag or ""))
+        return result
 
     def _read(self, sql: Any) -> str:
         if isinstance(sql, str):

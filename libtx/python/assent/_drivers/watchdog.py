@@ -1,8 +1,10 @@
-"""Gives a blocking driver's request a time limit, by shutting its socket down."""
+"""A thread for time limits. It ends a blocking driver's request by shutting its socket down."""
 
 import ctypes
+import logging
 import os
 import time
+from collections.abc import Callable
 
 from .._runtime import start_thread
 
@@ -10,31 +12,53 @@ TICK_MS = 200
 SHUT_RDWR = 2
 
 _libc = ctypes.CDLL(None)  # gevent patches Python's own functions
+_log = logging.getLogger("assent")
 # By pid, because a forked child shares its parent's sockets.
-_deadlines: dict[int, dict["Watch", float]] = {}
+_deadlines: dict[int, dict[Callable[[], None], float]] = {}
 _threads: dict[int, object] = {}
+
+
+def call_later(wait_ms: int, action: Callable[[], None]) -> Callable[[], bool]:
+    """Return a function that cancels the call. That returns False if it comes too late."""
+    pid, token = os.getpid(), object()
+    deadlines = _deadlines.setdefault(pid, {})
+    try:
+        deadlines[action] = time.monotonic() + wait_ms / 1000
+        if _threads.setdefault(pid, token) is token:
+            start_thread(_patrol, pid, token)
+    except BaseException as failure:
+        if _threads.get(pid) is token:
+            _threads.pop(pid, None)  # so that the next call tries again
+        if not isinstance(failure, RuntimeError):  # The interpreter is exiting, or threads have run out.
+            raise
+    return lambda: deadlines.pop(action, None) is not None
+
+
+def shut_down(fileno: Callable[[], int]) -> None:
+    """Cut a connection that another thread owns. `fileno` must raise once that has closed it."""
+    copy = os.dup(fd := fileno())
+    try:
+        if fileno() == fd:  # Otherwise the number may be another socket's.
+            _libc.shutdown(copy, SHUT_RDWR)
+    finally:
+        _libc.close(copy)
 
 
 class Watch:
     """Whoever removes it from `_deadlines` closes its copy of the descriptor, so nothing needs a lock."""
 
     def __init__(self, fd: int, wait_ms: int) -> None:
-        pid = os.getpid()
-        self.fd = os.dup(fd)  # The driver closes its own if the connection breaks, and the number gets reused.
-        self._deadlines = _deadlines.setdefault(pid, {})
-        self._deadlines[self] = time.monotonic() + wait_ms / 1000
-        try:
-            if _threads.setdefault(pid, self) is self:
-                start_thread(_patrol, pid, self)
-        except BaseException as failure:
-            if _threads.get(pid) is self:
-                _threads.pop(pid, None)  # so that the next request tries again
-            if not isinstance(failure, RuntimeError):  # The interpreter is exiting, or threads have run out.
-                raise
+        def cut() -> None:
+            _libc.shutdown(copy, SHUT_RDWR)
+            _libc.close(copy)
+
+        # The driver closes its own if the connection breaks, and the number gets reused.
+        self.fd = copy = os.dup(fd)
+        self._cancel = call_later(wait_ms, cut)
 
     def end(self) -> bool:
         """Return False if the time was over."""
-        if self._deadlines.pop(self, None) is None:
+        if not self._cancel():
             return False
         os.close(self.fd)
         return True
@@ -45,10 +69,16 @@ def _patrol(pid: int, token: object) -> None:
     deadlines = _deadlines[pid]
     while True:
         _libc.poll(None, 0, TICK_MS)
-        for watch, deadline in deadlines.copy().items():
-            if deadline < time.monotonic() and deadlines.pop(watch, None) is not None:
-                _libc.shutdown(watch.fd, SHUT_RDWR)
-                _libc.close(watch.fd)
+        _call_due(deadlines)
         _threads.pop(pid, None)
         if not deadlines or _threads.setdefault(pid, token) is not token:
             return
+
+
+def _call_due(deadlines: dict[Callable[[], None], float]) -> None:
+    for action, deadline in deadlines.copy().items():
+        if deadline < time.monotonic() and deadlines.pop(action, None) is not None:
+            try:
+                action()
+            except Exception:
+                _log.exception("could not enforce a time limit")

@@ -6,6 +6,7 @@ from .._arguments import MAX_NAME_BYTES
 from .._backend import Backend, Holder, Outcome, Snapshot
 from .._core import Core
 from .._drivers.link import Purpose
+from .._expiry import DEFAULT_TIMEOUT_MS
 from .._libtx import TxClientOptions, encode
 from .._runtime import Runtime
 from .._stats import Stats
@@ -13,8 +14,6 @@ from ..errors import UsageError
 from ._branches import Branch, Failed, give_back_all, open_branch
 from ._core import Ledger, StandInCore, check_resource
 from ._locks import StandInHolder, check_label
-
-TRANSACTION_TIMEOUT_MS = 60_000
 
 
 class StandInSnapshot(Snapshot):
@@ -49,7 +48,7 @@ class StandIn(Backend):
             check_label("application_name", options.application_name, MAX_NAME_BYTES)
         self.ledger = Ledger()
         self._join = join
-        self._timeout_ms = options.transaction_timeout_ms or TRANSACTION_TIMEOUT_MS
+        self._timeout_ms = options.transaction_timeout_ms or DEFAULT_TIMEOUT_MS
 
     async def connect(self, runtime: Runtime) -> None:
         pass

@@ -98,13 +98,13 @@ class LinkBranch(Branch):
 
     def __init__(self, link: Link) -> None:
         super().__init__(link.resource, link.purpose)
-        self._link = link
+        self.link = link
         self._is_postgresql = link.kind == TX_POSTGRESQL
         self._is_xa = not (self._is_postgresql or self._is_snapshot)
         self._is_open = self._is_committing = False
 
     async def _run(self, sql: str) -> bytes | None:
-        link = self._link
+        link = self.link
         try:
             reply = link.send(sql.encode(), not sql.startswith("SELECT"), IDLE_WAIT_MS)
             while reply is None:
@@ -135,11 +135,11 @@ class LinkBranch(Branch):
         return False
 
     async def begin(self) -> None:
-        self._link.tx_conn.resource = self.resource
-        await self._link.begin()
+        self.link.tx_conn.resource = self.resource
+        await self.link.begin()
         # On MariaDB and MySQL, BEGIN would commit it, and not every driver shows it.
         if not self._is_postgresql and await self._is_in_mysql_transaction():
-            self._link.refuse("the connection is in a transaction already; end that first")
+            self.link.refuse("the connection is in a transaction already; end that first")
         self._is_open = True
         if self._is_snapshot and self._is_postgresql:
             await self._run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
@@ -150,13 +150,13 @@ class LinkBranch(Branch):
         elif self._is_xa:  # so that the server refuses what it refuses in a real branch, such as DDL
             await self._run(f"XA START '{self._mark}'")
         else:
-            if not self._link.flags & (TXN_ADOPT | TXN_BEGUN):
+            if not self.link.flags & (TXN_ADOPT | TXN_BEGUN):
                 await self._run("BEGIN")
             # PostgreSQL would refuse SET TRANSACTION after a savepoint. Only a commit keeps the first value.
             await self._run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}")
 
     async def seize(self) -> bool:
-        return await self._link.seize()
+        return await self.link.seize()
 
     async def vote(self) -> None:
         if self._is_xa:
@@ -187,7 +187,7 @@ class LinkBranch(Branch):
             raise Ended(self.resource)
 
     async def give_back(self, is_clean: bool) -> None:
-        link = self._link
+        link = self.link
         link.tx_conn.resource = None
         if self._is_open:
             link.close()

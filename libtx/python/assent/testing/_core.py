@@ -13,7 +13,7 @@ from typing import NamedTuple
 from .._arguments import MAX_NAME_BYTES
 from .._backend import Holder, Outcome
 from .._core import Core
-from .._drivers.link import Purpose
+from .._drivers.link import Link, Purpose
 from .._libtx import TxnStatement, encode
 from .._outbox import Command
 from .._rows import Rows
@@ -21,7 +21,7 @@ from .._runtime import Runtime
 from .._stats import Stats
 from ..errors import (Deadlock, Error, Hazard, Heuristic, InDoubt, Locked, NotFound, Refused, RolledBack,
                       UsageError)
-from ._branches import Branch, Ended, Failed, give_back_all, open_branch
+from ._branches import Branch, Ended, Failed, LinkBranch, give_back_all, open_branch
 from ._locks import Owner, StandInHolder
 
 MAX_BRANCHES = 64
@@ -105,7 +105,7 @@ class StandInCore(Core):
 
     def __init__(self, ledger: Ledger, join: bool, timeout_ms: int, runtime: Runtime, name: str | None,
                  wait: bool) -> None:
-        super().__init__(runtime, name, wait)
+        super().__init__(runtime, name, wait, timeout_ms)
         self._ledger = ledger
         self._join = join
         self._timeout_ms = timeout_ms
@@ -236,6 +236,9 @@ class StandInCore(Core):
 
     # The end
 
+    def _list_links(self) -> list[Link]:
+        return [branch.link for branch in self._branches if isinstance(branch, LinkBranch)]
+
     async def _conclude(self, commit: bool) -> None:
         start = time.monotonic()
         _outcomes[self._key] = Outcome.ABORTED
@@ -271,6 +274,8 @@ class StandInCore(Core):
         if self._failure:
             kind = Deadlock if isinstance(self._failure, Deadlock) else RolledBack
             return kind(f"rolled back: {self._failure.text}", self._read_id())
+        if why := self._expiry.explain():
+            return RolledBack(why, self._read_id())
         for branch in self._branches:
             try:
                 await branch.vote()
