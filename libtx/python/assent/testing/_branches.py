@@ -19,6 +19,9 @@ ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766
 NO_SAVEPOINT = "25P01", "3B001", 1305
 IN_FAILED_TRANSACTION = "25P02"
 READ_MARK = "SELECT current_setting('assent.testing', true)"
+FIND_WRITE = "SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock'"
+COUNT_WRITES = ("SELECT SUM(variable_value) FROM {}.session_status "
+                "WHERE variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')")
 
 
 class Failed(Exception):
@@ -124,7 +127,8 @@ class LinkBranch(Branch):
 
     async def _is_in_mysql_transaction(self) -> bool:
         """MySQL lacks @@in_transaction, but refuses to set some variables in a transaction."""
-        if b"MariaDB" in (await self._run("SELECT @@version") or b""):
+        self._is_mariadb = b"MariaDB" in (await self._run("SELECT @@version") or b"")
+        if self._is_mariadb:
             return await self._run("SELECT @@in_transaction") != b"0"
         try:
             await self._run("SET SESSION session_track_gtids = @@SESSION.session_track_gtids")
@@ -133,6 +137,10 @@ class LinkBranch(Branch):
                 return True
             raise
         return False
+
+    async def _count_writes(self) -> bytes | None:
+        schema = "information_schema" if self._is_mariadb else "performance_schema"
+        return await self._run(COUNT_WRITES.format(schema))
 
     async def begin(self) -> None:
         self.link.tx_conn.resource = self.resource
@@ -149,6 +157,7 @@ class LinkBranch(Branch):
             await self._run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
         elif self._is_xa:  # so that the server refuses what it refuses in a real branch, such as DDL
             await self._run(f"XA START '{self._mark}'")
+            self._writes = await self._count_writes()
         else:
             if not self.link.flags & (TXN_ADOPT | TXN_BEGUN):
                 await self._run("BEGIN")
@@ -160,12 +169,13 @@ class LinkBranch(Branch):
 
     async def vote(self) -> None:
         if self._is_xa:
+            self.has_written = await self._count_writes() != self._writes
             await self._run(f"XA END '{self._mark}'")
         elif await self._run(READ_MARK) != self._mark.encode():
             raise Ended(self.resource)
         else:
             await self._run("SET CONSTRAINTS ALL IMMEDIATE")
-            self.has_written = await self._run("SELECT pg_current_xact_id_if_assigned()::text") is not None
+            self.has_written = await self._run(FIND_WRITE) is not None
 
     async def commit(self) -> None:
         self._is_committing = True
