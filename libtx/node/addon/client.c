@@ -267,6 +267,11 @@ static napi_value client_is_temporary(const struct call *c)
         c->env, tx_is_temporary(call_text(c, 0, sqlstate, sizeof sqlstate), (unsigned)call_number(c, 1)));
 }
 
+static napi_value client_result_of(const struct call *c)
+{
+    return addon_make_number(c->env, tx_result_of((int)call_number(c, 0)));
+}
+
 const struct function client_functions[] = {
     {"newClient", client_new},
     {"closeClient", client_close},
@@ -277,5 +282,6 @@ const struct function client_functions[] = {
     {"interruptLock", client_interrupt_lock},
     {"readToken", client_read_token},
     {"isTemporary", client_is_temporary},
+    {"resultOf", client_result_of},
     {NULL},
 };

@@ -307,6 +307,15 @@ static napi_value transaction_start_require_lock(const struct call *c)
     return transaction_throw_if(t, txn_start_require_lock(t->txn, call_object(c, 1)->pointer, &e), &e);
 }
 
+static napi_value transaction_commit_last(const struct call *c)
+{
+    struct transaction *t = call_transaction(c);
+    char resource[NAME_SIZE];
+    struct tx_error e;
+
+    return transaction_throw_if(t, txn_commit_last(t->txn, call_text(c, 1, resource, sizeof resource), &e), &e);
+}
+
 static napi_value transaction_start_commit(const struct call *c)
 {
     struct transaction *t = call_transaction(c);
@@ -369,6 +378,7 @@ const struct function transaction_functions[] = {
     {"takeRows", transaction_take_rows},
     {"startLock", transaction_start_lock},
     {"startRequireLock", transaction_start_require_lock},
+    {"commitLast", transaction_commit_last},
     {"startCommit", transaction_start_commit},
     {"startRollback", transaction_start_rollback},
     {"step", transaction_step},

@@ -21,6 +21,8 @@ interface Addon {
   /** Blocks unless the transaction is over, the lock released, or the client closed. */
   free(handle: Handle<string>): void;
   isTemporary(sqlstate: string | undefined, number: number): number;
+  /** Returns the `enum tx_result` for a commit's code. */
+  resultOf(code: number): number;
 
   /** Takes the fields of `tx_client_options`: the texts, then the numbers. '' and 0 mean the default. */
   newClient(...options: (string | number)[]): Client;
@@ -42,6 +44,7 @@ interface Addon {
   takeRows(txn: Txn): { columns: string[]; values: (string | Buffer | null)[]; affected: number };
   startLock(txn: Txn, name: string, mode: number, waitMs: number): void;
   startRequireLock(txn: Txn, lock: Lock): void;
+  commitLast(txn: Txn, resource: string): void;
   startCommit(txn: Txn, when: number): void;
   startRollback(txn: Txn): void;
   /** Returns `undefined` while the operation waits. At its end it returns `null` or the error. */
@@ -57,9 +60,16 @@ interface Addon {
 const classes = new Map(Object.values(errors).map(kind => [new kind().code, kind]));
 classes.set(new errors.UsageError().code, errors.UsageError);
 
+/** Names Node's options and calls. A database's message may quote the program's data, so it stays as it is. */
+function reword(kind: typeof errors.AssentError, text: string): string {
+  if (kind === errors.StatementError) return text;
+  text = text.replace(/\b(connect|session|transaction|commit)_timeout_ms\b/g, '$1TimeoutMs');
+  return kind === errors.InDoubtError ? `${text}. Ask client.outcome(error.transactionId) before you run it again` : text;
+}
+
 /** `isTemporary` is -1 if the error belongs to no transaction. */
 function makeError(code: number, text: string, resource: string, sqlstate: string, number: number, isTemporary: number) {
-  const error = new (classes.get(code) ?? errors.AssentError)(text);
+  const kind = classes.get(code) ?? errors.AssentError, error = new kind(reword(kind, text));
   error.code = code;
   if (resource) error.resource = resource;
   if (sqlstate) error.sqlstate = sqlstate;

@@ -15,7 +15,12 @@ export interface LockRequest {
   waitMs: number;
 }
 
+/** libtx's default. */
+export const TRANSACTION_TIMEOUT_MS = 60_000;
+
 export interface Backend {
+  /** The age at which a transaction rolls back. */
+  readonly timeoutMs: number;
   /** `begin()` follows, and then `free()` in any case. */
   makeTransaction(): BackendTransaction;
   /** After `signal` has aborted, it settles soon. If it still returns a lock, the caller releases that. */
@@ -42,6 +47,7 @@ export interface BackendTransaction {
   /** Returns an error if the transaction is the victim of a deadlock. */
   findDeadlock(): AssentError | undefined;
   readId(): string;
+  commitLast(resource: string): void;
   export(resource: string): string;
 }
 

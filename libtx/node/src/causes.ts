@@ -1,6 +1,6 @@
 /** Finds the database's code in the errors of drivers and query builders. libtx says which codes are temporary. */
 import { setUpAddon } from './addon';
-import { AssentError } from './errors';
+import { AssentError, HazardError, HeuristicError, InDoubtError } from './errors';
 
 interface DriverError {
   message?: string;
@@ -43,12 +43,21 @@ function isTemporaryDriverError(error: DriverError): boolean {
   return isLost && isTemporary(CONNECTION_FAILURE, 0);
 }
 
-/** Looks through wrappers that keep the error as their `cause`. */
+/** Returns the outermost errors that match. It looks into each `cause`, and into the members of an `AggregateError`. */
+export function unwrap(error: unknown, matches: (error: object) => boolean, depth = 0): object[] {
+  if (depth > MAX_WRAPPERS || typeof error !== 'object' || error === null) return [];
+  if (matches(error)) return [error];
+  const members: unknown[] = error instanceof AggregateError ? error.errors : [];
+  return [(error as Error).cause, ...members].flatMap(inner => unwrap(inner, matches, depth + 1));
+}
+
+/** Whether the error says that some work is or may be committed, as that of a nested transaction can. */
+export function isFinal(error: unknown): boolean {
+  return unwrap(error, inner => [InDoubtError, HeuristicError, HazardError].some(kind => inner instanceof kind)).length > 0;
+}
+
+/** One temporary error among several is enough, because it makes the statements after it fail too. */
 export function isTemporaryError(error: unknown): boolean {
-  for (let depth = 0; depth <= MAX_WRAPPERS && typeof error === 'object' && error !== null; depth++) {
-    if (error instanceof AssentError) return error.retryable;
-    if (driverErrors.has(error)) return isTemporaryDriverError(error);
-    error = (error as Error).cause;
-  }
-  return false;
+  const causes = unwrap(error, inner => inner instanceof AssentError || driverErrors.has(inner));
+  return causes.some(cause => (cause instanceof AssentError ? cause.retryable : isTemporaryDriverError(cause)));
 }

@@ -43,7 +43,7 @@ export class BaseClient {
     checkOptions(options, TRANSACTION_OPTIONS);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
-    return this.#count(() => traceTransaction(() => new Transaction(this.#backend.makeTransaction()).run(work, options)));
+    return this.#count(() => traceTransaction(() => new Transaction(this.#backend).run(work, options)));
   }
 
   /** Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant. */

@@ -1,10 +1,18 @@
 /** Tracks the application's calls in one transaction, so that none of them can outlive it or fail unseen. */
 import { noteDriverError } from './causes';
 import { type AssentError, RolledBackError, UsageError } from './errors';
+import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
+import { findOrigin } from './retry';
+import { followSavepoints, type Savepoint } from './savepoints';
+import { findControls } from './sql';
 
 /** A call that ends within this time keeps its connection. */
 const GRACE_MS = 100;
+
+export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
+export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
+const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute() or t.export() after its savepoint. Move that call out of the savepoint';
 
 /** A promise that notices whether anybody waits for it. */
 class Watched<T> extends Promise<T> {
@@ -37,24 +45,63 @@ interface Call {
 }
 
 export class Guard {
-  isOpen = true;
+  /** The number of calls that have given work to an agent or a service. */
+  remoteCalls = 0;
+  /** A connection whose transaction has ended although the guard has seen no such statement. */
+  escaped?: Link;
+  #state: 'open' | 'closed' | 'cancelled' = 'open';
+  readonly #origin = findOrigin();
+  readonly #savepoints = new Map<Link, Savepoint | undefined>();
   readonly #running = new Set<Call>();
   readonly #unawaited = new Set<Call>();
   readonly #findDeadlock: () => AssentError | undefined;
   #veto?: AssentError;
+  /** The veto, if it forbids all further calls too. */
+  #ban?: AssentError;
   #onIdle?: () => void;
 
   constructor(findDeadlock: () => AssentError | undefined) {
     this.#findDeadlock = findDeadlock;
   }
 
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
   checkOpen(what: string): void {
-    if (!this.isOpen) throw new UsageError(`${what}: the transaction is over. Await all its work inside its function`);
+    if (!this.isOpen) {
+      const error = new UsageError(`${what}: the transaction is over. Await all its work inside its function`);
+      throw this.#state === 'cancelled' && findOrigin() === this.#origin ? allowUnhandled(error) : error;
+    }
+    if (this.#ban) throw this.#ban;
   }
 
   /** Turns the commit into a rollback. */
   veto(why: string, cause?: unknown): void {
     this.#veto ??= new RolledBackError(`rolled back, because ${why}`, cause === undefined ? undefined : { cause });
+  }
+
+  /** Also refuses all further calls, because a helper may ignore its error and assume that its work is undone. */
+  ban(why: string, cause?: unknown): void {
+    this.veto(why, cause);
+    this.#ban = this.#veto;
+  }
+
+  refuse(what: string, remedy: string): never {
+    const error = new UsageError(`${what}: ${remedy}`);
+    this.ban(`${what} was refused: ${remedy}`, error);
+    throw error;
+  }
+
+  noteEscape(link: Link): void {
+    if (!this.isOpen) return;
+    this.escaped ??= link;
+    this.ban('a connection has ended its transaction');
+  }
+
+  /** The transaction fails with the same error, whether its function has caught a refusal or not. */
+  replaceRefusal(error: unknown): unknown {
+    return error instanceof UsageError && error === this.#ban?.cause ? this.#ban : error;
   }
 
   /** Runs a method of a driver. A stream or an emitter would keep a way to the connection that no guard sees. */
@@ -63,7 +110,23 @@ export class Guard {
     if ([...args, submit, callback].some(argument => typeof argument === 'function')) {
       throw new UsageError(`${what} returns a promise in a transaction, and takes no callback, cursor or stream. Await it`);
     }
-    return this.track(what, link, run);
+    return this.track(what, link, () => this.#screen(what, link, link.readSql(args[0]), run));
+  }
+
+  /** Runs the query, unless it would end the transaction or undo only a part of what the program expects. */
+  #screen(what: string, link: Link, sql: string, run: () => Promise<unknown>): Promise<unknown> {
+    const controls = findControls(sql, link.dialect);
+    if (controls.length === 0) return run();
+    if (controls.some(({ kind }) => kind === 'end')) this.refuse(what, HOW_TO_END);
+    if (controls.some(({ kind }) => kind === 'begin')) throw new UsageError(`${what}: ${HOW_TO_NEST}`);
+    const before = this.#savepoints.get(link);
+    const { latest, undoesRemoteCall } = followSavepoints(before, controls, this.remoteCalls);
+    if (undoesRemoteCall) this.refuse(what, HOW_TO_UNDO);
+    this.#savepoints.set(link, latest);
+    return run().catch((error: unknown) => {
+      if (!/;\s*\S/.test(sql)) this.#savepoints.set(link, before); // Of several statements, the first may have worked.
+      throw error;
+    });
   }
 
   track<T>(what: string, link: Link | undefined, run: () => Promise<T>): Promise<T> {
@@ -104,9 +167,12 @@ export class Guard {
   #explain({ what, link }: Call, error: unknown): unknown {
     noteDriverError(error);
     if (!link) return error;
-    if (link.isTimeout(error)) {
+    const fault = link.classify(error);
+    if (fault === 'read-only') link.isUnfit = true;
+    if (fault === 'refused end') this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
+    if (fault === 'timeout') {
       this.veto("the driver's time limit for a query was over", error);
-      this.#running.add({ what, link, fail: () => {} }); // so that close() cancels it
+      this.#running.add({ what, link, fail: () => {} }); // so that cancel() cancels it
       link.isBroken = true;
     }
     // A victim's driver reports only that its statement was cancelled.
@@ -121,19 +187,22 @@ export class Guard {
     return this.#veto;
   }
 
-  /** Refuses all further calls. Returns a promise if it must stop some, which fail with `reason`. */
-  close(reason: unknown): Promise<unknown> | undefined {
-    this.isOpen = false;
-    return this.#running.size > 0 ? this.#stop(reason) : undefined;
+  /** Refuses all further calls. */
+  close(): void {
+    if (this.isOpen) this.#state = 'closed';
   }
 
-  async #stop(reason: unknown): Promise<unknown> {
+  /** Also stops the running calls, for a rollback. */
+  async cancel(cause: unknown): Promise<void> {
+    this.#state = 'cancelled';
+    if (this.#running.size === 0) return;
+    const reason = allowUnhandled(new RolledBackError('cancelled, because the transaction is rolled back', { cause }));
     for (const call of this.#running) call.fail(reason);
     await new Promise<void>(resolve => {
       const timer = setTimeout(resolve, GRACE_MS);
       this.#onIdle = () => resolve(clearTimeout(timer));
     });
     const links = new Set(Array.from(this.#running, call => call.link));
-    return Promise.all(Array.from(links, async link => link?.abandon()));
+    await Promise.all(Array.from(links, async link => link?.abandon()));
   }
 }

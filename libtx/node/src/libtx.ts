@@ -1,8 +1,9 @@
 /** The real backend. It runs the steps that libtx hands out, and judges nothing. */
 import { basename } from 'node:path';
 import { addon, type Done, type Handle, setUpAddon } from './addon';
-import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
-import { type AssentError, TimeoutError, UsageError } from './errors';
+import { type Backend, type BackendLock, type BackendTransaction, type LockRequest, type Outcome, TRANSACTION_TIMEOUT_MS } from './backend';
+import { isFinal } from './causes';
+import { type AssentError, InDoubtError, UsageError } from './errors';
 import type { Link } from './link';
 import { checkMs, checkOptions, checkSwitch, checkText, decodeRows, type Result, type Value } from './values';
 
@@ -35,6 +36,7 @@ const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
 const TX_POSTGRESQL = 1, TX_MYSQL = 3;
 const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4;
 const TXN_COMPLETED = 0, TXN_DECISION_LOGGED = 1;
+const TX_RESULT_COMMITTED = 0, TX_RESULT_ROLLED_BACK = 1;
 const INTERRUPT_INTERVAL_MS = 20;
 
 /** Returns the arguments of `addon.newClient()`. */
@@ -81,9 +83,11 @@ function findConn(link: Link) {
 
 export class LibtxBackend implements Backend {
   readonly client: Handle<'client'>;
+  readonly timeoutMs: number;
 
   constructor(options: ClientOptions) {
     this.client = setUpAddon().newClient(...checkClientOptions(options));
+    this.timeoutMs = options.transactionTimeoutMs ?? TRANSACTION_TIMEOUT_MS;
     forgottenClients.register(this, this.client, this);
   }
 
@@ -211,13 +215,18 @@ class LibtxTransaction implements BackendTransaction {
     });
   }
 
-  async commit(wait: boolean): Promise<void> {
-    try {
-      await this.#end(() => addon.startCommit(this.#txn, wait ? TXN_COMPLETED : TXN_DECISION_LOGGED));
-    } catch (error) {
-      if (!(error instanceof TimeoutError)) throw error;
+  commitLast(resource: string): void {
+    this.#checkIdle('t.commitLast()');
+    addon.commitLast(this.#txn, resource);
+  }
+
+  commit(wait: boolean): Promise<void> {
+    return this.#end(() => addon.startCommit(this.#txn, wait ? TXN_COMPLETED : TXN_DECISION_LOGGED)).catch((error: AssentError) => {
+      const result = addon.resultOf(error.code);
+      if (result === TX_RESULT_ROLLED_BACK || isFinal(error)) throw error;
+      if (result !== TX_RESULT_COMMITTED) throw new InDoubtError(error.message, { cause: error });
       process.emitWarning(`committed, but an agent must still finish a branch: ${error.message}`, 'AssentWarning');
-    }
+    });
   }
 
   rollback(): Promise<void> {
@@ -253,7 +262,11 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   export(resource: string): string {
-    if (this.#operation) throw new UsageError('t.export(): another call on the transaction is still running. Await it first');
+    this.#checkIdle('t.export()');
     return addon.export(this.#txn, resource);
+  }
+
+  #checkIdle(what: string): void {
+    if (this.#operation) throw new UsageError(`${what}: another call on the transaction is still running. Await it first`);
   }
 }

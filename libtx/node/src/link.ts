@@ -2,6 +2,7 @@
 import { UsageError } from './errors';
 import type { Guard } from './guard';
 import { outsideRuns } from './retry';
+import type { Dialect } from './sql';
 
 /** The kinds of `enum tx_reply_kind`. */
 export const LOST = 0, ERROR = 1, OK = 2;
@@ -17,8 +18,12 @@ export interface Reply {
 
 export const CANCEL_TIMEOUT_MS = 5000;
 
-export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
-export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
+/**
+ * timeout: the driver has given up on a statement that the server may still be running.
+ * read-only: the server takes no writes, perhaps because it is no longer the primary.
+ * refused end: the server has refused to end the transaction, as a procedure or DDL has asked.
+ */
+export type Fault = 'timeout' | 'read-only' | 'refused end';
 
 /** Returns a prototype that refuses each method of a driver's connection. The type of `t.connect()` promises them all. */
 export function refuseMethods(connection: object): object {
@@ -35,18 +40,21 @@ export function refuseMethods(connection: object): object {
 }
 
 export abstract class Link {
-  abstract readonly dialect: 'postgresql' | 'mysql';
+  abstract readonly dialect: Dialect;
   /** The server's number for the session, or 0. */
   abstract readonly backend: number;
   /** A broken connection gets no more statements, and is closed instead of returned to its pool. */
   isBroken = false;
+  /** An unfit connection serves its transaction to the end. Then it is closed, because it would fail the next one too. */
+  isUnfit = false;
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
   /** Returns the connection that the application gets. Its `release()` does nothing. */
   abstract wrap(guard: Guard): object;
-  /** Whether the driver has given up on a statement that the server may still be running. */
-  abstract isTimeout(error: unknown): boolean;
+  /** Returns the text in the first argument of a query. */
+  abstract readSql(query: unknown): string;
+  abstract classify(error: unknown): Fault | undefined;
   protected abstract send(sql: string, onReply: (reply: Reply) => void): void;
   /** Asks the server, on another connection, to stop the running statement. */
   protected abstract cancel(): Promise<void>;
@@ -70,8 +78,12 @@ export abstract class Link {
     onReply?.(reply);
   };
 
+  get awaitsReply(): boolean {
+    return this.#onReply !== undefined;
+  }
+
   release(): void {
-    if (this.isBroken) this.destroy();
+    if (this.isBroken || this.isUnfit) this.destroy();
     else this.#callPool(() => this.giveBack());
   }
 

@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
 import { UsageError } from './errors';
-import type { Guard } from './guard';
-import { CANCEL_TIMEOUT_MS, ERROR, HOW_TO_END, HOW_TO_NEST, Link, LOST, OK, refuseMethods, type Reply } from './link';
+import { type Guard, HOW_TO_END, HOW_TO_NEST } from './guard';
+import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, refuseMethods, type Reply } from './link';
 
 type Method = (...args: unknown[]) => unknown;
 
@@ -17,12 +17,16 @@ interface MysqlError extends Error {
 interface Connection extends EventEmitter, Record<'query' | 'escape' | 'escapeId' | 'format', Method> {
   threadId: number;
   config: { queryFormat?: unknown };
+  _pool?: { config: { resetOnRelease?: boolean } };
   stream?: { destroy(): void };
   promise(): Record<'query' | 'execute', (...args: unknown[]) => Promise<unknown>>;
   release(): void;
   destroy(): void;
 }
 
+const ER_XAER_RMFAIL = 1399;
+/** ER_OPTION_PREVENTS_STATEMENT, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION and ER_READ_ONLY_MODE. */
+const READ_ONLY_ERRORS = [1290, 1792, 1836];
 const NO_VALUES: never[] = [];
 const readText = (field: { string(encoding: string): string | null }) => field.string('utf8');
 
@@ -43,15 +47,7 @@ function sendPlain(connection: Connection, sql: string, done: (error: MysqlError
 }
 
 const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
-
-/** Forbids the commit, because a helper may ignore the error and assume that its work is undone. */
-function refuseEnd(guard: Guard, what: string): Promise<never> {
-  return guard.track(what, undefined, () => {
-    const error = new UsageError(`${what}: ${HOW_TO_END}`);
-    guard.veto(`${what} has tried to end it`, error);
-    throw error;
-  });
-}
+const refuseEnd = (guard: Guard, what: string) => guard.track(what, undefined, () => guard.refuse(what, HOW_TO_END));
 
 class MysqlLink extends Link {
   readonly dialect = 'mysql';
@@ -67,7 +63,11 @@ class MysqlLink extends Link {
     this.#promised = connection.promise();
     this.#refusals = refuseMethods(this.#promised);
     connection.on('error', () => (this.isBroken = true));
-    sendPlain(connection, `DO GET_LOCK('${this.#tag}', 0)`, () => {}); // Without it, a cancel only closes the socket.
+  }
+
+  /** Without the tag, a cancel only closes the socket. */
+  takeTag(): void {
+    sendPlain(this.connection, `DO GET_LOCK('${this.#tag}', 0)`, () => {});
   }
 
   wrap(guard: Guard): object {
@@ -87,12 +87,21 @@ class MysqlLink extends Link {
     };
   }
 
-  isTimeout(error: unknown): boolean {
-    return (error as MysqlError | undefined)?.code === 'PROTOCOL_SEQUENCE_TIMEOUT';
+  readSql(query: unknown): string {
+    return typeof query === 'string' ? query : ((query as { sql?: string } | undefined)?.sql ?? '');
+  }
+
+  classify(error: unknown): Fault | undefined {
+    const { code, errno = 0, sqlMessage } = Object(error) as MysqlError;
+    if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') return 'timeout';
+    // After a deadlock, every statement gets this error with another state. The server does not translate the state.
+    if (errno === ER_XAER_RMFAIL && sqlMessage?.includes('ACTIVE')) return 'refused end';
+    return READ_ONLY_ERRORS.includes(errno) ? 'read-only' : undefined;
   }
 
   protected send(sql: string, onReply: (reply: Reply) => void): void {
     sendPlain(this.connection, sql, (error, value) => {
+      if (error && this.classify(error) === 'read-only') this.isUnfit = true;
       if (error?.sqlMessage !== undefined) return onReply({ kind: ERROR, text: error.sqlMessage, number: error.errno });
       if (error) return onReply({ kind: LOST, text: error.message });
       while (Array.isArray(value)) value = value[0]; // the first result, its first row, and that one's first value
@@ -134,6 +143,8 @@ export async function takeMysqlLink(pool: { getConnection: Method }): Promise<Li
       | undefined;
     if (typeof promise?.then === 'function') promise.then(taken => resolve(taken.connection), reject);
   });
-  if (!links.has(connection)) links.set(connection, new MysqlLink(connection));
-  return links.get(connection)!;
+  const known = links.get(connection), link = known ?? new MysqlLink(connection);
+  if (!known) links.set(connection, link);
+  if (!known || connection._pool?.config.resetOnRelease) link.takeTag(); // A reset frees the session's locks.
+  return link;
 }

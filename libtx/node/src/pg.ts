@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { UsageError } from './errors';
 import type { Guard } from './guard';
-import { CANCEL_TIMEOUT_MS, ERROR, HOW_TO_END, HOW_TO_NEST, Link, LOST, OK, refuseMethods, type Reply } from './link';
+import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, refuseMethods, type Reply } from './link';
 
 interface ServerMessage {
   message: string;
@@ -15,7 +15,10 @@ interface PgClient {
   port: number;
   processID: number;
   secretKey: number;
-  connection: { prependListener(event: 'readyForQuery', listener: (message: { status: string }) => void): void };
+  connection: {
+    prependListener(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
+    prependListener(event: 'commandComplete', listener: (message: { text: string }) => void): void;
+  };
   query(...args: unknown[]): unknown;
   escapeIdentifier(text: string): string;
   escapeLiteral(text: string): string;
@@ -25,15 +28,14 @@ interface PgClient {
 
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
-const BEGIN = /^\s*(begin|start\s+transaction)\b/i;
-const END = /^\s*(commit|end|abort|prepare\s+transaction|rollback(?!\s+((work|transaction)\s+)?to\b))\b/i;
+const READ_ONLY_SQL_TRANSACTION = '25006';
 
 class PgLink extends Link {
   readonly dialect = 'postgresql';
   readonly backend: number;
   readonly #refusals: object;
   #hasWarned = false;
-  #isInTransaction = false;
+  #guard?: Guard;
 
   constructor(readonly client: PgClient) {
     super();
@@ -43,34 +45,29 @@ class PgLink extends Link {
     client.on('error', () => (this.isBroken = true));
     // The severity is translated. Lesser notices have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
-    client.connection.prependListener('readyForQuery', ({ status }) => (this.#isInTransaction = status !== 'I'));
+    client.connection.prependListener('readyForQuery', ({ status }) => status === 'I' && this.#guard?.noteEscape(this));
+    client.connection.prependListener('commandComplete', ({ text }) => text === 'COMMIT' && this.#guard?.noteEscape(this));
   }
 
   wrap(guard: Guard): object {
+    this.#guard = guard;
     return {
       __proto__: this.#refusals,
-      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#query(guard, args)),
+      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.client.query(...args) as Promise<unknown>),
       escapeIdentifier: (text: string) => this.client.escapeIdentifier(text),
       escapeLiteral: (text: string) => this.client.escapeLiteral(text),
       release() {},
     };
   }
 
-  /** Stops the usual ways out of the branch. libtx detects the others, but only after the damage. */
-  #query(guard: Guard, args: unknown[]): Promise<unknown> {
-    const text = typeof args[0] === 'string' ? args[0] : ((args[0] as { text?: string } | undefined)?.text ?? '');
-    if (BEGIN.test(text)) throw new UsageError(`query(): ${HOW_TO_NEST}`);
-    if (END.test(text)) {
-      const error = new UsageError(`query(): ${HOW_TO_END}`);
-      guard.veto('a query has tried to end it', error);
-      throw error;
-    }
-    if (!this.#isInTransaction) throw new UsageError('query(): the connection has ended its transaction, so this would commit alone');
-    return this.client.query(...args) as Promise<unknown>;
+  readSql(query: unknown): string {
+    return typeof query === 'string' ? query : ((query as { text?: string } | undefined)?.text ?? '');
   }
 
-  isTimeout(error: unknown): boolean {
-    return (error as Error | undefined)?.message === 'Query read timeout';
+  classify(error: unknown): Fault | undefined {
+    const { message, code } = Object(error) as ServerMessage;
+    if (message === 'Query read timeout') return 'timeout';
+    return code === READ_ONLY_SQL_TRANSACTION ? 'read-only' : undefined;
   }
 
   protected send(text: string, onReply: (reply: Reply) => void): void {
@@ -78,6 +75,7 @@ class PgLink extends Link {
     this.#hasWarned = false;
     this.client.query({ text, rowMode: 'array', types: AS_TEXT }, (error: ServerMessage | null, results: Rows | Rows[]) => {
       const warned = this.#hasWarned;
+      if (error && this.classify(error) === 'read-only') this.isUnfit = true;
       if (error?.severity) return onReply({ kind: ERROR, text: error.message, sqlstate: error.code, warned });
       if (error) return onReply({ kind: LOST, text: error.message });
       const result = Array.isArray(results) ? results.find(({ rows }) => rows.length > 0) : results;
@@ -102,6 +100,7 @@ class PgLink extends Link {
   }
 
   protected giveBack(): void {
+    this.#guard = undefined;
     this.client.release();
   }
 }

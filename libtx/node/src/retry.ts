@@ -1,8 +1,8 @@
 /** The retry loop, and its record of the transactions that each run has begun. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isTemporaryError } from './causes';
-import { AssentError, HazardError, HeuristicError, InDoubtError, RolledBackError, UsageError } from './errors';
+import { isFinal, isTemporaryError } from './causes';
+import { AssentError, RolledBackError, UsageError } from './errors';
 import { checkOptions, checkSignal } from './values';
 
 export interface RetryOptions {
@@ -13,15 +13,18 @@ export interface RetryOptions {
 }
 
 interface Trace {
-  state: 'open' | 'undone' | 'maybe committed';
-  error?: unknown;
+  isOpen: boolean;
 }
 
+/** Its size is constant, because a poller may stay in one run for good. */
 interface Run {
-  readonly traces: Trace[];
+  state: 'current' | 'replaced' | 'over';
+  /** The number of its transactions that are open, or may have committed. */
+  unrepeatable: number;
+  /** The errors of its other transactions. */
+  readonly errors: WeakSet<object>;
   /** The errors that an inner `retry()` has given up on. */
-  readonly exhausted: unknown[];
-  isReplaced: boolean;
+  readonly exhausted: WeakSet<object>;
 }
 
 const FIRST_PAUSE_MS = 20, MAX_PAUSE_MS = 1000;
@@ -32,20 +35,27 @@ const scopes = new AsyncLocalStorage<{ runs: Run[]; traces: Trace[] }>();
 
 /** Runs a whole transaction, and records its end for each `retry()` around it. */
 export async function traceTransaction<T>(transact: () => Promise<T>): Promise<T> {
-  const { runs, traces } = scopes.getStore() ?? NO_SCOPE, trace: Trace = { state: 'open' };
-  if (runs.some(run => run.isReplaced)) {
+  const { runs, traces } = scopes.getStore() ?? NO_SCOPE, trace: Trace = { isOpen: true };
+  if (runs.some(isReplaced)) {
     throw new UsageError('retry() has replaced the run that started this work, so a commit could apply it twice. Await it in the run');
   }
-  for (const run of runs) run.traces.push(trace);
+  for (const run of runs) run.unrepeatable++;
   try {
-    const value = await scopes.run({ runs, traces: [...traces.filter(isOpen), trace] }, transact);
-    trace.state = 'maybe committed';
-    return value;
+    return await scopes.run({ runs, traces: [...traces.filter(isOpen), trace] }, transact);
   } catch (error) {
-    trace.state = isFinal(error) ? 'maybe committed' : 'undone';
-    trace.error = error;
+    for (const run of isFinal(error) ? [] : runs) {
+      run.unrepeatable--;
+      run.errors.add(Object(error) as object);
+    }
     throw error;
+  } finally {
+    trace.isOpen = false;
   }
+}
+
+/** Identifies the transaction whose function has started the caller. */
+export function findOrigin(): object | undefined {
+  return scopes.getStore()?.traces.at(-1);
 }
 
 /** For calls that may open a pool's connection. Its callbacks would belong to the current run for as long as it lives. */
@@ -53,18 +63,24 @@ export function outsideRuns<T>(call: () => T): T {
   return scopes.run(NO_SCOPE, call);
 }
 
-/** Whether the error says that some work is or may be committed, as that of a nested transaction can. */
-export function isFinal(error: unknown): boolean {
-  return error instanceof InDoubtError || error instanceof HeuristicError || error instanceof HazardError;
-}
-
 function isOpen(trace: Trace): boolean {
-  return trace.state === 'open';
+  return trace.isOpen;
 }
 
-function mayRepeat({ traces, exhausted }: Run, error: unknown): boolean {
-  if (traces.some(trace => trace.state !== 'undone') || exhausted.includes(error)) return false;
-  if (traces.some(trace => trace.error === error)) return isTemporaryError(error);
+function isReplaced(run: Run): boolean {
+  return run.state === 'replaced';
+}
+
+/** A timer inherits the runs around it, so a poller would collect one in each round. */
+function dropFinished(runs: Run[]): Run[] {
+  const replaced = runs.find(isReplaced);
+  return runs.filter(run => run.state === 'current' || run === replaced);
+}
+
+function mayRepeat(run: Run, error: unknown): boolean {
+  if (run.unrepeatable > 0 || run.exhausted.has(error as object)) return false;
+  if (run.errors.has(error as object)) return isTemporaryError(error);
+  if (error instanceof AggregateError) return error.errors.length > 0 && error.errors.every(member => mayRepeat(run, member));
   // If it comes from a transaction that this run has not seen, others may have committed unseen.
   return error instanceof AssentError && error.retryable && !(error instanceof RolledBackError) && !error.transactionId;
 }
@@ -82,19 +98,21 @@ export async function retry<T>(work: () => T | PromiseLike<T>, options: RetryOpt
   const outer = scopes.getStore() ?? NO_SCOPE;
   if (outer.traces.some(isOpen)) return work(); // It may write in that transaction, and nothing would undo its first run.
   for (let attempt = 1, pauseMs = FIRST_PAUSE_MS; ; attempt++, pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-    const run: Run = { traces: [], exhausted: [], isReplaced: false };
+    const run: Run = { state: 'current', unrepeatable: 0, errors: new WeakSet(), exhausted: new WeakSet() };
     try {
-      return await scopes.run({ runs: [...outer.runs, run], traces: [] }, work);
+      return await scopes.run({ runs: [...dropFinished(outer.runs), run], traces: [] }, work);
     } catch (error) {
       if (!mayRepeat(run, error)) throw error;
       if (attempt === attempts) {
-        for (const each of outer.runs) each.exhausted.push(error);
+        for (const each of outer.runs) each.exhausted.add(error as object);
         throw error;
       }
       await sleep((pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
       if (!mayRepeat(run, error)) throw error; // The run's other work has begun a transaction meanwhile.
       signal?.throwIfAborted();
-      run.isReplaced = true;
+      run.state = 'replaced';
+    } finally {
+      if (!isReplaced(run)) run.state = 'over';
     }
   }
 }

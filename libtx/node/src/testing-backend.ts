@@ -1,7 +1,7 @@
 /** The stand-in for libtx and the coordinators. */
 /* eslint-disable @typescript-eslint/require-await -- the interfaces are asynchronous, also for errors */
 import { randomUUID } from 'node:crypto';
-import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
+import { type Backend, type BackendLock, type BackendTransaction, type LockRequest, type Outcome, TRANSACTION_TIMEOUT_MS } from './backend';
 import {
   type AssentError, DeadlockError, HazardError, HeuristicError, LockedError, NotFoundError, RefusedError, RolledBackError, UsageError,
 } from './errors';
@@ -22,7 +22,7 @@ export class StandIn implements Backend {
   readonly redisCommands: RedisCommand[] = [];
   readonly failures: { kind: typeof AssentError; times: number; retryable: boolean; committed: boolean }[] = [];
 
-  constructor(readonly join: boolean, readonly timeoutMs = 60_000) {}
+  constructor(readonly join: boolean, readonly timeoutMs = TRANSACTION_TIMEOUT_MS) {}
 
   makeTransaction(): BackendTransaction {
     return new StandInTransaction(this);
@@ -56,6 +56,9 @@ class StandInTransaction implements BackendTransaction {
   readonly #id = `testing-${randomUUID()}`;
   readonly #roles = new Map<string, 'connection' | 'Redis' | 'service'>();
   readonly #branches: Branch[] = [];
+  readonly #joined: Link[] = [];
+  readonly #last = new Set<string>();
+  readonly #begunMs = performance.now();
   readonly #commands: RedisCommand[] = [];
   /** Its own, then those of required locks. */
   readonly #owners = [new Owner()];
@@ -89,6 +92,7 @@ class StandInTransaction implements BackendTransaction {
     const branch = new Branch(resource, link, this.backend.join);
     await branch.begin().catch(error => this.#fail(error));
     this.#branches.push(branch);
+    if (branch.join) this.#joined.push(link);
   }
 
   /** A single word counts as a command of Redis. */
@@ -119,11 +123,19 @@ class StandInTransaction implements BackendTransaction {
     return `${this.#id}/${resource}`;
   }
 
+  commitLast(resource: string): void {
+    if (!this.#roles.has(resource)) throw new UsageError(`t.commitLast(): ${resource} has no branch yet. Await t.connect() first`);
+    this.#last.add(resource);
+  }
+
   async commit(): Promise<void> {
     try {
       const cause = this.#failure;
       if (cause instanceof RolledBackError) throw cause;
       if (cause) throw new RolledBackError(`rolled back: ${cause.message}`, { cause });
+      if (performance.now() - this.#begunMs > this.backend.timeoutMs) {
+        throw new RolledBackError('rolled back: the transaction is older than transactionTimeoutMs');
+      }
       for (const branch of this.#branches) await branch.vote();
     } catch (error) {
       await this.rollback();
@@ -136,7 +148,8 @@ class StandInTransaction implements BackendTransaction {
   }
 
   async #commitBranches(): Promise<void> {
-    const done = [];
+    const done = [], rank = ({ resource }: Branch) => Number(this.#last.has(resource));
+    this.#branches.reverse().sort((a, b) => rank(a) - rank(b));
     try {
       for (; this.#branches.length > 0; done.push(this.#branches.shift()!.resource)) await this.#branches[0].commit();
     } catch (cause) {
@@ -157,6 +170,7 @@ class StandInTransaction implements BackendTransaction {
   }
 
   free(): void {
+    for (const link of this.#joined) link.isUnfit = false; // Closing it would end the test's own transaction.
     for (const owner of this.#owners) owner.release();
   }
 

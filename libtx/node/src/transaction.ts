@@ -1,11 +1,13 @@
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { unlessAborted } from './abort';
-import type { BackendTransaction } from './backend';
-import { AssentError, DeadlockError, RolledBackError, UsageError } from './errors';
+import type { Backend, BackendTransaction } from './backend';
+import { isFinal } from './causes';
+import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from './errors';
 import { Guard } from './guard';
 import type { Link } from './link';
 import { Lock } from './lock';
 import { type Connection, type Pool, takeLink } from './pools';
-import { isFinal, outsideRuns } from './retry';
+import { outsideRuns } from './retry';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
@@ -17,12 +19,18 @@ export interface TransactionOptions {
   wait?: boolean;
 }
 
+/** How long an abort or the time limit waits for an answer that is due. */
+const PATIENCE_MS = 2000;
+
 /** What the function of `client.transaction()` works with. Await every call before that function returns. */
 export class Transaction {
   readonly #backend: BackendTransaction;
   readonly #guard: Guard;
   readonly #branches = new Map<string, { pool: Pool; connection: Promise<object> }>();
-  readonly #links: Link[] = [];
+  /** With their resources. */
+  readonly #links = new Map<Link, string>();
+  readonly #timeoutMs: number;
+  #isExpired = false;
   /** Settles when the latest call has. The calls take turns, so connections are taken in the order of the calls. */
   #turn: Promise<unknown> = Promise.resolve();
   /** The call that the backend is running. A wait for a pool is none. */
@@ -30,9 +38,10 @@ export class Transaction {
   #id?: string;
 
   /** @internal */
-  constructor(backend: BackendTransaction) {
-    this.#backend = backend;
-    this.#guard = new Guard(() => backend.findDeadlock());
+  constructor(backend: Backend) {
+    this.#backend = backend.makeTransaction();
+    this.#timeoutMs = backend.timeoutMs;
+    this.#guard = new Guard(() => this.#backend.findDeadlock());
   }
 
   /**
@@ -58,16 +67,16 @@ export class Transaction {
   }
 
   async #enlist(resource: string, pool: Pool): Promise<object> {
-    let link;
+    let link: Link | undefined;
     try {
       link = await outsideRuns(() => takeLink(pool));
-      if (!this.#guard.isOpen) link.release();
+      this.#guard.checkOpen('t.connect()');
     } catch (error) {
+      link?.release();
       this.#branches.delete(resource);
       throw error;
     }
-    this.#guard.checkOpen('t.connect()');
-    this.#links.push(link);
+    this.#links.set(link, resource);
     try {
       await (this.#operation = this.#backend.enlist(resource, link));
     } catch (error) {
@@ -84,6 +93,7 @@ export class Transaction {
       checkText('the resource', resource);
       checkText('the statement', text);
       const values = encodeValues(parameters);
+      this.#guard.remoteCalls++;
       return this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values))) as Promise<Result<Row>>;
     });
   }
@@ -107,7 +117,14 @@ export class Transaction {
   /** Returns the text to send with one request to a service that takes part as `resource`. */
   export(resource: string): string {
     this.#guard.checkOpen('t.export()');
+    this.#guard.remoteCalls++;
     return this.#backend.export(checkText('the resource', resource));
+  }
+
+  /** Makes the branch on `resource` commit after the other databases, so that its row locks protect their data too. */
+  commitLast(resource: string): void {
+    this.#guard.checkOpen('t.commitLast()');
+    this.#backend.commitLast(checkText('the resource', resource));
   }
 
   /** Forbids the commit if a lock's arguments are refused. libtx does so for the errors that it sees. */
@@ -136,21 +153,21 @@ export class Transaction {
       await this.#begin(name, signal);
       let value: T;
       try {
-        value = await unlessAborted(Promise.resolve(work(this)), signal);
+        value = await this.#runInTime(work, signal);
         signal?.throwIfAborted();
         const veto = this.#guard.findVeto();
         if (veto) throw this.#label(veto);
       } catch (error) {
-        throw await this.#rollBack(error, signal?.aborted === true && error === signal.reason);
+        throw await this.#rollBack(this.#guard.replaceRefusal(error), signal);
       }
-      void this.#guard.close(undefined);
-      await this.#backend.commit(wait ?? true).catch((error: Error) => Promise.reject(this.#label(error)));
+      this.#guard.close();
+      await this.#commit(wait ?? true);
       return value;
     } finally {
-      void this.#guard.close(undefined);
+      this.#guard.close();
       this.#id ??= this.#backend.readId();
       this.#backend.free();
-      for (const link of this.#links) link.release();
+      for (const link of this.#links.keys()) link.release();
     }
   }
 
@@ -165,17 +182,60 @@ export class Transaction {
     }
   }
 
-  /** Returns the error to report. Any error but libtx's own about the outcome means "rolled back". */
-  async #rollBack(error: unknown, isAborted: boolean): Promise<unknown> {
+  /** Settles like `work`, unless the signal or the time limit comes first. */
+  #runInTime<T>(work: (t: Transaction) => T | PromiseLike<T>, signal: AbortSignal | undefined): Promise<T> {
+    let timer: NodeJS.Timeout;
+    const result = new Promise<T>((resolve, reject) => {
+      timer = setTimeout(() => void this.#expire().catch(reject), this.#timeoutMs).unref();
+      Promise.resolve(work(this)).then(resolve, reject);
+    });
+    return unlessAborted(result, signal).finally(() => clearTimeout(timer));
+  }
+
+  async #expire(): Promise<never> {
+    this.#isExpired = true;
+    // A wait for a lock ends at the same time, and its error says more.
+    await Promise.race([this.#operation?.catch(() => {}), sleep(PATIENCE_MS, undefined, { ref: false })]);
+    await nextTurn();
+    throw this.#label(new RolledBackError(
+      `rolled back, because the function has taken more than ${this.#timeoutMs} ms. Shorten it, or raise transactionTimeoutMs`));
+  }
+
+  async #commit(wait: boolean): Promise<void> {
+    try {
+      await this.#backend.commit(wait);
+    } catch (error) {
+      // Without a database's code, the fault may be the server's identity or role.
+      const { resource, sqlstate, number } = error as AssentError;
+      for (const [link, its] of this.#links) link.isUnfit ||= its === resource && !sqlstate && !number;
+      throw this.#label(error as Error);
+    }
+  }
+
+  /** Closes the connections that owe an answer. Their servers then roll back by themselves. */
+  #dropSilentLinks(): void {
+    for (const link of [...this.#links.keys()].filter(({ awaitsReply }) => awaitsReply)) link.destroy();
+  }
+
+  /** Returns the error to report. Any error but one about the outcome means "rolled back". */
+  async #rollBack(error: unknown, signal: AbortSignal | undefined): Promise<unknown> {
+    const isAborted = signal?.aborted && error === signal.reason;
     const deadlock = isAborted || error instanceof DeadlockError ? undefined : this.#backend.findDeadlock();
     this.#backend.interrupt();
-    const cancelled = new RolledBackError('cancelled, because the transaction is rolled back', { cause: error });
-    await this.#guard.close(isAborted ? error : cancelled);
-    await this.#operation?.catch(() => {});
+    await this.#guard.cancel(error);
+    const watch = setInterval(() => (this.#isExpired || signal?.aborted) && this.#dropSilentLinks(), PATIENCE_MS);
     try {
+      await this.#operation?.catch(() => {});
       await this.#backend.rollback();
     } catch (verdict) {
       return this.#label(Object.assign(verdict as Error, { cause: error }));
+    } finally {
+      clearInterval(watch);
+    }
+    const resource = this.#guard.escaped && this.#links.get(this.#guard.escaped);
+    if (resource) {
+      const text = `${resource}: the connection has ended its transaction, so its work may be committed. Check the data`;
+      return this.#label(Object.assign(new HazardError(text, { cause: error }), { resource }));
     }
     // A query builder may have wrapped the victim's error.
     return deadlock && !isFinal(error) ? this.#label(Object.assign(deadlock, { cause: error })) : error;

@@ -1,6 +1,7 @@
-// adapter.mjs pg|mysql2: runs the commands of ../drivers/README.md with the package's public interface.
+// adapter.mjs pg|mysql2 [testing]: runs the commands of ../drivers/README.md with the package's public interface.
 import { createInterface } from 'node:readline';
-import { AssentError, Client } from 'assent';
+import { AssentError, Client, DeadlockError } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 
@@ -12,18 +13,14 @@ const rollback = new Error('rollback');
 const banks = new Map();
 let client, t, connections, end, ended, wait = true, countdown;
 
-/** Sends a statement past the transaction's guard. */
-function sendRaw({ raw }, sql, query = raw.query) {
-  return new Promise((resolve, reject) => query.call(raw, sql, error => (error ? reject(error) : resolve())));
-}
-
-function failWith(code) {
-  return error => Promise.reject(error instanceof AssentError ? error : Object.assign(new AssentError(error.message), { code }));
+function failWith(code, kept = AssentError) {
+  return error => Promise.reject(error instanceof kept ? error : Object.assign(new AssentError(error.message), { code }));
 }
 
 const commands = {
   open(timeoutMs) {
-    client = new Client({ sessionTimeoutMs: Number(timeoutMs) });
+    const options = { sessionTimeoutMs: Number(timeoutMs) };
+    client = process.argv[3] === 'testing' ? new TestingClient({ ...options, unsafeOutsideTests: true }) : new Client(options);
   },
 
   async connect(resource, port) {
@@ -56,10 +53,10 @@ const commands = {
   },
 
   async sql(resource, ...words) {
-    const sql = words.join(' '); // The guard refuses these, but libtx must cope with them too.
-    const isRefused = /^(BEGIN|COMMIT.*|ROLLBACK)$/.test(sql);
-    await (isRefused ? sendRaw(banks.get(resource), sql) : connections.get(resource).query(sql)).catch(failWith(TX_ESTATEMENT));
+    await connections.get(resource).query(words.join(' ')).catch(failWith(TX_ESTATEMENT, DeadlockError));
   },
+
+  last: resource => t.commitLast(resource),
 
   id: () => t.id,
 
@@ -82,7 +79,7 @@ const commands = {
     const bank = banks.get(resource), { query } = bank.raw;
     countdown = Number(number);
     bank.raw.query = (...request) => {
-      if (--countdown === 0) sendRaw(bank, words.join(' '), query).catch(() => {});
+      if (--countdown === 0) query.call(bank.raw, words.join(' '), () => {});
       return query.apply(bank.raw, request);
     };
   },

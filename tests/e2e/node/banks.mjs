@@ -62,6 +62,14 @@ export async function assertChange(banks, id, amounts, action) {
   assert.deepEqual((await read()).map((balance, i) => balance - before[i]), amounts);
 }
 
+/** Returns the driver's own connection behind `t.connect()`. No guard sees its statements. */
+export async function connectRaw(t, { resource, pool }) {
+  let raw;
+  pool.once('acquire', taken => (raw = taken));
+  await t.connect(resource, pool);
+  return raw;
+}
+
 export async function txadmin(...words) {
   const env = { ...process.env, ASSENT_IDENTITY: process.env.STAGE_OPERATOR_KEY };
   return (await promisify(execFile)(`${process.env.ASSENT_BUILD}/txadmin`, words, { env })).stdout;

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
-import { Client } from 'assent';
+import { Client, retry } from 'assent';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 import { settings } from './settings.mjs';
@@ -51,6 +51,38 @@ const programs = {
         throw new Error('mine');
       });
     }
+  },
+
+  /** The function fails while one helper is in a query, and another one is between two. */
+  async leftovers() {
+    const pool = new pg.Pool(settings('bank_a'));
+    const help = async (a, pause) => {
+      try {
+        await pause;
+        await a.query('SELECT pg_sleep(3600)');
+      } finally {
+        console.log('cleaned up');
+      }
+    };
+    const ended = new Client().transaction(async t => {
+      const a = await t.connect('bank_a', pool);
+      for (const helper of [sleep(1).then(() => Promise.reject(new Error('first'))), help(a), help(a, ended)]) await helper;
+    }).catch(error => console.log(error.message));
+    await ended;
+    await sleep(1);
+    process.on('uncaughtException', error => console.log(error.message));
+    for (const text of ['mine', 'mine too']) void Promise.reject(new Error(text));
+    await pool.end();
+  },
+
+  async polling() {
+    const client = new Client(), readHeap = () => (globalThis.gc(), process.memoryUsage().heapUsed), before = readHeap();
+    const poll = rounds => void retry(async () => {
+      await client.transaction(() => {});
+      if (rounds > 0) setImmediate(poll, rounds - 1);
+      else console.log(readHeap() - before < 8e6 ? 'small' : 'large');
+    });
+    poll(2500);
   },
 
   async stuck() {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { HeuristicError, LockedError, retry, RolledBackError, UsageError } from 'assent';
-import { add, assertChange, bankA, bankM, makeClient, makeGate } from './banks.mjs';
+import { HazardError, HeuristicError, LockedError, retry, RolledBackError, UsageError } from 'assent';
+import { add, assertChange, bankA, bankM, connectRaw, makeClient, makeGate } from './banks.mjs';
 
 const ID = 61;
 const client = makeClient();
@@ -68,8 +68,26 @@ test('the value is passed on, and the attempts of nested loops do not multiply',
 test('a run that has committed is not repeated', () =>
   assertChange([bankA], ID, [1], () => assertRuns(1, () => transact(bankA, add(ID, 1)).then(conflict), { code: '40001' })));
 
-test('a run that has caught a heuristic outcome is not repeated', () =>
-  assertRuns(1, () => assert.rejects(transact(bankA, `${add(ID, 1)}; COMMIT`), HeuristicError).then(conflict), { code: '40001' }));
+for (const [kind, sql] of [[HeuristicError, `${add(ID, 1)}; COMMIT`], [HazardError, `ROLLBACK; ${add(ID, 1)}`]]) {
+  const escape = () => client.transaction(async t => (await connectRaw(t, bankA)).query(sql).then(conflict));
+
+  test(`a run is not repeated after ${kind.name}, caught or not`, () =>
+    assertChange([bankA], ID, [2], async () => {
+      await assertRuns(1, escape, kind);
+      await assertRuns(1, () => assert.rejects(escape(), kind).then(conflict), { code: '40001' });
+    }));
+}
+
+test('a conflict in an AggregateError is retried, unless a hazard is beside it', async () => {
+  const work = (...others) =>
+    client.transaction(async t => {
+      const a = await t.connect('bank_a', bankA.pool);
+      await Promise.any([a.query(CONFLICT.pg), ...others.map(error => Promise.reject(error))]);
+    });
+  await assertRuns(2, () => work(new Error()), AggregateError, { attempts: 2 });
+  await assertRuns(1, () => work(new HazardError()), AggregateError);
+  await assertRuns(2, () => Promise.any([conflict(), conflict()]), AggregateError, { attempts: 2 });
+});
 
 test('a run with an open transaction is not repeated', async () => {
   const gate = makeGate();

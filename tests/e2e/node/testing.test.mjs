@@ -48,16 +48,11 @@ test('a lost connection rolls back, and is retryable', async () => {
   await assertMoved(0, () => assert.rejects(deposit(kill), { name: 'RolledBackError', retryable: true }));
 });
 
-test('COMMIT as text has the same effect as with the real client', async () => {
-  await assertMoved(0, () => assert.rejects(deposit(({ m }) => m.query('COMMIT')), { errno: 1399 }));
-  await assertChange(banks, ID, [0, 1], () => assert.rejects(deposit(({ a }) => a.query('SELECT 1; COMMIT')), HeuristicError));
-});
-
 test('a commit that fails after another one is heuristic', () =>
   assertChange([bankB, bankA], ID, [1, 0], async () => {
     const work = async t => {
-      await (await t.connect('bank_b', bankB.pool)).query(add(ID, 1));
       const a = await t.connect('bank_a', bankA.pool);
+      await (await t.connect('bank_b', bankB.pool)).query(add(ID, 1));
       // PostgreSQL runs this cursor's query at the commit.
       await a.query(`${add(ID, 1)}; DECLARE late CURSOR WITH HOLD FOR SELECT 1 / (id - id) FROM accounts`);
     };
@@ -142,11 +137,12 @@ test("with join, the test's rollback undoes everything", async () => {
     const before = await read();
     await deposit(undefined, joined, pools);
     await assert.rejects(deposit(({ a }) => a.query('nonsense').catch(() => {}), joined, pools), RolledBackError);
+    await assert.rejects(deposit(({ a }) => a.query(`SET TRANSACTION READ ONLY; ${add(ID, 1)}`), joined, pools), { code: '25006' });
     assert.deepEqual(await read(), before.map(balance => balance + 1));
     await send('ROLLBACK');
   });
   await send('BEGIN');
-  await assert.rejects(deposit(({ m }) => m.query('COMMIT'), joined, pools), HazardError);
+  await assert.rejects(deposit(({ m }) => m.query("EXECUTE IMMEDIATE 'COMMIT'"), joined, pools), HazardError);
   await send('ROLLBACK');
 });
 

@@ -1,0 +1,90 @@
+/** Finds the statements that control a transaction in a text of SQL. */
+
+export type Dialect = 'postgresql' | 'mysql';
+
+export type Control = { kind: 'begin' | 'end' } | { kind: 'save' | 'release' | 'undo'; savepoint: string };
+
+const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release)\b/i;
+/** The longest is ROLLBACK WORK TO SAVEPOINT name. */
+const HEAD_TOKENS = 5;
+
+/** The groups are: text to skip, the start of a comment, and the start of a quotation. MySQL executes `/*!` comments. */
+const TOKEN = {
+  postgresql: /(--[^\n\r]*)|(\/\*)|(e?'|"|\$(?!\d)[\w\x80-\uffff]*\$)|[\w\x80-\uffff][\w$\x80-\uffff]*|\S/gi,
+  mysql: /((?:#|--(?![!-\uffff]))[^\n]*|\/\*M?!\d*|\*\/(?!\*))|(\/\*)|(['"`])|[\w$\x80-\uffff]+|\S/g,
+};
+
+function findCommentEnd(text: string, start: number, dialect: Dialect): number {
+  const marks = dialect === 'postgresql' ? /\/\*|\*\//g : /\*\//g;
+  marks.lastIndex = start;
+  for (let depth = 1, mark; (mark = marks.exec(text)); ) {
+    depth += mark[0] === '/*' ? 1 : -1;
+    if (depth === 0) return marks.lastIndex;
+  }
+  return text.length;
+}
+
+function findQuoteEnd(text: string, start: number, opener: string, dialect: Dialect): number {
+  if (opener.startsWith('$')) {
+    const end = text.indexOf(opener, start);
+    return end < 0 ? text.length : end + opener.length;
+  }
+  const quote = opener.at(-1), hasEscapes = dialect === 'mysql' ? quote !== '`' : opener.length > 1;
+  for (let i = start; i < text.length; i++) {
+    if (text[i] === '\\' && hasEscapes) i++;
+    else if (text[i] === quote && text[++i] !== quote) return i;
+  }
+  return text.length;
+}
+
+/** Words come in lower case, and quotations with their quotes. */
+function* readTokens(text: string, dialect: Dialect): Generator<string> {
+  const pattern = new RegExp(TOKEN[dialect]);
+  for (let match; (match = pattern.exec(text)); ) {
+    const [token, skipped, comment, quote] = match;
+    if (comment) {
+      pattern.lastIndex = findCommentEnd(text, pattern.lastIndex, dialect);
+    } else if (quote) {
+      pattern.lastIndex = findQuoteEnd(text, pattern.lastIndex, quote, dialect);
+      yield text.slice(match.index, pattern.lastIndex);
+    } else if (!skipped) {
+      yield token.toLowerCase();
+    }
+  }
+}
+
+/** Returns the first tokens of each statement, but none from the body of a PostgreSQL function (BEGIN ATOMIC … END). */
+function readHeads(text: string, dialect: Dialect): string[][] {
+  const heads: string[][] = [[]], isSingle = !text.includes(';');
+  let previous = '', isInBody = false;
+  for (const token of readTokens(text, dialect)) {
+    const head = heads.at(-1)!;
+    if (isInBody) isInBody = !(token === 'end' && [';', 'atomic'].includes(previous));
+    else if (head[0] === 'create' && previous === 'begin' && token === 'atomic') isInBody = true;
+    else if (token === ';') heads.push([]);
+    else if (head.length < HEAD_TOKENS) head.push(token);
+    else if (isSingle) break;
+    previous = token;
+  }
+  return heads;
+}
+
+function classify(head: string[], dialect: Dialect): Control | undefined {
+  const [verb, second, third] = head, isPg = dialect === 'postgresql';
+  const name = head.at(-1)?.replace(/^["`]|["`]$/g, '') ?? '', savepoint = isPg ? name : name.toLowerCase();
+  if (verb === 'savepoint') return { kind: 'save', savepoint };
+  if (verb === 'release') return { kind: 'release', savepoint };
+  if (verb === 'rollback' && head.includes('to')) return { kind: 'undo', savepoint };
+  if (verb === 'rollback' || verb === 'commit') return { kind: 'end' };
+  if (verb === 'start' && second === 'transaction') return { kind: 'begin' };
+  // In MariaDB, any other BEGIN opens a compound statement.
+  if (verb === 'begin' && (isPg || (second ?? 'work') === 'work')) return { kind: 'begin' };
+  const prepares = verb === 'prepare' && second === 'transaction' && third !== 'as' && third !== '(';
+  const ends = isPg ? verb === 'end' || verb === 'abort' || prepares : verb === 'xa' && second !== 'recover';
+  return ends ? { kind: 'end' } : undefined;
+}
+
+/** Assumes the server's default rules for backslashes. */
+export function findControls(text: string, dialect: Dialect): Control[] {
+  return KEYWORD.test(text) ? readHeads(text, dialect).flatMap(head => classify(head, dialect) ?? []) : [];
+}

@@ -1,0 +1,98 @@
+// The program ends or undoes a part of its transaction. Both clients must give the same results.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { HazardError, HeuristicError, retry, UsageError } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
+import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient } from './banks.mjs';
+
+const ID = 64;
+const ROLLED_BACK = { name: 'RolledBackError', retryable: false };
+const clients = { real: makeClient(), testing: new TestingClient() };
+const push = t => t.execute('jobs', 'LPUSH', ['ending', 'x']);
+
+test('the shared list of statements', async () => {
+  const { findControls } = await import('../../../build/node/sql.js');
+  const lines = readFileSync(new URL('../drivers/statements.tsv', import.meta.url), 'utf8').match(/^\w.*/gm);
+  const dialects = { postgresql: ['postgresql'], mariadb: ['mysql'], both: ['postgresql', 'mysql'] };
+  for (const [database, verdict, json] of lines.map(line => line.split('\t'))) {
+    for (const dialect of dialects[database]) {
+      const isRefused = findControls(JSON.parse(json), dialect).some(({ kind }) => kind === 'end' || kind === 'begin');
+      assert.equal(isRefused ? 'ends' : 'stays', verdict, `${dialect}: ${json}`);
+    }
+  }
+});
+
+for (const [kind, client] of Object.entries(clients)) {
+  /** Deposits 1 in bank_b, and then runs `steps`: functions, and statements whose errors it ignores. */
+  const run = (bank, ...steps) =>
+    client.transaction(async t => {
+      const connection = await t.connect(bank.resource, bank.pool), b = await t.connect('bank_b', bankB.pool);
+      await b.query(add(ID, 1));
+      for (const step of steps) await (typeof step === 'string' ? connection.query(step).catch(() => {}) : step(t, connection, b));
+    });
+  const assertCommits = (bank, ...steps) => assertChange([bank, bankB], ID, [1, 1], () => run(bank, ...steps, add(ID, 1)));
+  const assertRollsBack = (bank, ...steps) =>
+    assertChange([bank, bankB], ID, [0, 0], () => assert.rejects(run(bank, add(ID, 1), ...steps), ROLLED_BACK));
+
+  for (const bank of [bankA, bankM]) {
+    test(`${kind}, ${bank.driver}: after an attempt to end the transaction, every call fails`, async () => {
+      const goOn = async (t, connection, b) => {
+        for (const call of [connection.query(add(ID, 1)), b.query(add(ID, 1)), push(t)]) await assert.rejects(call, ROLLED_BACK);
+      };
+      const hidden = bank === bankM ? ["EXECUTE IMMEDIATE 'ROLLBACK'", 'CREATE TABLE ending (n int)'] : [];
+      for (const sql of ['/* declined */ ROLLBACK', 'SELECT 1; COMMIT', ...hidden]) await assertRollsBack(bank, sql, goOn);
+      await assertRollsBack(bank, (t, connection) => (connection.execute ?? connection.query)({ text: 'COMMIT', sql: 'COMMIT' }));
+    });
+
+    test(`${kind}, ${bank.driver}: a remote ROLLBACK forbids the commit`, () =>
+      assertRollsBack(bank === bankA ? bankM : bankA, t => assert.rejects(t.execute(bank.resource, 'ROLLBACK'))));
+
+    test(`${kind}, ${bank.driver}: a remote statement in an undone savepoint forbids the commit`, async () => {
+      await assertRollsBack(bank, 'SAVEPOINT s', push, 'ROLLBACK TO S');
+      await assertRollsBack(bank, 'SAVEPOINT s', push, 'SAVEPOINT s', 'RELEASE SAVEPOINT s', 'ROLLBACK TO s');
+      await assertCommits(bank, 'SAVEPOINT s', push, 'SAVEPOINT u', 'ROLLBACK TO U', 'RELEASE SAVEPOINT s');
+      await assertCommits(bank, push, 'SAVEPOINT s', 'nonsense', ...(bank === bankA ? ['RELEASE s'] : []), 'ROLLBACK TO s');
+    });
+
+    test(`${kind}, ${bank.driver}: a savepoint before the first write undoes a write or a duplicate key`, async () => {
+      for (const sql of [add(ID, 5), 'INSERT INTO accounts VALUES (1, 0)']) await assertCommits(bank, 'SAVEPOINT s', sql, 'ROLLBACK TO s');
+    });
+  }
+
+  test(`${kind}: an end that the guard cannot refuse is never reported as a rollback`, async () => {
+    for (const [sql, isLost, error] of [
+      [`${add(ID, 1)}; COMMIT`, false, HeuristicError],
+      [`ROLLBACK; ${add(ID, 1)}`, false, HazardError],
+      [`${add(ID, 1)}; COMMIT AND CHAIN`, true, HazardError],
+    ]) {
+      const work = async t => {
+        const raw = await connectRaw(t, bankA);
+        await raw.query(sql);
+        if (isLost) await bankA.admin.query(bankA.kill(raw.processID));
+      };
+      await assertChange([bankA], ID, [1], () => assert.rejects(retry(() => client.transaction(work)), error));
+    }
+  });
+
+  test(`${kind}: commitLast() commits a branch when the other one's work is visible`, async () => {
+    for (const [last, other] of [[bankA, bankB], [bankB, bankA]]) {
+      const before = await other.balance(ID);
+      let seen;
+      await client.transaction(async t => {
+        assert.throws(() => t.commitLast(last.resource), UsageError);
+        for (const bank of [bankA, bankB]) {
+          const raw = await connectRaw(t, { ...bank, pool: bank.makePool() }), query = raw.query.bind(raw);
+          await query(add(ID, 1));
+          // Both commits wait for a look at the other database. Without an order, that look comes before either.
+          raw.query = async (request, done) => {
+            if (request.text.startsWith('COMMIT')) await (bank === last ? (seen = other.balance(ID)) : other.balance(ID).then(() => seen));
+            query(request, done);
+          };
+        }
+        t.commitLast(last.resource);
+      });
+      assert.equal(await seen, before + 1);
+    }
+  });
+}
