@@ -19,8 +19,9 @@
 
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
  * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. */
+/* Without an alias, the column's name would hold the branch's key. Drivers cache a parser for each name. */
 #define SELECT_ONE_VALUE(columns, from) \
-    "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ")" from " LIMIT 1"
+    "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ") v" from " LIMIT 1"
 
 /* Statements with a result */
 

@@ -14,7 +14,7 @@
 /* Selects the columns as one binary string of digits, hexadecimal digits and commas. The session's character
  * sets may be ones in which even these are not ASCII, and its sql_select_limit may be 0. */
 #define SELECT_ONE_VALUE(columns, from) \
-    "SELECT CAST(CONVERT(CONCAT_WS(',', " columns ") USING ascii) AS BINARY)" from " LIMIT 1"
+    "SELECT CAST(CONVERT(CONCAT_WS(',', " columns ") USING ascii) AS BINARY) v" from " LIMIT 1"
 
 /* MySQL's table of counters lacks Com_rollback. Only SHOW has it, and copies it into a variable for the next
  * query. */

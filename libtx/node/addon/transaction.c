@@ -59,6 +59,12 @@ static napi_value conn_new(const struct call *c)
     return addon_add_object(c->addon, OBJECT_CONN, o);
 }
 
+static napi_value conn_note_write(const struct call *c)
+{
+    tx_conn_note_write(call_object(c, 0)->pointer);
+    return NULL;
+}
+
 /* Remote statements */
 
 static void statement_clear(struct transaction *t)
@@ -372,6 +378,7 @@ static napi_value transaction_export(const struct call *c)
 
 const struct function transaction_functions[] = {
     {"newConn", conn_new},
+    {"noteWrite", conn_note_write},
     {"start", transaction_start},
     {"enlist", transaction_enlist},
     {"startExec", transaction_start_exec},

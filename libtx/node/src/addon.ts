@@ -36,6 +36,7 @@ interface Addon {
 
   /** Requests carry `number`. */
   newConn(kind: number, abilities: number, backend: number, number: number): Handle<'conn'>;
+  noteWrite(conn: Handle<'conn'>): void;
   /** The event loop calls `wake` when a waiting operation needs its next step. */
   start(client: Client, wake: () => void): Txn;
   enlist(txn: Txn, resource: string, conn: Handle<'conn'>): void;
@@ -63,7 +64,7 @@ classes.set(new errors.UsageError().code, errors.UsageError);
 /** Names Node's options and calls. A database's message may quote the program's data, so it stays as it is. */
 function reword(kind: typeof errors.AssentError, text: string): string {
   if (kind === errors.StatementError) return text;
-  text = text.replace(/\b(connect|session|transaction|commit)_timeout_ms\b/g, '$1TimeoutMs');
+  text = text.replace(/\bthe (connect|session|transaction|commit) timeout\b/g, '$1TimeoutMs');
   return kind === errors.InDoubtError ? `${text}. Ask client.outcome(error.transactionId) before you run it again` : text;
 }
 

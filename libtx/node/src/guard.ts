@@ -89,7 +89,7 @@ export class Guard {
 
   refuse(what: string, remedy: string): never {
     const error = new UsageError(`${what}: ${remedy}`);
-    this.ban(`${what} was refused: ${remedy}`, error);
+    this.ban(`a refused ${what} has ended its transaction: ${remedy}`, error);
     throw error;
   }
 
@@ -123,6 +123,7 @@ export class Guard {
     const { latest, undoesRemoteCall } = followSavepoints(before, controls, this.remoteCalls);
     if (undoesRemoteCall) this.refuse(what, HOW_TO_UNDO);
     this.#savepoints.set(link, latest);
+    if (controls.some(({ kind }) => kind === 'undo')) link.hasWritten = false;
     return run().catch((error: unknown) => {
       if (!/;\s*\S/.test(sql)) this.#savepoints.set(link, before); // Of several statements, the first may have worked.
       throw error;

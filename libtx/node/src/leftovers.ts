@@ -12,10 +12,12 @@ const MARK = Symbol.for('assent.leftover');
 
 const listener = Object.assign((reason: Error): void => {
   if (process.listenerCount(EVENT) > 1 || unwrap(reason, error => MARK in error).length > 0) return;
-  // Node must treat any other rejection as if nobody listened.
-  process.off(EVENT, listener);
-  void Promise.reject(reason);
-  setImmediate(listen);
+  // Node must treat any other rejection as if nobody listened. It first reports the rest of the present batch.
+  queueMicrotask(() => {
+    process.off(EVENT, listener);
+    void Promise.reject(reason);
+    setImmediate(listen);
+  });
 }, { [MARK]: true });
 
 function listen(): void {

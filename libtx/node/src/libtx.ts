@@ -221,6 +221,7 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   commit(wait: boolean): Promise<void> {
+    for (const link of this.#links.values()) if (link.hasWritten) addon.noteWrite(findConn(link).handle);
     return this.#end(() => addon.startCommit(this.#txn, wait ? TXN_COMPLETED : TXN_DECISION_LOGGED)).catch((error: AssentError) => {
       const result = addon.resultOf(error.code);
       if (result === TX_RESULT_ROLLED_BACK || isFinal(error)) throw error;

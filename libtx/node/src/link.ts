@@ -47,6 +47,8 @@ export abstract class Link {
   isBroken = false;
   /** An unfit connection serves its transaction to the end. Then it is closed, because it would fail the next one too. */
   isUnfit = false;
+  /** The driver has shown changed rows since the branch's start, or its last return to a savepoint. */
+  hasWritten = false;
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
@@ -83,6 +85,7 @@ export abstract class Link {
   }
 
   release(): void {
+    this.hasWritten = false;
     if (this.isBroken || this.isUnfit) this.destroy();
     else this.#callPool(() => this.giveBack());
   }

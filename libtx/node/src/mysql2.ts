@@ -73,8 +73,8 @@ class MysqlLink extends Link {
   wrap(guard: Guard): object {
     return {
       __proto__: this.#refusals,
-      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#promised.query(...args)),
-      execute: (...args: unknown[]) => guard.query('execute()', this, args, () => this.#promised.execute(...args)),
+      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#run('query', args)),
+      execute: (...args: unknown[]) => guard.query('execute()', this, args, () => this.#run('execute', args)),
       escape: (...args: unknown[]) => this.connection.escape(...args),
       escapeId: (...args: unknown[]) => this.connection.escapeId(...args),
       format: (...args: unknown[]) => this.connection.format(...args),
@@ -85,6 +85,14 @@ class MysqlLink extends Link {
       release() {},
       async [Symbol.asyncDispose]() {},
     };
+  }
+
+  async #run(method: 'query' | 'execute', args: unknown[]): Promise<unknown> {
+    const result = (await this.#promised[method](...args)) as [{ affectedRows?: number; changedRows?: number }];
+    // The affected rows also count those that an UPDATE has only matched, or that SELECT INTO has read.
+    const countsExactly = /^\s*(insert|delete|replace)\b/i.test(this.readSql(args[0]));
+    this.hasWritten ||= !!result[0]?.[countsExactly ? 'affectedRows' : 'changedRows'];
+    return result;
   }
 
   readSql(query: unknown): string {

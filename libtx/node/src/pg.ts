@@ -28,6 +28,7 @@ interface PgClient {
 
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
+const WRITE_TAG = /^(INSERT 0|UPDATE|DELETE|MERGE) [1-9]/;
 const READ_ONLY_SQL_TRANSACTION = '25006';
 
 class PgLink extends Link {
@@ -46,7 +47,10 @@ class PgLink extends Link {
     // The severity is translated. Lesser notices have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
     client.connection.prependListener('readyForQuery', ({ status }) => status === 'I' && this.#guard?.noteEscape(this));
-    client.connection.prependListener('commandComplete', ({ text }) => text === 'COMMIT' && this.#guard?.noteEscape(this));
+    client.connection.prependListener('commandComplete', ({ text }) => {
+      if (text === 'COMMIT') this.#guard?.noteEscape(this);
+      if (this.#guard?.isOpen) this.hasWritten ||= WRITE_TAG.test(text);
+    });
   }
 
   wrap(guard: Guard): object {

@@ -6,6 +6,7 @@ import {
   type AssentError, DeadlockError, HazardError, HeuristicError, LockedError, NotFoundError, RefusedError, RolledBackError, UsageError,
 } from './errors';
 import type { Link } from './link';
+import { findControls } from './sql';
 import { Branch } from './testing-branch';
 import { Owner } from './testing-locks';
 import { decodeValue, type Result, type Value } from './values';
@@ -95,9 +96,9 @@ class StandInTransaction implements BackendTransaction {
     if (branch.join) this.#joined.push(link);
   }
 
-  /** A single word counts as a command of Redis. */
+  /** A single word counts as a command of Redis, unless it is one such as ROLLBACK. */
   async execute(resource: string, text: string, values: Value[]): Promise<Result> {
-    if (!/^[a-z]+$/i.test(text)) {
+    if (!/^[a-z]+$/i.test(text) || findControls(text, 'postgresql').length > 0) {
       this.#fail(new RefusedError(`${resource}: assent/testing has no agent that could execute SQL. Use t.connect(), or real daemons`));
     }
     if (values.some(({ data }) => data === null)) throw new UsageError(`${resource}: an argument of Redis cannot be null`);
@@ -148,7 +149,8 @@ class StandInTransaction implements BackendTransaction {
   }
 
   async #commitBranches(): Promise<void> {
-    const done = [], rank = ({ resource }: Branch) => Number(this.#last.has(resource));
+    // Writers come first. Marked branches follow the apparent readers, because a function may have written there unseen.
+    const done = [], rank = ({ resource, link }: Branch) => (this.#last.has(resource) ? 2 : Number(!link.hasWritten));
     this.#branches.reverse().sort((a, b) => rank(a) - rank(b));
     try {
       for (; this.#branches.length > 0; done.push(this.#branches.shift()!.resource)) await this.#branches[0].commit();

@@ -34,6 +34,11 @@ test('the garbage collector closes a forgotten client, but not a busy one', () =
 test("the application's uncaught exceptions reach the process", async () =>
   assert.equal((await run('throwing')).stdout, 'mine\n'.repeat(3)));
 
+test("work that a rollback stops does not end the process, but the application's own rejections would", async () =>
+  assert.equal((await run('leftovers')).stdout, 'cleaned up\nfirst\ncleaned up\nmine\nmine too\n'));
+
+test("a poller's finished rounds of retry() do not stay in memory", async () => assert.equal((await run('polling')).stdout, 'small\n'));
+
 test('a terminated worker rolls back, and frees its locks', async () => {
   const banks = [bankA, bankB, bankM], hasSleepers = async count => (await bankB.value(bankB.sleepers)) === count;
   await assertChange(banks, 30, [0, 0, 0], () => terminate('stuck', () => hasSleepers(1)).then(() => awaitRow(banks)));
