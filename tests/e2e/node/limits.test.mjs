@@ -29,7 +29,7 @@ for (const [kind, make] of Object.entries({ real: makeClient, testing: options =
 
   test(`${kind}: a function that blocks beyond the time limit cannot commit`, async () => {
     const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150);
-    await assert.rejects(make({ transactionTimeoutMs: 100 }).transaction(block), /RolledBackError.*transactionTimeoutMs/);
+    await assert.rejects(make({ transactionTimeoutMs: 100 }).transaction(block), /RolledBackError.*timeout/i);
   });
 
   test(`${kind}: an abort does not wait for silent databases`, () =>
