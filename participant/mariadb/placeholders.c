@@ -82,7 +82,8 @@ static bool token_is_any(struct token t, const char *const *words)
 struct place {
     struct token previous;
     size_t depth;
-    bool is_list[DEPTH_LIMIT + 1]; /* for each level of parentheses */
+    bool is_list[DEPTH_LIMIT + 1];    /* for each level of parentheses */
+    bool drops_date[DEPTH_LIMIT + 1]; /* the function would take a placeholder as a time of day */
     /* IN_ROWS: parentheses at the top level hold a row, or a procedure's arguments. */
     enum { BEFORE_ROWS, IN_ROWS, AFTER_ROWS } part;
 };
@@ -96,10 +97,12 @@ static void place_advance(struct place *p, struct token t)
 {
     static const char *const clauses[] = {"LIMIT", "BY", "ROWS", "RANGE", NULL};
     static const char *const openers[] = {"IN", "NTILE", "LAG", "LEAD", "NTH_VALUE", NULL};
+    static const char *const time_functions[] = {"ADDTIME", "SUBTIME", "TIMEDIFF", NULL};
     static const char *const rows[] = {"VALUES", "CALL", NULL}, *const after_rows[] = {"ON", NULL};
 
     if (*t.text == '(') {
         p->depth++;
+        p->drops_date[place_level(p)] = token_is_any(p->previous, time_functions);
         p->is_list[place_level(p)] =
             token_is_any(p->previous, openers) || (p->depth == 1 && p->part == IN_ROWS);
     } else if (*t.text == ')' && p->depth > 0) {
@@ -147,8 +150,9 @@ static const char *cast_number(const char *text, char room[CAST_SIZE])
 }
 
 /* Dates and times without a zone arrive as text. CONCAT() keeps them strings, and unlike CAST() it leaves the
- * choice of the collation to the other operand. */
-static const char *cast_value(const struct rm_statement *s, int i, char room[CAST_SIZE])
+ * choice of the collation to the other operand. But a comparison ignores an offset from UTC in its result, so a
+ * time with an offset gets it only if its date would be lost. */
+static const char *cast_value(const struct rm_statement *s, int i, bool drops_date, char room[CAST_SIZE])
 {
     enum txn_type type = rm_value_type(s, i);
     const char *text = s->values[i];
@@ -158,6 +162,8 @@ static const char *cast_value(const struct rm_statement *s, int i, char room[CAS
         return "?";
     if (type == TXN_NUMBER)
         return cast_number(text, room);
+    if (!drops_date && strpbrk(text + strcspn(text, ":"), "+-") != NULL)
+        return "?";
     n = strspn(text, "0123456789");
     return n > 0 && (text[n] == '-' || text[n] == ':') ? "CONCAT(?)" : "?";
 }
@@ -179,7 +185,7 @@ char *placeholders_cast(const struct rm_statement *s, bool has_escapes)
             end = mempcpy(end, rest, (size_t)(t.text - rest));
             if (end > sql && token_is_word_byte(end[-1]))
                 *end++ = ' ';
-            end = stpcpy(end, cast_value(s, n - 1, room));
+            end = stpcpy(end, cast_value(s, n - 1, place.drops_date[place_level(&place)], room));
             rest = t.text + 1;
         }
         place_advance(&place, t);

@@ -157,6 +157,28 @@ static void test_values_in_expressions(void **state)
     abandon(w);
 }
 
+/* MySQL converts an offset to the session's zone. MariaDB would drop it, so the agent refuses. */
+static void test_values_with_offsets(void **state)
+{
+    static const char *const conditions[] = {"(d = ?)", "ADDTIME(?, '01:00:00') = d + INTERVAL 1 HOUR",
+                                             "TIME_TO_SEC(TIMEDIFF(?, d)) = 0",
+                                             "? + INTERVAL 1 DAY = d + INTERVAL 1 DAY"};
+    char gid[GID_SIZE], sql[128];
+
+    (void)state;
+    world_sql(bank, "CREATE TABLE moments (d DATETIME); INSERT INTO moments VALUES ('2024-01-02 08:00:00')");
+    for (size_t i = 0; i < sizeof conditions / sizeof *conditions; i++) {
+        struct rm_branch *w = begin(gid, "SET time_zone = '+00:00'");
+
+        snprintf(sql, sizeof sql, "SELECT COUNT(*) AS v FROM moments WHERE %s", conditions[i]);
+        assert_int_equal(exec_typed(w, sql, TXN_ZONED_TIME, "2024-01-02 10:00:00+02:00"),
+                         world_is_mysql() ? TX_OK : TX_ESTATEMENT);
+        if (world_is_mysql())
+            CELLS("v", "1");
+        abandon(w);
+    }
+}
+
 static void test_procedures(void **state)
 {
     char gid[GID_SIZE];
@@ -671,6 +693,7 @@ int main(void)
         TEST(test_values_are_parameters),
         TEST(test_values_keep_their_types),
         TEST(test_values_in_expressions),
+        TEST(test_values_with_offsets),
         TEST(test_procedures),
         TEST(test_statements_that_end_it),
         TEST(test_statement_that_ends_it_by_another),
