@@ -254,7 +254,7 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
     b->number = ref->number;
     b->kind = ref->kind;
     b->state = (uint8_t)state;
-    b->turn = TURN_FIRST;
+    b->turn = ref->rank;
     b->resource = ref->resource;
     b->evidence = ref->evidence;
 }
@@ -329,10 +329,15 @@ unsigned commit_fsm_report_direct(struct commit_fsm *c)
 
 bool commit_fsm_completed(const struct commit_fsm *c)
 {
+    return commit_fsm_completed_turn(c, TURN_LAST);
+}
+
+bool commit_fsm_completed_turn(const struct commit_fsm *c, enum commit_turn turn)
+{
     if (c->state != COMMIT_RESOLVING)
         return c->state == COMMIT_ENDING || c->state == COMMIT_OVER;
     for (size_t i = 0; i < c->n; i++)
-        if (c->branches[i].state == BRANCH_FINISHING &&
+        if (c->branches[i].state == BRANCH_FINISHING && c->branches[i].turn <= turn &&
             (c->agents_finish || c->branches[i].kind == BRANCH_REMOTE))
             return false;
     return true;

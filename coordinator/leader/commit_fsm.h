@@ -73,9 +73,9 @@ enum commit_branch_state {
 /* A branch commits only when all branches of an earlier turn are finished (docs/architecture.md, "Redis commits
  * last"). Rollbacks do not wait. */
 enum commit_turn {
-    TURN_FIRST,   /* databases and services */
-    TURN_UNKNOWN, /* the resource is not registered, so it may be of either kind */
-    TURN_LAST,    /* Redis */
+    TURN_FIRST = RANK_WRITER,       /* databases and services have the turn of their enum branch_rank */
+    TURN_UNKNOWN = RANK_LOCKER + 1, /* the resource is not registered, so it may be of either kind */
+    TURN_LAST,                      /* Redis */
 };
 
 /* The strings are borrowed from the caller as long as the branch exists. */
@@ -144,6 +144,8 @@ unsigned commit_fsm_report_direct(struct commit_fsm *c);
 /* Returns whether a request with WAIT_COMPLETED can be answered: the decision is logged, and agents have
  * finished all branches that they must finish. */
 bool commit_fsm_completed(const struct commit_fsm *c);
+/* The same, for the branches of this turn and of earlier ones. */
+bool commit_fsm_completed_turn(const struct commit_fsm *c, enum commit_turn turn);
 
 /* Writes the branches for the decision's record to `out`, which has room for c->n, and returns how many there
  * are. Branches that voted read-only or no have ended, and are left out. */

@@ -98,7 +98,7 @@ static void decide_join(struct leader *ld, struct leader_txn *t, const struct re
     }
     if (m->agents_finish && !t->commit.agents_finish)
         transactions_agents_finish(ld, t);
-    if (decided && (wait_of(m) == WAIT_DECIDED || commit_fsm_completed(&t->commit)))
+    if (decided && transactions_can_answer(t, wait_of(m)))
         transactions_answer(ld, &t->id, t, from);
     else
         transactions_add_waiter(t, from, wait_of(m));

@@ -380,14 +380,18 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
     crash_point(CRASH_COORD_ANSWERED);
 }
 
-/* Answers callers that wait for the decision. If the transaction is completed, answers all others, too. */
+bool transactions_can_answer(const struct leader_txn *t, uint8_t wait)
+{
+    return wait == WAIT_DECIDED || (wait == WAIT_WRITERS ? commit_fsm_completed_turn(&t->commit, TURN_FIRST)
+                                                         : commit_fsm_completed(&t->commit));
+}
+
 static void answer_waiters(struct leader *ld, struct leader_txn *t)
 {
-    bool completed = commit_fsm_completed(&t->commit);
     size_t left = 0;
 
     for (size_t i = 0; i < t->n_waiters; i++) {
-        if (completed || t->waiters[i].wait == WAIT_DECIDED)
+        if (transactions_can_answer(t, t->waiters[i].wait))
             transactions_answer(ld, &t->id, t, &t->waiters[i].to);
         else
             t->waiters[left++] = t->waiters[i];
@@ -611,7 +615,7 @@ void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions)
         answer_waiters(ld, t);
     if (actions & COMMIT_DO_HAND_OUT)
         transactions_hand_out(ld, t);
-    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed(&t->commit))
+    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed_turn(&t->commit, TURN_FIRST))
         answer_waiters(ld, t);
     if (actions & COMMIT_DO_END)
         queue_end(ld, t);
@@ -639,14 +643,18 @@ static void transactions_load_decision(struct leader *ld, struct leader_txn *t, 
                                 .kind = from->kind,
                                 .resource = from->resource,
                                 .agent = known != NULL ? transactions_get_owning_agent(t, known) : NULL};
+        if (known != NULL && decision->verdict == VERDICT_COMMIT && decision->origin == ORIGIN_CLIENT)
+            branches[i].rank = known->turn; /* the log has no ranks */
     }
     transactions_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++) {
         struct commit_branch *b = &t->commit.branches[i];
+        enum commit_turn turn =
+            decision->verdict == VERDICT_COMMIT ? resources_commit_turn(ld, b->resource) : TURN_FIRST;
 
         b->state = decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
-        if (decision->verdict == VERDICT_COMMIT)
-            b->turn = (uint8_t)resources_commit_turn(ld, b->resource);
+        if (turn > b->turn)
+            b->turn = (uint8_t)turn;
     }
     t->commit.verdict = decision->verdict;
     t->commit.agents_finish = t->commit.agents_finish || decision->agents_finish;

@@ -36,6 +36,8 @@ void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_even
 void transactions_ask_again(struct leader *ld, struct leader_txn *t);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
 void transactions_agents_finish(struct leader *ld, struct leader_txn *t);
+/* Returns whether the decided transaction has got as far as this enum wire_wait asks. */
+bool transactions_can_answer(const struct leader_txn *t, uint8_t wait);
 /* Answers with the final verdict. `t` may be NULL. */
 void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
                          const struct reply_to *to);

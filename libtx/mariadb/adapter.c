@@ -110,6 +110,7 @@ static bool mariadb_ready(struct txn_branch *b)
                  mysql_error(l->conn));
     if (!mariadb_can_send(b))
         return false;
+    b->wrote = l->conn->field_count == 0 && (long long)l->conn->affected_rows > 0;
     return !mariadb_has_reconnected(l) ||
            branch_refuse(b, "the connection has reconnected since it was enlisted");
 }

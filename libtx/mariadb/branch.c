@@ -127,13 +127,18 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
 
     m->tries = 0;
     m->is_confirming = false;
-    m->is_checking = op == OP_PREPARE && !m->counted && !m->facts.dialect->has_compounds;
+    m->is_checking = (op == OP_HOLD ? m->facts.for_any_driver : op == OP_PREPARE && !m->counted) &&
+                     !m->facts.dialect->has_compounds;
     m->asking = op == OP_ROLLBACK && m->has_reconnected;
     switch (op) {
     case OP_ASK:
         return SQL_ASK;
     case OP_COMMIT_READ_ONLY:
         return SQL_END_READ_ONLY;
+    case OP_HOLD:
+        return m->is_checking ? SQL_CHECK : SQL_HOLD;
+    case OP_RELEASE:
+        return SQL_RELEASE;
     case OP_PREPARE:
         return m->counted ? SQL_PREPARE : m->is_checking ? SQL_CHECK : SQL_CHECK_AND_PREPARE;
     case OP_COMMIT:
@@ -185,7 +190,9 @@ static void mariadb_test_conditions(struct txn_branch *b, struct mariadb_reply *
         r->error = MARIADB_OTHER_SESSION;
     } else if (r->error == 0 && m->is_checking) {
         r->error = mariadb_find_obstacle(f, r);
-        if (r->error == 0 && !mariadb_has_written(f, r))
+        if (r->error == 0 && b->op == OP_HOLD && mariadb_has_written(f, r))
+            r->error = MARIADB_STRAYED;
+        else if (r->error == 0 && b->op == OP_PREPARE && !mariadb_has_written(f, r))
             r->error = MARIADB_READ_ONLY;
     } else if (r->error == 0 && r->rows) { /* SQL_END_READ_ONLY */
         m->rolled_back = true;
@@ -225,9 +232,8 @@ static bool mariadb_is_elsewhere(const struct mariadb_branch *m, unsigned error)
             (m->failure.error == MARIADB_NOTA || strstr(m->failure.text, "NON-EXISTING") != NULL));
 }
 
-/* Returns the next statement to try after an error. If OP_PREPARE finds that the branch wrote nothing, it
- * prepares it anyway. In a rollback, XA END fails if it was sent before, or if the server has rolled the branch
- * back; a plain XA ROLLBACK then shows which.
+/* Returns the next statement to try after an error. In a rollback, XA END fails if it was sent before, or if
+ * the server has rolled the branch back; a plain XA ROLLBACK then shows which.
  *
  * XA ROLLBACK may fail to find the branch. If the session was still in the branch at the vote, the server has
  * rolled it back, and a ROLLBACK cleans up the session. Otherwise the branch was ended outside libtx, and
@@ -239,8 +245,6 @@ static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsi
 
     if (error == MARIADB_OTHER_SESSION)
         return b->op == OP_ROLLBACK ? SQL_ASK : SQL_NONE;
-    if (b->op == OP_PREPARE && error == MARIADB_READ_ONLY && tries == 0)
-        return SQL_PREPARE;
     if (b->op != OP_COMMIT && b->op != OP_ROLLBACK)
         return SQL_NONE;
     if (tries == 0)
@@ -257,7 +261,7 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
     struct mariadb_branch *m = b->link;
     enum mariadb_sql next;
 
-    if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_PREPARE || b->op == OP_COMMIT)
+    if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD || b->op == OP_PREPARE || b->op == OP_COMMIT)
         mariadb_take_vote(b, r);
     if (m->tries == 0)
         m->failure = *r;
@@ -268,7 +272,7 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
     if (m->is_checking) {
         m->is_checking = false;
         if (r->error == 0)
-            return SQL_PREPARE;
+            return b->op == OP_HOLD ? SQL_HOLD : SQL_PREPARE;
     }
     if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error) || m->asking)
         return SQL_NONE;
@@ -280,11 +284,11 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
 
 /* Judging an operation's last reply */
 
-static void mariadb_voted(struct txn_branch *b, bool wrote)
+static void mariadb_voted(struct txn_branch *b)
 {
     const struct mariadb_branch *m = b->link;
 
-    b->wrote = wrote;
+    b->wrote = true;
     snprintf(b->evidence, sizeof b->evidence, "thread=%lu", m->facts.thread);
 }
 
@@ -302,8 +306,10 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
     if (b->answer != ANSWER_YES)
         return;
     m->counted = m->is_confirming ? !r->rows : mariadb_has_written(&m->facts, r);
+    b->wrote = m->counted;
+    b->only_locks = !m->counted; /* the server does not show whether a reader has locked rows */
     if (m->counted)
-        mariadb_voted(b, true);
+        mariadb_voted(b);
     else
         b->answer = ANSWER_READ_ONLY;
 }
@@ -354,7 +360,7 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
 {
     const struct mariadb_branch *m = b->link;
     bool is_prepared = b->op == OP_COMMIT_PREPARED || b->op == OP_ROLLBACK_PREPARED;
-    bool holds_branch = b->op == OP_ROLLBACK || (is_prepared && !b->detaches);
+    bool holds_branch = b->op == OP_ROLLBACK || b->op == OP_RELEASE || (is_prepared && !b->detaches);
 
     if (m->asking) {
         mariadb_judge_ended(b, r);
@@ -365,10 +371,12 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
         mariadb_take_ask(b, r);
     } else if (b->op == OP_COMMIT) {
         mariadb_take_commit(b, r);
+    } else if (b->op == OP_PREPARE && r->error == MARIADB_READ_ONLY) {
+        b->answer = ANSWER_READ_ONLY; /* XA PREPARE would release its shared locks */
     } else {
         b->answer = mariadb_judge(b->op, r);
         if (b->op == OP_PREPARE && b->answer == ANSWER_YES)
-            mariadb_voted(b, m->tries == 0);
+            mariadb_voted(b);
     }
     mariadb_explain_answer(b, r);
     return b->answer == ANSWER_LOST || (holds_branch && b->answer == ANSWER_NO);
@@ -377,7 +385,7 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
 void mariadb_branch_abandon(struct txn_branch *b, struct mariadb_reply *r)
 {
     /* A vote's own result is only its first half: see mariadb_test_conditions(). */
-    bool is_half = r->rows && (b->op == OP_PREPARE || b->op == OP_COMMIT_READ_ONLY);
+    bool is_half = r->rows && (b->op == OP_PREPARE || b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD);
 
     if (mariadb_is_lost(r->error) || is_half) {
         r->error = MARIADB_LATE;

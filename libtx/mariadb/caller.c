@@ -214,6 +214,7 @@ static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer 
 
 static bool mariadb_caller_ready(struct txn_branch *b)
 {
+    b->wrote = b->exchange->has_written;
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 

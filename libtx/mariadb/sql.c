@@ -15,6 +15,10 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
     switch (which) {
     case SQL_END_AND_ROLLBACK:
         return snprintf(to, size, "XA END %s; XA ROLLBACK %s", f->xid, f->xid);
+    case SQL_HOLD:
+        return snprintf(to, size, "XA END %s", f->xid);
+    case SQL_RELEASE:
+        return snprintf(to, size, "XA COMMIT %s ONE PHASE", f->xid);
     case SQL_XA_COMMIT:
         return snprintf(to, size, "XA COMMIT %s", f->xid);
     case SQL_XA_ROLLBACK:

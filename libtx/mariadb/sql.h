@@ -22,6 +22,8 @@ enum mariadb_sql {
     /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without
      * compound statements it returns enum asked_column instead. */
     SQL_END_READ_ONLY,
+    SQL_HOLD,    /* XA END. With compound statements it checks the counters as SQL_END_READ_ONLY does */
+    SQL_RELEASE, /* commits after SQL_HOLD */
     SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
     SQL_CHECK, /* its first half, for a dialect without compound statements; returns enum asked_column */
     SQL_PREPARE,

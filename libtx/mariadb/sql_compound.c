@@ -61,9 +61,9 @@ static const char *mariadb_sql_sum(const struct mariadb_facts *f, unsigned long 
     return f->allows_undo ? WRITES : "SUM(VARIABLE_VALUE)";
 }
 
-/* The branch commits before the decision. With an unknown driver, a stray statement may have written since
+/* The branch takes no part in the decision. With an unknown driver, a stray statement may have written since
  * SQL_ASK. */
-static int mariadb_sql_commit_read_only(const struct mariadb_facts *f, char *to, size_t size)
+static int mariadb_sql_end_reader(const struct mariadb_facts *f, bool commits, char *to, size_t size)
 {
     unsigned long long begun;
     const char *sum = mariadb_sql_sum(f, &begun);
@@ -73,7 +73,8 @@ static int mariadb_sql_commit_read_only(const struct mariadb_facts *f, char *to,
         n = snprintf(to, size,
                      WHILE_IN_THIS_BRANCH "IF (SELECT %s" COUNTERS ") <> %llu THEN " FAIL("strayed") "END IF; ",
                      f->xid, f->xid, sum, begun, MARIADB_STRAYED);
-    return n + snprintf(to + n, size - (size_t)n, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+    n += snprintf(to + n, size - (size_t)n, "XA END %s", f->xid);
+    return commits ? n + snprintf(to + n, size - (size_t)n, "; XA COMMIT %s ONE PHASE", f->xid) : n;
 }
 
 /* Begins a vote or commit. With both checks off, InnoDB loads an empty table without an undo log. An error then
@@ -134,7 +135,8 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
 {
     switch (which) {
     case SQL_END_READ_ONLY:
-        return mariadb_sql_commit_read_only(f, to, size);
+    case SQL_HOLD:
+        return mariadb_sql_end_reader(f, which == SQL_END_READ_ONLY, to, size);
     case SQL_CHECK_AND_PREPARE:
         return mariadb_sql_check_and_prepare(f, to, size);
     case SQL_PREPARE:

@@ -22,6 +22,7 @@ void pg_branch_explain(struct txn_branch *b, const struct pg_response *r)
 
 void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering)
 {
+    b->is_pooled = session->is_pooled;
     if (session->is_pooled || is_recovering)
         txn_list_branch(b, OPEN_HIDDEN_BACKEND, 0);
     else
@@ -118,6 +119,7 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
     if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
         return;
     b->wrote = *r->column[0] != '\0';
+    b->only_locks |= b->op == OP_ASK && b->wrote && *r->column[ASK_CHANGES_ROWS] == 'f';
     if (b->op == OP_ASK)
         pg_learn_ask(l, r, &p);
     else

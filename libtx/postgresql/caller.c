@@ -339,8 +339,6 @@ static void caller_take_failure(struct txn_branch *b)
         branch_refuse(b, GUARD_LEFT ", or was reset" PG_ENDED_REMEDY);
     else if (strstr(l->response.text, GUARD_STRAYED) != NULL)
         branch_refuse(b, GUARD_STRAYED "; finish all its statements first");
-    else if (b->op == OP_PREPARE) /* it may have only read, so that the next branch should be asked first */
-        client_note_write(b->txn->client, b->resource, false);
 }
 
 static void caller_take_columns(struct txn_branch *b, const struct conn_reply *reply)
@@ -362,7 +360,7 @@ static void caller_check_standby(struct txn_branch *b, bool warned)
     struct caller_link *l = b->link;
     bool can_hear = caller_can(b, TX_WARNINGS);
 
-    if (b->op == OP_PREPARE && can_hear && !warned && l->command.shows_level) {
+    if (b->op == OP_PREPARE && can_hear && !warned && l->command.shows_level && !b->is_pooled) {
         caller_send(b, STAGE_SHOW, TX_QUERY, "SHOW synchronous_commit");
         return;
     }
@@ -499,6 +497,7 @@ static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     struct caller_link *l = b->link;
 
     l->deadline_ms = deadline_ms;
+    l->branch.hints.wrote = caller_writes(b);
     l->stage = STAGE_OVER;
     memset(&l->response, 0, sizeof l->response);
     if (op == OP_BEGIN)
@@ -552,12 +551,9 @@ static void caller_abandon(struct txn_branch *b)
     }
 }
 
-/* Without command tags, the last branch on the resource is the best guess. A wrong one only prepares a branch
- * that has not written, which a standby would refuse. */
 static bool caller_writes(struct txn_branch *b)
 {
-    return !((const struct caller_link *)b->link)->branch.hints.is_recovering &&
-           client_expects_write(b->txn->client, b->resource);
+    return b->exchange->has_written;
 }
 
 static const char *caller_session(struct txn_branch *b)

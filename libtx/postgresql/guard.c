@@ -10,7 +10,10 @@
 #define ELSE_FAIL(why) " ELSE " FAIL(why) " END"
 #define WROTE_NOTHING "pg_catalog.pg_current_xact_id_if_assigned() IS NULL"
 #define REFUSE_WORK "SELECT " FAIL(GUARD_HAS_WORK) " WHERE NOT " WROTE_NOTHING
-#define MARK "SET " PG_MARKER " = '%s" COMMITTED "'; SET LOCAL " PG_MARKER " = '%s'"
+#define MARK "SET " PG_MARKER " = '%s" COMMITTED "'; SET LOCAL " PG_MARKER " = '%s'; " TAKE_TOKEN
+/* 3576 is pg_transform. */
+#define TAKE_TOKEN "LOCK pg_catalog.pg_transform IN ACCESS SHARE MODE"
+#define WAS_RESET PG_MARKER_IS "'' AND " PG_HAS_LOCK("l.relation OPERATOR(pg_catalog.=) 3576")
 
 /* A cancel request can hit the guard before it has checked anything. */
 enum guard_finding guard_read_error(const char *sqlstate)
@@ -39,17 +42,19 @@ void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns,
                char out[CONN_SQL_SIZE])
 {
     bool selects = *columns != '\0';
-    char first_case[GID_SIZE + 256] = "";
+    char first_case[256] = "";
 
     if (pid != 0)
         snprintf(first_case, sizeof first_case,
                  " WHEN pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.<>) %d THEN " FAIL(GUARD_MOVED), pid);
-    else if (op == OP_COMMIT_READ_ONLY)
-        snprintf(first_case, sizeof first_case,
-                 " WHEN " PG_MARKER_IS "'%s' AND NOT " WROTE_NOTHING " THEN " FAIL(GUARD_STRAYED), gid);
+    if (op == OP_COMMIT_READ_ONLY)
+        columns = "CASE WHEN " WROTE_NOTHING " THEN ''" ELSE_FAIL(GUARD_STRAYED);
+    else if (!selects)
+        columns = "''";
     snprintf(out, CONN_SQL_SIZE,
-             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s' THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s", first_case,
-             gid, selects ? "ROW(" : "''", columns, selects ? ")::pg_catalog.text" : "",
+             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s' OR " WAS_RESET
+             " THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s",
+             first_case, gid, selects ? "ROW(" : "", columns, selects ? ")::pg_catalog.text" : "",
              *statement != '\0' ? "; " : "", statement);
 }
 

@@ -20,6 +20,12 @@
     "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 
+/* Whether the transaction has run a statement that can change rows. An xid does not show that, because a row
+ * lock takes one too. */
+#define PG_CHANGES_ROWS                                                          \
+    "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL AND " PG_HAS_LOCK( \
+        "l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock'") ")"
+
 #define PG_DATABASE_COLUMNS PG_DATABASE_NUMBER ", pg_catalog.current_database()"
 
 /* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
@@ -55,10 +61,11 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
 {
     snprintf(out->columns, sizeof out->columns,
              "CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
-             "%s, " PG_ENABLE_WARNINGS,
+             ", %s%s, " PG_ENABLE_WARNINGS,
              h->wrote || h->notified ? "true" : PG_HOLDS,
              is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
              h->is_recovering ? "NULL" : pg_incarnation(h->version),
+             h->wrote || is_only_branch ? "true" : PG_CHANGES_ROWS,
              h->uses_agent ? ", " PG_XID_INFO_SYSTEM ", " PG_DATABASE_COLUMNS : "");
 }
 

@@ -12,6 +12,10 @@
 #define PG_MARKER "assent.branch"
 /* SQL: a comparison of the marker with the text that follows. It is null if the marker was never set. */
 #define PG_MARKER_IS "pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) "
+/* SQL: whether the session holds a lock `l` that meets the condition. */
+#define PG_HAS_LOCK(condition)                          \
+    "EXISTS (SELECT FROM pg_catalog.pg_lock_status() l" \
+    " WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid() AND " condition ")"
 
 enum { PG_COLUMNS_SQL_SIZE = 2560, PG_STATEMENT_SIZE = GID_SIZE + 32 };
 
@@ -38,6 +42,7 @@ enum pg_ask_column {
     ASK_INCARNATION,
     ASK_STANDBY_NAMES,
     ASK_LEVEL,
+    ASK_CHANGES_ROWS,
     ASK_SYSTEM,
     ASK_DATABASE_NUMBER,
     ASK_DATABASE_NAME

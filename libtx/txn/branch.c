@@ -19,7 +19,7 @@ static const struct {
     {OP_CHECK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
 
     {OP_ASK, ANSWER_YES, BRANCH_WRITER},
-    {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY follows at once */
+    {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY or OP_HOLD follows at once */
     {OP_ASK, ANSWER_NO, BRANCH_REFUSED},
     {OP_ASK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* not prepared, so the server rolls it back */
 
@@ -27,7 +27,16 @@ static const struct {
     {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, its reads cannot be serialized */
     {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* it wrote nothing, so no work is in doubt */
 
+    {OP_HOLD, ANSWER_YES, BRANCH_HOLDING},
+    {OP_HOLD, ANSWER_NO, BRANCH_REFUSED},
+    {OP_HOLD, ANSWER_LOST, BRANCH_ROLLED_BACK},
+
+    {OP_RELEASE, ANSWER_YES, BRANCH_READ_ONLY},
+    {OP_RELEASE, ANSWER_NO, BRANCH_READ_ONLY}, /* the driver closes the connection, which ends the locks too */
+    {OP_RELEASE, ANSWER_LOST, BRANCH_READ_ONLY},
+
     {OP_PREPARE, ANSWER_YES, BRANCH_PREPARED},
+    {OP_PREPARE, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_ASK follows at once */
     {OP_PREPARE, ANSWER_NO, BRANCH_REFUSED},
     {OP_PREPARE, ANSWER_LOST, BRANCH_UNKNOWN},
 
@@ -72,10 +81,19 @@ bool branch_is_attached(const struct txn_branch *b)
 
 const char *branch_op_name(enum branch_op op)
 {
-    static const char *const names[] = {
-        "nothing", "look",   "ask",      "commit (read-only)", "prepare",
-        "commit",  "status", "rollback", "commit prepared",    "rollback prepared",
-        "begin"};
+    static const char *const names[] = {"nothing",
+                                        "look",
+                                        "ask",
+                                        "commit (read-only)",
+                                        "prepare",
+                                        "commit",
+                                        "status",
+                                        "rollback",
+                                        "commit prepared",
+                                        "rollback prepared",
+                                        "begin",
+                                        "end (read-only)",
+                                        "release locks"};
 
     return names[op];
 }

@@ -28,6 +28,7 @@ enum branch_state {
     BRANCH_UNKNOWN,   /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
     BRANCH_REFUSED,   /* voted no: it is rolled back, or its failed transaction block waits for ROLLBACK */
     BRANCH_READ_ONLY, /* wrote nothing, so it has committed already; the decision does not affect it */
+    BRANCH_HOLDING,   /* wrote nothing, and keeps its locks until the others have ended; it is not prepared */
     BRANCH_COMMITTED,
     BRANCH_ROLLED_BACK,
     BRANCH_LEFT,     /* prepared, but this client could not finish it, so an agent will */
@@ -46,11 +47,13 @@ enum branch_op {
     OP_COMMIT_PREPARED,
     OP_ROLLBACK_PREPARED,
     OP_BEGIN, /* only for txn_enlist(); see conn.h */
+    OP_HOLD,  /* makes the checks of OP_COMMIT_READ_ONLY and forbids further statements, but keeps the locks */
+    OP_RELEASE, /* commits the branch after OP_HOLD */
 };
 
 enum branch_answer {
     ANSWER_YES,       /* success; for OP_ASK the branch has written, for OP_STATUS it is committed */
-    ANSWER_READ_ONLY, /* for OP_ASK: the branch has written nothing */
+    ANSWER_READ_ONLY, /* the branch has written nothing; for OP_PREPARE it seems so, and is not prepared */
     /* The server refused, and `cause` says why; for OP_STATUS and OP_COMMIT, the branch is rolled back. */
     ANSWER_NO,
     ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */
@@ -90,7 +93,7 @@ struct branch_driver {
     bool (*in_branch)(struct txn_branch *b);
     /* Returns true if the branch has certainly written, according to the answers on its connection. If false,
      * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
-     * driver must handle a wrong guess. */
+     * driver answers a wrong guess with ANSWER_READ_ONLY, or prepares anyway. */
     bool (*writes)(struct txn_branch *b);
     /* Called when the transaction is over; from then on other threads may use the connection. May be NULL. */
     void (*let_go)(struct txn_branch *b);
@@ -106,11 +109,14 @@ struct txn_branch {
     enum branch_state state;
     enum branch_op op; /* the operation in progress, or OP_NONE */
     enum branch_answer answer;
-    bool wrote;         /* after OP_ASK or OP_PREPARE: the branch has written */
+    bool wrote;         /* the branch has written; false means unknown before OP_ASK or OP_PREPARE */
     bool is_identified; /* this commit has asked which database the agent serves (identify.h) */
     bool was_ended;     /* the program has ended it on its connection, so later statements may be committed */
     bool detaches;      /* once it is prepared, it does not need the driver's leave() */
     bool is_last;       /* it commits after the branches without this mark */
+    bool only_locks; /* it has changed no rows, but may hold locks. The driver sets it, at OP_ASK at the latest
+                      */
+    bool is_pooled;  /* its connection leads through a pooler */
     bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have

@@ -126,12 +126,6 @@ struct tx_cause cause_for_mariadb(struct tx_cause cause)
     return cause_blame(cause_of_database("", (unsigned)strtoul(cause.sqlstate, NULL, 10)), cause.resource);
 }
 
-bool cause_is_only_for_prepare(const struct tx_cause *cause)
-{
-    return strcmp(cause->sqlstate, "0A000") == 0 || strcmp(cause->sqlstate, "55000") == 0 ||
-           strcmp(cause->sqlstate, "25006") == 0;
-}
-
 /* Reading the texts of agents and coordinators. Only their beginning counts, because the rest may quote the
  * application's data. */
 

@@ -30,7 +30,5 @@ struct tx_cause cause_blame(struct tx_cause cause, const char *resource);
 /* An agent's text does not show whether five digits are an SQLSTATE or MariaDB's number, so the functions above
  * assume an SQLSTATE. Returns the cause as it is for a resource of MariaDB. */
 struct tx_cause cause_for_mariadb(struct tx_cause cause);
-/* Returns whether PostgreSQL's error at PREPARE TRANSACTION is one that COMMIT would not have raised. */
-bool cause_is_only_for_prepare(const struct tx_cause *cause);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
+#include "libtx/txn/commit_order.h"
 #include "libtx/txn/parallel_commit.h"
 
 enum {
@@ -38,12 +39,14 @@ static void commit_end_operation(struct commit *c, struct txn_branch *b)
     commit_note_ended(c, b);
     if (b->answer == ANSWER_BUSY)
         commit_busy(b, op);
-    /* Commit a read-only branch now, as part of its vote, because the server can still refuse the COMMIT with a
-     * serialization failure (40001). */
-    if (op == OP_ASK && b->answer == ANSWER_READ_ONLY)
-        commit_start(c, b, OP_COMMIT_READ_ONLY);
     if ((op == OP_ASK || op == OP_PREPARE) && (b->answer == ANSWER_YES || b->answer == ANSWER_READ_ONLY))
         client_note_write(c->txn->client, b->resource, b->wrote);
+    /* Commit a read-only branch now, as part of its vote, because the server can still refuse the COMMIT with a
+     * serialization failure (40001). Only a server that never does so has readers with locks. */
+    if (op == OP_ASK && b->answer == ANSWER_READ_ONLY)
+        commit_start(c, b, b->only_locks && c->txn->n_branches > 1 ? OP_HOLD : OP_COMMIT_READ_ONLY);
+    else if (op == OP_PREPARE && b->answer == ANSWER_READ_ONLY)
+        commit_start(c, b, OP_ASK);
     if (op == OP_PREPARE && b->state == BRANCH_PREPARED && c->n_prepared++ == 0)
         crash_point(CRASH_CLIENT_ONE_PREPARED);
     if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED && c->n_committed++ == 0)
@@ -106,6 +109,8 @@ static bool commit_run_branches(struct commit *c)
 
 static void commit_enter_rollback(struct commit *c)
 {
+    if (commit_is_pooled(c))
+        commit_keep_resending(c, VERDICT_ABORT);
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 
@@ -211,6 +216,9 @@ static void commit_enter_over(struct commit *c)
     bool commit = c->verdict == VERDICT_COMMIT;
     const char *colon = *c->heuristic_text != '\0' ? ": " : "";
 
+    commit_end_readers(c);
+    if (c->code == TX_ETIMEOUT && c->waits_for_order)
+        c->code = TX_OK;
     if (c->code != TX_OK && c->code != TX_EROLLBACK && c->code != TX_ETIMEOUT)
         return;
     if (c->heuristic == HEURISTIC_HAZARD)
@@ -243,6 +251,7 @@ static const struct {
     [PHASE_DECIDE] = {commit_enter_decide, commit_step_decide},
     [PHASE_CARRY_OUT] = {commit_enter_carry_out, commit_step_carry_out},
     [PHASE_AWAIT] = {commit_enter_await, commit_step_await},
+    [PHASE_YIELD] = {commit_enter_yield, commit_step_yield},
     [PHASE_ROLLBACK] = {commit_enter_rollback, commit_step_rollback},
     [PHASE_HAND_OVER] = {commit_enter_hand_over, commit_step_hand_over},
     [PHASE_EXPLAIN] = {commit_enter_explain, commit_step_explain},
@@ -299,7 +308,8 @@ void commit_give_up(struct commit *c)
 {
     c->when = TXN_DECISION_LOGGED;
     c->probed = true;
-    if (c->phase == PHASE_VOTE || c->phase == PHASE_STAGE || c->phase == PHASE_SINGLE)
+    if (c->phase == PHASE_VOTE || c->phase == PHASE_STAGE || c->phase == PHASE_SINGLE ||
+        c->phase == PHASE_YIELD)
         c->deadline_ms = clock_now_ms();
     else if (c->phase == PHASE_AWAIT)
         commit_enter(c, PHASE_OVER);

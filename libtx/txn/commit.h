@@ -20,12 +20,13 @@ enum commit_phase {
     PHASE_UNSTAGE,   /* a vote was lost: the coordinator must log an abort before any branch is rolled back */
     PHASE_SINGLE,    /* only one branch wrote: it commits in one phase, without a logged decision */
     PHASE_DECIDE,    /* ask the coordinator to log the decision */
-    PHASE_CARRY_OUT, /* committed: run COMMIT PREPARED on the direct branches */
+    PHASE_CARRY_OUT, /* committed: run COMMIT PREPARED on the direct branches; once for each rank */
     PHASE_AWAIT,     /* committed: wait until the agents have finished the rest */
+    PHASE_YIELD,     /* committed: wait for commits of agents, and return to PHASE_CARRY_OUT (commit_order.h) */
     PHASE_ROLLBACK,  /* rolled back: roll back every branch */
     PHASE_HAND_OVER, /* rolled back, but a branch is unreachable or missing: ask the agents to finish it */
     PHASE_EXPLAIN,   /* in doubt: find out whether the coordinators or an agent failed to answer */
-    PHASE_OVER,
+    PHASE_OVER,      /* the result is known; readers that have kept their locks end */
 };
 
 /* Sets a function that is called at each change of phase, in the thread that ends the transaction. Benchmarks
@@ -56,6 +57,9 @@ struct commit {
     enum wire_wait wait;   /* when the coordinator must answer the request in `rpc` */
     uint64_t again_ms;     /* PHASE_AWAIT: when to ask again; 0: never */
     struct txn_branch *identifying; /* the branch about whose resource `rpc` asks, or NULL */
+    enum { WRITERS_UNASKED, WRITERS_AWAITED, WRITERS_FINISHED } writers; /* the progress of WAIT_WRITERS */
+    bool has_avoided_pooler; /* PHASE_YIELD has given the agents their time for pooled branches */
+    bool waits_for_order;    /* `when` was TXN_DECISION_LOGGED, but the client must keep an order */
     size_t n_prepared, n_committed;
     struct rpc rpc;
     struct session_acks acks;

@@ -3,6 +3,7 @@
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
+#include "libtx/txn/commit_order.h"
 
 enum {
     /* The end of the commit timeout that is reserved for asking only for the decision, in case the remote
@@ -42,8 +43,13 @@ static size_t commit_refs(const struct commit *c, enum verdict verdict, struct b
         if (!stage && !commit_was_prepared(b) && !b->rollback_pending &&
             (b->kind == BRANCH_DIRECT || verdict == VERDICT_ABORT))
             continue;
-        refs[n++] = (struct branch_ref){
-            b->number, b->kind, b->resource, stage ? b->session : commit_evidence(b), b->agent, b->early_vote};
+        refs[n++] = (struct branch_ref){b->number,
+                                        b->kind,
+                                        b->resource,
+                                        stage ? b->session : commit_evidence(b),
+                                        b->agent,
+                                        b->early_vote,
+                                        (uint8_t)commit_rank(b)};
     }
     return n;
 }
@@ -143,18 +149,21 @@ void commit_keep_resending(struct commit *c, enum verdict verdict)
 void commit_enter_decide(struct commit *c)
 {
     bool direct = commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED) > 0;
-    bool logged = c->when == TXN_DECISION_LOGGED;
+    bool logged = c->when == TXN_DECISION_LOGGED && !commit_has_order(c);
     enum wire_wait wait = direct || logged ? WAIT_DECIDED : WAIT_COMPLETED;
     uint64_t deadline_ms = c->deadline_ms;
     struct tx_error e;
     int rc;
 
     crash_point(CRASH_CLIENT_ALL_PREPARED);
+    c->waits_for_order = c->when == TXN_DECISION_LOGGED && !logged;
+    if (c->waits_for_order)
+        c->when = TXN_COMPLETED;
     if (wait == WAIT_COMPLETED && deadline_ms > clock_now_ms() + 2 * DECIDED_MS)
         deadline_ms -= DECIDED_MS;
     if (!direct && c->txn->lock_requests == 0) /* batching would delay lock release */
         rpcs_expect_decision(c->txn->client->rpcs, c->txn->waiter);
-    rc = commit_ask(c, VERDICT_COMMIT, wait, logged, deadline_ms, &e);
+    rc = commit_ask(c, VERDICT_COMMIT, wait, logged || commit_is_pooled(c), deadline_ms, &e);
     if (rc == TX_OK)
         crash_point(CRASH_CLIENT_COMMIT_SENT);
     else
@@ -282,15 +291,46 @@ static void commit_carry_out(struct commit *c, struct txn_branch *b)
         commit_start(c, b, OP_COMMIT_PREPARED);
 }
 
-/* If the leader waits for the direct branches, the request for completion is left to PHASE_AWAIT, so that it
+/* Leaves the remaining branches to the leader, which keeps their order. */
+static void commit_leave_rest(struct commit *c)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state != BRANCH_PREPARED)
+            continue;
+        if (branch_is_attached(b))
+            b->driver->leave(b);
+        b->state = BRANCH_LEFT;
+    }
+}
+
+/* Commits the direct branches of the next rank.
+ *
+ * If the leader waits for the direct branches, the request for completion is left to PHASE_AWAIT, so that it
  * can report them. Unlike WIRE_RESOLVED it is resent, also to a new leader. */
 void commit_enter_carry_out(struct commit *c)
 {
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && !commit_get_branch(c, i)->is_last)
-            commit_carry_out(c, commit_get_branch(c, i));
+    enum branch_rank rank = commit_next_rank(c);
+    bool has_more = false;
+
+    if (commit_must_yield(c)) {
+        commit_enter(c, PHASE_YIELD);
+        return;
     }
-    if (c->when == TXN_DECISION_LOGGED)
+    if (commit_is_behind_agents(c, rank)) {
+        commit_leave_rest(c);
+        return;
+    }
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && commit_rank(b) == rank)
+            commit_carry_out(c, b);
+        else
+            has_more |= b->state == BRANCH_PREPARED;
+    }
+    if (has_more || c->when == TXN_DECISION_LOGGED)
         return;
     if (commit_remote(c) > 0 && !c->completed && !c->report_at_once)
         (void)commit_ask(c, VERDICT_COMMIT, WAIT_COMPLETED, false, c->deadline_ms, NULL);
@@ -300,11 +340,9 @@ bool commit_step_carry_out(struct commit *c)
 {
     bool left = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
 
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_PREPARED) {
-            commit_carry_out(c, commit_get_branch(c, i));
-            return true;
-        }
+    if (commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED) > 0) {
+        commit_enter(c, PHASE_CARRY_OUT);
+        return true;
     }
     if (c->when == TXN_DECISION_LOGGED) {
         commit_enter(c, PHASE_OVER);

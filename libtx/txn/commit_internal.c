@@ -29,6 +29,7 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     case PHASE_STAGE:
         return client->transaction_timeout_ms;
     case PHASE_CARRY_OUT:
+    case PHASE_YIELD:
     case PHASE_AWAIT:
         return client->commit_timeout_ms / 2; /* CARRY_OUT and AWAIT get half each */
     case PHASE_EXPLAIN:
@@ -82,11 +83,17 @@ size_t commit_remote(const struct commit *c)
     return commit_count(c, BRANCH_REMOTE, BRANCH_ACTIVE);
 }
 
-bool commit_writes(const struct commit *c, struct txn_branch *b)
+bool commit_has_written(struct txn_branch *b)
 {
     if (b->kind != BRANCH_DIRECT)
         return false;
-    return b->driver->writes != NULL ? b->driver->writes(b) : client_expects_write(c->txn->client, b->resource);
+    return b->wrote || (b->driver->writes != NULL && b->driver->writes(b));
+}
+
+bool commit_writes(const struct commit *c, struct txn_branch *b)
+{
+    return commit_has_written(b) || (b->kind == BRANCH_DIRECT && b->driver->writes == NULL &&
+                                     client_expects_write(c->txn->client, b->resource));
 }
 
 void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op)
@@ -113,28 +120,13 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b)
         c->ended = b->cause;
 }
 
-/* Returns whether the branch had to prepare only because others were expected to write. The client has noted
- * that they did not, so the next run asks them first, and commits in one phase. */
-static bool commit_guessed_wrong(const struct commit *c, const struct txn_branch *refused)
-{
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        const struct txn_branch *b = commit_get_branch(c, i);
-
-        if (b != refused && (b->wrote || (b->state != BRANCH_PREPARED && b->state != BRANCH_READ_ONLY)))
-            return false;
-    }
-    return c->n_prepared > 0 && !c->txn->logged && cause_is_only_for_prepare(&refused->detail);
-}
-
 void commit_fail_branch(struct commit *c, const struct txn_branch *b)
 {
     char why[sizeof b->cause.msg + 32];
 
     commit_note_ended(c, b);
-    if (c->code == TX_OK) {
+    if (c->code == TX_OK)
         c->cause = cause_blame(b->detail, b->resource);
-        c->cause.is_temporary |= commit_guessed_wrong(c, b);
-    }
     snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
     commit_fail(c, TX_EROLLBACK, why);
 }

@@ -18,6 +18,8 @@ size_t commit_count(const struct commit *c, enum branch_kind kind, enum branch_s
 /* Counts the remote branches that take part. They stay ACTIVE in this process: the coordinator asks their
  * agents to prepare and finish them. */
 size_t commit_remote(const struct commit *c);
+/* Returns whether `b` is a direct branch that is known to have written. */
+bool commit_has_written(struct txn_branch *b);
 /* Returns whether `b` is a direct branch that is known or expected to have written, so OP_ASK is needless. */
 bool commit_writes(const struct commit *c, struct txn_branch *b);
 void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op);

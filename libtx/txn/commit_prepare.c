@@ -119,20 +119,24 @@ static bool commit_ready(struct commit *c)
 }
 
 /* Starts the vote of each direct branch. Known or expected writers skip OP_ASK and prepare at once, which saves
- * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase. */
+ * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase.
+ * PostgreSQL cannot prepare all that it can commit, so it never prepares because of a guess. */
 static void commit_begin_vote(struct commit *c)
 {
     struct txn *t = c->txn;
-    size_t writers = 0;
-    bool predict;
+    size_t writers = 0, known = 0;
+    bool needs_decision;
 
-    for (size_t i = 0; i < t->n_branches; i++)
+    for (size_t i = 0; i < t->n_branches; i++) {
         writers += commit_writes(c, t->branches[i]);
-    predict = writers > 1 || t->logged || commit_remote(c) > 0;
+        known += commit_has_written(t->branches[i]);
+    }
+    needs_decision = known > 1 || t->logged || commit_remote(c) > 0;
     if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0) /* batching would delay lock release */
         rpcs_expect_decision(t->client->rpcs, t->waiter);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
+        bool predict = needs_decision || (writers > 1 && b->driver->writes == NULL);
 
         if (b->kind == BRANCH_DIRECT)
             commit_start(c, b, predict && commit_writes(c, b) ? OP_PREPARE : OP_ASK);
@@ -194,7 +198,7 @@ bool commit_step_vote(struct commit *c)
         commit_fail_branch(c, no != NULL ? no : wrong);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
-        commit_enter(c, PHASE_OVER); /* nobody wrote, and every branch has committed */
+        commit_enter(c, PHASE_OVER); /* nobody wrote */
     } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
         commit_enter(c, PHASE_SINGLE);
     } else if (writers == 0) {
@@ -202,6 +206,8 @@ bool commit_step_vote(struct commit *c)
     } else if (commit_can_stage(c)) {
         commit_enter(c, PHASE_STAGE);
     } else {
+        if (writers > 1 && remote == 0 && c->txn->lock_requests == 0)
+            rpcs_expect_decision(c->txn->client->rpcs, c->txn->waiter);
         for (size_t i = 0; i < c->txn->n_branches; i++) {
             if (commit_get_branch(c, i)->state == BRANCH_WRITER)
                 commit_start(c, commit_get_branch(c, i), OP_PREPARE);
@@ -216,7 +222,8 @@ static struct txn_branch *commit_single(const struct commit *c)
 {
     size_t i = 0;
 
-    while (commit_get_branch(c, i)->state == BRANCH_READ_ONLY)
+    while (commit_get_branch(c, i)->state == BRANCH_READ_ONLY ||
+           commit_get_branch(c, i)->state == BRANCH_HOLDING)
         i++;
     return commit_get_branch(c, i);
 }

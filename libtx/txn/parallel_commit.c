@@ -3,6 +3,7 @@
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
+#include "libtx/txn/commit_order.h"
 #include "libtx/txn/identify.h"
 
 /* Parallel commit needs branches that are certain to be prepared, and that agents can resolve. A branch that
@@ -10,7 +11,8 @@
 bool commit_can_stage(struct commit *c)
 {
     struct txn *t = c->txn;
-    bool can = t->client->parallel && c->when == TXN_DECISION_LOGGED && t->n_branches > 1;
+    bool can =
+        t->client->parallel && c->when == TXN_DECISION_LOGGED && t->n_branches > 1 && !commit_has_order(c);
 
     for (size_t i = 0; can && i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
+#include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/remote.h"
 #include "libtx/txn/remote_values.h"
@@ -317,6 +318,8 @@ static void exec_answered(struct execution *x)
     const struct wire_rows *rows = &x->reply->rows;
     struct txn_branch *b = x->branch;
 
+    b->wrote |= rows->affected > 0;
+    b->only_locks = !b->wrote && (b->only_locks || lock_clause_find(x->statement->text) != LOCK_CLAUSE_NONE);
     x->is_refused = rows->epoch == 0;
     if (rows->epoch != 0) {
         remote_note_epoch(b, rows->epoch);

@@ -91,10 +91,15 @@ static int steps_patience_ms(const struct steps *s)
     return s->deadline_ms > now ? (int)MIN(s->deadline_ms - now, INT_MAX) : 0;
 }
 
+/* Hands out commits in the reverse order of enlisting. If the caller executes them in turn, the branches then
+ * end as nested transaction blocks do. */
 static bool steps_take_request(struct txn *t, struct tx_request *r)
 {
+    const struct commit *c = t->steps->has_begun_end ? t->steps->end.commit : NULL;
+    bool is_reversed = c != NULL && c->phase == PHASE_CARRY_OUT;
+
     for (size_t i = 0; !steps_is_working(t) && i < t->n_branches; i++) {
-        if (!conn_take_request(t->branches[i], r))
+        if (!conn_take_request(t->branches[is_reversed ? t->n_branches - 1 - i : i], r))
             continue;
         r->wait_ms = r->action != TX_CLOSE ? steps_patience_ms(t->steps) : 0;
         return true;

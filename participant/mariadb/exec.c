@@ -20,6 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/db/mariadb_statement.h"
 #include "participant/mariadb/driver.h"
 #include "participant/rm/branch.h"
@@ -30,6 +31,7 @@ struct maria_branch {
     struct maria_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
     bool failed;        /* a statement has failed */
+    bool has_locked;    /* a statement had FOR UPDATE, so the branch must outlast its vote */
     bool has_written;   /* a statement has reported changed rows, so the counters need not be read */
     bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
@@ -238,7 +240,7 @@ void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_ans
     b->common.arg = arg;
     if (b->failed)
         maria_branch_refuse(b, NULL, b->failure);
-    else if (b->has_written)
+    else if (b->has_written || b->has_locked)
         maria_branch_send_prepare(b);
     else
         maria_branch_count(b, RM_BRANCH_ASKING);
@@ -664,6 +666,7 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
     if (rm_branch_keep_statement(&b->common, s, e) != TX_OK)
         return TX_ENOMEM;
     rm_branch_expect_rows(&b->common, done, arg);
+    b->has_locked = b->has_locked || lock_clause_find(s->text) == LOCK_CLAUSE_FOR_UPDATE;
     if (b->phase == RM_BRANCH_NEW) {
         b->phase = RM_BRANCH_WAITING;
         rm_pool_submit(&b->rm->pool, &b->job.base);

@@ -64,6 +64,13 @@ enum branch_kind { BRANCH_DIRECT, BRANCH_REMOTE };
  * XA_HEURRB, XA_HEURHAZ). */
 enum heuristic { HEURISTIC_NONE, HEURISTIC_COMMIT, HEURISTIC_ROLLBACK, HEURISTIC_HAZARD };
 
+/* A branch commits after those of a lower rank (docs/architecture.md, "The order of commits"). */
+enum branch_rank {
+    RANK_WRITER,
+    RANK_MARKED, /* by txn_commit_last() */
+    RANK_LOCKER, /* it has written nothing, but may hold locks */
+};
+
 /* A branch in a message or record. It borrows the strings. */
 struct branch_ref {
     uint16_t number; /* within the transaction, from 1 */
@@ -77,6 +84,7 @@ struct branch_ref {
     const char *agent;
     /* In a request about a remote branch, the early vote from its agent (struct wire_rows). May be NULL. */
     const char *early_vote;
+    uint8_t rank; /* enum branch_rank; only in a request, since version 10 */
 };
 
 /* The sequence numbers from..to, including both. */

@@ -55,7 +55,7 @@ static void encode_decide(struct wire_writer *w, const struct wire_message *m)
 
     wire_put_txid(w, &d->id);
     buf_put_u8(w->to, d->verdict);
-    buf_put_u8(w->to, d->wait);
+    buf_put_u8(w->to, d->wait == WAIT_WRITERS && w->version < 10 ? WAIT_DECIDED : d->wait);
     buf_put_u8(w->to, d->agents_finish);
     wire_put_branches(w, d->branches, d->n_branches);
     wire_put_acks(w, &d->acks);
@@ -68,7 +68,7 @@ static void decode_decide(struct wire_reader *r, struct wire_message *m)
 
     d->id = wire_get_txid(r);
     d->verdict = wire_get_enum(r, "verdict", VERDICT_COMMIT, VERDICT_STAGED);
-    d->wait = wire_get_enum(r, "wait", WAIT_DECIDED, WAIT_COMPLETED);
+    d->wait = wire_get_enum(r, "wait", WAIT_DECIDED, r->version >= 10 ? WAIT_WRITERS : WAIT_COMPLETED);
     d->agents_finish = wire_get_enum(r, "agents finish", 0, 1);
     d->branches = wire_get_branches(r, &d->n_branches);
     wire_get_acks(r, &d->acks);

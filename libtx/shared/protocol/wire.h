@@ -133,6 +133,8 @@ struct wire_heartbeat_ok {
 enum wire_wait {
     WAIT_DECIDED,   /* answer as soon as the decision is in the log */
     WAIT_COMPLETED, /* answer when the decision is logged and every remote branch is finished */
+    /* Like WAIT_COMPLETED, but only for RANK_WRITER, and not for Redis. WAIT_DECIDED before version 10. */
+    WAIT_WRITERS,
 };
 
 struct wire_decide {

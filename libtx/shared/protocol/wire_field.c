@@ -93,6 +93,8 @@ void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches,
         wire_put_optional(w, branches[i].agent, ADDRESS_LIMIT);
         if (branches[i].kind == BRANCH_REMOTE)
             wire_put_early_vote(w, branches[i].early_vote);
+        if (w->version >= 10)
+            buf_put_u8(w->to, branches[i].rank);
     }
 }
 
@@ -289,6 +291,7 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
         branches[i].evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
         branches[i].agent = wire_get_optional(r, "agent", ADDRESS_LIMIT);
         branches[i].early_vote = branches[i].kind == BRANCH_REMOTE ? wire_get_early_vote(r) : NULL;
+        branches[i].rank = r->version >= 10 ? wire_get_enum(r, "rank", RANK_WRITER, RANK_LOCKER) : RANK_WRITER;
     }
     return branches;
 }

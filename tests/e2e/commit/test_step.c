@@ -290,7 +290,14 @@ static void test_reset_session(void **state)
     (void)state;
     move("inside");
     kit_exec(conns[0].pg, "RESET ALL");
-    assert_error(commit(t), TX_EROLLBACK, "was reset");
+    assert_error(commit(t), TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, "inside"), 2);
+
+    t = begin(2);
+    kit_exec(conns[0].pg, "ROLLBACK AND CHAIN; RESET ALL");
+    move("foreign");
+    assert_error(commit(t), TX_EHAZARD, "bank_a");
+    assert_int_equal(kit_receipts(&kit, "foreign"), 0);
 
     t = begin(2);
     move("after");
@@ -326,21 +333,45 @@ static void test_stray_write_after_the_question(void **state)
     assert_int_equal(kit_receipts(&kit, "stray"), 0);
 }
 
-/* The library expects a write, because the last branch had one. PREPARE refuses a temporary table, even if it
- * was only read. */
-static void test_wrong_guess_is_not_repeated(void **state)
+/* PREPARE would refuse NOTIFY, and a temporary table even if it was only read. */
+static void test_earlier_writes_do_not_matter(void **state)
 {
-    static const int results[] = {TX_EROLLBACK, TX_OK};
+    static const char *const work[] = {"SELECT FROM notes", "INSERT INTO notes VALUES (1)",
+                                       "UPDATE accounts SET balance = balance; NOTIFY news"};
 
     (void)state;
     kit_exec(conns[0].pg, "CREATE TEMPORARY TABLE notes (n int)");
-    transfer("wrote");
-    for (int i = 0; i < 2; i++) {
-        txn *t = begin(2);
+    for (int i = 0; i < 3; i++) {
+        txn *t;
 
-        kit_exec(conns[0].pg, "SELECT FROM notes");
-        assert_error(commit(t), results[i], "temporary");
+        transfer(work[i]);
+        t = begin(2);
+        kit_exec(conns[0].pg, work[i]);
+        assert_error(commit(t), TX_OK, "");
     }
+}
+
+static void test_noted_writers_prepare_at_once_and_commit_in_reverse(void **state)
+{
+    struct tx_request r;
+    txn *t = begin(2);
+    int n = 0;
+
+    (void)state;
+    move("noted");
+    for (int i = 0; i < 2; i++)
+        tx_conn_note_write(conns[i].conn);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    for (; txn_step(t, &r) != TX_DONE; step_serve(t, &r)) {
+        if (r.action == TX_WAIT)
+            continue;
+        assert_non_null(strstr(r.sql, n < 2 ? "PREPARE TRANSACTION" : "COMMIT PREPARED"));
+        assert_ptr_equal(r.user, &conns[n == 1 || n == 2]);
+        n++;
+    }
+    assert_int_equal(r.result.code, TX_OK);
+    assert_int_equal(n, 4);
+    txn_free(t);
 }
 
 static void test_ability_that_the_driver_lacks(void **state)
@@ -501,7 +532,8 @@ int main(int argc, char **argv)
         TEST(test_reset_session),
         TEST(test_wrong_kind),
         TEST(test_stray_write_after_the_question),
-        TEST(test_wrong_guess_is_not_repeated),
+        TEST(test_earlier_writes_do_not_matter),
+        TEST(test_noted_writers_prepare_at_once_and_commit_in_reverse),
         TEST(test_ability_that_the_driver_lacks),
         TEST(test_cancel_after_the_prepare),
         TEST(test_cancel_after_the_commit),

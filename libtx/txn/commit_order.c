@@ -1,0 +1,128 @@
+/* commit_order: see commit_order.h. */
+#include "libtx/txn/commit_order.h"
+
+#include <sys/param.h>
+
+#include "libtx/txn/commit_internal.h"
+
+enum { POOLED_MS = 250 }; /* after this time the client tries its pooler, because no agent may be running */
+
+enum branch_rank commit_rank(const struct txn_branch *b)
+{
+    return b->only_locks ? RANK_LOCKER : b->is_last ? RANK_MARKED : RANK_WRITER;
+}
+
+bool commit_has_order(const struct commit *c)
+{
+    const struct txn_branch *other = NULL;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_READ_ONLY)
+            continue;
+        if (other != NULL && commit_rank(other) != commit_rank(b))
+            return true;
+        other = b;
+    }
+    return false;
+}
+
+enum branch_rank commit_next_rank(const struct commit *c)
+{
+    const struct txn_branch *next = NULL;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && (next == NULL || commit_rank(b) < commit_rank(next)))
+            next = b;
+    }
+    return next != NULL ? commit_rank(next) : RANK_WRITER;
+}
+
+bool commit_is_behind_agents(const struct commit *c, enum branch_rank rank)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (commit_rank(b) >= rank || (commit_rank(b) == RANK_WRITER && c->writers == WRITERS_FINISHED))
+            continue;
+        if (b->state == BRANCH_LEFT || (b->kind == BRANCH_REMOTE && !c->completed))
+            return true;
+    }
+    return false;
+}
+
+bool commit_is_pooled(const struct commit *c)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && commit_get_branch(c, i)->is_pooled)
+            return true;
+    }
+    return false;
+}
+
+/* PHASE_YIELD */
+
+/* Agents already have the task of a pooled branch. The client waits for them, because the loser of a race
+ * leaves an error in the server's log. But first it must commit the branches that agents cannot reach. */
+static bool commit_avoids_pooler(const struct commit *c)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && branch_is_attached(commit_get_branch(c, i)))
+            return false;
+    }
+    return !c->has_avoided_pooler && commit_is_pooled(c);
+}
+
+bool commit_must_yield(const struct commit *c)
+{
+    if (c->when == TXN_DECISION_LOGGED)
+        return false;
+    return commit_avoids_pooler(c) || (c->writers == WRITERS_UNASKED && commit_next_rank(c) > RANK_WRITER &&
+                                       commit_is_behind_agents(c, RANK_MARKED));
+}
+
+void commit_enter_yield(struct commit *c)
+{
+    enum wire_wait wait = commit_avoids_pooler(c) ? WAIT_COMPLETED : WAIT_WRITERS;
+    bool agents_finish = wait == WAIT_COMPLETED || commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+
+    if (wait == WAIT_COMPLETED) {
+        c->has_avoided_pooler = true;
+        c->deadline_ms = MIN(c->deadline_ms, clock_now_ms() + POOLED_MS);
+    } else {
+        c->writers = WRITERS_AWAITED;
+    }
+    if (commit_ask(c, VERDICT_COMMIT, wait, agents_finish, c->deadline_ms, NULL) != TX_OK)
+        commit_enter(c, PHASE_CARRY_OUT);
+}
+
+bool commit_step_yield(struct commit *c)
+{
+    char reason[TEXT_LIMIT + 1];
+    struct tx_error e;
+    int rc = TX_ETIMEOUT;
+
+    if (rpc_step(&c->rpc))
+        rc = commit_answer(c, reason, &e);
+    else if (clock_now_ms() < c->deadline_ms)
+        return false;
+    else
+        commit_asked(c, rc);
+    if (rc == TX_OK && c->wait == WAIT_WRITERS)
+        c->writers = WRITERS_FINISHED;
+    commit_enter(c, rc == TX_OK && c->wait == WAIT_COMPLETED && c->completed ? PHASE_OVER : PHASE_CARRY_OUT);
+    return true;
+}
+
+void commit_end_readers(struct commit *c)
+{
+    bool is_committed = c->code == TX_OK || c->verdict == VERDICT_COMMIT;
+
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_HOLDING)
+            commit_start(c, commit_get_branch(c, i), is_committed ? OP_RELEASE : OP_ROLLBACK);
+    }
+}

@@ -1,0 +1,192 @@
+/* test_commit_order: a row lock in one database lasts until the write in the other is visible. bank_a is
+ * PostgreSQL, and bank_b MariaDB or MySQL. */
+#include <string.h>
+
+#include "tests/lib/kit.h"
+#include "tests/lib/step_kit.h"
+
+#define LOCK "SELECT id FROM accounts WHERE id = 1 FOR UPDATE"
+#define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
+
+/* The bits of a variant. */
+enum { LOCK_IN_B = 1, LOCKS_LATER = 2, IS_LOGGED = 4, REMOTE_WRITER = 8, REMOTE_LOCKER = 16, VARIANTS = 32 };
+
+static const char *const banks[] = {"bank_a", "bank_b"};
+static struct kit kit;
+static struct step_conn conns[2];
+static tx_client *client;
+static struct tx_error e;
+
+static int open_group(void **state)
+{
+    (void)state;
+    kit_open(&kit, "order", &(struct kit_options){.mariadb = true});
+    return 0;
+}
+
+static void open_client(unsigned commit_timeout_ms)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .commit_timeout_ms = commit_timeout_ms};
+
+    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    open_client(0);
+    step_open_pg(&conns[0], kit_connect(&kit, 0), TX_SCRIPT_VALUE | TX_WARNINGS, true);
+    step_open_mariadb(&conns[1], kit_connect_mariadb(world_server_port(kit.bank[1])), true);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    step_close(&conns[0]);
+    step_close(&conns[1]);
+    tx_client_close(client);
+    return 0;
+}
+
+static void run(txn *t, int bank, bool is_remote, const char *sql)
+{
+    struct step_reply r;
+
+    if (is_remote) {
+        assert_int_equal(txn_exec(t, banks[bank], sql, 0, NULL, NULL, &e), TX_OK);
+        return;
+    }
+    assert_int_equal(txn_enlist(t, banks[bank], conns[bank].conn, 0, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_OK);
+    step_execute(&conns[bank], TX_SCRIPT, sql, &r);
+    assert_int_equal(r.reply.kind, TX_REPLY_OK);
+}
+
+static bool is_locked(int bank)
+{
+    return world_sql_number(
+               kit.bank[bank],
+               "SELECT id FROM accounts WHERE id <= 2 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED") != 1;
+}
+
+static long long read_balance(int bank)
+{
+    return world_sql_number(kit.bank[bank], "SELECT balance FROM accounts WHERE id = 1");
+}
+
+/* Looks at both databases after each request of the commit. A branch that locks by writing is marked. */
+static void assert_protects(const char *lock, int variant)
+{
+    int locker = variant & LOCK_IN_B, writer = 1 - locker;
+    long long before = read_balance(writer);
+    txn *t = kit_begin(client);
+    struct tx_request r;
+
+    if (variant & LOCKS_LATER)
+        run(t, writer, variant & REMOTE_WRITER, WRITE);
+    run(t, locker, variant & REMOTE_LOCKER, lock);
+    if (!(variant & LOCKS_LATER))
+        run(t, writer, variant & REMOTE_WRITER, WRITE);
+    if (strcmp(lock, WRITE) == 0)
+        assert_int_equal(txn_commit_last(t, banks[locker], &e), TX_OK);
+    if (variant & IS_LOGGED)
+        (void)txn_id(t);
+    assert_int_equal(txn_start_commit(t, variant & IS_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e), TX_OK);
+    while (txn_step(t, &r) != TX_DONE) {
+        step_serve(t, &r);
+        if (r.action != TX_WAIT && !is_locked(locker) && read_balance(writer) == before)
+            fail_msg("variant %d: the lock has ended before the write is visible", variant);
+    }
+    if (r.result.code != TX_OK)
+        fail_msg("variant %d: %s", variant, r.result.msg);
+    txn_free(t);
+    assert_false(is_locked(locker));
+    assert_int_equal(read_balance(writer), before + 1);
+}
+
+static void test_row_lock(void **state)
+{
+    (void)state;
+    for (int variant = 0; variant < VARIANTS; variant++)
+        assert_protects(LOCK, variant);
+}
+
+static void test_marked_writer(void **state)
+{
+    (void)state;
+    for (int variant = 0; variant < VARIANTS; variant++)
+        assert_protects(WRITE, variant);
+}
+
+/* Each reader in bank_b follows a writer there, so libtx tries to prepare it. */
+static void test_shared_lock(void **state)
+{
+    (void)state;
+    for (int variant = 0; variant < REMOTE_LOCKER; variant++)
+        assert_protects(variant & LOCK_IN_B ? "SELECT id FROM accounts WHERE id = 1 LOCK IN SHARE MODE"
+                                            : "SELECT id FROM accounts WHERE id = 1 FOR SHARE",
+                        variant);
+}
+
+static void test_notify_beside_an_earlier_writer(void **state)
+{
+    (void)state;
+    for (int notifies = 0; notifies < 2; notifies++) {
+        txn *t = kit_begin(client);
+
+        kit_enlist(t, "bank_a", conns[0].pg);
+        assert_int_equal(txn_commit_last(t, "bank_b", &e), TX_EINVAL);
+        assert_int_equal(txn_enlist_mariadb(t, "bank_b", conns[1].mariadb, &e), TX_OK);
+        kit_exec(conns[0].pg, notifies ? WRITE "; NOTIFY news" : WRITE);
+        if (!notifies)
+            assert_int_equal(mysql_query(conns[1].mariadb, WRITE), 0);
+        kit_commit(t, TXN_COMPLETED);
+    }
+}
+
+/* The writer loses its connection after the decision, while its agent is down. */
+static void test_agents_keep_the_order(void **state)
+{
+    long long before = read_balance(0);
+    struct tx_request r;
+    txn *t;
+
+    (void)state;
+    tx_client_close(client);
+    open_client(4000);
+    t = kit_begin(client);
+    run(t, 0, false, WRITE);
+    run(t, 1, false, WRITE);
+    assert_int_equal(txn_commit_last(t, "bank_b", &e), TX_OK);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    while (txn_step(t, &r) != TX_SCRIPT || strstr(r.sql, "COMMIT PREPARED") == NULL) {
+        assert_int_not_equal(r.action, TX_DONE);
+        step_serve(t, &r);
+    }
+    step_close(&conns[0]);
+    assert_int_equal(step_run(t, &e), TX_ETIMEOUT);
+    txn_free(t);
+    assert_true(is_locked(1));
+    world_process_start_ready(kit.agent[0], NULL);
+    assert_int_equal(world_sql_number(kit.bank[1], LOCK), 1);
+    assert_int_equal(read_balance(0), before + 1);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_row_lock),
+        TEST(test_marked_writer),
+        TEST(test_shared_lock),
+        TEST(test_notify_beside_an_earlier_writer),
+        TEST(test_agents_keep_the_order),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
