@@ -497,7 +497,7 @@ static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     struct caller_link *l = b->link;
 
     l->deadline_ms = deadline_ms;
-    l->branch.hints.wrote = caller_writes(b);
+    l->branch.hints.wrote = b->exchange->has_written;
     l->stage = STAGE_OVER;
     memset(&l->response, 0, sizeof l->response);
     if (op == OP_BEGIN)

@@ -214,6 +214,7 @@ static void slot_start(struct slot *s)
     for (unsigned i = 0; !s->failed && i < c->setup->branches; i++) {
         if (txn_enlist(s->txn, c->setup->resource[i], c->session[i], 0, &e) != TX_OK)
             slot_fail(s, "txn_enlist", e.msg);
+        tx_conn_note_write(c->session[i]); /* a transfer commits only after its UPDATE */
     }
 }
 

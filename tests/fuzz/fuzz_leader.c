@@ -408,8 +408,9 @@ static void put_begin(struct buf *to)
 static void put_decide(struct buf *to, uint64_t sequence, uint8_t kind, uint8_t verdict)
 {
     const bool staged = verdict == VERDICT_STAGED;
-    const struct branch_ref branches[] = {{1, kind, "a", staged ? "pid=7 start=5" : "xid=7", NULL, NULL},
-                                          {2, kind, "b", staged ? "pid=8 start=6" : NULL, NULL, NULL}};
+    const struct branch_ref branches[] = {
+        {1, kind, "a", staged ? "pid=7 start=5" : "xid=7", NULL, NULL, RANK_WRITER},
+        {2, kind, "b", staged ? "pid=8 start=6" : NULL, NULL, NULL, RANK_WRITER}};
     const struct wire_message m = {WIRE_DECIDE, .decide = {.id = {FUZZ_GROUP, 1, sequence, 5},
                                                            .verdict = verdict,
                                                            .wait = WAIT_COMPLETED,

@@ -125,8 +125,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const uint8_t cells[] = {2, 0, 0, 0, 'n', 0, 2, 0, 0, 0, '7', 0, 0, 0, 0, 0};
     static const struct wire_nodes nodes = {2, addresses, 2, key};
     static const struct wire_acks acks = {1, 1, &range, &range};
-    static const struct branch_ref branches[] = {{1, BRANCH_DIRECT, "a", "xid=7", NULL, NULL},
-                                                 {2, BRANCH_REMOTE, "b", NULL, "tcp://h:1", NULL}};
+    static const struct branch_ref branches[] = {{1, BRANCH_DIRECT, "a", "xid=7", NULL, NULL, RANK_WRITER},
+                                                 {2, BRANCH_REMOTE, "b", NULL, "tcp://h:1", NULL, RANK_WRITER}};
     static const struct wire_resource resources[] = {
         {.name = "a", .kind = "postgresql", .up = 1, .in_doubt = 2},
         {.name = "b", .by_registry = 1, .error = "down"}};

@@ -138,11 +138,10 @@ static txn *begin_with_temporary_table(bool does_other_write)
     return t;
 }
 
-static void test_wrong_guess(void **state)
+static void test_temporary_table(void **state)
 {
     (void)state;
     transfer("both write");
-    assert_commit_fails(begin_with_temporary_table(false), TX_EROLLBACK, "bank_a,0A000,1");
     assert_error(commit(begin_with_temporary_table(false)), TX_OK, "");
     transfer("both write again");
     assert_commit_fails(begin_with_temporary_table(true), TX_EROLLBACK, "bank_a,0A000,0");
@@ -344,7 +343,7 @@ int main(int argc, char **argv)
         TEST(test_deferred_constraint),
         TEST(test_serialization_failure),
         TEST(test_lost_connection),
-        TEST(test_wrong_guess),
+        TEST(test_temporary_table),
         TEST(test_ignored_statement),
         TEST(test_remote_statement),
         TEST(test_no_retry_after_an_ended_branch),

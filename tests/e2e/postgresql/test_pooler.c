@@ -156,6 +156,42 @@ static void test_transaction_pooling_serves_applications(void **state)
     world_pooler_close(&pooler);
 }
 
+/* PREPARE gives the branch's session to a statement that waits for the branch's row, as all other sessions do.
+ */
+static void test_hot_row_fills_the_pool(void **state)
+{
+    enum { POOL_SIZE = 20 };
+    static const char update[] = "UPDATE accounts SET balance = balance";
+    char settings[WORLD_PATH_SIZE];
+    PGconn *conn, *waiters[POOL_SIZE];
+    struct world_pooler pooler;
+    tx_client *client;
+    txn *t;
+
+    (void)state;
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
+                                    NULL),
+                     TX_OK);
+    world_pooler_open(&pooler, bank, "hot", "transaction", 1);
+    conn = PQconnectdb(world_pooler_conninfo(&pooler, "app", settings));
+    t = kit_begin(client);
+    (void)txn_id(t);
+    kit_enlist(t, "bank", conn);
+    kit_exec(conn, update);
+    for (int i = 0; i < POOL_SIZE; i++) {
+        waiters[i] = PQconnectdb(settings);
+        assert_true(PQsendQuery(waiters[i], update));
+    }
+    kit_commit(t, TXN_COMPLETED);
+    kit_assert_usable(conn);
+    for (int i = 0; i < POOL_SIZE; i++)
+        PQfinish(waiters[i]);
+    PQfinish(conn);
+    tx_client_close(client);
+    world_pooler_close(&pooler);
+}
+
 int main(int argc, char **argv)
 {
     static const struct CMUnitTest tests[] = {
@@ -163,6 +199,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_agents_refuse_transaction_pooling),
         cmocka_unit_test(test_session_pooling_serves_all),
         cmocka_unit_test(test_transaction_pooling_serves_applications),
+        cmocka_unit_test(test_hot_row_fills_the_pool),
     };
     int failed;
 

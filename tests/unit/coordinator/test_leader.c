@@ -160,8 +160,9 @@ static void test_remote_commit(void **state)
 
 static void test_early_votes_are_not_asked_for(void **state)
 {
-    static const struct branch_ref voted[] = {{1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7"},
-                                              {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, "xid=8"}};
+    static const struct branch_ref voted[] = {
+        {1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7", RANK_WRITER},
+        {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, "xid=8", RANK_WRITER}};
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, voted);
 
@@ -176,8 +177,9 @@ static void test_early_votes_are_not_asked_for(void **state)
 
 static void test_an_early_vote_counts_only_for_its_branch(void **state)
 {
-    static const struct branch_ref half[] = {{1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7"},
-                                             {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, NULL}};
+    static const struct branch_ref half[] = {
+        {1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7", RANK_WRITER},
+        {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, NULL, RANK_WRITER}};
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, half);
 

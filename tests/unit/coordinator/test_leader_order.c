@@ -86,6 +86,24 @@ static void expect_jobs_after(uint16_t branch, enum report_kind kind)
     assert_true(was_sent(TASK_COMMIT, JOBS));
 }
 
+static void test_a_later_rank_waits_for_the_writers(void **state)
+{
+    struct branch_ref branches[] = {direct[0], remote[1]};
+    uint32_t asked;
+
+    (void)state;
+    branches[0].rank = RANK_LOCKER;
+    (void)commit(branches);
+    asked = kit_decide(k, 1, VERDICT_COMMIT, WAIT_WRITERS, branches);
+    pass(2 * GRACE_MS);
+    report(1, SHOP, REPORT_FOUND);
+    assert_false(was_sent(TASK_COMMIT, SHOP));
+    kit_expect_silence(k, asked);
+    report(1, STOCK, REPORT_COMMITTED);
+    (void)kit_expect_decided(k, asked, VERDICT_COMMIT);
+    assert_true(was_sent(TASK_COMMIT, SHOP));
+}
+
 static void test_the_clients_report_releases_it_without_delay(void **state)
 {
     const struct range first = {1, 1};
@@ -336,6 +354,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_the_clients_report_releases_it_without_delay),
+        TEST(test_a_later_rank_waits_for_the_writers),
         TEST(test_other_transactions_do_not_report_at_once),
         TEST(test_an_agent_takes_over_from_a_silent_client),
         TEST(test_it_waits_for_a_service),

@@ -64,7 +64,7 @@ static void test_content(void **state)
 /* The decision replaces the staged record's branches, their evidence, and who finishes them. */
 static void test_the_decision_replaces_all(void **state)
 {
-    static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL, NULL};
+    static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL, NULL, RANK_WRITER};
     const struct decision *d;
     struct kit k;
 

@@ -34,8 +34,8 @@ static int set_up(void **state)
     memset(proof127, 'p', sizeof proof127 - 1);
     memset(proof128, 'p', sizeof proof128 - 1);
     for (uint16_t i = 0; i < BRANCH_LIMIT; i++)
-        branches[i] =
-            (struct branch_ref){(uint16_t)(i + 1), i % 2, name63, i % 3 == 0 ? NULL : proof127, NULL, NULL};
+        branches[i] = (struct branch_ref){
+            (uint16_t)(i + 1), i % 2, name63, i % 3 == 0 ? NULL : proof127, NULL, NULL, RANK_WRITER};
     for (uint64_t i = 0; i < RANGE_LIMIT; i++)
         ranges[i] = (struct range){i * 10, i * 10 + i};
     return 0;
@@ -319,10 +319,10 @@ static void test_every_byte_flipped(void **state)
     buf_release(&entry);
 }
 
-static const struct branch_ref bad_kind = {1, 2, "a", NULL, NULL, NULL},
-                               no_resource = {1, 0, NULL, NULL, NULL, NULL},
-                               long_resource = {1, 0, name64, NULL, NULL, NULL},
-                               long_proof = {1, 0, "a", proof128, NULL, NULL};
+static const struct branch_ref bad_kind = {1, 2, "a", NULL, NULL, NULL, RANK_WRITER},
+                               no_resource = {1, 0, NULL, NULL, NULL, NULL, RANK_WRITER},
+                               long_resource = {1, 0, name64, NULL, NULL, NULL, RANK_WRITER},
+                               long_proof = {1, 0, "a", proof128, NULL, NULL, RANK_WRITER};
 static const struct range upside_down = {2, 1};
 static const struct record bad_records[] = {
     {.type = (enum record_type)0},
@@ -447,7 +447,7 @@ static int read_patched(const struct record *r, size_t at, const void *bytes, si
 /* Patches invalid values into encoded records, since our own writer refuses them. */
 static void test_malformed(void **state)
 {
-    static const struct branch_ref branch = {1, BRANCH_DIRECT, "abc", NULL, NULL, NULL};
+    static const struct branch_ref branch = {1, BRANCH_DIRECT, "abc", NULL, NULL, NULL, RANK_WRITER};
     static const struct range range = {1, 1};
     const struct record decide = {.type = RECORD_DECIDE,
                                   .decide = {.verdict = VERDICT_COMMIT, .n_branches = 1, .branches = &branch}};

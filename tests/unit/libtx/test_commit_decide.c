@@ -98,6 +98,7 @@ static bool step(struct txn_branch *b)
     if (b->rollback_pending && b->op == OP_PREPARE)
         b->answer = ANSWER_NO;
     b->wrote = true;
+    b->is_pooled = strcmp(b->resource, "pooled") == 0;
     if (b->answer != ANSWER_YES)
         err_set(&b->cause, TX_EROLLBACK, "%s: lost", b->resource);
     return true;
@@ -361,6 +362,21 @@ static void test_only_a_commit_of_remote_branches_goes_in_a_slow_batch(void **st
     tx_client_close(client);
 }
 
+static void test_agents_get_a_pooled_branch_at_once(void **state)
+{
+    struct tx_client *client = open_client(LONG_MS);
+    struct tx_error e;
+
+    (void)state;
+    play.is_last_waiting = true;
+    play.silent_once = true; /* no agent runs, so the client commits in the end */
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "pooled", &e), TX_OK);
+    pthread_mutex_lock(&kit->mutex);
+    assert_true(play.was_handed_over);
+    pthread_mutex_unlock(&kit->mutex);
+    tx_client_close(client);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -368,6 +384,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_each_transaction_is_acknowledged_once),
         TEST(test_completion_takes_too_long),
+        TEST(test_agents_get_a_pooled_branch_at_once),
         TEST(test_an_agent_is_silent),
         TEST(test_the_unfinished_branch_is_named),
         TEST(test_a_branch_that_may_be_prepared_is_handed_over),
