@@ -136,28 +136,28 @@ static const struct situation situations[] = {
      "630: rollback prepared busy, until 8000\n"
      "1270: rollback prepared busy, until 8000\n"
      "1270: phase over\n"
-     "state 8: "},
+     "state 9: "},
     {PHASE_ROLLBACK, "silent", BRANCH_PREPARED, 1,
      "0: phase rollback\n"
      "0: rollback prepared silent, until 8000\n"
      "8000: phase over\n"
-     "state 8: silent: rollback prepared: no answer within 8000 ms, see the commit timeout"},
+     "state 9: silent: rollback prepared: no answer within 8000 ms, see the commit timeout"},
     {PHASE_ROLLBACK, "silent", BRANCH_ACTIVE, 1,
      "0: phase rollback\n"
      "0: rollback silent, until 8000\n"
      "8000: phase over\n"
-     "state 7: silent: rollback: no answer within 8000 ms, see the commit timeout"},
+     "state 8: silent: rollback: no answer within 8000 ms, see the commit timeout"},
     {PHASE_CARRY_OUT, "silent", BRANCH_PREPARED, 1,
      "0: phase carry out\n"
      "0: commit prepared silent, until 4000\n"
      "4000: phase await\n"
-     "state 8: silent: commit prepared: no answer within 4000 ms, see the commit timeout"},
+     "state 9: silent: commit prepared: no answer within 4000 ms, see the commit timeout"},
     {PHASE_VOTE, "silent", BRANCH_ACTIVE, 1,
      "0: phase vote\n"
      "0: ask silent, until 60000\n"
      "60000: phase rollback\n"
      "60000: phase over\n"
-     "state 7: silent: check for writes: no answer within 60000 ms, see the transaction timeout"},
+     "state 8: silent: check for writes: no answer within 60000 ms, see the transaction timeout"},
     {PHASE_VOTE, "silent", BRANCH_ACTIVE, 2,
      "0: phase vote\n"
      "0: prepare silent, until 60000\n"
@@ -169,7 +169,7 @@ static const struct situation situations[] = {
      "0: phase single\n"
      "0: commit silent, until 8000\n"
      "8000: phase over\n"
-     "state 9: no answer within 8000 ms, see the commit timeout: nobody knows"},
+     "state 10: no answer within 8000 ms, see the commit timeout: nobody knows"},
 };
 
 static void test_patience(void **state)

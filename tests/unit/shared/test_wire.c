@@ -596,7 +596,7 @@ static void enumerated_fields_are_checked(void **state)
     struct wire_message cases[] = {
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_NONE}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_STAGED + 1}},
-        {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .wait = WAIT_COMPLETED + 1}},
+        {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .wait = WAIT_WRITERS + 1}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .agents_finish = 2}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .n_branches = 1, .branches = &branch}},
         {WIRE_DECIDE,
