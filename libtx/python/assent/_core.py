@@ -14,6 +14,7 @@ from ._drivers.sentry import Sentry
 from ._expiry import Expiry
 from ._gate import ENDING, Gate
 from ._libtx import TxnStatement, encode
+from ._order import CommitOrder
 from ._outbox import Command, Outbox, make_command
 from ._redis import find_sender
 from ._redis.scope import Scope
@@ -48,6 +49,7 @@ class Core(abc.ABC):
         self.verdict: Error | None = None  # the exception that reports the outcome
         self.refusal: str | None = None  # why the program may not call commit() or rollback()
         self.outbox = Outbox()
+        self.order = CommitOrder()
         self.scope = Scope()
         self.gate = Gate()
         self.sentries: list[Sentry] = []
@@ -174,6 +176,8 @@ class Core(abc.ABC):
 
     async def end_early(self, commit: bool) -> None:
         if self.refusal is not None:
+            if not commit:
+                self.gate.note_own_end(None, "t.rollback()")
             raise UsageError(self.refusal)
         await self.end(commit)
 
@@ -186,6 +190,8 @@ class Core(abc.ABC):
             if commit and not all(has_survived() for has_survived in self.outbox.bypasses):
                 self.veto(_UNDONE_IN_PART)
             if commit and not self._veto and not self.gate.make_error():
+                for resource in self.order.choose_last():
+                    self._commit_last(resource.encode())
                 await self._empty_outbox()
             if refusal := await self._stop_statements():
                 self.veto(refusal.text)
@@ -306,8 +312,22 @@ class Core(abc.ABC):
     def commit_last(self, resource: str) -> None:
         name = encode("the resource", resource)
         self._check_idle()
-        if resource not in self.outbox.resources:  # Redis is last anyway.
+        if resource in self.outbox.resources:  # Redis is last anyway.
+            return
+        # A framework's resource may have no branch yet, so its mark waits for the commit.
+        if resource not in self.order.resources:
             self._commit_last(name)
+        self.order.marked.add(resource)
+
+    def admit(self, resource: str, sql: object) -> None:
+        """A framework calls this before each statement, because sentries miss old cursors and cached ones."""
+        if self.gate.is_ending or not self.is_open:
+            return
+        if sentry := next((each for each in self.sentries if each.resource == resource), None):
+            sentry.admit(sql)
+        else:  # SQLite, in a test
+            self.gate.check(resource, str(sql), is_postgresql=False, has_escapes=False)
+        self.order.note_statement(resource, sql)
 
     async def enlist(self, resource: str, connection: object, is_managed: bool = False,
                      is_begun: bool = False) -> None:
@@ -323,6 +343,7 @@ class Core(abc.ABC):
         else:
             sentry = make_sentry(self.gate, resource, connection)
             await self._alone(self._enlist, resource, connection, is_managed, is_begun)
+            self.order.used.add(resource)
             if not is_managed:
                 self.outbox.note_bypass()
             if sentry:
@@ -338,6 +359,7 @@ class Core(abc.ABC):
         if not self.outbox.resources.issuperset(made):
             self.outbox.note_bypass()
         results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
+        self.order.used.update(results)
         for command in queued.values():
             self.outbox.add(command)
         return {name: results.get(name, Rows()) for name in made}

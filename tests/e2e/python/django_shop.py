@@ -125,6 +125,12 @@ class InTransactionTestCase(Scenarios, TransactionTestCase):
             order(order)
         self.assert_orders(2)
 
+    def test_the_program_cannot_commit(self):
+        with self.assertRaisesRegex(assent.RolledBack, "tried to end"), atomic(*ALL), atomic(*ALL):
+            order(self.fail)
+            run("billing", "COMMIT")
+        self.assert_orders(0)
+
     def test_a_deferred_constraint_rolls_back_all(self):
         with self.assertRaises(assent.RolledBack) as caught, atomic(*ALL):
             order(self.fail)

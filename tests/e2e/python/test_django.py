@@ -99,12 +99,10 @@ def test_a_savepoint_contains_a_caught_error(alias):
 @once
 def test_only_the_block_ends_the_transaction():
     with atomic(*ALL) as t:
-        for end in t.commit, t.rollback:
-            with pytest.raises(assent.UsageError, match="set_rollback"):
-                end()
-        for end in transaction.commit, transaction.rollback:
-            with pytest.raises(transaction.TransactionManagementError):
-                end()
+        with pytest.raises(assent.UsageError, match="set_rollback"):
+            t.commit()
+        with pytest.raises(transaction.TransactionManagementError):
+            transaction.commit()
         add_everywhere(1)
     assert gains() == [1, 1, 1]
 

@@ -21,7 +21,7 @@ SHOP = pathlib.Path(__file__).with_name("django_shop.py")
 
 def test_djangos_runner_on_sqlite():
     with stopped("COORDINATOR"):
-        assert "Ran 15 tests" in python(SHOP, "test", "__main__")
+        assert "Ran 16 tests" in python(SHOP, "test", "__main__")
 
 
 def test_only_a_deployment_check_rejects_the_testing_client():
@@ -42,16 +42,17 @@ def test_on_real_databases(site):
 
 
 @once
+@pytest.mark.parametrize("statement, error", [("SELECT 1 / 0", DatabaseError), ("COMMIT", assent.RolledBack)])
 @override_settings(ASSENT={"CLIENT": "assent.testing.Client"})
-def test_a_failed_statement_in_a_test_case_rolls_back_all(site):
+def test_a_failed_statement_in_a_test_case_rolls_back_all(site, statement, error):
     class Case(TestCase):
         databases = set(ALL)
 
         def runTest(self):
             with self.assertRaisesRegex(assent.RolledBack, "bank_b"), atomic(*ALL):
                 add_everywhere(1)
-                with self.assertRaises(DatabaseError):
-                    sql(connections["bank_b"], "SELECT 1 / 0")
+                with self.assertRaises(error):
+                    sql(connections["bank_b"], statement)
             self.assertEqual([Account.objects.using(alias).get(id=1).balance for alias in ALL], [1000] * 3)
 
     result = unittest.TestSuite([Case()]).run(unittest.TestResult())

@@ -6,10 +6,11 @@ import assent
 import django_site
 import pytest
 from assent.django import atomic
-from django.db import IntegrityError, transaction
+from banks import sql
+from django.db import IntegrityError, connections, transaction
 from django.test import override_settings
 from django_site import ALL, Account, add, add_everywhere, gains, once
-from test_django import each_server, failing
+from test_django import ADD, each_server, failing
 from test_redis import enlisted, mails
 
 site = django_site.site
@@ -75,6 +76,31 @@ def test_an_earlier_set_rollback_hides_nothing(inner):
         with inner("default"):
             transaction.set_rollback(True)
         catch_failed_save("default")
+
+
+# The program's own end
+
+@each_server
+@pytest.mark.parametrize("ending", ["/* why */ ROLLBACK", "COMMIT", "transaction.rollback", "t.rollback"])
+def test_an_ignored_refusal_stops_the_block(alias, ending):
+    @assent.retry
+    def pay(cursor):
+        with atomic(*ALL) as t:
+            add(alias, 1)
+            calls = {"transaction.rollback": connections[alias].rollback, "t.rollback": t.rollback}
+            with pytest.raises((assent.Error, transaction.TransactionManagementError)):
+                calls.get(ending, lambda: cursor.execute(ending))()
+            for work in (lambda: cursor.execute(ADD), lambda: sql(connections["default"], ADD),
+                         lambda: add(alias, 1), lambda: t.execute("jobs", "RPUSH", ["mail", "a"])):
+                with pytest.raises(assent.RolledBack):
+                    work()
+            runs.append(t)
+
+    runs = []
+    with connections[alias].cursor() as earlier, pytest.raises(assent.RolledBack, match="tried to end"):
+        pay(earlier)
+    add_everywhere(10)
+    assert (len(runs), gains()) == (1, [10, 10, 10])
 
 
 # Savepoints

@@ -4,9 +4,11 @@ import assent
 import assent.testing
 import pytest
 from banks import MOVED, UNCHANGED
-from engines import DRIVERS, Payee, open_banks, transfer
+from engines import DRIVERS, Payee, Payer, open_banks, transfer
 from sqlalchemy import util
 from test_redis import failing, mails
+
+ADD = "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 
 
 @pytest.fixture(params=[assent, assent.testing], ids=["real", "testing"])
@@ -54,3 +56,32 @@ def test_remote_work_in_an_undone_savepoint_forbids_the_commit(banks, nest, r):
     assert (banks.balances(), mails(r)) == (UNCHANGED, [])
     banks.run(keep)
     assert banks.balances() == MOVED
+
+
+@pytest.mark.parametrize("ending", ["/* why */ ROLLBACK", "COMMIT"])
+def test_an_ignored_refusal_stops_the_block(banks, ending):
+    def work(session):
+        banks.execute(session, ADD)
+        for statement in ending, ADD:
+            with pytest.raises(assent.RolledBack):
+                banks.execute(session, statement)
+        with pytest.raises(assent.RolledBack):
+            session.get(Payer, 1)
+
+    banks.outside(lambda session: (banks.execute(session, ending), session.rollback()))  # asyncpg caches it
+    with pytest.raises(assent.RolledBack, match="tried to end") as caught:
+        banks.run(work)
+    assert (caught.value.retryable, banks.balances()) == (False, UNCHANGED)
+
+
+@pytest.mark.parametrize("ending", ["commit", "rollback"])
+def test_the_pooled_connection_cannot_end_the_transaction(banks, ending):
+    def work(session):
+        transfer(session)
+        session.flush()
+        with pytest.raises((assent.Error, banks.b.dialect.dbapi.Error)):
+            getattr(session.connection({"mapper": Payee}).connection, ending)()
+
+    with pytest.raises(assent.RolledBack, match="tried to end"):
+        banks.run(work)
+    assert banks.balances() == UNCHANGED

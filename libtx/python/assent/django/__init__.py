@@ -3,8 +3,8 @@
 Add "assent.django" to INSTALLED_APPS, for the system checks.
 """
 
-from ._atomic import atomic
+from ._atomic import atomic, commit_last
 from ._requests import AtomicRequestsMiddleware
 from ._settings import get_client
 
-__all__ = ["AtomicRequestsMiddleware", "atomic", "get_client"]
+__all__ = ["AtomicRequestsMiddleware", "atomic", "commit_last", "get_client"]

@@ -92,8 +92,8 @@ class _Work:
         for alias in new:
             _check_alias(alias, self.transaction._core.is_real)
         for alias in new:
-            enlist = functools.partial(self.transaction._enlist_managed, find_resource(alias))
-            database = self.databases[alias] = Database(alias, enlist, self.journal)
+            database = self.databases[alias] = Database(alias, self.transaction, self.journal)
+            self.transaction._core.order.resources.append(database.resource)
             for _ in self.inner:
                 database.enter_savepoint()
 
@@ -186,12 +186,19 @@ class _Work:
                     if due:
                         afterwards.callback(database.run_hooks, due)
 
+    def find_objection(self) -> RolledBack | None:
+        objection = self.transaction._core.gate.make_error()
+        if objection is None and (broken := self.find_broken()):
+            objection = RolledBack(f"rolled back: {broken.describe_damage()}")
+            objection.resource, objection.__cause__ = broken.resource, broken.caught_error
+        return objection
+
     def check_databases(self) -> None:
         """Find what libtx cannot see, and for the testing client what would fail a PREPARE."""
-        if broken := self.find_broken():
+        if objection := self.find_objection():
             self.transaction._end(commit=False)
-            verdict = RolledBack(f"rolled back: {broken.describe_damage()}", self.transaction.id or None)
-            raise blame(verdict, find_resource(broken.wrapper.alias), None, None) from broken.caught_error
+            objection.transaction_id = self.transaction.id or None
+            raise objection
         try:
             for alias, database in self.databases.items():
                 database.refuse_stray_work()
@@ -216,7 +223,8 @@ class _Work:
         core = self.transaction._core
         has_committed = bool(core.outbox.bypasses)
         failure = None
-        for alias, database in self.databases.items():
+        last = core.order.choose_last()
+        for alias, database in sorted(self.databases.items(), key=lambda each: each[1].resource in last):
             try:
                 database.close(keep=failure is None)
                 has_committed |= database.is_active
@@ -235,6 +243,8 @@ class atomic:
     `with atomic(...) as t` gives the `Transaction`, for remote statements and locks, and `name` labels it.
     A block inside another one sets savepoints, unless it is `durable`: then it raises `RuntimeError`.
     """
+
+    _is_first_innermost = False
 
     def __init__(self, *aliases: str, name: str | None = None, durable: bool = False) -> None:
         if not aliases or not all(isinstance(alias, str) for alias in aliases):
@@ -268,6 +278,8 @@ class atomic:
             except BaseException:
                 work.end(commit=False)
                 raise
+            if self._is_first_innermost:
+                work.transaction._core.order.resources.reverse()
             _current.work = work
         elif self._is_durable:
             raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
@@ -282,6 +294,15 @@ class atomic:
         else:
             _current.work = None  # A hook may open a new block.
             work.leave(exception)
+
+
+def commit_last(alias: str) -> None:
+    """Commit this alias of the open `atomic()` after the others, so that its row locks protect them too."""
+    work: _Work | None = getattr(_current, "work", None)
+    if work is None or (database := work.databases.get(connections[alias].alias)) is None:
+        raise UsageError(f"{alias}: no atomic() of assent.django is open on this alias. Call commit_last() "
+                         "inside such a block")
+    work.transaction._core.order.marked.add(database.resource)
 
 
 @async_unsafe("atomic() cannot be used in an async context, where Django runs queries in another thread. Put "

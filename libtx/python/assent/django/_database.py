@@ -11,9 +11,10 @@ from typing import Any
 
 from django.db import DatabaseError, ProgrammingError, connections, transaction
 
-from .. import UsageError
+from .. import Transaction, UsageError
 from .._journal import Journal
 from .._replacing import replacing
+from ._settings import find_resource
 
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
 _BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
@@ -68,15 +69,16 @@ def is_in_test_case(wrapper: Any) -> bool:
 
 
 class Database:
-    """`wrapper` is Django's connection, and `enlist` gets the driver's. Call `close()` at the end.
+    """`wrapper` is Django's connection. Call `close()` at the end.
 
     In a `TestCase`, the transaction is a savepoint in the test's own, and its hooks stay there.
     """
 
-    def __init__(self, alias: str, enlist: Callable[[object], None], journal: Journal) -> None:
+    def __init__(self, alias: str, owner: Transaction, journal: Journal) -> None:
         self.wrapper = wrapper = connections[alias]
         self.is_active = False
-        self._enlist = enlist
+        self.resource = find_resource(alias)
+        self._owner = owner
         self._is_in_test = wrapper.in_atomic_block
         self._outermost = transaction.atomic(alias)
         self._inner: list[Any] = []
@@ -89,7 +91,10 @@ class Database:
         self._wanted_in: set[str] | None = None  # the savepoints around the program's set_rollback(True)
         self._start_waiting()
         self._hooks = contextlib.ExitStack()
+        wrapper.execute_wrappers.insert(0, self._watch_statement)  # Django removes others from the end.
+        self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
         self._intercept("connect", self._guard_connect)
+        self._intercept("rollback", self._watch_rollback)
         self._intercept("set_rollback", self._watch_set_rollback)
         self._intercept("savepoint", self._watch_savepoint)
         self._intercept("savepoint_rollback", self._watch_savepoint_rollback)
@@ -124,12 +129,24 @@ class Database:
         return (f"{alias}: an error was caught inside the block, and Django cannot commit after it. To go on, "
                 f'put transaction.atomic("{alias}") inside the `try`. To give up, call set_rollback(True)')
 
-    # Calls for which Django has no signal
+    # The program's calls
 
     def _intercept(self, name: str, method: Callable[..., object]) -> None:
         """Until `close()`, the method gets the wrapper's own one and its arguments."""
         replacement = functools.partial(method, getattr(self.wrapper, name))
         self._hooks.enter_context(replacing(self.wrapper, name, replacement))
+
+    def _watch_statement(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
+        self.wrapper.connection  # This can be the first use, on a cursor from before the block.
+        if self.is_active:
+            self._owner._core.admit(self.resource, sql)
+        return execute(sql, *arguments)
+
+    def _watch_rollback(self, original: Callable[[], None]) -> None:
+        """Django refuses it inside a block, but would commit if the program ignores that."""
+        if self.wrapper.in_atomic_block:
+            self._owner._core.gate.note_own_end(self.resource, "transaction.rollback()")
+        original()
 
     def _watch_set_rollback(self, original: Callable[[bool], None], rollback: bool) -> None:
         original(rollback)
@@ -202,6 +219,7 @@ class Database:
 
     def activate(self) -> None:
         """Begin the branch. If that fails, the next use tries again, so no statement runs outside of it."""
+        self._owner._core.gate.check_open()
         self.refuse_stray_work()
         wrapper = self.wrapper
         state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
@@ -221,11 +239,11 @@ class Database:
 
     def _begin(self) -> None:
         if self._is_in_test:
-            return self._enlist(self.wrapper.connection)
+            return self._owner._enlist_managed(self.resource, self.wrapper.connection)
         self._outermost.__enter__()
         try:
             with self.wrapper.wrap_database_errors:
-                self._enlist(self.wrapper.connection)
+                self._owner._enlist_managed(self.resource, self.wrapper.connection)
         except BaseException:
             with self.dropping_on_error():
                 self._exit(self._outermost, keep=False)

@@ -25,6 +25,10 @@ def check_middleware() -> None:
                                    "for each alias that it must cover.")
 
 
+class _RequestBlock(atomic):
+    _is_first_innermost = True  # Django wraps the view in one alias after the other.
+
+
 def _wrap_view(view: Callable[..., Any]) -> Callable[..., Any]:
     exempt = getattr(view, "_non_atomic_requests", ())  # Django has no public way to read its decorator's mark.
     aliases = [alias for alias in find_request_aliases() if alias not in exempt]
@@ -33,7 +37,7 @@ def _wrap_view(view: Callable[..., Any]) -> Callable[..., Any]:
 
     @functools.wraps(view, updated=())
     def run(request: Any, /, *arguments: object, **keywords: object) -> Any:
-        with atomic(*aliases, name=f"{request.method} {request.resolver_match.view_name}"):
+        with _RequestBlock(*aliases, name=f"{request.method} {request.resolver_match.view_name}"):
             return view(request, *arguments, **keywords)
 
     for alias in connections:

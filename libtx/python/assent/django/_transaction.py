@@ -31,9 +31,9 @@ class LazyTransaction(Transaction):
                 try:
                     run_now(self._core.enter())
                 except BaseException:
-                    mutex = self._mutex
+                    mutex, failed = self._mutex, self._core
                     self._renew()  # for the next use
-                    self._mutex = mutex
+                    self._mutex, self._core.gate, self._core.order = mutex, failed.gate, failed.order
                     raise
                 self._is_waiting = False
         return self._mutex

@@ -2,6 +2,7 @@
 
 import contextlib
 import enum
+import functools
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -12,6 +13,7 @@ from sqlalchemy.orm import Session
 
 from .. import AsyncTransaction, RolledBack, Transaction, UsageError
 from .._journal import Journal
+from .._replacing import replacing
 from ._connections import (begin_adapter, choose_commit, explaining_early_listeners,
                            find_driver_connection, is_autocommit, is_lost, is_mariadb, release, settle)
 from ._watch import Watch
@@ -38,6 +40,7 @@ class Bridge:
         self.is_real = transaction._core.is_real
         self.session = session
         self.engines = engines
+        transaction._core.order.resources += engines
         self.watch = Watch(self, session)
         self.listeners = contextlib.ExitStack()
         self.connections: list[Connection] = []  # without guests, which borrow one of these
@@ -110,6 +113,17 @@ class Bridge:
         with explaining_early_listeners(resource, connection):
             self.finish(self.transaction._enlist_managed(resource, conn, is_begun))
         self.branches[resource] = connection
+        for name in "commit", "rollback":
+            guard = functools.partial(self.guard_end, resource, connection.connection.dbapi_connection, name)
+            self.listeners.enter_context(replacing(connection.connection, name, guard))
+
+    def guard_end(self, resource: str, dbapi_connection: object, name: str) -> None:
+        """SQLAlchemy's own calls follow an event, which has ended the transaction."""
+        gate = self.transaction._core.gate
+        if self.transaction.is_open and not gate.is_ending:
+            gate.note_own_end(resource, "a method of the connection")
+            raise UsageError(f"{resource}: {_NO_END}")
+        getattr(dbapi_connection, name)()
 
     def invalidate_own(self) -> None:
         """If the program went on with them, an AUTOCOMMIT engine would commit each statement."""
@@ -122,10 +136,12 @@ class Bridge:
             raise RolledBack("the session was rolled back or closed inside atomic(). To go on after an error, "
                              "use session.begin_nested()", self.transaction.id)
 
-    def before_statement(self) -> None:
+    def before_statement(self, connection: Connection, statement: str) -> None:
         """The program may have kept a connection. Once its branch is gone, AUTOCOMMIT applies again."""
         if self.has_autocommit and self.failure is None:
             self.check_alive()
+        if (resource := self.find_resource(connection.engine)) in self.branches:
+            self.transaction._core.admit(resource, statement)
 
     def find_resource(self, engine: Engine) -> str | None:
         """Copies from execution_options() share their engine's pool, even after dispose() has replaced it."""
@@ -187,9 +203,18 @@ class Bridge:
             raise UsageError(_NO_END)
         if self.stage is _Stage.COMMITTING:
             self.commit()
-        if self.is_real and connection in self.connections and (stand_in := choose_commit(connection)):
+        if not self.is_real:
+            self.commit_others_first(connection)
+        elif connection in self.connections and (stand_in := choose_commit(connection)):
             connection.connection.commit = lambda: stand_in(connection)
             self.listeners.callback(vars(connection.connection).pop, "commit", None)
+
+    def commit_others_first(self, connection: Connection) -> None:
+        """The testing client leaves the commits to the session, which takes them in any order."""
+        last = [self.branches.get(resource) for resource in self.transaction._core.order.choose_last()]
+        for other in self.connections if connection in last else ():
+            if other not in last and other.in_transaction() and not self.watch.is_joined(other):
+                other.connection.commit()
 
     def commit(self) -> None:
         try:

@@ -135,6 +135,11 @@ def _has_listeners(target: Any, name: str) -> bool:
                for listener in getattr(target.dispatch, name))
 
 
+def _find_original(connection: Connection) -> Any:
+    """Version 1.4 copies a connection to add options."""
+    return getattr(connection.get_transaction(), "connection", connection)
+
+
 def _enable_events(engine: Engine) -> None:
     """The listeners of the class `Connection` run only if the engine has one too. Other engines pay nothing."""
     if _do_nothing not in list(engine.dispatch.engine_disposed):
@@ -170,15 +175,15 @@ def _on_begin(connection: Connection) -> None:
 
 
 @_listens_to_connections("before_cursor_execute")
-def _before_statement(connection: Connection, *_: object) -> None:
-    if (watch := _watches.get(connection)) is not None:
-        watch.bridge.before_statement()
+def _before_statement(connection: Connection, cursor: object, statement: str, *_: object) -> None:
+    if (watch := _watches.get(original := _find_original(connection))) is not None:
+        watch.bridge.before_statement(original, statement)
 
 
 @_listens_to_connections("set_connection_execution_options")
 def _on_options(connection: Connection, options: dict[str, Any]) -> None:
     """Version 2 refuses this itself. Version 1.4 copies the connection, and lets its driver end the branch."""
-    original = getattr(connection.get_transaction(), "connection", connection)
+    original = _find_original(connection)
     if "isolation_level" in options and original is not connection and original in _watches:
         raise UsageError("isolation_level cannot change once the connection's branch has begun. Set it on the "
                          "engine, or pass it to the first session.connection() in execution_options")

@@ -1,0 +1,27 @@
+"""Chooses which of a framework's databases commit last, so that their locks protect the others."""
+
+import re
+
+# A false match, as in a string, only makes the databases commit in turn.
+_LOCKING = re.compile(r"FOR\s+(?:NO\s+)?(?:KEY\s+)?(?:UPDATE|SHARE)|LOCK\s+(?:TABLE|IN)\s|_XACT_LOCK")
+
+
+class CommitOrder:
+    """A framework enlists at the first use, so the order of enlisting does not show the program's intent."""
+
+    def __init__(self) -> None:
+        self.resources: list[str] = []  # the framework's, from the outermost of its nested blocks inwards
+        self.used: set[str] = set()  # all that have a branch
+        self.marked: set[str] = set()  # by the program
+        self._locking: set[str] = set()
+
+    def note_statement(self, resource: str, sql: object) -> None:
+        if resource not in self._locking and _LOCKING.search(str(sql).upper()):
+            self._locking.add(resource)
+
+    def choose_last(self) -> list[str]:
+        used = [resource for resource in self.resources if resource in self.used]
+        if self.marked:
+            return [resource for resource in used if resource in self.marked]
+        locking = [resource for resource in used if resource in self._locking]
+        return locking[:-1] if len(used) == len(locking) > 1 else locking
