@@ -711,7 +711,7 @@ static void deadlock(struct scene *s)
 
 static const struct exclusion counts_failures = {TRAIT_RETURNS_ERRORS,
                                                  "a failed statement always makes it vote no"};
-static const struct exclusion ends_at_failure = {TRAIT_POSTGRESQL | TRAIT_RETURNS_ERRORS,
+static const struct exclusion ends_at_failure = {TRAIT_POSTGRESQL | TRAIT_RETURNS_ERRORS | TRAIT_STRICT,
                                                  "a failed statement ends the branch"};
 static const struct exclusion raises_failures = {TRAIT_RAISES_ERRORS,
                                                  "nobody can overlook an exception; see handled_failure"};

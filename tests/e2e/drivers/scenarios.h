@@ -14,6 +14,7 @@ enum trait {
     TRAIT_RAISES_ERRORS = 32,  /* it has TX_RAISES_ERRORS */
     TRAIT_BLIND = 64,          /* it uses the steps, and passes on any SQL of the application */
     TRAIT_TESTING = 128,       /* it uses a testing client */
+    TRAIT_STRICT = 256,        /* it forbids the commit after an error, unless a savepoint has undone that */
 };
 
 /* What a scenario gets: two programs that are not started yet, with the same banks. */

@@ -122,6 +122,8 @@ static unsigned parse_kind(const char *kind)
         {"mariadb-raising", TRAIT_MARIADB | TRAIT_RAISES_ERRORS},
         {"postgresql-testing", TRAIT_POSTGRESQL | TRAIT_TESTING},
         {"mariadb-testing", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_TESTING},
+        {"mariadb-strict", TRAIT_MARIADB | TRAIT_STRICT},
+        {"mariadb-strict-testing", TRAIT_MARIADB | TRAIT_STRICT | TRAIT_TESTING},
     };
 
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
@@ -176,7 +178,7 @@ int main(int argc, char **argv)
     } else if (!add_given_adapters(argv + 1)) {
         fputs("usage: test_drivers [NAME KIND /PATH/TO/PROGRAM [ARGUMENT...] [-- NAME ...]]\n"
               "       test_drivers --list KIND\n"
-              "KIND is postgresql, mariadb, mariadb-raising, postgresql-testing or mariadb-testing.\n",
+              "KIND is postgresql, mariadb, or another one of tests/e2e/drivers/README.md.\n",
               stderr);
         return 2;
     }
