@@ -38,6 +38,7 @@ type Options struct {
 // A Client is a session with the coordinators. Make one for the whole program.
 type Client struct {
 	backend seam.Backend
+	timeout time.Duration // of a transaction
 
 	mu       sync.Mutex
 	users    int // transactions, locks and calls that need the backend
@@ -45,16 +46,19 @@ type Client struct {
 }
 
 func init() {
-	seam.NewClient = func(backend seam.Backend) any { return &Client{backend: backend} }
+	seam.NewClient = func(backend seam.Backend) any { return &Client{backend: backend, timeout: seam.TransactionTimeout} }
 }
 
 // NewClient checks the options and reads the keys. The client connects at its first use.
 func NewClient(options Options) (*Client, error) {
+	if options.TransactionTimeout == 0 {
+		options.TransactionTimeout = seam.TransactionTimeout
+	}
 	backend, err := newLibtxClient(options)
 	if err != nil {
 		return nil, err
 	}
-	return &Client{backend: backend}, nil
+	return &Client{backend: backend, timeout: options.TransactionTimeout}, nil
 }
 
 // Close refuses new work. It ends the session now, or as soon as the open transactions are over and all locks are

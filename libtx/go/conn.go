@@ -31,18 +31,19 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 		if err != nil {
 			return nil, err
 		}
-		link.handle = &Conn{link: link, gate: g.(*gate)}
+		link.gate = g.(*gate)
+		link.gate.front = &Conn{link: link, gate: link.gate}
 		return link, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return link.(*sqlLink).handle, nil
+	return link.(*sqlLink).gate.front, nil
 }
 
 // ExecContext is like that of sql.Tx.
 func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (result sql.Result, err error) {
-	err = c.gate.Do(ctx, func(ctx context.Context) error {
+	err = c.gate.For(query).Do(ctx, func(ctx context.Context) error {
 		result, err = c.link.conn.ExecContext(ctx, query, args...)
 		return err
 	})

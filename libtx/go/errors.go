@@ -118,6 +118,9 @@ type serverError struct {
 // findServerError reads the public fields of the drivers' errors, whose packages this one must not import.
 func findServerError(err error) (found serverError, ok bool) {
 	for ; err != nil; err = errors.Unwrap(err) {
+		if joined, isJoin := err.(interface{ Unwrap() []error }); isJoin {
+			return findJoinedServerError(joined.Unwrap())
+		}
 		fields := reflect.Indirect(reflect.ValueOf(err))
 		if fields.Kind() != reflect.Struct {
 			continue
@@ -136,6 +139,25 @@ func findServerError(err error) (found serverError, ok bool) {
 		return found, true
 	}
 	return found, false
+}
+
+// findJoinedServerError prefers the first error that is not just the result of another one.
+func findJoinedServerError(errs []error) (found serverError, ok bool) {
+	for _, err := range errs {
+		isResult := found.sqlstate == sqlstateInFailedTransaction || found.number == numberRefusedInBranch
+		if next, isServers := findServerError(err); isServers && (!ok || isResult) {
+			found, ok = next, true
+		}
+	}
+	return found, ok
+}
+
+// isReadOnly reports whether a server takes no writes in this session. After a switchover, only a new connection
+// reaches the primary.
+func isReadOnly(err error) bool {
+	const byOption, inTransaction, byMode = 1290, 1792, 1836
+	found, _ := findServerError(err)
+	return found.sqlstate == "25006" || found.number == byOption || found.number == inTransaction || found.number == byMode
 }
 
 // isLoss reports whether a driver's error says that the connection is broken, or cannot be opened.

@@ -85,13 +85,13 @@ func restoreArguments(values []driver.NamedValue) []any {
 }
 
 func (f frontConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return f.openRows(ctx, func(ctx context.Context) (*sql.Rows, error) {
+	return f.openRows(ctx, query, func(ctx context.Context) (*sql.Rows, error) {
 		return f.link.conn.QueryContext(ctx, query, restoreArguments(args)...)
 	})
 }
 
 func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	s := frontStmt{conn: f}
+	s := frontStmt{conn: f, text: query}
 	err := f.gate.Do(ctx, func(ctx context.Context) (err error) {
 		s.stmt, err = f.link.prepare(ctx, query)
 		return err
@@ -101,6 +101,7 @@ func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stm
 
 type frontStmt struct {
 	conn frontConn
+	text string
 	stmt *sql.Stmt
 }
 
@@ -115,7 +116,7 @@ func (s frontStmt) Close() error {
 }
 
 func (s frontStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (result driver.Result, err error) {
-	err = s.conn.gate.Do(ctx, func(ctx context.Context) error {
+	err = s.conn.gate.For(s.text).Do(ctx, func(ctx context.Context) error {
 		result, err = s.stmt.ExecContext(ctx, restoreArguments(args)...)
 		return err
 	})
@@ -123,7 +124,7 @@ func (s frontStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (r
 }
 
 func (s frontStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return s.conn.openRows(ctx, func(ctx context.Context) (*sql.Rows, error) {
+	return s.conn.openRows(ctx, s.text, func(ctx context.Context) (*sql.Rows, error) {
 		return s.stmt.QueryContext(ctx, restoreArguments(args)...)
 	})
 }
@@ -135,10 +136,11 @@ type frontRows struct {
 	hasNext bool // rows has already advanced to another result set
 }
 
-func (f frontConn) openRows(ctx context.Context, query func(context.Context) (*sql.Rows, error)) (driver.Rows, error) {
+func (f frontConn) openRows(ctx context.Context, text string,
+	query func(context.Context) (*sql.Rows, error)) (driver.Rows, error) {
 	var r frontRows
 	var err error
-	r.stream, err = f.gate.Open(ctx, func(ctx context.Context) (func() error, error) {
+	r.stream, err = f.gate.For(text).Open(ctx, func(ctx context.Context) (func() error, error) {
 		if r.rows, err = query(ctx); err != nil {
 			return nil, err
 		}

@@ -12,6 +12,9 @@ import (
 type gate struct {
 	tx          *Tx
 	resource    string
+	link        seam.Link // nil for the transaction's own gate
+	kind        seam.Kind
+	front       *Conn         // nil unless the link is of database/sql
 	turn        chan struct{} // full while a goroutine is inside
 	stream      *stream       // the open result; needs the turn
 	hasPanicked bool          // a call has not returned; needs the turn
@@ -37,6 +40,13 @@ func errOver() error {
 	return invalid("the transaction is over; use it and its connections only inside the function of Transact")
 }
 
+func (g *gate) explainSeal() error {
+	if err := g.tx.checkHalt(); err != nil {
+		return err
+	}
+	return errOver()
+}
+
 // count adds n to the calls, and reports whether the gate is still open.
 func (g *gate) count(n int) bool {
 	g.mu.Lock()
@@ -51,7 +61,7 @@ var errPanicked = errors.New("a call on the transaction has panicked")
 func (g *gate) pass(ctx context.Context, call func() error) error {
 	defer g.count(-1)
 	if !g.count(1) {
-		return errOver()
+		return g.explainSeal()
 	}
 	select {
 	case g.turn <- struct{}{}:
@@ -60,8 +70,8 @@ func (g *gate) pass(ctx context.Context, call func() error) error {
 		g.tx.forbidCommit(g.resource, ctx.Err())
 		return ctx.Err()
 	}
-	if !g.count(0) {
-		return errOver()
+	if !g.count(0) || g.tx.checkHalt() != nil {
+		return g.explainSeal()
 	}
 	hasReturned := false
 	defer func() {
@@ -72,7 +82,23 @@ func (g *gate) pass(ctx context.Context, call func() error) error {
 	}()
 	err := call()
 	hasReturned = true
-	return g.tx.noteError(ctx, g.resource, err)
+	return g.noteError(ctx, err)
+}
+
+// noteError is Tx.noteError for a call in its turn. If an abort has cancelled the call, it names the abort's reason.
+func (g *gate) noteError(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if g.link != nil && isReadOnly(err) {
+		g.link.Discard()
+	}
+	switch halt := g.tx.checkHalt(); {
+	case halt == nil, g.count(0), errors.Is(err, halt), errors.Is(err, ErrLocked), mayBeCommitted(err):
+		return g.tx.noteError(ctx, g.resource, err)
+	default:
+		return halt
+	}
 }
 
 func (g *gate) Do(ctx context.Context, call func(context.Context) error) error {
@@ -102,7 +128,7 @@ func (g *gate) Open(ctx context.Context, call func(context.Context) (func() erro
 		isSealed := g.isSealed
 		g.mu.Unlock()
 		if isSealed {
-			return errOver()
+			return g.explainSeal()
 		}
 		if s.finish, err = call(inner); err == nil && s.finish != nil {
 			g.stream = s
@@ -128,6 +154,9 @@ func (s *stream) Do(call func() error) error {
 func (s *stream) Close() error {
 	s.gate.turn <- struct{}{}
 	defer func() { <-s.gate.turn }()
+	if !s.gate.count(0) && s.gate.stream != s {
+		return s.gate.tx.checkHalt()
+	}
 	return s.closeInTurn()
 }
 
@@ -137,22 +166,22 @@ func (s *stream) closeInTurn() error {
 	}
 	defer s.cancel()
 	s.gate.stream = nil
-	return s.gate.tx.noteError(s.ctx, s.gate.resource, s.finish())
+	return s.gate.noteError(s.ctx, s.finish())
 }
 
 var errStillRunning = errors.New("another goroutine was still using the transaction; wait for it before returning")
 
 // seal refuses further calls, and cancels the one that is running. The program has not seen that call's result, so
-// the transaction must not commit.
-func (g *gate) seal() {
+// the transaction must not commit. An abort also cancels open rows, instead of reading them.
+func (g *gate) seal(isAbort bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isSealed = true
-	if g.calls > 0 {
+	if g.calls > 0 && !isAbort {
 		g.tx.forbidCommit(g.resource, errStillRunning)
-		if g.cancel != nil {
-			g.cancel()
-		}
+	}
+	if (g.calls > 0 || isAbort) && g.cancel != nil {
+		g.cancel()
 	}
 }
 

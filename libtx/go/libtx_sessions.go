@@ -17,6 +17,7 @@ const maxIdleSessions = 256
 type session struct {
 	key    any
 	handle *C.tx_conn
+	kind   seam.Kind
 	tag    string // see kill.go; "" if it has none
 }
 
@@ -31,12 +32,15 @@ func newSession(key any, facts seam.Session) (session, error) {
 	if facts.HasScriptValue {
 		abilities |= C.TX_SCRIPT_VALUE
 	}
+	if facts.Kind == seam.MySQL { // Tx forbids the commit after an error, and knows which ones a savepoint has undone.
+		abilities |= C.TX_RAISES_ERRORS
+	}
 	var handle *C.tx_conn
 	var e C.struct_tx_error
 	if C.tx_conn_new(&handle, C.enum_tx_kind(facts.Kind), abilities, C.uint64_t(facts.Backend), nil, &e) != 0 {
 		return session{}, convertError(&e)
 	}
-	return session{key: key, handle: handle}, nil
+	return session{key: key, handle: handle, kind: facts.Kind}, nil
 }
 
 func (s session) free() { C.tx_conn_free(s.handle) }

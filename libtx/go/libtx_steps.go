@@ -14,6 +14,9 @@ import (
 // If the kernel refuses to watch a transaction's descriptor, the steps run this often.
 const blindInterval = 5 * time.Millisecond
 
+// After its context has ended, a rollback waits this long for a connection. Closing it rolls back too.
+const rollbackGrace = 2 * time.Second
+
 // A peer is an enlisted connection. Only the goroutine that runs the steps uses its fields.
 type peer struct {
 	resource string
@@ -22,6 +25,7 @@ type peer struct {
 	ctx      context.Context // ends when the connection is given up, never with the program's context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // the request in Link.Run
+	request  C.uint64_t     // its id
 	isBusy   bool           // libtx has not got that request's reply
 	isClosed bool
 	err      error // the driver's first error in this operation
@@ -72,6 +76,9 @@ func (t *libtxTxn) run(ctx context.Context, arguments *arena, start func(*C.stru
 			if t.wait(cancelled) {
 				cancelled = nil
 				C.txn_interrupt(t.handle)
+				if t.isRollingBack {
+					t.grace = time.After(rollbackGrace)
+				}
 			}
 		case C.TX_DONE:
 			return t.takeResult(ctx)
@@ -90,7 +97,7 @@ func (t *libtxTxn) findPeer() *peer {
 
 func (t *libtxTxn) send(p *peer) {
 	id, text, isScript := t.request.id, C.GoString(t.request.sql), t.request.action == C.TX_SCRIPT
-	p.isBusy = true
+	p.isBusy, p.request = true, id
 	p.running.Add(1)
 	go func() {
 		reply := p.link.Run(p.ctx, text, isScript)
@@ -118,11 +125,14 @@ func (t *libtxTxn) wait(cancelled <-chan struct{}) (isCancelled bool) {
 	}
 	defer t.timer.Stop()
 	var a answer
+	isGraceOver := false
 	t.mu.Unlock()
 	select {
 	case a = <-t.answers:
 	case <-t.wakeup:
 	case <-t.timer.C:
+	case <-t.grace:
+		isGraceOver = true
 	case <-cancelled:
 		isCancelled = true
 	}
@@ -130,7 +140,19 @@ func (t *libtxTxn) wait(cancelled <-chan struct{}) (isCancelled bool) {
 	if a.peer != nil && !a.peer.isClosed {
 		t.reply(a)
 	}
+	if isGraceOver {
+		t.giveUpBusyPeers()
+	}
 	return isCancelled
+}
+
+func (t *libtxTxn) giveUpBusyPeers() {
+	for _, p := range t.peers {
+		if p.isBusy && !p.isClosed {
+			t.reply(answer{p, p.request, seam.Reply{Err: context.DeadlineExceeded}})
+			p.close()
+		}
+	}
 }
 
 func (t *libtxTxn) reply(a answer) {
@@ -147,6 +169,9 @@ func (t *libtxTxn) reply(a answer) {
 			sqlstate: texts.option(found.sqlstate), number: C.uint(found.number)}
 	} else {
 		reply.text = texts.bytes(a.reply.Err.Error())
+	}
+	if isReadOnly(a.reply.Err) {
+		a.peer.link.Discard()
 	}
 	if a.peer.isBusy = false; a.peer.err == nil {
 		a.peer.err = a.reply.Err

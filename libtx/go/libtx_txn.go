@@ -6,6 +6,7 @@ import "C"
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -19,16 +20,18 @@ type libtxTxn struct {
 	client *libtxClient
 	owner  C.uint64_t
 	peers  []*peer
-	id     string // after End
+	id     string // after the end
 
 	mu     sync.Mutex // separates Check from the other calls of libtx; never held during a wait
-	handle *C.txn     // nil after End
+	handle *C.txn     // nil after the end
 
-	request   C.struct_tx_request
-	answers   chan answer
-	wakeup    chan struct{}
-	timer     *time.Timer
-	isWatched bool
+	request       C.struct_tx_request
+	answers       chan answer
+	wakeup        chan struct{}
+	timer         *time.Timer
+	isWatched     bool
+	grace         <-chan time.Time // a rollback gives up its busy connections then
+	isRollingBack bool
 }
 
 func (c *libtxClient) Begin(ctx context.Context, name string) (seam.Txn, error) {
@@ -41,7 +44,7 @@ func (c *libtxClient) Begin(ctx context.Context, name string) (seam.Txn, error) 
 	}
 	t.handle = handle
 	if err := t.run(ctx, nil, func(*C.struct_tx_error) C.int { return 0 }); err != nil {
-		_ = t.End(false, true)
+		_ = t.Rollback(ctx)
 		return nil, err
 	}
 	if name != "" {
@@ -64,17 +67,17 @@ func (t *libtxTxn) explain(e *C.struct_tx_error) *Error {
 	return err
 }
 
-func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) error {
+func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
 	s, isKnown := t.client.sessions.take(link.Key())
 	if !isKnown {
 		facts, err := link.Describe(ctx)
 		if err != nil {
 			link.Release(true)
-			return explainConnect(ctx, t.client, resource, err)
+			return 0, explainConnect(ctx, t.client, resource, err)
 		}
 		if s, err = newSession(link.Key(), facts); err != nil {
 			link.Release(false)
-			return err
+			return 0, err
 		}
 		if l, ok := link.(*sqlLink); ok && facts.Kind == seam.MySQL && s.key != nil {
 			s.tag = l.tagSession(ctx)
@@ -85,7 +88,11 @@ func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) 
 	t.peers = append(t.peers, p)
 	var a arena
 	name := a.text(resource)
-	return t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, 0, e) })
+	err := t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, 0, e) })
+	if errors.Is(err, ErrStatement) && !p.isClosed { // It would fail again, for example if it was left in a transaction.
+		link.Discard()
+	}
+	return s.kind, err
 }
 
 func (t *libtxTxn) Exec(ctx context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
@@ -140,19 +147,27 @@ func (t *libtxTxn) RequireLock(ctx context.Context, holder seam.Holder) error {
 	return t.run(ctx, nil, func(e *C.struct_tx_error) C.int { return C.require_as(t.owner, t.handle, lock, e) })
 }
 
-func (t *libtxTxn) Export(resource string) (string, error) {
+// call runs a function of libtx that takes a resource and has no steps.
+func (t *libtxTxn) call(resource string, function func(*C.char, *C.struct_tx_error) C.int) error {
 	var a arena
 	defer a.free()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var text [C.TXN_CONTEXT_SIZE]C.char
 	var e C.struct_tx_error
-	if name := a.text(resource); a.err != nil {
-		return "", a.err
-	} else if C.txn_export(t.handle, name, &text[0], &e) != 0 {
-		return "", t.explain(&e)
+	if name := a.text(resource); a.err == nil && function(name, &e) != 0 {
+		return t.explain(&e)
 	}
-	return C.GoString(&text[0]), nil
+	return a.err
+}
+
+func (t *libtxTxn) Export(resource string) (string, error) {
+	var text [C.TXN_CONTEXT_SIZE]C.char
+	err := t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_export(t.handle, name, &text[0], e) })
+	return C.GoString(&text[0]), err
+}
+
+func (t *libtxTxn) CommitLast(resource string) error {
+	return t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_commit_last(t.handle, name, e) })
 }
 
 func (t *libtxTxn) ID() string {
@@ -174,30 +189,38 @@ func (t *libtxTxn) Check() error {
 	return nil
 }
 
-func (t *libtxTxn) End(commit, wait bool) error {
-	err := t.run(context.Background(), nil, func(e *C.struct_tx_error) C.int {
-		switch {
-		case !commit:
-			return C.txn_start_rollback(t.handle, e)
-		case wait:
-			return C.txn_start_commit(t.handle, C.TXN_COMPLETED, e)
-		}
-		return C.txn_start_commit(t.handle, C.TXN_DECISION_LOGGED, e)
-	})
-	var code Code
-	if err != nil {
-		code = err.(*Error).Code
+func (t *libtxTxn) Commit(wait bool) error {
+	var when C.enum_txn_return = C.TXN_DECISION_LOGGED
+	if wait {
+		when = C.TXN_COMPLETED
 	}
-	t.free(code != ErrInvalid && code != C.TX_ENOMEM)
+	err := t.end(context.Background(), func(e *C.struct_tx_error) C.int { return C.txn_start_commit(t.handle, when, e) })
+	if err != nil && C.tx_result_of(C.int(err.(*Error).Code)) == C.TX_RESULT_COMMITTED {
+		return nil // An error would invite a second run.
+	}
+	return err
+}
+
+func (t *libtxTxn) Rollback(ctx context.Context) error {
+	t.isRollingBack = true
+	err := t.end(ctx, func(e *C.struct_tx_error) C.int { return C.txn_start_rollback(t.handle, e) })
 	for _, p := range t.peers {
-		if !commit && p.isClosed && p.session.tag != "" { // Without a commit, no branch is prepared.
+		if p.isClosed && p.session.tag != "" { // Without a commit, no branch is prepared.
 			go p.link.(*sqlLink).killSession(p.session.tag)
 		}
 	}
-	if commit && code == ErrTimeout { // It is committed, and an error would invite a second run.
-		return nil
-	}
 	return err
+}
+
+// end runs a commit or rollback, and frees the transaction.
+func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int) error {
+	hasStarted := false
+	defer func() { t.free(hasStarted) }()
+	return t.run(ctx, nil, func(e *C.struct_tx_error) C.int {
+		code := start(e)
+		hasStarted = code == 0
+		return code
+	})
 }
 
 // free releases the connections. Unless libtx has ended their branches, they must not return to a pool.

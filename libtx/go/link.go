@@ -16,11 +16,12 @@ import (
 type sqlLink struct {
 	db       *sql.DB
 	conn     *sql.Conn
-	handle   *Conn
+	gate     *gate
 	key      any
-	pgConn   pgxlink.PgConn // nil unless the driver is pgx
+	pgxConn  any            // nil unless the driver is pgx
+	pgConn   pgxlink.PgConn // likewise
 	isPQ     bool
-	isSoiled bool // a statement could not be closed
+	isSoiled bool // it must not return to the pool
 
 	mu         sync.Mutex
 	statements map[*sql.Stmt]bool // true: the program has closed it
@@ -38,7 +39,7 @@ func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
 		}
 		if kind := reflect.TypeOf(raw); kind.Kind() == reflect.Pointer {
 			l.key, l.isPQ = raw, kind.Elem().PkgPath() == "github.com/lib/pq"
-			if l.pgConn = findPgConn(raw); l.pgConn != nil {
+			if l.pgxConn, l.pgConn = findPgConn(raw); l.pgConn != nil {
 				l.key = l.pgConn
 			}
 		}
@@ -46,7 +47,10 @@ func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
 	})
 }
 
-func (l *sqlLink) Key() any { return l.key }
+func (l *sqlLink) Key() any                   { return l.key }
+func (l *sqlLink) Resolve(text string) string { return pgxlink.Resolve(l.pgxConn, text) }
+func (l *sqlLink) IsIdle() bool               { return l.pgConn != nil && pgxlink.IsIdle(l.pgConn) }
+func (l *sqlLink) Discard()                   { l.isSoiled = true }
 
 func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 	if l.pgConn != nil {
@@ -155,13 +159,10 @@ func (l *sqlLink) closeStatements(all bool) (first error) {
 }
 
 // Tidy must precede the commit: closing a statement of lib/pq ends its COPY.
-func (l *sqlLink) Tidy() error {
-	l.handle.closeFront()
-	return l.closeStatements(true)
-}
+func (l *sqlLink) Tidy() error { return l.closeStatements(true) }
 
 func (l *sqlLink) Release(mustClose bool) {
-	if l.handle.gate.hasPanicked { // A panic in a driver.Valuer can leave the sql.Conn locked, and its Close never returns.
+	if l.gate.hasPanicked { // A panic in a driver.Valuer can leave the sql.Conn locked, and its Close never returns.
 		go func() {
 			_ = l.conn.Raw(func(raw any) error { _ = raw.(driver.Conn).Close(); return driver.ErrBadConn })
 		}()
@@ -175,11 +176,12 @@ func (l *sqlLink) Release(mustClose bool) {
 
 // findPgConn returns nil unless the driver is pgx. Through database/sql, pgx would prepare and cache each of libtx's
 // queries, and could not return a script's value. Reflection reaches its public methods without an import.
-func findPgConn(raw any) pgxlink.PgConn {
+func findPgConn(raw any) (any, pgxlink.PgConn) {
 	value := reflect.ValueOf(raw)
 	if path := value.Type().Elem().PkgPath(); path != "github.com/jackc/pgx/v4/stdlib" &&
 		path != "github.com/jackc/pgx/v5/stdlib" {
-		return nil
+		return nil, nil
 	}
-	return value.MethodByName("Conn").Call(nil)[0].MethodByName("PgConn").Call(nil)[0].Interface().(pgxlink.PgConn)
+	conn := value.MethodByName("Conn").Call(nil)[0]
+	return conn.Interface(), conn.MethodByName("PgConn").Call(nil)[0].Interface().(pgxlink.PgConn)
 }

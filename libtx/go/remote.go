@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"assent/internal/seam"
+	"assent/internal/sqltext"
 )
 
 // A Number is an exact integer or decimal for Tx.Exec, such as "0.10". MariaDB and MySQL would compute with a plain
@@ -24,7 +25,8 @@ type Result struct {
 // Exec has the resource's agent execute a statement. Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB
 // and MySQL. For Redis, pass a command's name and its arguments.
 //
-// An argument is a Number, or anything that database/sql accepts by default, including a driver.Valuer.
+// An argument is a Number, or anything that database/sql accepts by default, including a driver.Valuer. A []byte
+// is binary. JSON from a Valuer or a json.RawMessage also fits a JSON column.
 func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Result, error) {
 	var result seam.Result
 	err := t.gate.Do(ctx, func(ctx context.Context) (err error) {
@@ -34,11 +36,26 @@ func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Resu
 				return &Error{Code: ErrInvalid, Message: fmt.Sprintf("%s: argument %d", resource, i+1),
 					Resource: resource, Err: err}
 			}
+			if _, isBinary := arg.([]byte); !isBinary {
+				if err := t.retypeJSON(ctx, resource, text, i+1, &values[i]); err != nil {
+					return err
+				}
+			}
 		}
-		result, err = t.txn.Exec(ctx, resource, text, values)
+		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil {
+			t.noteRemote(resource, text)
+		}
 		return err
 	})
 	return Result{Columns: result.Columns, Rows: result.Rows, Affected: result.Affected}, err
+}
+
+// noteRemote does not know the resource's kind. MySQL's rules also read PostgreSQL's savepoints.
+func (t *Tx) noteRemote(resource, text string) {
+	effects := sqltext.Scan(text, true)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.history.noteRemote(resource, effects)
 }
 
 func encodeArgument(arg any) (seam.Value, error) {

@@ -12,6 +12,7 @@ const (
 	defaultAttempts = 5
 	firstPause      = 20 * time.Millisecond
 	maxPause        = time.Second
+	maxFailures     = 1024 // that a run remembers; one that polls for ever must not grow
 )
 
 // A RetryOption is an option of Retry.
@@ -37,7 +38,7 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 	for pause := firstPause; ; attempts-- {
 		r := &retryRun{outer: findRetryRun(ctx)}
 		err := work(context.WithValue(ctx, retryRunKey{}, r))
-		if attempts == 1 || !r.replace(err) {
+		if attempts == 1 || mayBeCommitted(err) || !r.replace(err) {
 			return err
 		}
 		if sleep(ctx, pause); ctx.Err() != nil {
@@ -108,7 +109,9 @@ func (r *retryRun) noteFailure(err error) {
 	if r != nil && errors.As(err, &e) && e.Retryable {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.failures = append(r.failures, e)
+		if r.failures = append(r.failures, e); len(r.failures) > maxFailures {
+			r.failures = r.failures[1:]
+		}
 	}
 }
 

@@ -3,15 +3,13 @@ package assent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"sync"
 	"time"
 
 	"assent/internal/seam"
 )
-
-// MariaDB and MySQL refuse COMMIT, ROLLBACK and statements that imply a commit with this error. The branch goes on.
-const numberRefusedInBranch = 1399
 
 // A TxOption is an option of Client.Transact.
 type TxOption struct{ apply func(*Tx) }
@@ -29,8 +27,10 @@ func NoWait() TxOption {
 // A Tx is a transaction. It is valid only inside the function that Client.Transact calls.
 //
 // An error of a Tx or its connections forbids the commit, so it cannot be overlooked. The exceptions are ErrLocked,
-// an error of PostgreSQL that the program undoes with ROLLBACK TO SAVEPOINT, error 1399 of MariaDB and MySQL, and
-// errors that database/sql raises without calling a driver.
+// a server's error that the program undoes with ROLLBACK TO SAVEPOINT, DDL that MariaDB or MySQL refuses, and errors
+// that database/sql raises without calling a driver.
+//
+// A statement that would end the transaction, such as COMMIT, fails with ErrRolledBack, and so does every later call.
 type Tx struct {
 	client   *Client
 	ctx      context.Context
@@ -39,10 +39,14 @@ type Tx struct {
 	txn      seam.Txn
 	gate     *gate
 	branches []*branch // needs the gate's turn
+	endOnce  sync.Once
+	ending   ending
 
 	mu      sync.Mutex
+	halt    error // if not nil, every further call fails with it
+	history history
 	veto    failure // the first error that forbids the commit
-	refusal failure // PostgreSQL's latest error that is not just the result of an earlier one
+	refusal failure // a server's latest error that is not just the result of an earlier one
 }
 
 type failure struct {
@@ -53,13 +57,13 @@ type failure struct {
 type branch struct {
 	*gate
 	pool any
-	link seam.Link
 }
 
 // Transact runs work in a transaction. It commits if work returns nil, and rolls back after an error, a panic or
 // runtime.Goexit. It returns nil if and only if the transaction is known to be committed.
 //
-// If ctx ends before work returns, the transaction rolls back. Once the commit has begun, ctx has no effect.
+// If ctx ends or Options.TransactionTimeout is over before work returns, the transaction rolls back at once, and the
+// calls of work fail. Once the commit has begun, ctx has no effect.
 //
 // An error of work is returned as it is, or wrapped in an *Error if Assent has more to say: that another run can
 // succeed, or that the rollback has failed.
@@ -83,6 +87,7 @@ func (c *Client) transact(ctx context.Context, work func(t *Tx) error, options [
 	if t.txn, err = c.backend.Begin(ctx, t.name); err != nil {
 		return err
 	}
+	defer t.watchLimits()()
 	err = errNoReturn
 	defer func() { err = t.end(err) }()
 	return work(t)
@@ -90,94 +95,17 @@ func (c *Client) transact(ctx context.Context, work func(t *Tx) error, options [
 
 var errNoReturn = errors.New("the function did not return")
 
-func (t *Tx) end(workErr error) error {
-	t.gate.seal()
-	t.gate.drain()
-	for _, b := range t.branches {
-		b.seal()
-	}
-	for _, b := range t.branches {
-		b.drain()
-		_ = t.noteError(t.ctx, b.resource, b.link.Tidy())
-	}
-	t.forbidCommit("", t.ctx.Err())
-	deadlock := t.txn.Check()
-
-	t.gate.turn <- struct{}{} // for ID
-	defer func() { <-t.gate.turn }()
+// stop forbids the commit and all further calls, unless reason is nil. It returns the first reason.
+func (t *Tx) stop(reason error) error {
 	t.mu.Lock()
-	veto, refusal := t.veto, t.refusal
-	t.mu.Unlock()
-	if workErr == nil && veto.err == nil {
-		return t.commit(refusal)
+	defer t.mu.Unlock()
+	if t.halt == nil {
+		t.halt = reason
 	}
-	cause := failure{err: workErr}
-	for _, known := range [...]failure{refusal, veto} {
-		if workErr == nil {
-			cause = known
-		} else if known.err != nil && errors.Is(workErr, known.err) {
-			cause.resource = known.resource
-		}
-	}
-	if err := t.txn.End(false, true); err != nil {
-		return withCause(err, cause.err)
-	}
-	if deadlock != nil && !errors.Is(cause.err, ErrDeadlock) {
-		return withCause(deadlock, cause.err)
-	}
-	rolledBack := t.explainRollback(cause)
-	if workErr == nil && deadlock == nil && cause.err != t.ctx.Err() && cause.err != errStillRunning {
-		rolledBack.Message = describeIgnored(rolledBack.Resource)
-	}
-	var own *Error
-	if workErr != nil && (!rolledBack.Retryable || errors.As(workErr, &own)) {
-		return workErr
-	}
-	return rolledBack
+	return t.halt
 }
 
-func describeIgnored(resource string) string {
-	const text = "rolled back, because the function ignored an error"
-	if resource == "" {
-		return text
-	}
-	return text + " on " + resource
-}
-
-const sqlstateInFailedTransaction = "25P02"
-
-// commit adds the statement's error that explains a failed transaction. Whether a retry is safe stays as libtx says.
-func (t *Tx) commit(refusal failure) error {
-	err := t.txn.End(true, t.waits)
-	var e *Error
-	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == sqlstateInFailedTransaction {
-		if e.Code == ErrRolledBack && refusal.err != nil {
-			e.Message = describeIgnored(e.Resource)
-		}
-		return withCause(err, refusal.err)
-	}
-	return err
-}
-
-// explainRollback describes a transaction that is rolled back everywhere.
-func (t *Tx) explainRollback(cause failure) *Error {
-	e := &Error{Code: ErrRolledBack, Message: "rolled back", Resource: cause.resource, TransactionID: t.txn.ID(),
-		Err: cause.err}
-	var own *Error
-	if errors.As(cause.err, &own) {
-		e.SQLState, e.Number, e.Retryable = own.SQLState, own.Number, own.Retryable
-		if own.Resource != "" {
-			e.Resource = own.Resource
-		}
-		if own.Code == ErrDeadlock {
-			e.Code = ErrDeadlock
-		}
-	} else if found, ok := findServerError(cause.err); ok {
-		e.SQLState, e.Number = found.sqlstate, found.number
-		e.Retryable = t.client.backend.IsTemporary(found.sqlstate, found.number)
-	}
-	return e
-}
+func (t *Tx) checkHalt() error { return t.stop(nil) }
 
 func (t *Tx) forbidCommit(resource string, err error) {
 	t.mu.Lock()
@@ -209,10 +137,13 @@ func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
 			Retryable: true, Err: err}
 	case found.number == numberRefusedInBranch, found.sqlstate == sqlstateInFailedTransaction:
 		return err
-	case found.sqlstate != "": // PostgreSQL itself refuses the commit, unless a savepoint undoes the error.
+	case isServers: // A savepoint can undo it. PostgreSQL keeps track of that itself.
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.refusal = failure{resource, err}
+		if r := t.history.of(resource); found.sqlstate == "" && r.failure == nil {
+			r.failure = err
+		}
 		return err
 	}
 	t.forbidCommit(resource, err)
@@ -244,10 +175,11 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 		if link, err = open(ctx, g); err != nil {
 			return explainConnect(ctx, t.client.backend, resource, err)
 		}
-		if err := t.txn.Enlist(ctx, resource, link); err != nil {
+		g.link = link
+		if g.kind, err = t.txn.Enlist(ctx, resource, link); err != nil {
 			return err
 		}
-		t.branches = append(t.branches, &branch{g, pool, link})
+		t.branches = append(t.branches, &branch{g, pool})
 		return nil
 	})
 	return link, err
@@ -282,7 +214,19 @@ func (t *Tx) ID() string {
 // Lock holds a named lock until the transaction is finished. Call it before reading anything. The wait ends with
 // ErrLocked at the transaction's timeout.
 func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error {
-	return t.gate.Do(ctx, func(ctx context.Context) error { return t.txn.Lock(ctx, makeLockRequest(name, options)) })
+	return t.gate.Do(ctx, func(ctx context.Context) error {
+		err := t.txn.Lock(ctx, makeLockRequest(name, options))
+		if err != nil && !errors.Is(err, ErrLocked) && errors.Is(t.checkHalt(), errTooOld) {
+			return &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q is taken", name), Retryable: true, Err: errTooOld}
+		}
+		return err
+	})
+}
+
+// CommitLast makes the branch on resource commit after those in the other databases, so that its row locks protect
+// their data too. The transaction must already have a connection to the resource, or a remote call on it.
+func (t *Tx) CommitLast(resource string) error {
+	return t.gate.Do(t.ctx, func(context.Context) error { return t.txn.CommitLast(resource) })
 }
 
 // RequireLock lets the transaction commit only if the lock has not been lost.
@@ -299,7 +243,9 @@ func (t *Tx) RequireLock(ctx context.Context, lock *Lock) error {
 // every request.
 func (t *Tx) Export(resource string) (text string, err error) {
 	err = t.gate.Do(t.ctx, func(context.Context) error {
-		text, err = t.txn.Export(resource)
+		if text, err = t.txn.Export(resource); err == nil {
+			t.noteRemote(resource, "")
+		}
 		return err
 	})
 	return text, err

@@ -33,21 +33,21 @@ func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.P
 
 // Exec executes a statement.
 func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
-	return pgxlink.Do(ctx, c.branch.Gate, func(ctx context.Context) (pgconn.CommandTag, error) {
+	return pgxlink.Do(ctx, c.branch.Gate.For(sql), func(ctx context.Context) (pgconn.CommandTag, error) {
 		return c.branch.Conn.Exec(ctx, sql, args...)
 	})
 }
 
 // Query executes a query. Read or close its rows before the next statement.
 func (c *Conn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	return query(ctx, c.branch.Gate, func(ctx context.Context) (pgx.Rows, error) {
+	return query(ctx, c.branch.Gate.For(sql), func(ctx context.Context) (pgx.Rows, error) {
 		return c.branch.Conn.Query(ctx, sql, args...)
 	})
 }
 
 // QueryRow executes a query whose row must be scanned. pgx.ErrNoRows does not forbid the commit.
 func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
-	return pgxlink.QueryRow(ctx, c.branch.Gate, pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
+	return pgxlink.QueryRow(ctx, c.branch.Gate.For(sql), pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
 		return c.branch.Conn.QueryRow(ctx, sql, args...)
 	})
 }
@@ -59,10 +59,11 @@ func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []str
 	})
 }
 
-// SendBatch sends several statements at once. Close the results before the next statement.
+// SendBatch sends several statements at once. Close the results before the next statement. A batch must not begin
+// a transaction of its own.
 func (c *Conn) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
 	b := &batchResults{ctx: ctx}
-	b.gate = pgxlink.SendBatch(ctx, c.branch.Gate, func(ctx context.Context) func() error {
+	b.gate = pgxlink.SendBatch(ctx, c.branch.Gate.For(pgxlink.ListBatch(batch)...), func(ctx context.Context) func() error {
 		b.BatchResults = c.branch.Conn.SendBatch(ctx, batch)
 		return b.BatchResults.Close
 	})
@@ -84,7 +85,7 @@ type (
 	rawRows  = pgxlink.RawRows[pgconn.CommandTag, pgproto3.FieldDescription]
 )
 
-func query(ctx context.Context, gate seam.Gate, call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
+func query(ctx context.Context, gate seam.Passage, call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
 	r := &rows{}
 	r.Rows = pgxlink.Query(ctx, gate, func(ctx context.Context) (_ rawRows, err error) {
 		r.fallback.Rows, err = call(ctx)

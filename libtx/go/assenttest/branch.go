@@ -7,7 +7,10 @@ import (
 	"assent/internal/seam"
 )
 
-var errEnded = errors.New("the program has ended the connection's own transaction; leave COMMIT and ROLLBACK to Transact")
+var (
+	errEnded     = errors.New("the program has ended the connection's own transaction; leave COMMIT and ROLLBACK to Transact")
+	errCommitted = errors.New("the program has committed the connection's own transaction; leave that to Transact")
+)
 
 // A branch is an ordinary transaction on PostgreSQL. On MariaDB and MySQL it uses XA without a prepare, so that the
 // server refuses the same statements as with the real client.
@@ -16,7 +19,18 @@ type branch struct {
 	link         seam.Link
 	mark         string // names the transaction, and disappears with it
 	isPostgreSQL bool
+	writes       string // the result of readWrites at the begin
+	turn         turn
 }
+
+// Branches commit in this order.
+type turn int
+
+const (
+	writers turn = iota
+	marked       // by Tx.CommitLast
+	readers
+)
 
 func (b *branch) run(ctx context.Context, forPostgreSQL, forXA string) error {
 	if b.isPostgreSQL {
@@ -31,7 +45,30 @@ func (b *branch) begin(ctx context.Context) error {
 		return err
 	}
 	b.isPostgreSQL = session.Kind == seam.PostgreSQL
-	return b.run(ctx, "BEGIN; SET LOCAL assent.testing = '"+b.mark+"'", "XA START '"+b.mark+"'")
+	const refuseWork = "SELECT current_setting('the connection was left in a transaction')" +
+		" WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
+	// The session's value outlasts the local one only after a COMMIT.
+	err = b.run(ctx, "BEGIN; "+refuseWork+"; COMMIT AND CHAIN; SET assent.testing = '"+b.mark+" committed';"+
+		" SET LOCAL assent.testing = '"+b.mark+"'", "XA START '"+b.mark+"'")
+	if err == nil && !b.isPostgreSQL {
+		b.writes, err = b.readWrites(ctx)
+	}
+	return err
+}
+
+// readWrites returns a text that changes when the branch first writes. Only SHOW has the counters in both MariaDB
+// and MySQL.
+func (b *branch) readWrites(ctx context.Context) (string, error) {
+	queries := []string{"SELECT pg_current_xact_id_if_assigned()::text"}
+	if !b.isPostgreSQL {
+		queries = []string{"SELECT @assent_writes := 0", "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Handler_write'," +
+			" 'Handler_update', 'Handler_delete'), @assent_writes := @assent_writes + Value, 0) < 0", "SELECT @assent_writes"}
+	}
+	var reply seam.Reply
+	for i := 0; i < len(queries) && reply.Err == nil; i++ {
+		reply = b.link.Run(ctx, queries[i], false)
+	}
+	return reply.Value.String, reply.Err
 }
 
 func (b *branch) checkMark() error {
@@ -39,6 +76,9 @@ func (b *branch) checkMark() error {
 		return nil
 	}
 	reply := b.link.Run(context.Background(), "SELECT current_setting('assent.testing', true)", false)
+	if reply.Value.String == b.mark+" committed" {
+		return errCommitted
+	}
 	if reply.Err == nil && reply.Value.String != b.mark {
 		return errEnded
 	}
@@ -49,6 +89,11 @@ func (b *branch) checkMark() error {
 func (b *branch) vote() error {
 	if err := b.checkMark(); err != nil {
 		return err
+	}
+	if writes, err := b.readWrites(context.Background()); err != nil {
+		return err
+	} else if writes == b.writes {
+		b.turn = readers
 	}
 	return b.run(context.Background(), "SET CONSTRAINTS ALL IMMEDIATE", "XA END '"+b.mark+"'")
 }

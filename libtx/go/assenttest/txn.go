@@ -5,16 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"sort"
 	"strings"
 
 	"assent"
 	"assent/internal/seam"
 )
 
-const (
-	maxBranches          = 64
-	transactionTimeoutMs = 60_000 // ends a wait for a lock, as with the real client's default
-)
+const maxBranches = 64
 
 var (
 	resourceName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,63}$`)
@@ -26,7 +24,7 @@ type txn struct {
 	backend  backend
 	id       string
 	isRemote map[string]bool // by resource
-	branches []*branch
+	branches []*branch       // the latest first, as nested transactions commit
 	commands []Command
 	owners   []*owner // its own, then those of required locks
 	exports  int
@@ -49,17 +47,32 @@ func (t *txn) addResource(resource string, isRemote bool) error {
 	return nil
 }
 
-func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) error {
+func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
 	if err := t.addResource(resource, false); err != nil {
 		link.Release(false)
-		return err
+		return 0, err
 	}
 	b := &branch{resource: resource, link: link, mark: fmt.Sprintf("%s-%d", t.id, len(t.branches))}
 	if err := b.begin(ctx); err != nil {
 		link.Release(true)
-		return t.blame(assent.ErrStatement, b, "cannot begin", err)
+		return 0, t.blame(assent.ErrStatement, b, "cannot begin", err)
 	}
-	t.branches = append(t.branches, b)
+	t.branches = append([]*branch{b}, t.branches...)
+	if b.isPostgreSQL {
+		return seam.PostgreSQL, nil
+	}
+	return seam.MySQL, nil
+}
+
+func (t *txn) CommitLast(resource string) error {
+	if _, isKnown := t.isRemote[resource]; !isKnown {
+		return newError(assent.ErrInvalid, "%q has no branch that could commit last; call Tx.Conn or Tx.Exec first", resource)
+	}
+	for _, b := range t.branches {
+		if b.resource == resource {
+			b.turn = marked
+		}
+	}
 	return nil
 }
 
@@ -91,9 +104,6 @@ func (t *txn) Export(resource string) (string, error) {
 }
 
 func (t *txn) Lock(ctx context.Context, request seam.LockRequest) error {
-	if request.WaitMs < 0 || request.WaitMs > transactionTimeoutMs {
-		request.WaitMs = transactionTimeoutMs
-	}
 	return t.owners[0].take(ctx, request)
 }
 
@@ -102,14 +112,16 @@ func (t *txn) RequireLock(_ context.Context, holder seam.Holder) error {
 	return nil
 }
 
-func (t *txn) End(commit, _ bool) (err error) {
-	outcome := assent.Aborted
-	if commit {
-		outcome, err = t.commit()
-	}
+func (t *txn) Commit(bool) error              { return t.end(t.commit()) }
+func (t *txn) Rollback(context.Context) error { return t.end(assent.Aborted, nil) }
+
+func (t *txn) end(outcome assent.Outcome, err error) error {
 	for _, b := range t.branches {
-		if b.end() == errEnded {
-			outcome, err = assent.Forgotten, t.blame(assent.ErrHazard, b, "the outcome is unknown", errEnded)
+		switch cause := b.end(); cause {
+		case errCommitted:
+			outcome, err = assent.Forgotten, t.blame(assent.ErrHeuristic, b, "committed alone", cause)
+		case errEnded:
+			outcome, err = assent.Forgotten, t.blame(assent.ErrHazard, b, "the outcome is unknown", cause)
 		}
 	}
 	if outcome == assent.Committed {
@@ -133,6 +145,7 @@ func (t *txn) commit() (assent.Outcome, error) {
 	if failure != 0 && failure != InDoubtCommitted {
 		return assent.Aborted, t.explain(failure)
 	}
+	sort.SliceStable(t.branches, func(i, j int) bool { return t.branches[i].turn < t.branches[j].turn })
 	for i, b := range t.branches {
 		if err := b.commit(); i == 0 && strings.HasPrefix(findSQLState(err), "40") { // a serialization failure
 			return assent.Aborted, t.blame(assent.ErrRolledBack, b, "rolled back", err)

@@ -1,4 +1,5 @@
-// Adapter runs the commands of tests/e2e/drivers/README.md with the driver that its argument names.
+// Adapter runs the commands of tests/e2e/drivers/README.md with the driver that its argument names. The second
+// argument "testing" selects the client of assenttest.
 package main
 
 import (
@@ -9,9 +10,11 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"assent"
+	"assent/assenttest"
 	"assent/internal/seam"
 )
 
@@ -107,9 +110,11 @@ func serveTransaction(t *assent.Tx, pools map[string]pool, resources []string) e
 				branches[words[i]], err = pools[words[i]].enlist(ctx, t, words[i])
 			}
 		case "sql":
-			if err = branches[words[0]](strings.Join(words[1:], " ")); errors.Is(err, assent.ErrIO) {
-				err = errors.Unwrap(err)
+			if err = branches[words[0]](strings.Join(words[1:], " ")); err != nil && !errors.Is(err, assent.ErrDeadlock) {
+				err = errors.New(err.Error())
 			}
+		case "last":
+			err = t.CommitLast(words[0])
 		case "id":
 			text = t.ID()
 		case "stray":
@@ -126,6 +131,19 @@ func serveTransaction(t *assent.Tx, pools map[string]pool, resources []string) e
 	}
 }
 
+// endlessTest lasts as long as the process.
+type endlessTest struct{ testing.TB }
+
+func (endlessTest) Helper()        {}
+func (endlessTest) Cleanup(func()) {}
+
+func openClient(sessionTimeout time.Duration) (*assent.Client, error) {
+	if os.Args[len(os.Args)-1] == "testing" {
+		return assenttest.New(endlessTest{}).Client, nil
+	}
+	return assent.NewClient(assent.Options{SessionTimeout: sessionTimeout})
+}
+
 func main() {
 	addStrayLinks()
 	var client *assent.Client
@@ -136,8 +154,7 @@ func main() {
 		var err error
 		switch command, words := read(); command {
 		case "open":
-			timeout := time.Duration(number(words[0])) * time.Millisecond
-			client, err = assent.NewClient(assent.Options{SessionTimeout: timeout})
+			client, err = openClient(time.Duration(number(words[0])) * time.Millisecond)
 		case "connect":
 			if old := pools[words[0]]; old != nil {
 				old.close()

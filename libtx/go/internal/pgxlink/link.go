@@ -15,6 +15,7 @@ const closeTimeout = 5 * time.Second
 // PgConn is a *pgconn.PgConn.
 type PgConn interface {
 	PID() uint32
+	TxStatus() byte
 	Close(context.Context) error
 }
 
@@ -23,6 +24,9 @@ type PgConn interface {
 func Describe(conn PgConn) seam.Session {
 	return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(conn.PID())}
 }
+
+// IsIdle implements seam.Link.IsIdle.
+func IsIdle(conn PgConn) bool { return conn.TxStatus() == 'I' }
 
 // Run executes text with the simple protocol, and returns its first value. The result's types differ between the
 // versions, so reflection calls the public methods.
@@ -55,8 +59,9 @@ type Branch[C any] struct {
 
 type link[C any] struct {
 	Branch[C]
-	pgConn  PgConn
-	release func()
+	pgConn   PgConn
+	release  func()
+	isSoiled bool
 }
 
 // Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource.
@@ -69,7 +74,7 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 		if err != nil {
 			return nil, err
 		}
-		return &link[C]{Branch[C]{pooled.Conn(), gate}, pooled.Conn().PgConn(), pooled.Release}, nil
+		return &link[C]{Branch[C]{pooled.Conn(), gate}, pooled.Conn().PgConn(), pooled.Release, false}, nil
 	})
 	if err != nil {
 		return Branch[C]{}, err
@@ -79,6 +84,9 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 
 func (l *link[C]) Key() any                                       { return l.pgConn }
 func (l *link[C]) Describe(context.Context) (seam.Session, error) { return Describe(l.pgConn), nil }
+func (l *link[C]) Resolve(text string) string                     { return Resolve(l.Conn, text) }
+func (l *link[C]) IsIdle() bool                                   { return IsIdle(l.pgConn) }
+func (l *link[C]) Discard()                                       { l.isSoiled = true }
 func (l *link[C]) Tidy() error                                    { return nil }
 
 func (l *link[C]) Run(ctx context.Context, text string, _ bool) seam.Reply {
@@ -88,7 +96,7 @@ func (l *link[C]) Run(ctx context.Context, text string, _ bool) seam.Reply {
 
 // Release relies on the pool to drop a closed connection.
 func (l *link[C]) Release(mustClose bool) {
-	if mustClose {
+	if mustClose || l.isSoiled {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		_ = l.pgConn.Close(ctx)

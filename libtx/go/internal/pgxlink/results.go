@@ -11,7 +11,7 @@ import (
 )
 
 // Do runs a call that leaves the connection idle.
-func Do[T any](ctx context.Context, gate seam.Gate, call func(context.Context) (T, error)) (value T, err error) {
+func Do[T any](ctx context.Context, gate seam.Passage, call func(context.Context) (T, error)) (value T, err error) {
 	err = gate.Do(ctx, func(ctx context.Context) (err error) {
 		value, err = call(ctx)
 		return err
@@ -26,7 +26,7 @@ type reader struct {
 	isClosed bool
 }
 
-func open(ctx context.Context, gate seam.Gate, call func(context.Context) (func() error, error)) reader {
+func open(ctx context.Context, gate seam.Passage, call func(context.Context) (func() error, error)) reader {
 	stream, err := gate.Open(ctx, call)
 	return reader{stream, err, err != nil}
 }
@@ -71,7 +71,7 @@ type Rows[Tag, Field any] struct {
 }
 
 // Query returns rows even if the query fails, as pgx does.
-func Query[Tag, Field any](ctx context.Context, gate seam.Gate,
+func Query[Tag, Field any](ctx context.Context, gate seam.Passage,
 	query func(context.Context) (RawRows[Tag, Field], error)) *Rows[Tag, Field] {
 	r := &Rows[Tag, Field]{}
 	r.reader = open(ctx, gate, func(ctx context.Context) (_ func() error, err error) {
@@ -90,8 +90,15 @@ func Query[Tag, Field any](ctx context.Context, gate seam.Gate,
 
 func (r *Rows[Tag, Field]) Close()                     { _ = r.close() }
 func (r *Rows[Tag, Field]) Err() error                 { return r.err }
-func (r *Rows[Tag, Field]) CommandTag() Tag            { return r.tag }
 func (r *Rows[Tag, Field]) FieldDescriptions() []Field { return r.fields }
+
+// CommandTag reads the tag only after Close, because an abort can write it until then.
+func (r *Rows[Tag, Field]) CommandTag() (tag Tag) {
+	if r.isClosed {
+		tag = r.tag
+	}
+	return tag
+}
 
 func (r *Rows[Tag, Field]) Next() (hasRow bool) {
 	if !r.isClosed && r.do(func() error { hasRow = r.raw.Next(); return nil }) == nil && !hasRow {
@@ -109,9 +116,15 @@ func (r *Rows[Tag, Field]) Values() (values []any, err error) {
 	return values, err
 }
 
+// RawValues returns copies, because an abort can reuse the connection's buffer at any time.
 func (r *Rows[Tag, Field]) RawValues() (values [][]byte) {
 	if !r.isClosed {
-		_ = r.do(func() error { values = r.raw.RawValues(); return nil })
+		_ = r.do(func() error {
+			for _, value := range r.raw.RawValues() {
+				values = append(values, append(value[:0:0], value...))
+			}
+			return nil
+		})
 	}
 	return values
 }
@@ -129,7 +142,7 @@ type row struct {
 var errNotScanned = errors.New("nobody has seen the result of QueryRow; call its Scan")
 
 // QueryRow gets pgx.ErrNoRows, which is an answer and must not forbid the commit.
-func QueryRow(ctx context.Context, gate seam.Gate, noRows error, query func(context.Context) Scanner) Scanner {
+func QueryRow(ctx context.Context, gate seam.Passage, noRows error, query func(context.Context) Scanner) Scanner {
 	r := &row{noRows: noRows}
 	r.reader = open(ctx, gate, func(ctx context.Context) (func() error, error) {
 		r.raw = query(ctx)
@@ -165,7 +178,7 @@ type Batch struct {
 }
 
 // SendBatch needs the Close of pgx.BatchResults from send.
-func SendBatch(ctx context.Context, gate seam.Gate, send func(context.Context) (close func() error)) *Batch {
+func SendBatch(ctx context.Context, gate seam.Passage, send func(context.Context) (close func() error)) *Batch {
 	b := &Batch{}
 	b.reader = open(ctx, gate, func(ctx context.Context) (func() error, error) {
 		closeResults := send(ctx)

@@ -5,7 +5,11 @@ package seam
 import (
 	"context"
 	"database/sql"
+	"time"
 )
+
+// TransactionTimeout is the default of assent.Options.TransactionTimeout.
+const TransactionTimeout = time.Minute
 
 // The package assent sets these when it is initialized.
 var (
@@ -24,6 +28,14 @@ var (
 // A Gate lets the application use a connection with one goroutine at a time, and only until the transaction ends.
 // It notes every error, and returns the one that the application should get.
 type Gate interface {
+	Passage
+
+	// For returns the passage for a call that executes these texts. It refuses those that would end the transaction.
+	For(texts ...string) Passage
+}
+
+// A Passage leads calls through a gate.
+type Passage interface {
 	// Do runs a call that leaves the connection idle. The call must use the context that it gets.
 	Do(ctx context.Context, call func(context.Context) error) error
 
@@ -73,6 +85,15 @@ type Link interface {
 	// Run executes SQL unchanged, and reads all results. It must return soon after ctx is cancelled.
 	Run(ctx context.Context, text string, isScript bool) Reply
 
+	// Resolve returns the SQL of the driver's prepared statement with this name, or else the text itself.
+	Resolve(text string) string
+
+	// IsIdle reports whether the driver knows that the session is in no transaction.
+	IsIdle() bool
+
+	// Discard makes Release close the connection.
+	Discard()
+
 	// Tidy frees what the application has left on the connection, before the commit or rollback. An error
 	// forbids the commit.
 	Tidy() error
@@ -101,23 +122,25 @@ type Backend interface {
 	Close()
 }
 
-// A Txn is a backend's transaction. Check may be called at any time before End, the others one at a time.
+// A Txn is a backend's transaction. Check may be called at any time before its end, the others one at a time.
 type Txn interface {
 	// Enlist takes over the link, even if it fails: the transaction must release it.
-	Enlist(ctx context.Context, resource string, link Link) error
+	Enlist(ctx context.Context, resource string, link Link) (Kind, error)
 	Exec(ctx context.Context, resource, text string, values []Value) (Result, error)
 	Lock(ctx context.Context, request LockRequest) error
 	RequireLock(ctx context.Context, holder Holder) error
 	Export(resource string) (string, error)
+	CommitLast(resource string) error
 
-	// ID may also be called after End.
+	// ID may also be called after the end.
 	ID() string
 
 	// Check returns an error if the transaction is the victim of a deadlock.
 	Check() error
 
-	// End commits or rolls back, and frees the transaction. It returns nil if that has succeeded.
-	End(commit, wait bool) error
+	// Commit and Rollback free the transaction. After ctx has ended, Rollback waits only briefly for a connection.
+	Commit(wait bool) error
+	Rollback(ctx context.Context) error
 }
 
 // A LockRequest waits without a limit if WaitMs is negative.

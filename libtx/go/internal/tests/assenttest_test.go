@@ -63,9 +63,6 @@ func TestFakeAnswersLikeTheRealClient(t *testing.T) {
 		}
 	}
 	describe := func(err error) string {
-		if errors.Is(err, assent.ErrHeuristic) || errors.Is(err, assent.ErrHazard) {
-			return "needs a person"
-		}
 		if e := new(assent.Error); errors.As(err, &e) {
 			return fmt.Sprintln(int(e.Code), e.SQLState, e.Number, e.Retryable)
 		}

@@ -196,3 +196,10 @@ func TestPgxRefusesNilPool(t *testing.T) {
 	is(t, err, assent.ErrInvalid)
 	equal(t, err.Error(), "assent: bank_a: the pool is nil")
 }
+
+func TestPgxReadOnlyConnectionLeavesItsPool(t *testing.T) {
+	s := newPgxScene(t)
+	must(s.pool.Exec(ctx, "SET default_transaction_read_only = on"))
+	equal(t, as[*anypgx.PgError](t, withdraw(ctx, s.client, s.pool)).Code, "25006")
+	is(t, s.transfer(func(pgxDBTX) error { return nil }), nil)
+}

@@ -3,6 +3,8 @@ package tests
 import (
 	"bufio"
 	"database/sql"
+	"database/sql/driver"
+	"encoding/json"
 	"fmt"
 	"math"
 	"net"
@@ -44,6 +46,26 @@ func TestRemoteArguments(t *testing.T) {
 		} {
 			result := must(tx.Exec(ctx, c.resource, "SELECT "+c.query+" AS v", c.arg))
 			equal(t, fmt.Sprint(result.Columns, result.Rows), "[v] [["+c.want+"]]")
+		}
+		return nil
+	}), nil)
+}
+
+type document map[string]string
+
+func (d document) Value() (driver.Value, error) { return json.Marshal(d) }
+
+func TestRemoteJSON(t *testing.T) {
+	is(t, newClient(t, assent.Options{}).Transact(ctx, func(tx *assent.Tx) error {
+		for _, text := range []string{"café", `a\b`, "\"<\n"} {
+			raw := json.RawMessage(must(json.Marshal(document{"k": text})))
+			for _, arg := range []any{document{"k": text}, raw} {
+				ask := func(resource, query string) string { return must(tx.Exec(ctx, resource, query, arg)).Rows[0][0].String }
+				equal(t, ask("bank_a", "SELECT jsonb_extract_path_text($1, 'k')"), text)
+				equal(t, ask("bank_a", "SELECT encode($1, 'hex')"), fmt.Sprintf("%x", []byte(raw)))
+				equal(t, ask("bank_m", "SELECT JSON_UNQUOTE(JSON_EXTRACT(?, '$.k'))"), text)
+				equal(t, ask("bank_m", "SELECT HEX(?)"), fmt.Sprintf("%X", []byte(raw)))
+			}
 		}
 		return nil
 	}), nil)

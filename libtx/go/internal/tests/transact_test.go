@@ -164,8 +164,9 @@ type postgreSQLError interface {
 
 func TestHeuristicOutcomeOverrulesEarlierErrors(t *testing.T) {
 	s := newScene(t, "pgx")
-	err := s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
-		must(conn.ExecContext(ctx, "COMMIT"))
+	execute := s.bank.bypass()
+	err := s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
+		execute("COMMIT")
 		return &assent.Error{Code: assent.ErrDeadlock, Retryable: true, Err: errUser}
 	})
 	is(t, err, assent.ErrHeuristic)
@@ -176,10 +177,10 @@ func TestHeuristicOutcomeOverrulesEarlierErrors(t *testing.T) {
 // Programs take a context's error, or a driver's, to mean that nothing has happened.
 func TestPossibleCommitMatchesNoCause(t *testing.T) {
 	s := newScene(t, "pq")
-	ctx, cancel := context.WithCancel(ctx)
-	err := s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
-		defer cancel()
-		return second(conn.ExecContext(ctx, "COMMIT"))
+	execute := s.bank.bypass()
+	err := s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
+		execute("COMMIT")
+		return context.Canceled
 	})
 	is(t, err, assent.ErrHeuristic)
 	equal(t, errors.Is(err, context.Canceled), false)
@@ -188,18 +189,20 @@ func TestPossibleCommitMatchesNoCause(t *testing.T) {
 	}
 }
 
-// After the program's own ROLLBACK, its statements commit by themselves.
-func TestNoRetryOfCommitThatLibtxRefuses(t *testing.T) {
-	s, runs := newScene(t, "pgx"), 0
-	is(t, assent.Retry(ctx, func(ctx context.Context) error {
-		return s.client.Transact(ctx, func(tx *assent.Tx) error {
-			runs++
-			_, _ = s.other.conn(tx).ExecContext(ctx, "DO $$BEGIN RAISE serialization_failure; END$$")
-			must(s.bank.conn(tx).ExecContext(ctx, "ROLLBACK"))
-			return second(s.bank.conn(tx).ExecContext(ctx, debit))
-		})
-	}), assent.ErrRolledBack)
-	equal(t, runs, 1)
+// After a ROLLBACK that Assent has not seen, statements commit by themselves.
+func TestUnseenEndIsNotRetried(t *testing.T) {
+	real := newScene(t, "pq")
+	execute, fake := real.bank.bypass(), real
+	fake.useFake()
+	for _, s := range []scene{real, fake} {
+		for end, want := range map[string]error{"ROLLBACK": assent.ErrHazard, "COMMIT": assent.ErrHeuristic} {
+			runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+				return s.transfer(ctx, func(*assent.Tx, *assent.Conn) error { execute(end); return stateError{"40001"} })
+			})
+			is(t, err, want)
+			equal(t, runs, 1)
+		}
+	}
 }
 
 func TestDeadlockVictim(t *testing.T) {

@@ -1,0 +1,184 @@
+package assent
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// An ending is what the commit or rollback has found.
+type ending struct {
+	triedCommit bool
+	deadlock    error
+	err         error // the backend's result
+}
+
+// watchLimits rolls back as soon as the context ends or the time is up, whatever the function is waiting for.
+func (t *Tx) watchLimits() (stop func()) {
+	abort := func(reason error) {
+		t.endOnce.Do(func() {
+			_ = t.stop(reason)
+			t.finish(false, true)
+		})
+	}
+	timer := time.AfterFunc(t.client.timeout, func() {
+		abort(&Error{Code: ErrRolledBack, Message: fmt.Sprintf("rolled back after %v", t.client.timeout), Err: errTooOld})
+	})
+	if t.ctx.Done() == nil {
+		return func() { timer.Stop() }
+	}
+	stopped := make(chan struct{})
+	go func() {
+		select {
+		case <-t.ctx.Done():
+			abort(t.ctx.Err())
+		case <-stopped:
+		}
+	}()
+	return func() { timer.Stop(); close(stopped) }
+}
+
+var errTooOld = errors.New("the transaction has reached Options.TransactionTimeout; shorten it, or raise that limit")
+
+// finish takes the connections from the program, and commits or rolls back. It runs in endOnce.
+func (t *Tx) finish(wantsCommit, isAbort bool) {
+	t.gate.seal(isAbort)
+	t.gate.drain()
+	for _, b := range t.branches {
+		b.seal(isAbort)
+	}
+	for _, b := range t.branches {
+		b.drain()
+		_ = b.noteError(t.ctx, b.link.Tidy())
+	}
+	t.ending.deadlock = t.txn.Check()
+	t.ending.triedCommit = t.collectVetoes() && wantsCommit && t.stop(t.history.checkRemoteCalls()) == nil
+
+	t.gate.turn <- struct{}{} // for ID
+	defer func() { <-t.gate.turn }()
+	if t.ending.triedCommit {
+		t.ending.err = t.txn.Commit(t.waits)
+	} else {
+		t.ending.err = t.txn.Rollback(t.ctx)
+	}
+}
+
+// collectVetoes reports whether there is none.
+func (t *Tx) collectVetoes() bool {
+	t.forbidCommit("", t.ctx.Err())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if ignored := t.history.findFailure(); ignored.err != nil && t.veto.err == nil {
+		t.veto = ignored
+	}
+	return t.veto.err == nil
+}
+
+// end returns the result of Transact.
+func (t *Tx) end(workErr error) error {
+	t.endOnce.Do(func() { t.finish(workErr == nil, t.ctx.Err() != nil) })
+	for _, b := range t.branches {
+		if b.front != nil {
+			b.front.closeFront()
+		}
+	}
+	t.mu.Lock()
+	veto, refusal, halt := t.veto, t.refusal, t.halt
+	t.halt = nil // Later calls get errOver.
+	t.mu.Unlock()
+	if t.ending.triedCommit {
+		return explainCommit(t.ending.err, refusal)
+	}
+	cause := failure{err: workErr}
+	for _, known := range [...]failure{refusal, veto} {
+		if workErr == nil {
+			cause = known
+		} else if known.err != nil && errors.Is(workErr, known.err) {
+			cause.resource = known.resource
+		}
+	}
+	if t.ending.err != nil {
+		return withCause(t.ending.err, cause.err)
+	}
+	if workErr == nil && halt != nil {
+		cause = failure{err: halt}
+	}
+	err := t.chooseError(workErr, cause)
+	if own, ok := halt.(*Error); ok {
+		return t.explainHalt(own, workErr, err)
+	}
+	return err
+}
+
+// explainHalt lets the function's error stand, unless that would invite a retry or hide a possible commit.
+func (t *Tx) explainHalt(halt *Error, workErr, chosen error) error {
+	result := *halt
+	result.TransactionID = t.ID()
+	var own *Error
+	switch {
+	case workErr == nil, workErr == error(halt), errors.Is(halt, workErr):
+		return &result
+	case mayBeCommitted(halt), errors.As(chosen, &own) && own.Retryable && halt.Err != errTooOld:
+		return withCause(&result, workErr)
+	}
+	return chosen
+}
+
+// chooseError returns the function's error, or one that says more about the rollback.
+func (t *Tx) chooseError(workErr error, cause failure) error {
+	deadlock := t.ending.deadlock
+	if deadlock != nil && !errors.Is(cause.err, ErrDeadlock) {
+		return withCause(deadlock, cause.err)
+	}
+	rolledBack := t.explainRollback(cause)
+	if workErr == nil && deadlock == nil && cause.err != t.ctx.Err() && cause.err != errStillRunning {
+		rolledBack.Message = describeIgnored(rolledBack.Resource)
+	}
+	var own *Error
+	if workErr != nil && (!rolledBack.Retryable || errors.As(workErr, &own)) {
+		return workErr
+	}
+	return rolledBack
+}
+
+func describeIgnored(resource string) string {
+	const text = "rolled back, because the function ignored an error"
+	if resource == "" {
+		return text
+	}
+	return text + " on " + resource
+}
+
+const sqlstateInFailedTransaction = "25P02"
+
+// explainCommit adds the statement's error that has failed the transaction. Whether a retry is safe stays as libtx says.
+func explainCommit(err error, refusal failure) error {
+	var e *Error
+	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == sqlstateInFailedTransaction {
+		if e.Code == ErrRolledBack && refusal.err != nil {
+			e.Message = describeIgnored(e.Resource)
+		}
+		return withCause(err, refusal.err)
+	}
+	return err
+}
+
+// explainRollback describes a transaction that is rolled back everywhere.
+func (t *Tx) explainRollback(cause failure) *Error {
+	e := &Error{Code: ErrRolledBack, Message: "rolled back", Resource: cause.resource, TransactionID: t.ID(),
+		Err: cause.err}
+	var own *Error
+	if errors.As(cause.err, &own) {
+		e.SQLState, e.Number, e.Retryable = own.SQLState, own.Number, own.Retryable
+		if own.Resource != "" {
+			e.Resource = own.Resource
+		}
+		if own.Code == ErrDeadlock {
+			e.Code = ErrDeadlock
+		}
+	} else if found, ok := findServerError(cause.err); ok {
+		e.SQLState, e.Number = found.sqlstate, found.number
+		e.Retryable = t.client.backend.IsTemporary(found.sqlstate, found.number)
+	}
+	return e
+}

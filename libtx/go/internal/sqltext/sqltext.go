@@ -1,0 +1,112 @@
+// Package sqltext reads enough of a program's SQL to know what it does to the transaction.
+package sqltext
+
+import (
+	"strconv"
+	"strings"
+)
+
+// A Verb is a kind of statement.
+type Verb int
+
+const (
+	other Verb = iota
+	End        // commits, prepares or rolls back the transaction
+	Savepoint
+	RollbackTo
+	Release
+)
+
+// An Effect is a statement that controls the transaction.
+type Effect struct {
+	Verb Verb
+	Name string // the savepoint, without quotes and in the case in which the server compares it
+}
+
+// Scan returns the effects of a string of statements, in order.
+func Scan(text string, isMySQL bool) (effects []Effect) {
+	for l := (lexer{text, isMySQL}); l.rest != ""; {
+		first := l.next()
+		if first == ";" || isMySQL && isOneOf(first, "BEGIN") && l.accept("NOT") && l.accept("ATOMIC") {
+			continue
+		}
+		if effect := l.classify(first); effect.Verb != other {
+			effects = append(effects, effect)
+		}
+		l.skipStatement(first)
+	}
+	return effects
+}
+
+// classify looks ahead on a copy of the lexer.
+func (l lexer) classify(first string) Effect {
+	ends := isOneOf(first, "COMMIT", "ROLLBACK")
+	switch {
+	case isOneOf(first, "SAVEPOINT"):
+		return Effect{Savepoint, l.readName()}
+	case isOneOf(first, "RELEASE"):
+		return Effect{Release, l.readName()}
+	case ends:
+		if l.accept("WORK", "TRANSACTION"); l.accept("TO") {
+			return Effect{RollbackTo, l.readName()}
+		}
+	case l.isMySQL:
+		ends = isOneOf(first, "BEGIN") && l.accept("", ";", "WORK") ||
+			isOneOf(first, "START") && l.accept("TRANSACTION") || isOneOf(first, "XA") && !l.accept("RECOVER")
+	default:
+		ends = isOneOf(first, "END", "ABORT") || isOneOf(first, "PREPARE") && l.accept("TRANSACTION") && !l.accept("AS", "(")
+	}
+	if ends {
+		return Effect{Verb: End}
+	}
+	return Effect{}
+}
+
+func (l *lexer) readName() string {
+	name := l.next()
+	if isOneOf(name, "SAVEPOINT") && !l.accept("", ";") {
+		name = l.next()
+	}
+	if l.isMySQL || !strings.HasPrefix(name, `"`) {
+		name = strings.ToLower(name)
+	}
+	return strings.Trim(name, "\"`")
+}
+
+// skipStatement also skips the statements in PostgreSQL's CREATE FUNCTION … BEGIN ATOMIC …; END.
+func (l *lexer) skipStatement(first string) {
+	if !strings.Contains(l.rest, ";") {
+		l.rest = ""
+	}
+	mayHaveBody, isInBody := !l.isMySQL && isOneOf(first, "CREATE"), false
+	for token := l.next(); token != "" && (token != ";" || isInBody); token = l.next() {
+		if token == ";" || mayHaveBody && isOneOf(token, "BEGIN") && l.accept("ATOMIC") {
+			isInBody = !l.accept("END")
+		}
+	}
+}
+
+// IsDDL reports whether the text is one statement for which MariaDB and MySQL need an implicit commit.
+func IsDDL(text string) bool {
+	l := lexer{text, true}
+	first := l.next()
+	l.skipStatement(first)
+	return l.next() == "" && isOneOf(first, "ALTER", "ANALYZE", "CHECK", "CREATE", "DROP", "FLUSH", "GRANT", "LOCK",
+		"OPTIMIZE", "RENAME", "REPAIR", "REVOKE", "TRUNCATE")
+}
+
+// HasParameter reports whether the text has PostgreSQL's $n.
+func HasParameter(text string, n int) bool {
+	for l, name := (lexer{rest: text}), "$"+strconv.Itoa(n); l.rest != ""; {
+		if l.next() == name {
+			return true
+		}
+	}
+	return false
+}
+
+// IsPreparable reports whether PostgreSQL's PREPARE takes the statement.
+func IsPreparable(text string) bool {
+	l := lexer{rest: text}
+	return l.accept("SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "VALUES", "WITH", "(")
+}

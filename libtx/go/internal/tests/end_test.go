@@ -1,0 +1,237 @@
+package tests
+
+import (
+	"context"
+	"database/sql/driver"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"assent"
+	"assent/internal/sqltext"
+)
+
+// withClients runs a test with each driver, under the real client and under that of assenttest.
+func withClients(t *testing.T, test func(t *testing.T, s scene)) {
+	t.Run("real", func(t *testing.T) { withDrivers(t, test) })
+	t.Run("fake", func(t *testing.T) { withDrivers(t, func(t *testing.T, s scene) { s.useFake(); test(t, s) }) })
+}
+
+// bypass returns a function that executes a statement on the pool's only connection, unseen by Assent.
+func (b bank) bypass() (execute func(string)) {
+	b.db.SetMaxOpenConns(1)
+	conn := must(b.db.Conn(ctx))
+	defer conn.Close()
+	_ = conn.Raw(func(raw any) error {
+		execute = func(text string) { must(raw.(driver.ExecerContext).ExecContext(ctx, text, nil)) }
+		return nil
+	})
+	return execute
+}
+
+func TestSharedStatements(t *testing.T) {
+	checked := 0
+	for _, line := range strings.Split(string(must(os.ReadFile(os.Getenv("ASSENT_ROOT")+"/tests/e2e/drivers/statements.tsv"))), "\n") {
+		for _, kind := range []string{"postgresql", "mariadb"} {
+			columns, text, verdict := strings.Split(line, "\t"), "", "stays"
+			if columns[0] != kind && columns[0] != "both" {
+				continue
+			}
+			is(t, json.Unmarshal([]byte(columns[2]), &text), nil)
+			for _, effect := range sqltext.Scan(text, kind == "mariadb") {
+				if effect.Verb == sqltext.End {
+					verdict = "ends"
+				}
+			}
+			if checked++; verdict != columns[1] {
+				t.Errorf("%s: %q %s", kind, text, verdict)
+			}
+			for i := range text { // A text that is cut short must not cause a panic.
+				sqltext.Scan(text[:i], kind == "mariadb")
+			}
+		}
+	}
+	equal(t, checked > 0, true)
+}
+
+func TestOwnEndStopsTheTransaction(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		for _, end := range []func(*assent.Conn) error{
+			func(c *assent.Conn) error { return second(c.ExecContext(ctx, "/* no */ ROLLBACK")) },
+			func(c *assent.Conn) error { return c.QueryRowContext(ctx, "SELECT 1; COMMIT").Err() },
+			func(c *assent.Conn) error { return second(must(c.PrepareContext(ctx, "ROLLBACK")).Exec()) },
+			func(c *assent.Conn) error { return second(must(c.PrepareContext(ctx, "COMMIT")).Query()) },
+		} {
+			for _, result := range []error{nil, stateError{"40001"}} {
+				runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+					return s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
+						other, prepared := s.other.conn(tx), must(conn.PrepareContext(ctx, debit))
+						for _, err := range []error{end(conn), second(prepared.Exec()), second(other.ExecContext(ctx, credit)),
+							second(tx.Exec(ctx, "jobs", "INCR", "go-never"))} {
+							is(t, err, assent.ErrRolledBack)
+						}
+						return result
+					})
+				})
+				is(t, err, assent.ErrRolledBack)
+				equal(t, runs, 1)
+			}
+		}
+		s.expectTransfers(0)
+	})
+}
+
+func TestOwnEndWithPgx(t *testing.T) {
+	s := newPgxScene(t)
+	pooled := must(s.pool.Acquire(ctx))
+	must(pooled.Conn().Prepare(ctx, "finish", "COMMIT"))
+	pooled.Release()
+	for _, end := range []func(pgxDBTX) error{
+		func(db pgxDBTX) error { return second(db.Exec(ctx, "finish")) },
+		func(db pgxDBTX) error { return second(db.Query(ctx, "END")) },
+		func(db pgxDBTX) error { return db.QueryRow(ctx, "ABORT").Scan() },
+		func(db pgxDBTX) error { return db.SendBatch(ctx, makeBatch(debit, "ROLLBACK", debit)).Close() },
+		func(db pgxDBTX) error { return db.SendBatch(ctx, makeBatch("finish")).Close() },
+	} {
+		is(t, s.transfer(func(db pgxDBTX) error {
+			is(t, end(db), assent.ErrRolledBack)
+			is(t, second(db.Exec(ctx, debit)), assent.ErrRolledBack)
+			return nil
+		}), assent.ErrRolledBack)
+	}
+	s.expectTransfers(0)
+}
+
+func TestOwnEndThatOnlyTheServerSees(t *testing.T) {
+	s := newScene(t, "mysql")
+	for text, want := range map[string]error{"EXECUTE hidden": assent.ErrRolledBack, "DROP TABLE IF EXISTS nothing": nil} {
+		is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+			must(conn.ExecContext(ctx, "PREPARE hidden FROM 'ROLLBACK'"))
+			equal(t, second(conn.ExecContext(ctx, text)) != nil, true)
+			return nil
+		}), want)
+	}
+	s.expectTransfers(1)
+}
+
+func TestUnseenCommitIsNoRollbackAfterALoss(t *testing.T) {
+	s := newScene(t, "pgx")
+	execute := s.bank.bypass()
+	runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+		return s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+			var pid int
+			is(t, conn.QueryRowContext(ctx, "SELECT pg_backend_pid()").Scan(&pid), nil)
+			execute("COMMIT")
+			is(t, second(conn.ExecContext(ctx, "SELECT 1")), assent.ErrHazard)
+			must(s.bank.observer.Exec("SELECT pg_terminate_backend($1, 180000)", pid))
+			return stateError{"40001"}
+		})
+	})
+	is(t, err, assent.ErrHazard)
+	equal(t, runs, 1)
+}
+
+func TestSavepointsUndoOnlyLaterErrors(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		for _, c := range []struct {
+			statements []string
+			want       error
+		}{
+			{[]string{"SAVEPOINT s", debit, "ROLLBACK TO SAVEPOINT s"}, nil},
+			{[]string{"SAVEPOINT S", failing, "rollback to s"}, nil},
+			{[]string{"SAVEPOINT s", failing, "SAVEPOINT t", "ROLLBACK TO t"}, assent.ErrRolledBack},
+			{[]string{"SAVEPOINT s", "RELEASE SAVEPOINT s", failing, "ROLLBACK TO s"}, assent.ErrRolledBack},
+			{[]string{"SAVEPOINT s", failing, "ROLLBACK TO s", failing}, assent.ErrRolledBack},
+		} {
+			is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
+				for _, statement := range append(c.statements, debit) {
+					_, _ = s.bank.conn(tx).ExecContext(ctx, statement)
+				}
+				return second(s.other.conn(tx).ExecContext(ctx, credit))
+			}), c.want)
+		}
+		s.expectTransfers(2)
+	})
+}
+
+func TestUndoneSavepointKeepsNoRemoteCall(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		for script, want := range map[string]error{
+			"SAVEPOINT s,job,ROLLBACK TO s":                                 assent.ErrRolledBack,
+			"SAVEPOINT s,export,ROLLBACK TO s":                              assent.ErrRolledBack,
+			"SAVEPOINT s,SAVEPOINT t,job,RELEASE SAVEPOINT t,ROLLBACK TO s": assent.ErrRolledBack,
+			"SAVEPOINT s,job,SAVEPOINT s,ROLLBACK TO s,job":                 nil,
+		} {
+			is(t, s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
+				for _, step := range strings.Split(script, ",") {
+					switch step {
+					case "job":
+						must(tx.Exec(ctx, "jobs", "INCR", "go-savepoints"))
+					case "export":
+						must(tx.Export("stock"))
+					default:
+						must(conn.ExecContext(ctx, step))
+					}
+				}
+				return nil
+			}), want)
+		}
+		s.expectTransfers(1)
+	})
+}
+
+func TestRemoteSavepointUndoesRemoteCall(t *testing.T) {
+	s := newScene(t, "pq")
+	is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
+		for _, statement := range []string{"SAVEPOINT s", debit, "ROLLBACK TO s"} {
+			must(s.bank.conn(tx).ExecContext(ctx, statement))
+			must(tx.Exec(ctx, s.other.resource, statement))
+		}
+		return nil
+	}), nil)
+	s.expectTransfers(0)
+}
+
+// A row of the first bank guards a counter in the other one.
+func TestCommitLastLosesNoUpdate(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		var results []<-chan error
+		for i := 0; i < 8; i++ {
+			results = append(results, inBackground(func() error {
+				return s.client.Transact(ctx, func(tx *assent.Tx) error {
+					counter, n := s.other.conn(tx), 0
+					must(s.bank.conn(tx).ExecContext(ctx, debit))
+					is(t, counter.QueryRowContext(ctx, "SELECT balance FROM accounts WHERE id = 1").Scan(&n), nil)
+					must(counter.ExecContext(ctx, "UPDATE accounts SET balance = $1 WHERE id = 1", n+10))
+					return tx.CommitLast(s.bank.resource)
+				})
+			}))
+		}
+		for _, result := range results {
+			is(t, <-result, nil)
+		}
+		s.expectTransfers(len(results))
+		is(t, s.client.Transact(ctx, func(tx *assent.Tx) error { return tx.CommitLast("bank_a") }), assent.ErrInvalid)
+	})
+}
+
+// joined is the result of errors.Join, which Go 1.19 lacks.
+type joined []error
+
+func (j joined) Error() string   { return fmt.Sprint([]error(j)) }
+func (j joined) Unwrap() []error { return j }
+
+func TestRetryLooksIntoJoinedErrors(t *testing.T) {
+	s := newScene(t, "pgx")
+	runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+		return s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
+			cause := s.bank.failTemporarily(tx, conn)
+			return joined{errors.New("debit"), second(conn.ExecContext(ctx, debit)), joined{cause}}
+		})
+	}, assent.Attempts(2))
+	equal(t, as[*assent.Error](t, err).SQLState, "40001")
+	equal(t, runs, 2)
+}

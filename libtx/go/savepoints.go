@@ -1,0 +1,127 @@
+package assent
+
+import "assent/internal/sqltext"
+
+// history follows the program's savepoints, to know which errors and remote calls a ROLLBACK TO has undone, and which
+// it has left behind. It needs Tx.mu.
+type history struct {
+	calls     int // numbers the remote calls
+	resources []*resourceHistory
+}
+
+type resourceHistory struct {
+	name       string
+	savepoints []savepoint // the oldest first
+	failure    error       // MariaDB and MySQL: the first error that no savepoint has undone
+	calls      []remoteCall
+}
+
+type savepoint struct {
+	name    string
+	calls   int   // history.calls when it was set
+	failure error // the resource's when it was set
+}
+
+type remoteCall struct {
+	number   int
+	undoneOn string // the connection that has returned to a savepoint from before the call, or ""
+}
+
+func (h *history) of(resource string) *resourceHistory {
+	for _, r := range h.resources {
+		if r.name == resource {
+			return r
+		}
+	}
+	h.resources = append(h.resources, &resourceHistory{name: resource})
+	return h.resources[len(h.resources)-1]
+}
+
+// find returns the newest savepoint with this name, or -1. An unknown one may precede every call and follow every error.
+func (r *resourceHistory) find(name string) (int, savepoint) {
+	for i := len(r.savepoints) - 1; i >= 0; i-- {
+		if r.savepoints[i].name == name {
+			return i, r.savepoints[i]
+		}
+	}
+	return -1, savepoint{failure: r.failure}
+}
+
+// apply updates the savepoints, and returns the one that the effect names.
+func (r *resourceHistory) apply(effect sqltext.Effect, calls int) savepoint {
+	i, found := r.find(effect.Name)
+	switch {
+	case effect.Verb == sqltext.Savepoint:
+		r.savepoints = append(r.savepoints, savepoint{effect.Name, calls, r.failure})
+	case effect.Verb == sqltext.RollbackTo && i >= 0:
+		r.savepoints = r.savepoints[:i+1]
+	case effect.Verb == sqltext.Release && i >= 0:
+		r.savepoints = r.savepoints[:i]
+	}
+	return found
+}
+
+// noteStatements notes a call on a connection, which began after this many remote calls. If it has failed, any of its
+// statements may have run, so each counts in the way that forbids more.
+func (h *history) noteStatements(resource string, effects []sqltext.Effect, calls int, hasFailed bool) {
+	r := h.of(resource)
+	for _, effect := range effects {
+		since := calls
+		if hasFailed {
+			if i, older := r.find(effect.Name); i >= 0 {
+				since = older.calls
+			}
+		}
+		if target := r.apply(effect, since); effect.Verb == sqltext.RollbackTo {
+			h.markUndone(resource, target)
+			if !hasFailed {
+				r.failure = target.failure
+			}
+		}
+	}
+}
+
+func (h *history) markUndone(resource string, target savepoint) {
+	for _, r := range h.resources {
+		for i := len(r.calls) - 1; i >= 0 && r.calls[i].number > target.calls; i-- {
+			r.calls[i].undoneOn = resource
+		}
+	}
+}
+
+// noteRemote notes a remote call that has succeeded. A remote branch can have savepoints of its own.
+func (h *history) noteRemote(resource string, effects []sqltext.Effect) {
+	r := h.of(resource)
+	if len(effects) != 1 || effects[0].Verb == sqltext.End {
+		h.calls++
+		r.calls = append(r.calls, remoteCall{number: h.calls})
+	} else if target := r.apply(effects[0], h.calls); effects[0].Verb == sqltext.RollbackTo && target.name != "" {
+		for len(r.calls) > 0 && r.calls[len(r.calls)-1].number > target.calls {
+			r.calls = r.calls[:len(r.calls)-1]
+		}
+	}
+}
+
+// findFailure returns an error that no savepoint has undone, if there is one.
+func (h *history) findFailure() failure {
+	for _, r := range h.resources {
+		if r.failure != nil {
+			return failure{r.name, r.failure}
+		}
+	}
+	return failure{}
+}
+
+// checkRemoteCalls returns an error if a commit would keep a call that the program has meant to undo.
+func (h *history) checkRemoteCalls() error {
+	for _, r := range h.resources {
+		for _, call := range r.calls {
+			if call.undoneOn != "" {
+				return &Error{Code: ErrRolledBack, Resource: r.name, Message: "rolled back, because ROLLBACK TO on " +
+					call.undoneOn + " cannot undo a remote call on " + r.name + "; call Tx.Exec and Tx.Export " +
+					"before the savepoint, or after its end"}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package assent
+
+import (
+	"context"
+
+	"assent/internal/seam"
+	"assent/internal/sqltext"
+)
+
+// MariaDB and MySQL refuse COMMIT, ROLLBACK and statements that imply a commit with this error. The branch goes on.
+const numberRefusedInBranch = 1399
+
+// statements is the passage for a call that sends the program's SQL.
+type statements struct {
+	gate  *gate
+	texts []string
+}
+
+func (g *gate) For(texts ...string) seam.Passage { return statements{g, texts} }
+
+func (s statements) Do(ctx context.Context, call func(context.Context) error) error {
+	_, err := s.Open(ctx, func(ctx context.Context) (func() error, error) { return nil, call(ctx) })
+	return err
+}
+
+func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
+	return s.gate.Open(ctx, func(ctx context.Context) (func() error, error) {
+		effects, err := s.scan()
+		if err != nil {
+			return nil, err
+		}
+		t := s.gate.tx
+		t.mu.Lock()
+		calls := t.history.calls
+		t.mu.Unlock()
+		finish, err := call(ctx)
+		if err != nil || finish == nil {
+			return nil, s.noteResult(effects, calls, err)
+		}
+		return func() error { return s.noteResult(effects, calls, finish()) }, nil
+	})
+}
+
+// scan stops the transaction if a statement would end it.
+func (s statements) scan() (effects []sqltext.Effect, err error) {
+	for _, text := range s.texts {
+		effects = append(effects, sqltext.Scan(s.gate.link.Resolve(text), s.gate.kind == seam.MySQL)...)
+	}
+	for _, effect := range effects {
+		if effect.Verb == sqltext.End {
+			return nil, s.refuse(nil)
+		}
+	}
+	return effects, nil
+}
+
+const leaveTheEndToTransact = "return nil from the function of Transact to commit, or an error to roll back"
+
+func (s statements) refuse(cause error) error {
+	return s.gate.tx.stop(&Error{Code: ErrRolledBack, Resource: s.gate.resource, Err: cause,
+		Message: "rolled back, because the program tried to end the transaction on " + s.gate.resource + "; " +
+			leaveTheEndToTransact})
+}
+
+// noteResult also looks for an end that the text has hidden, as a procedure or a pgx.QueryRewriter can.
+func (s statements) noteResult(effects []sqltext.Effect, calls int, err error) error {
+	t, resource := s.gate.tx, s.gate.resource
+	found, isServers := findServerError(err)
+	if found.number == numberRefusedInBranch && !sqltext.IsDDL(s.texts[0]) && !t.confirmConflict(resource) {
+		_ = s.refuse(err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if (err == nil || isServers) && s.gate.link.IsIdle() {
+		t.halt = &Error{Code: ErrHazard, Resource: resource, Err: err, Message: "a statement has ended the " +
+			"transaction on " + resource + ", and may have committed it; " + leaveTheEndToTransact}
+		return t.halt
+	}
+	if len(effects) > 0 {
+		t.history.noteStatements(resource, effects, calls, err != nil)
+	}
+	return err
+}
+
+// confirmConflict reports whether an earlier error such as a deadlock may have rolled the branch back, and if so makes
+// it final. The server then refuses every statement as it refuses a COMMIT, but a retry can succeed.
+func (t *Tx) confirmConflict(resource string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	found, ok := findServerError(t.history.of(resource).failure)
+	if !ok || !t.client.backend.IsTemporary("", found.number) {
+		return false
+	}
+	if t.veto.err == nil {
+		t.veto = failure{resource, t.history.of(resource).failure}
+	}
+	return true
+}
