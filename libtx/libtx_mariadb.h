@@ -31,7 +31,8 @@ extern "C" {
  * Writes to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
  *
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
- * and the branch continues. A refused ROLLBACK forbids the commit. SAVEPOINT and ROLLBACK TO are allowed.
+ * and the branch continues. A refused ROLLBACK forbids the commit. SAVEPOINT and ROLLBACK TO are allowed,
+ * but the server counts a return to a savepoint from before the first write like a failed statement.
  * mysql_reset_connection(), mysql_change_user() and a reconnect (a connection pool may do these) end the
  * branch: the server rolls it back, and the whole transaction is rolled back with it. But what the application
  * writes on the connection afterwards is, or may be, committed. In this case txn_commit() and txn_rollback()

@@ -42,12 +42,10 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 }
 
 // ExecContext is like that of sql.Tx.
-func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (result sql.Result, err error) {
-	err = c.gate.For(query).Do(ctx, func(ctx context.Context) error {
-		result, err = c.link.conn.ExecContext(ctx, query, args...)
-		return err
+func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return c.gate.exec(ctx, query, func(ctx context.Context) (sql.Result, error) {
+		return c.link.conn.ExecContext(ctx, query, args...)
 	})
-	return result, err
 }
 
 // PrepareContext is like that of sql.Tx.

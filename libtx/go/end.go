@@ -50,6 +50,9 @@ func (t *Tx) finish(wantsCommit, isAbort bool) {
 	for _, b := range t.branches {
 		b.drain()
 		_ = b.noteError(t.ctx, b.link.Tidy())
+		if b.hasWritten {
+			t.txn.NoteWrite(b.resource)
+		}
 	}
 	t.ending.deadlock = t.txn.Check()
 	t.ending.triedCommit = t.collectVetoes() && wantsCommit && t.stop(t.history.checkRemoteCalls()) == nil

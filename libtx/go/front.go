@@ -115,10 +115,9 @@ func (s frontStmt) Close() error {
 	return nil
 }
 
-func (s frontStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (result driver.Result, err error) {
-	err = s.conn.gate.For(s.text).Do(ctx, func(ctx context.Context) error {
-		result, err = s.stmt.ExecContext(ctx, restoreArguments(args)...)
-		return err
+func (s frontStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	result, err := s.conn.gate.exec(ctx, s.text, func(ctx context.Context) (sql.Result, error) {
+		return s.stmt.ExecContext(ctx, restoreArguments(args)...)
 	})
 	return result, hideBadConn(err)
 }
@@ -133,7 +132,8 @@ type frontRows struct {
 	stream  seam.Stream
 	rows    *sql.Rows
 	columns []*sql.ColumnType
-	hasNext bool // rows has already advanced to another result set
+	count   int64 // the rows so far
+	hasNext bool  // rows has already advanced to another result set
 }
 
 func (f frontConn) openRows(ctx context.Context, text string,
@@ -145,7 +145,7 @@ func (f frontConn) openRows(ctx context.Context, text string,
 			return nil, err
 		}
 		r.columns, _ = r.rows.ColumnTypes() // It fails only if the rows have failed, and Next reports that.
-		return func() error { return closeRows(r.rows) }, nil
+		return func() error { f.gate.NoteRows(text, r.count); return closeRows(r.rows) }, nil
 	})
 	return &r, hideBadConn(err)
 }
@@ -167,6 +167,7 @@ func (r *frontRows) Next(values []driver.Value) error {
 			r.hasNext = r.rows.Err() == nil && r.rows.NextResultSet()
 			return r.rows.Err()
 		}
+		r.count++
 		targets := make([]any, len(values))
 		for i := range values {
 			targets[i] = (*any)(&values[i])

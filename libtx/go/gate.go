@@ -17,6 +17,7 @@ type gate struct {
 	front       *Conn         // nil unless the link is of database/sql
 	turn        chan struct{} // full while a goroutine is inside
 	stream      *stream       // the open result; needs the turn
+	hasWritten  bool          // known from a statement's result; needs the turn
 	hasPanicked bool          // a call has not returned; needs the turn
 
 	mu       sync.Mutex

@@ -143,7 +143,7 @@ func (c *libtxClient) Outcome(id string) (int, error) {
 	if text := a.text(id); a.err != nil {
 		return 0, a.err
 	} else if C.tx_client_outcome(c.handle, text, &outcome, &e) != 0 {
-		if strings.Contains(C.GoString(&e.msg[0]), "is not a transaction id") {
+		if e.code == C.TX_EINVAL {
 			return 0, invalid("%.100q is not a transaction id; pass the result of Tx.ID, or an error's TransactionID", id)
 		}
 		return 0, convertError(&e)

@@ -170,6 +170,16 @@ func (t *libtxTxn) CommitLast(resource string) error {
 	return t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_commit_last(t.handle, name, e) })
 }
 
+func (t *libtxTxn) NoteWrite(resource string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.peers {
+		if p.resource == resource {
+			C.tx_conn_note_write(p.session.handle)
+		}
+	}
+}
+
 func (t *libtxTxn) ID() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -2,6 +2,7 @@ package assent
 
 import (
 	"context"
+	"database/sql"
 
 	"assent/internal/seam"
 	"assent/internal/sqltext"
@@ -17,6 +18,23 @@ type statements struct {
 }
 
 func (g *gate) For(texts ...string) seam.Passage { return statements{g, texts} }
+
+func (g *gate) NoteRows(text string, n int64) {
+	g.hasWritten = g.hasWritten || n > 0 && sqltext.IsWrite(text, g.kind == seam.MySQL)
+}
+
+// exec runs an ExecContext of database/sql.
+func (g *gate) exec(ctx context.Context, text string, call func(context.Context) (sql.Result, error)) (sql.Result, error) {
+	var result sql.Result
+	err := g.For(text).Do(ctx, func(ctx context.Context) (err error) {
+		if result, err = call(ctx); err == nil && sqltext.IsWrite(text, g.kind == seam.MySQL) {
+			n, _ := result.RowsAffected()
+			g.hasWritten = g.hasWritten || n > 0
+		}
+		return err
+	})
+	return result, err
+}
 
 func (s statements) Do(ctx context.Context, call func(context.Context) error) error {
 	_, err := s.Open(ctx, func(ctx context.Context) (func() error, error) { return nil, call(ctx) })

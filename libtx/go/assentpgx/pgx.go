@@ -31,7 +31,9 @@ func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.P
 // Exec executes a statement.
 func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
 	return pgxlink.Do(ctx, c.branch.Gate.For(sql), func(ctx context.Context) (pgconn.CommandTag, error) {
-		return c.branch.Conn.Exec(ctx, sql, args...)
+		tag, err := c.branch.Conn.Exec(ctx, sql, args...)
+		c.branch.Gate.NoteRows(sql, tag.RowsAffected())
+		return tag, err
 	})
 }
 
@@ -45,7 +47,7 @@ func (c *Conn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, er
 // QueryRow executes a query whose row must be scanned. pgx.ErrNoRows does not forbid the commit.
 func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
 	return pgxlink.QueryRow(ctx, c.branch.Gate.For(sql), pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
-		return c.branch.Conn.QueryRow(ctx, sql, args...)
+		return pgxlink.CountedRow{Row: c.branch.Conn.QueryRow(ctx, sql, args...), Gate: c.branch.Gate, Text: sql}
 	})
 }
 

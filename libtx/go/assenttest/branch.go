@@ -23,6 +23,8 @@ type branch struct {
 	turn         turn
 }
 
+const fromOwnLocks = " FROM pg_locks WHERE pid = pg_backend_pid() AND "
+
 // Branches commit in this order.
 type turn int
 
@@ -47,9 +49,9 @@ func (b *branch) begin(ctx context.Context) error {
 	b.isPostgreSQL = session.Kind == seam.PostgreSQL
 	const refuseWork = "SELECT current_setting('the connection was left in a transaction')" +
 		" WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
-	// The session's value outlasts the local one only after a COMMIT.
+	// The session's value outlasts the local one only after a COMMIT. The lock outlasts a RESET ALL.
 	err = b.run(ctx, "BEGIN; "+refuseWork+"; COMMIT AND CHAIN; SET assent.testing = '"+b.mark+" committed';"+
-		" SET LOCAL assent.testing = '"+b.mark+"'", "XA START '"+b.mark+"'")
+		" SET LOCAL assent.testing = '"+b.mark+"'; LOCK pg_transform IN ACCESS SHARE MODE", "XA START '"+b.mark+"'")
 	if err == nil && !b.isPostgreSQL {
 		b.writes, err = b.readWrites(ctx)
 	}
@@ -59,7 +61,7 @@ func (b *branch) begin(ctx context.Context) error {
 // readWrites returns a text that changes when the branch first writes. Only SHOW has the counters in both MariaDB
 // and MySQL.
 func (b *branch) readWrites(ctx context.Context) (string, error) {
-	queries := []string{"SELECT pg_current_xact_id_if_assigned()::text"}
+	queries := []string{"SELECT pg_current_xact_id_if_assigned()::text" + fromOwnLocks + "mode = 'RowExclusiveLock'"}
 	if !b.isPostgreSQL {
 		queries = []string{"SELECT @assent_writes := 0", "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Handler_write'," +
 			" 'Handler_update', 'Handler_delete'), @assent_writes := @assent_writes + Value, 0) < 0", "SELECT @assent_writes"}
@@ -75,7 +77,8 @@ func (b *branch) checkMark() error {
 	if !b.isPostgreSQL {
 		return nil
 	}
-	reply := b.link.Run(context.Background(), "SELECT current_setting('assent.testing', true)", false)
+	reply := b.link.Run(context.Background(), "SELECT coalesce((SELECT '"+b.mark+"'"+fromOwnLocks+
+		"relation = 'pg_transform'::regclass LIMIT 1), current_setting('assent.testing', true))", false)
 	if reply.Value.String == b.mark+" committed" {
 		return errCommitted
 	}

@@ -30,8 +30,9 @@ type txn struct {
 	exports  int
 }
 
-func (t *txn) ID() string   { return t.id }
-func (t *txn) Check() error { return nil }
+func (t *txn) ID() string       { return t.id }
+func (t *txn) NoteWrite(string) {}
+func (t *txn) Check() error     { return nil }
 
 func (t *txn) addResource(resource string, isRemote bool) error {
 	wasRemote, isKnown := t.isRemote[resource]

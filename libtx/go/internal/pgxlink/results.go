@@ -132,6 +132,21 @@ func (r *Rows[Tag, Field]) RawValues() (values [][]byte) {
 // Scanner is pgx.Row.
 type Scanner interface{ Scan(targets ...any) error }
 
+// A CountedRow reports to the gate that its statement has returned a row.
+type CountedRow struct {
+	Row  Scanner
+	Gate seam.Gate
+	Text string
+}
+
+func (c CountedRow) Scan(targets ...any) error {
+	err := c.Row.Scan(targets...)
+	if err == nil {
+		c.Gate.NoteRows(c.Text, 1)
+	}
+	return err
+}
+
 type row struct {
 	reader
 	raw       Scanner

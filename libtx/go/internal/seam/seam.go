@@ -32,6 +32,10 @@ type Gate interface {
 
 	// For returns the passage for a call that executes these texts. It refuses those that would end the transaction.
 	For(texts ...string) Passage
+
+	// NoteRows says that a statement has changed or returned n rows. Call it inside the gate. A known write saves a
+	// request at the commit.
+	NoteRows(text string, n int64)
 }
 
 // A Passage leads calls through a gate.
@@ -131,6 +135,9 @@ type Txn interface {
 	RequireLock(ctx context.Context, holder Holder) error
 	Export(resource string) (string, error)
 	CommitLast(resource string) error
+
+	// NoteWrite is tx_conn_note_write().
+	NoteWrite(resource string)
 
 	// ID may also be called after the end.
 	ID() string

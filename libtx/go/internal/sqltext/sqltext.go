@@ -88,10 +88,7 @@ func (l *lexer) skipStatement(first string) {
 
 // IsDDL reports whether the text is one statement for which MariaDB and MySQL need an implicit commit.
 func IsDDL(text string) bool {
-	l := lexer{text, true}
-	first := l.next()
-	l.skipStatement(first)
-	return l.next() == "" && isOneOf(first, "ALTER", "ANALYZE", "CHECK", "CREATE", "DROP", "FLUSH", "GRANT", "LOCK",
+	return isOnly(text, true, "ALTER", "ANALYZE", "CHECK", "CREATE", "DROP", "FLUSH", "GRANT", "LOCK",
 		"OPTIMIZE", "RENAME", "REPAIR", "REVOKE", "TRUNCATE")
 }
 
@@ -109,4 +106,16 @@ func HasParameter(text string, n int) bool {
 func IsPreparable(text string) bool {
 	l := lexer{rest: text}
 	return l.accept("SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "VALUES", "WITH", "(")
+}
+
+// IsWrite reports whether the text is one statement whose rows are those that it has written.
+func IsWrite(text string, isMySQL bool) bool {
+	return isOnly(text, isMySQL, "INSERT", "UPDATE", "DELETE", "MERGE")
+}
+
+func isOnly(text string, isMySQL bool, verbs ...string) bool {
+	l := lexer{text, isMySQL}
+	first := l.next()
+	l.skipStatement(first)
+	return isOneOf(first, verbs...) && l.next() == ""
 }

@@ -95,7 +95,7 @@ func TestFakeTakesPgxPool(t *testing.T) {
 	s := newPgxScene(t)
 	s.useFake()
 	is(t, s.transfer(func(pgxDBTX) error { return errUser }), errUser)
-	is(t, s.transfer(func(pgxDBTX) error { return nil }), nil)
+	is(t, s.transfer(func(db pgxDBTX) error { return second(db.Exec(ctx, "RESET ALL")) }), nil)
 	s.expectTransfers(1)
 }
 

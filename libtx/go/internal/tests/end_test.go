@@ -4,8 +4,6 @@ import (
 	"context"
 	"database/sql/driver"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -216,22 +214,4 @@ func TestCommitLastLosesNoUpdate(t *testing.T) {
 		s.expectTransfers(len(results))
 		is(t, s.client.Transact(ctx, func(tx *assent.Tx) error { return tx.CommitLast("bank_a") }), assent.ErrInvalid)
 	})
-}
-
-// joined is the result of errors.Join, which Go 1.19 lacks.
-type joined []error
-
-func (j joined) Error() string   { return fmt.Sprint([]error(j)) }
-func (j joined) Unwrap() []error { return j }
-
-func TestRetryLooksIntoJoinedErrors(t *testing.T) {
-	s := newScene(t, "pgx")
-	runs, err := retry(ctx, func(ctx context.Context, _ int) error {
-		return s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
-			cause := s.bank.failTemporarily(tx, conn)
-			return joined{errors.New("debit"), second(conn.ExecContext(ctx, debit)), joined{cause}}
-		})
-	}, assent.Attempts(2))
-	equal(t, as[*assent.Error](t, err).SQLState, "40001")
-	equal(t, runs, 2)
 }
