@@ -36,7 +36,8 @@ class Expiry:
         """Return None before the timeout."""
         if (age_ms := _now_ms() - self._start_ms) <= self._timeout_ms:
             return None
-        return f"rolled back: the transaction is {age_ms} ms old, transaction_timeout_ms is {self._timeout_ms}"
+        return (f"rolled back: the transaction is {age_ms} ms old, and its timeout is {self._timeout_ms} ms; "
+                "shorten it, or raise transaction_timeout_ms")
 
     async def stop(self) -> None:
         self._expire = None

@@ -1,4 +1,4 @@
-"""adapter.py DRIVER[_testing]: runs the commands of ../drivers/README.md with the package's public interface."""
+"""adapter.py DRIVER[_testing]: runs the commands of ../drivers/README.md with the public interface."""
 
 import asyncio
 import contextlib

@@ -117,7 +117,18 @@ def a_timeout_waits_for_the_outcome(a, b):
     assert t.is_completed and banks.balances(3) == banks.MOVED
 
 
-for scene in (a_wait_blocks_only_its_greenlet, locks_belong_to_the_greenlet,
+def the_time_limit_frees_the_rows(a, b):
+    is_free = "SELECT count(*) FROM (SELECT FROM accounts WHERE id = 1 FOR UPDATE SKIP LOCKED) AS unlocked"
+    for timeout_ms in banks.growing_timeouts_ms():
+        with (contextlib.closing(psycopg.connect(banks.BANK_A)) as conn, contextlib.suppress(assent.Error),
+              assent.Client(transaction_timeout_ms=timeout_ms) as hasty, hasty.transaction() as t):
+            t.enlist("bank_a", conn)
+            conn.execute("UPDATE accounts SET balance = 0 WHERE id = 1")
+            banks.wait_until(lambda: gevent.sleep(0.01) or banks.sql(a, is_free))
+            return t.rollback()
+
+
+for scene in (a_wait_blocks_only_its_greenlet, locks_belong_to_the_greenlet, the_time_limit_frees_the_rows,
               an_interrupted_commit_leaves_all_or_nothing, a_timeout_waits_for_the_outcome):
     with psycopg.connect(banks.BANK_A) as conn_a, psycopg.connect(banks.BANK_B) as conn_b:
         gevent.spawn(scene, conn_a, conn_b).get()

@@ -10,7 +10,6 @@ import inspect
 import re
 import sys
 import time
-from collections.abc import Callable
 from typing import Any, ClassVar
 
 from .._gate import ENDING, Gate
@@ -26,6 +25,7 @@ SQL_ARGUMENTS = "query", "sql", "statement", "command"
 WRITING_TAG = re.compile(r"(INSERT 0|UPDATE|DELETE|MERGE) [1-9]")
 
 _sentries: dict[int, "Sentry"] = {}  # by the id() of the connection
+_wrapped: set[object] = set()  # classes
 
 
 def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
@@ -64,12 +64,14 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
     setattr(owner, name, functools.update_wrapper(call_async if is_async else call, original))
 
 
-@functools.cache
 def _wrap_class(kind: type["Sentry"], owner: Any) -> None:
+    if owner in _wrapped:
+        return
     for name in *kind.sql_methods, *kind.other_methods:
         if hasattr(owner, name):
             with contextlib.suppress(TypeError):  # a class in C
                 _wrap(kind, owner, name, name in kind.sql_methods)
+    _wrapped.add(owner)  # last, because a second wrapper is harmless and a missing one is not
 
 
 def note_own_end(connection: object) -> None:
