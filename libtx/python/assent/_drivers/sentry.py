@@ -19,6 +19,7 @@ from ..errors import UsageError
 from .link import unwrap
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
+SERVER_STATUS_NO_BACKSLASH_ESCAPES = 512
 POLL_MS = 5
 SETTLE_SECONDS = 2
 SQL_ARGUMENTS = "query", "sql", "statement", "command"
@@ -149,7 +150,9 @@ class MariadbSentry(Sentry):
     sql_methods = ("query",)
 
     def _has_escapes(self) -> bool:
-        return len(self.connection.escape_string("\\")) > 1
+        if hasattr(self.connection, "server_status"):
+            return not self.connection.server_status & SERVER_STATUS_NO_BACKSLASH_ESCAPES
+        return len(self.connection.escape_string("\\")) > 1  # mysqlclient hides the status
 
 
 class AsyncpgSentry(Sentry):
