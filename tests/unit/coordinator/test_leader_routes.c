@@ -173,7 +173,6 @@ static void commit_remote(uint64_t sequence, int holder)
     assert_int_equal(got_it[sequence], holder);
     got_it[sequence] = NOBODY;
     report(holder, sequence, REPORT_PREPARED);
-    , RANK_WRITER
 }
 
 /* Statements */
