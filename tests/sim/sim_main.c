@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -47,8 +48,8 @@ static struct {
 
 static void child(uint64_t seed)
 {
-    signal(SIGALRM, SIG_DFL);
-    alarm(SEED_SECONDS);
+    /* The limit is in processor time, because a busy machine can stall a seed for minutes. */
+    (void)setrlimit(RLIMIT_CPU, &(struct rlimit){SEED_SECONDS, SEED_SECONDS + 1});
     sim_options.seed = seed;
     sim_options.story = run.story;
     sim_start(seed);

@@ -134,7 +134,7 @@ static void test_waiting_for_all(void **state)
     (void)state;
     world_process_kill(kit.node[dead]);
     kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--timeout=1s"), 1, "not all nodes");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "silent");
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "follower  down"); /* "silent" lasts only a second */
     world_process_start(kit.node[dead], NULL);
     kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
     assert_int_not_equal(world_group_leader(kit.world, NODES), 0);
