@@ -77,13 +77,16 @@ static bool token_is_any(struct token t, const char *const *words)
 
 /* Where a placeholder stands */
 
+/* The kind of text that a function would damage, because it takes its placeholder for the other kind. */
+enum misread { MISREADS_NOTHING, MISREADS_DATE, MISREADS_TIME_OF_DAY };
+
 /* In a list, a placeholder that is no operand stays as it is. Either its column gives it the right type, or the
  * grammar allows no cast, as after LIMIT or for a procedure's OUT parameter. */
 struct place {
     struct token previous;
     size_t depth;
-    bool is_list[DEPTH_LIMIT + 1];    /* for each level of parentheses */
-    bool drops_date[DEPTH_LIMIT + 1]; /* the function would take a placeholder as a time of day */
+    bool is_list[DEPTH_LIMIT + 1]; /* for each level of parentheses */
+    enum misread misreads[DEPTH_LIMIT + 1];
     /* IN_ROWS: parentheses at the top level hold a row, or a procedure's arguments. */
     enum { BEFORE_ROWS, IN_ROWS, AFTER_ROWS } part;
 };
@@ -93,16 +96,32 @@ static size_t place_level(const struct place *p)
     return p->depth < DEPTH_LIMIT ? p->depth : DEPTH_LIMIT;
 }
 
+/* Returns what is misread inside the parenthesis that opens next. */
+static enum misread place_find_misread(const struct place *p)
+{
+    static const char *const take_times[] = {"ADDTIME", "SUBTIME", "TIMEDIFF", NULL};
+    static const char *const take_dates[] = {"HOUR",        "MINUTE",  "SECOND", "MICROSECOND", "TIME",
+                                             "TIME_FORMAT", "EXTRACT", "CAST",   "CONVERT",     NULL};
+    static const char *const before_argument[] = {"(", ",", "FROM", NULL};
+
+    if (token_is_any(p->previous, before_argument))
+        return p->misreads[place_level(p)];
+    if (token_is_any(p->previous, take_times))
+        return MISREADS_DATE;
+    return token_is_any(p->previous, take_dates) ? MISREADS_TIME_OF_DAY : MISREADS_NOTHING;
+}
+
 static void place_advance(struct place *p, struct token t)
 {
     static const char *const clauses[] = {"LIMIT", "BY", "ROWS", "RANGE", NULL};
     static const char *const openers[] = {"IN", "NTILE", "LAG", "LEAD", "NTH_VALUE", NULL};
-    static const char *const time_functions[] = {"ADDTIME", "SUBTIME", "TIMEDIFF", NULL};
     static const char *const rows[] = {"VALUES", "CALL", NULL}, *const after_rows[] = {"ON", NULL};
 
     if (*t.text == '(') {
+        enum misread misread = place_find_misread(p);
+
         p->depth++;
-        p->drops_date[place_level(p)] = token_is_any(p->previous, time_functions);
+        p->misreads[place_level(p)] = misread;
         p->is_list[place_level(p)] =
             token_is_any(p->previous, openers) || (p->depth == 1 && p->part == IN_ROWS);
     } else if (*t.text == ')' && p->depth > 0) {
@@ -149,10 +168,9 @@ static const char *cast_number(const char *text, char room[CAST_SIZE])
     return room;
 }
 
-/* Dates and times without a zone arrive as text. CONCAT() keeps them strings, and unlike CAST() it leaves the
- * choice of the collation to the other operand. But a comparison ignores an offset from UTC in its result, so a
- * time with an offset gets it only if its date would be lost. */
-static const char *cast_value(const struct rm_statement *s, int i, bool drops_date, char room[CAST_SIZE])
+/* Dates and times arrive as text, and CONCAT() keeps them strings. Only a value that would be misread gets it,
+ * because MySQL compares its result with a TIME column as text, and ignores an offset from UTC in it. */
+static const char *cast_value(const struct rm_statement *s, int i, enum misread misread, char room[CAST_SIZE])
 {
     enum txn_type type = rm_value_type(s, i);
     const char *text = s->values[i];
@@ -162,10 +180,10 @@ static const char *cast_value(const struct rm_statement *s, int i, bool drops_da
         return "?";
     if (type == TXN_NUMBER)
         return cast_number(text, room);
-    if (!drops_date && strpbrk(text + strcspn(text, ":"), "+-") != NULL)
+    if (misread == MISREADS_NOTHING)
         return "?";
     n = strspn(text, "0123456789");
-    return n > 0 && (text[n] == '-' || text[n] == ':') ? "CONCAT(?)" : "?";
+    return n > 0 && text[n] == (misread == MISREADS_DATE ? '-' : ':') ? "CONCAT(?)" : "?";
 }
 
 char *placeholders_cast(const struct rm_statement *s, bool has_escapes)
@@ -185,7 +203,7 @@ char *placeholders_cast(const struct rm_statement *s, bool has_escapes)
             end = mempcpy(end, rest, (size_t)(t.text - rest));
             if (end > sql && token_is_word_byte(end[-1]))
                 *end++ = ' ';
-            end = stpcpy(end, cast_value(s, n - 1, place.drops_date[place_level(&place)], room));
+            end = stpcpy(end, cast_value(s, n - 1, place.misreads[place_level(&place)], room));
             rest = t.text + 1;
         }
         place_advance(&place, t);

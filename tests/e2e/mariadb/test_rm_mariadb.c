@@ -138,14 +138,19 @@ static void test_values_in_expressions(void **state)
         {"(SELECT 7 LIMIT ?, ?)", TXN_NUMBER, {"0", "1"}, "7"},
         {"NTILE(?) OVER (ORDER BY NULL) + ?", TXN_NUMBER, {"2", "1"}, "2"},
         {"ADDTIME(?, ?)", TXN_TEXT, {"2024-01-02 10:00:00", "01:00:00"}, "2024-01-02 11:00:00"},
-        {"? + INTERVAL ? DAY", TXN_TEXT, {"2024-01-02 10:00:00", "1"}, "2024-01-03 10:00:00"},
+        {"CAST(? + INTERVAL ? DAY AS DATETIME)", TXN_TEXT, {"2024-01-02 10:00:00", "1"}, "2024-01-03 10:00:00"},
         {"HOUR(TIMEDIFF(?, ?))", TXN_TEXT, {"2024-01-03 10:00:00", "2024-01-02 09:00:00"}, "25"},
+        {"HOUR(?) + MINUTE(?)", TXN_TEXT, {"08:00:00", "00:30:00"}, "38"},
+        {"(SELECT COUNT(*) FROM slots WHERE t = ? AND t > ?)", TXN_TEXT, {"09:00:00", "8:30"}, "1"},
+        {"(SELECT COUNT(*) FROM slots WHERE t = ADDTIME(?, ?))", TXN_TEXT, {"08:00:00", "01:00:00"}, "1"},
         {"(? = CONVERT(? USING latin1))", TXN_TEXT, {"1-a", "1-a"}, "1"},
     };
     char gid[GID_SIZE], sql[128];
-    struct rm_branch *w = begin(gid, "SELECT 1");
+    struct rm_branch *w;
 
     (void)state;
+    world_sql(bank, "CREATE TABLE slots (t TIME(6)); INSERT INTO slots VALUES ('09:00:00')");
+    w = begin(gid, "SELECT 1");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const uint8_t types[] = {cases[i].type, cases[i].type};
 

@@ -31,7 +31,11 @@ static void test_types(void **state)
     assert_cast("-?", TXN_NUMBER, "1); DROP", "-?");
     assert_cast("-?", TXN_NUMBER, NULL, "-?");
     assert_cast("-?", TXN_FLOAT, "1", "-?");
-    assert_cast("f(?)", TXN_TEXT, "2024-01-02 '", "f(CONCAT(?))");
+    assert_cast("ADDTIME((?), t)", TXN_TEXT, "2024-01-02 '", "ADDTIME((CONCAT(?)), t)");
+    assert_cast("ADDTIME(?, t)", TXN_TEXT, "08:00:00", "ADDTIME(?, t)");
+    assert_cast("hour(?)", TXN_TEXT, "08:00:00", "hour(CONCAT(?))");
+    assert_cast("(t = ?)", TXN_TEXT, "08:00:00", "(t = ?)");
+    assert_cast("GREATEST(d, ?)", TXN_TEXT, "2024-01-02", "GREATEST(d, ?)");
     assert_cast("f(?)", TXN_TEXT, "12", "f(?)");
 }
 
