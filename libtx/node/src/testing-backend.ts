@@ -149,8 +149,8 @@ class StandInTransaction implements BackendTransaction {
   }
 
   async #commitBranches(): Promise<void> {
-    // Writers come first. Marked branches follow the apparent readers, because a function may have written there unseen.
-    const done = [], rank = ({ resource, link }: Branch) => (this.#last.has(resource) ? 2 : Number(!link.hasWritten));
+    // The order is libtx's: writers, marked writers, readers.
+    const done = [], rank = ({ resource, isReader }: Branch) => (isReader ? 2 : Number(this.#last.has(resource)));
     this.#branches.reverse().sort((a, b) => rank(a) - rank(b));
     try {
       for (; this.#branches.length > 0; done.push(this.#branches.shift()!.resource)) await this.#branches[0].commit();

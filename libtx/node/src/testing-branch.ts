@@ -5,6 +5,17 @@ import { type AssentError, HazardError, HeuristicError, RolledBackError, Stateme
 import { type Link, LOST, OK, type Reply } from './link';
 
 const READ_MARK = "SELECT current_setting('assent.testing', true)";
+const FROM_OWN_LOCKS = 'FROM pg_locks WHERE pid = pg_backend_pid()';
+/** The last value changes with a branch's first write. Only SHOW has the counters in both MariaDB and MySQL. */
+const READ_WRITES = {
+  postgresql: [`SELECT pg_current_xact_id_if_assigned() ${FROM_OWN_LOCKS} AND mode = 'RowExclusiveLock'`],
+  mysql: [
+    'SET @assent_writes = 0',
+    "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete'), " +
+      '@assent_writes := @assent_writes + Value, 0) < 0',
+    'SELECT @assent_writes',
+  ],
+};
 const NO_SAVEPOINT = ['25P01', '3B001', 1305];
 
 /** `vote` finds what would make the commit fail, while no other branch has committed yet. */
@@ -23,18 +34,21 @@ function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Scri
     const [start, end, commit, rollBack] = ['START', 'END', 'COMMIT', 'ROLLBACK'].map(verb => `XA ${verb} '${mark}'`);
     return { begin: [start], vote: [end], commit: [`${commit} ONE PHASE`], rollBack: [end, rollBack] };
   }
-  // Only a commit keeps the first value.
+  // Only a commit keeps the first value. The lock marks the transaction even after RESET ALL.
   return {
-    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}`],
-    vote: [`SET CONSTRAINTS ALL IMMEDIATE; ${READ_MARK}`],
+    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; LOCK pg_transform IN ACCESS SHARE MODE`],
+    vote: [`SET CONSTRAINTS ALL IMMEDIATE; SELECT '${mark}' ${FROM_OWN_LOCKS} AND relation = 'pg_transform'::regclass`],
     commit: ['COMMIT'],
     rollBack: [`ROLLBACK; ${READ_MARK}`],
   };
 }
 
 export class Branch {
+  /** Known after the vote. */
+  isReader = false;
   readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
   readonly #script: Script;
+  #earlierWrites?: string;
 
   constructor(readonly resource: string, readonly link: Link, readonly join: boolean) {
     this.#script = makeScript(link.dialect, join, this.#mark);
@@ -66,9 +80,16 @@ export class Branch {
     }
     if (reply.warned) throw new UsageError(`${this.resource}: the connection is in a transaction already; end it, or pass join: true`);
     if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
+    if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
+  }
+
+  /** A failure shows again in the next statement. Savepoints need no order, because their end frees no lock. */
+  async #readWrites(): Promise<string | undefined> {
+    return this.join ? undefined : (await this.#run(READ_WRITES[this.link.dialect])).text;
   }
 
   async vote(): Promise<void> {
+    this.isReader = !this.link.hasWritten && (await this.#readWrites()) === this.#earlierWrites;
     const reply = await this.#run(this.#script.vote);
     if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
     if (this.link.dialect === 'postgresql' && !this.join && reply.text !== this.#mark) throw this.#blameEnd(RolledBackError);

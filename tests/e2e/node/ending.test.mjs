@@ -95,4 +95,27 @@ for (const [kind, client] of Object.entries(clients)) {
       assert.equal(await seen, before + 1);
     }
   });
+
+  test(`${kind}: RESET ALL does not end the transaction`, () =>
+    assertChange([bankA], ID, [1], () =>
+      client.transaction(async t => (await t.connect('bank_a', bankA.pool)).query(`${add(ID, 1)}; RESET ALL`))));
+
+  test(`${kind}: writers end first, even unseen ones, then marked branches, then those that only lock`, async () => {
+    for (const [writer, marked, reader] of [[bankA, bankB, bankM], [bankM, bankA, bankB]]) {
+      let ends = [];
+      await client.transaction(async t => {
+        for (const bank of [writer, marked, reader]) {
+          const pool = bank.makePool(), raw = await connectRaw(t, { ...bank, pool }), query = raw.query.bind(raw);
+          const sql = bank === reader ? `SELECT 1 FROM accounts WHERE id = ${ID} FOR UPDATE` : add(ID, 1);
+          await (bank === bankM ? raw.promise().query(sql) : query(bank === reader ? sql : `DO $$ BEGIN ${sql}; END $$`));
+          raw.query = (request, done) => {
+            ends = [...ends.filter(other => other !== bank.resource), bank.resource]; // by their last requests
+            return query(request, done);
+          };
+        }
+        t.commitLast(marked.resource);
+      });
+      assert.deepEqual(ends, [writer, marked, reader].map(({ resource }) => resource));
+    }
+  });
 }
