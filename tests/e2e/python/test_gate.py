@@ -14,7 +14,8 @@ import pytest
 from assent._drivers.psycopg2 import Psycopg2Link
 from assent._libtx import libtx
 from assent._statements import ends_transaction
-from banks import MOVED, ROOT, UNCHANGED, balances, growing_timeouts_ms, move, sql, unseen_sql
+from banks import (BANK_A, MOVED, ROOT, UNCHANGED, balances, growing_timeouts_ms, move, sql,
+                   unseen_sql)
 from drivers import done, entered
 from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, with_drivers
 from test_asyncpg import make_pool
@@ -60,6 +61,16 @@ def test_an_older_cursor_and_composed_sql(client, driver, a, b):
             move(t, a, b)
             cursor.execute(query=statement)
     assert (balances(), a.cursor_factory) == (UNCHANGED, factory)
+
+
+@pytest.mark.parametrize("kind", ["RealDict", "NamedTuple"])
+def test_a_connections_class_still_chooses_the_cursor(client, kind):
+    factory = getattr(psycopg2.extras, f"{kind}Connection")
+    with contextlib.closing(psycopg2.connect(BANK_A, connection_factory=factory)) as conn:
+        with pytest.raises(assent.RolledBack, match="tried to end"), client.transaction() as t:
+            t.enlist("bank_a", conn)
+            (cursor := conn.cursor()).execute("COMMIT")
+    assert type(cursor) is getattr(psycopg2.extras, f"{kind}Cursor")
 
 
 @with_drivers("asyncpg")

@@ -230,7 +230,10 @@ class Psycopg2Sentry(Sentry):
     def post(self) -> None:
         super().post()
         self._factory = self.connection.cursor_factory
-        if self._factory in (None, *_make_psycopg2_cursor().__bases__):
+        plain = _make_psycopg2_cursor().__bases__[0]
+        # A class such as RealDictConnection chooses its own cursor only while there is no factory.
+        if (self._factory in (None, plain) and not self.connection.closed
+                and self.connection.cursor().__class__ is plain):
             self.connection.cursor_factory = _make_psycopg2_cursor()
 
     def withdraw(self) -> None:
