@@ -196,6 +196,7 @@ class Core(abc.ABC):
             if refusal := await self._stop_statements():
                 self.veto(refusal.text)
             await self._conclude(commit)
+            self._heed_blind_spots()
             if commit and self._veto and self.verdict is None:
                 self.verdict = refusal or RolledBack(self._veto)
                 self.verdict.transaction_id = self._read_id() or None
@@ -216,6 +217,12 @@ class Core(abc.ABC):
         for sentry in self.sentries:
             await sentry.settle(self.runtime)
         return self.gate.make_error()
+
+    def _heed_blind_spots(self) -> None:
+        for link in () if self.is_committed else self._list_links():
+            self.gate.blind_spot = self.gate.blind_spot or link.find_blind_spot()
+        if self.gate.blind_spot and self.verdict:
+            self.verdict.retryable = False
 
     async def _empty_outbox(self) -> None:
         try:

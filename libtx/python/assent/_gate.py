@@ -15,6 +15,7 @@ class Gate:
     """Once it is shut, it refuses every statement, and the transaction can only roll back."""
 
     is_ending = False  # the commit or rollback has begun
+    blind_spot: str | None = None  # what may have committed a branch unseen, which forbids a retry
     _reason: tuple[str, str | None] | None = None
 
     def shut(self, why: str, resource: str | None = None) -> None:

@@ -14,7 +14,7 @@ import pytest
 from assent._drivers.psycopg2 import Psycopg2Link
 from assent._libtx import libtx
 from assent._statements import ends_transaction
-from banks import (BANK_A, MOVED, ROOT, UNCHANGED, balances, growing_timeouts_ms, move, sql,
+from banks import (BANK_A, MOVED, ROOT, UNCHANGED, balances, growing_timeouts_ms, kill_session, move, sql,
                    unseen_sql)
 from drivers import done, entered
 from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, with_drivers
@@ -96,6 +96,40 @@ def test_an_unseen_rollback_is_a_hazard_and_is_not_retried(package, a, b):
     with package.Client() as client, pytest.raises(assent.Hazard):
         transfer()
     assert balances() == [990, 1000]
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+@pytest.mark.parametrize("goes_on", [True, False])
+@both_clients
+def test_a_loss_after_an_older_cursors_commit_is_not_retried(package, connect, goes_on):
+    @assent.retry
+    def withdraw():
+        with (conn := connect(BANK_A)).cursor() as cursor, client.transaction() as t:
+            t.enlist("bank_a", conn)
+            cursor.execute(f"{DEBIT}; COMMIT")
+            kill_session(BANK_A, conn.get_backend_pid())
+            if goes_on:
+                cursor.execute("SELECT")
+
+    with package.Client() as client, pytest.raises((assent.Error, psycopg2.OperationalError)) as caught:
+        withdraw()
+    assert (balances(), getattr(caught.value, "retryable", False)) == ([990, 1000], False)
+
+
+@with_drivers("asyncpg")
+async def test_a_loss_after_a_prepared_commit_is_not_retried(s):
+    @assent.retry
+    async def withdraw():
+        s.conn = await s.connect()
+        commit = await s.conn.prepare("COMMIT")
+        async with s.transaction() as t:
+            await s.move(t)
+            await commit.fetch()
+            await s.kill()
+
+    with pytest.raises(assent.Error) as caught:
+        await withdraw()
+    assert (s.balances(), caught.value.retryable) == ([990, 1000], False)
 
 
 @pytest.mark.parametrize("mode", ["", "NO_BACKSLASH_ESCAPES"])

@@ -111,6 +111,10 @@ class Link(abc.ABC):
         """Make the server roll back. A timer calls it between statements, for a blocking driver in a thread."""
         self.close()
 
+    def find_blind_spot(self) -> str | None:
+        """Name what may have committed the branch, if the connection is lost and libtx cannot ask."""
+        return None
+
     def has_reconnected(self) -> bool:
         """libtx notices a new session in a branch, but not in a snapshot."""
         return False

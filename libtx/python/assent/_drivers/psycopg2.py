@@ -1,13 +1,17 @@
 """psycopg2. It blocks, so its branches take turns."""
 
 import contextlib
+import gc
 import sys
+import weakref
 from typing import Any
 
 from .._libtx import TX_POSTGRESQL, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch, shut_down
+
+_own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 
 
 class Psycopg2Link(Link):
@@ -39,6 +43,7 @@ class Psycopg2Link(Link):
             self.refuse("the psycopg2 connection is in a transaction already; even a SELECT begins one. "
                         "Enlist it before its first statement, or call its commit() or rollback() first")
         self._cursor = conn.cursor(cursor_factory=names.cursor)
+        _own_cursors.add(self._cursor)
         names.register_type(names.BYTES, self._cursor)  # in place of the program's own typecaster for text
 
     async def begin(self) -> None:
@@ -100,6 +105,14 @@ class Psycopg2Link(Link):
             (conn.tpc_rollback if self._has_tpc else conn.rollback)()
         if self._had_autocommit:
             conn.autocommit = True
+
+    def find_blind_spot(self) -> str | None:
+        """A connection has no list of its cursors. The search is slow, but follows only a loss."""
+        if self.connection.closed and self.purpose is Purpose.OWN:
+            for each in gc.get_referrers(self.connection):
+                if type(each) is self._names.cursor and each not in _own_cursors and each.query:
+                    return f"a cursor of {self.resource}"
+        return None
 
     def cut(self) -> None:
         """An idle connection stays, because libtx must ask how its branch ended."""

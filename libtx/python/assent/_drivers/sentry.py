@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 from .._gate import ENDING, Gate
 from .._runs import RUNS, find_open_blocks
 from .._runtime import Runtime, find_runtime, run_now
+from .._statements import ends_transaction
 from ..errors import UsageError
 from .link import unwrap
 
@@ -155,12 +156,30 @@ class MariadbSentry(Sentry):
         return len(self.connection.escape_string("\\")) > 1  # mysqlclient hides the status
 
 
+class _PreparedSentry(Sentry):
+    """asyncpg's prepared statement does not show its connection, so nothing can be refused."""
+
+    sql_methods = ()
+    other_methods = "executemany", "fetch", "fetchrow", "fetchval", "fetchmany"
+
+    @classmethod
+    def find(cls, target: Any) -> None:
+        if (cores := find_open_blocks()) and ends_transaction(target.get_query(), is_postgresql=True):
+            for core in cores:
+                core.gate.blind_spot = "a prepared statement"
+
+
 class AsyncpgSentry(Sentry):
     """It sees a prepared statement only when the program prepares it."""
 
     plain_method = "get_server_pid"
     sql_methods = "execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "prepare", "cursor"
     other_methods = "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
+
+    @classmethod
+    def wrap_driver(cls, connection_class: type) -> None:
+        super().wrap_driver(connection_class)
+        _PreparedSentry.wrap_driver(sys.modules["asyncpg.prepared_stmt"].PreparedStatement)
 
     def _has_escapes(self) -> bool:
         return getattr(self.connection.get_settings(), "standard_conforming_strings", None) == "off"
