@@ -14,8 +14,8 @@ import pytest
 from assent._drivers.psycopg2 import Psycopg2Link
 from assent._libtx import libtx
 from assent._statements import ends_transaction
-from banks import (BANK_A, MOVED, ROOT, UNCHANGED, balances, growing_timeouts_ms, kill_session, move, sql,
-                   unseen_sql)
+from banks import (BANK_A, MOVED, ROOT, UNCHANGED, admin, balances, growing_timeouts_ms, kill_session, move,
+                   sql, unseen_sql)
 from drivers import done, entered
 from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, with_drivers
 from test_asyncpg import make_pool
@@ -130,6 +130,21 @@ async def test_a_loss_after_a_prepared_commit_is_not_retried(s):
     with pytest.raises(assent.Error) as caught:
         await withdraw()
     assert (s.balances(), caught.value.retryable) == ([990, 1000], False)
+
+
+@pytest.mark.parametrize("body", ["ROLLBACK", "BEGIN SELECT 1; ROLLBACK; END"])
+@with_drivers(*MARIADB)
+async def test_a_procedures_ignored_rollback_forbids_the_commit(s, body):
+    sql(admin(s.bank), f"CREATE PROCEDURE decline() {body}")
+    s.stack.callback(sql, admin(s.bank), "DROP PROCEDURE decline")
+    sql(admin(s.bank), "GRANT EXECUTE ON PROCEDURE decline TO %s@%s",
+        *(await s.sql("SELECT CURRENT_USER()")).split("@"))
+    with pytest.raises(assent.RolledBack, match="tried to end"):
+        async with s.transaction() as t:
+            await s.move(t)
+            with pytest.raises(s.driver.errors, match="XAER_RMFAIL"):
+                await s.sql("CALL decline()")
+    await s.assert_moves()
 
 
 @pytest.mark.parametrize("mode", ["", "NO_BACKSLASH_ESCAPES"])

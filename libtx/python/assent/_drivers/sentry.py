@@ -21,9 +21,11 @@ from .link import unwrap
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 SERVER_STATUS_NO_BACKSLASH_ESCAPES = 512
+ER_XAER_RMFAIL = 1399
 POLL_MS = 5
 SETTLE_SECONDS = 2
 SQL_ARGUMENTS = "query", "sql", "statement", "command"
+INDIRECT = re.compile(r"\b(CALL|EXECUTE)\b", re.I)
 WRITING_TAG = re.compile(r"(INSERT 0|UPDATE|DELETE|MERGE) [1-9]")
 
 _sentries: dict[int, "Sentry"] = {}  # by the id() of the connection
@@ -45,18 +47,26 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         ticket = object()
         try:
             sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
-            sentry.admit(find_sql(arguments, options))
+            if name not in kind.reading_methods:
+                sentry.admit(find_sql(arguments, options))
             return sentry.note_result(self, name, method(self, *arguments, **options))
+        except Exception as error:
+            sentry.note_error(name, find_sql(arguments, options), error)
+            raise
         finally:
             sentry.running.discard(ticket)
 
     async def call_async(self: Any, /, *arguments: Any, **options: Any) -> Any:
         if (sentry := kind.find(self)) is None:
             return await method(self, *arguments, **options)
-        sentry.admit(find_sql(arguments, options))
+        if name not in kind.reading_methods:
+            sentry.admit(find_sql(arguments, options))
         sentry.running.add(ticket := object())
         try:
             return sentry.note_result(self, name, await method(self, *arguments, **options))
+        except Exception as error:
+            sentry.note_error(name, find_sql(arguments, options), error)
+            raise
         finally:
             sentry.running.discard(ticket)
 
@@ -69,7 +79,7 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
 def _wrap_class(kind: type["Sentry"], owner: Any) -> None:
     if owner in _wrapped:
         return
-    for name in *kind.sql_methods, *kind.other_methods:
+    for name in *kind.sql_methods, *kind.other_methods, *kind.reading_methods:
         if hasattr(owner, name):
             with contextlib.suppress(TypeError):  # a class in C
                 _wrap(kind, owner, name, name in kind.sql_methods)
@@ -89,6 +99,7 @@ class Sentry:
     plain_method: ClassVar[str] = "fileno"  # for unwrap()
     sql_methods: ClassVar[tuple[str, ...]]  # their first argument is SQL
     other_methods: ClassVar[tuple[str, ...]] = ()
+    reading_methods: ClassVar[tuple[str, ...]] = ()  # They send nothing, so they always pass.
 
     def __init__(self, gate: Gate, resource: str, connection: object, connection_class: type) -> None:
         self.gate = gate
@@ -132,6 +143,9 @@ class Sentry:
             self.has_written = bool(WRITING_TAG.match(tag or ""))
         return result
 
+    def note_error(self, method: str, sql: Any, error: Exception) -> None:
+        """The call has failed."""
+
     def _read(self, sql: Any) -> str:
         if isinstance(sql, str):
             return sql
@@ -149,6 +163,13 @@ class MariadbSentry(Sentry):
     is_postgresql = False
     plain_method = "thread_id"
     sql_methods = ("query",)
+    reading_methods = ("next_result",)
+
+    def note_error(self, method: str, sql: Any, error: Exception) -> None:
+        """The server refuses a procedure's ROLLBACK, but keeps the work. A deadlock leaves another state."""
+        if (error.args[:1] == (ER_XAER_RMFAIL,) and "ACTIVE" in str(error)
+                and (method in self.reading_methods or INDIRECT.search(self._read(sql)))):
+            self.gate.note_own_end(self.resource, "a procedure or a prepared statement")
 
     def _has_escapes(self) -> bool:
         if hasattr(self.connection, "server_status"):
