@@ -60,13 +60,21 @@ test-valkey: build-valkey
 # Tests this version against each release: a rolling upgrade and downgrade, and the state that each leaves
 # for the other. RELEASED is built from the repository's history.
 RELEASED := build/released
-build-upgrade: ; @tests/tools/install-deps && JOBS=$(JOBS) tests/e2e/upgrade/build-released $(RELEASED) && \
+build-upgrade: build-released-programs
+	@tests/tools/install-deps && JOBS=$(JOBS) tests/e2e/upgrade/build-released $(RELEASED) && \
 	  $(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
 test-upgrade: build-upgrade
 	@$(call python_run,test) test tests/e2e/python/released.py
+	@PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 $(PYTHON) -B -m pytest -q -p no:cacheprovider tests/e2e/upgrade/programs
 	@$(MAKE) --no-print-directory V=test run-upgrade
 run-upgrade:
-	@tests/e2e/upgrade/run $(RELEASED) $(B)/log-upgrade $(UPGRADES)
+	@PYTHON=$(PYTHON) tests/e2e/upgrade/run $(RELEASED) $(B)/log-upgrade $(UPGRADES)
+
+# The part of test-upgrade that runs the releases' own tests: see upgrade/programs/README.md.
+build-released-programs: build-node
+	@tests/tools/install-deps python && tests/tools/install-deps go
+test-released-programs: build-released-programs
+	@PYTHON=$(PYTHON) tests/tools/in-temporary $(PYTHON) -B tests/e2e/upgrade/programs/run.py $(ARGS)
 
 # What the tests of every language need
 
@@ -170,6 +178,6 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
-.PHONY: go-newest test-go-newest
+.PHONY: go-newest test-go-newest build-released-programs test-released-programs
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

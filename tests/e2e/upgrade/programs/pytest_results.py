@@ -1,0 +1,28 @@
+"""A plugin for a release's pytest. It applies `left-out`, and prints each test's result in one line."""
+
+import os
+from typing import Any
+
+from lists import read_list
+
+failed: set[str] = set()
+
+
+def name_of(nodeid: str) -> str:
+    path, _, test = nodeid.partition("::")
+    return f"{os.path.basename(path)} {test}"
+
+
+def pytest_collection_modifyitems(items: list[Any]) -> None:
+    left_out = [entry for entry in read_list("left-out") if entry.suite == os.environ["SUITE"]]
+    items[:] = [item for item in items if not any(entry.matches(name_of(item.nodeid)) for entry in left_out)]
+
+
+def pytest_runtest_logreport(report: Any) -> None:
+    if not report.passed:
+        failed.add(report.nodeid)
+        print(f"\n{report.longreprtext}")
+
+
+def pytest_runtest_logfinish(nodeid: str) -> None:
+    print(f"\nresult: {'FAIL' if nodeid in failed else 'PASS'} {name_of(nodeid)}", flush=True)

@@ -1,0 +1,119 @@
+"""run.py [RELEASE/LANGUAGE [UNIT…]] runs the releases' own tests against today's packages. See README.md."""
+
+import math
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from lists import Entry, read_list
+from results import READERS, Result
+
+HERE = Path(__file__).parent
+BUILD = Path("build/test").absolute()
+LOGS = BUILD / "log-upgrade"
+JOBS = int(os.environ.get("ASSENT_TEST_JOBS", 3))
+SECONDS = os.environ.get("ASSENT_TEST_SECONDS", "1800")  # only ends a run that hangs
+MAX_UNITS_AGAIN = 3
+PYTHON_FILES_PER_PART = 12  # Python's tests take longest and mostly wait, so parts of them run side by side.
+
+
+def find_suites() -> dict[str, str]:
+    """Return each suite's commit, the newest release first."""
+    suites = {}
+    for release, commit in map(str.split, reversed((HERE.parent / "releases").read_text().splitlines())):
+        folders = subprocess.check_output(["git", "ls-tree", "--name-only", f"{commit}:libtx"], text=True)
+        suites |= {f"{release}/{language}": commit for language in READERS if language in folders.split()}
+    return suites
+
+
+def unit_of(test: str) -> str:
+    return test.split()[0]
+
+
+def find_problems(units: list[str], results: list[Result], differences: list[Entry]) -> dict[str, str]:
+    """Return a message for each test, entry or unit that is not as the list says."""
+    problems = {unit: "ran no test" for unit in set(units) - {unit_of(result.test) for result in results}}
+    for test, has_passed, output in results:
+        entry = next((entry for entry in differences if entry.matches(test)), None)
+        if entry and has_passed:
+            problems[test] = f"no longer differs. Remove it from {entry.place}."
+        elif not entry and not has_passed:
+            problems[test] = f"fails with today's package\n{output}"
+    for entry in differences:
+        if unit_of(entry.pattern) in units and not any(entry.matches(result.test) for result in results):
+            problems[entry.pattern] = f"matches no test that ran. Correct {entry.place}."
+    return problems
+
+
+class Suite:
+    def __init__(self, name: str, commit: str) -> None:
+        self.name, self.language, self.commit = name, name.split("/")[1], commit
+        self.differences = [entry for entry in read_list("differences") if entry.suite == name]
+        self.left_out = [entry for entry in read_list("left-out") if entry.suite == name]
+
+    def is_left_out(self, test: str) -> bool:
+        return any(entry.matches(test) for entry in self.left_out)
+
+    def prepare(self, selected: list[str]) -> dict[str, list[str]]:
+        """Return the units of each part of the suite."""
+        listed = subprocess.check_output([HERE / "suite", self.name, "prepare", self.commit], text=True)
+        units = [unit for unit in listed.split() if not self.is_left_out(f"{unit} *")]
+        for entry in self.differences:
+            if unit_of(entry.pattern) not in units:
+                raise SystemExit(f"{entry.place}: {self.name} does not run {unit_of(entry.pattern)}.")
+        units = selected or units
+        count = math.ceil(len(units) / PYTHON_FILES_PER_PART) if self.language == "python" else 1
+        return {f"{self.name}-{i + 1}": units[i::count] for i in range(count)}
+
+    def run(self, units: list[str], log: Path) -> tuple[list[Result], dict[str, str]]:
+        """Run units beside new servers, and print and return their problems."""
+        log.parent.mkdir(parents=True, exist_ok=True)
+        with log.open("w") as file:
+            status = subprocess.call([BUILD / "tests/e2e/stage/stage", "test", "timeout", "-k", "10", SECONDS,
+                                      HERE / "suite", self.name, "run", *units],
+                                     stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+        output = log.read_text(errors="replace")
+        results = [each for each in READERS[self.language](output) if not self.is_left_out(each.test)]
+        problems = find_problems(units, results, self.differences)
+        if status != 0:
+            problems["the run"] = f"broke off\n{output}"
+        for test, problem in problems.items():
+            print(f"{self.name} {test}: {problem}", flush=True)
+        return results, problems
+
+    def check(self, part: str, units: list[str]) -> tuple[int, int]:
+        """Return the numbers of passed tests and of problems. An expected difference counts as neither."""
+        start = time.monotonic()
+        results, problems = self.run(units, LOGS / f"{part}.log")
+        again = sorted(set(map(unit_of, problems)))
+        if 0 < len(again) <= MAX_UNITS_AGAIN and set(again) <= set(units):
+            first = ", ".join(problems)
+            repeated, problems = self.run(again, LOGS / f"{part}.again.log")
+            results = [result for result in results if unit_of(result.test) not in again] + repeated
+            print(f"run-tests: second try of {part} {'failed' if problems else 'passed'}; "
+                  f"the first failed in: {first}")
+        expected = [result.has_passed for result in results if result.test not in problems]
+        print(f"{part:16}{sum(expected):5} passed, {expected.count(False)} differ as listed, "
+              f"{len(problems)} failed, {time.monotonic() - start:.0f} s", flush=True)
+        return sum(expected), len(problems)
+
+
+def main(arguments: list[str]) -> int:
+    commits = find_suites()
+    for name in arguments[:1] + [entry.suite for entry in read_list("differences") + read_list("left-out")]:
+        if name not in commits:
+            raise SystemExit(f"There is no suite {name}. The suites are {', '.join(commits)}.")
+    suites = [Suite(name, commits[name]) for name in arguments[:1] or commits]
+    with ThreadPoolExecutor(JOBS) as pool:
+        checks = [pool.submit(suite.check, part, units)
+                  for suite in suites for part, units in suite.prepare(arguments[1:]).items()]
+    passed, failed = map(sum, zip(*(check.result() for check in checks)))
+    print(f"{passed} passed, {failed} failed")
+    return 1 if failed or not passed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
