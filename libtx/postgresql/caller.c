@@ -541,7 +541,12 @@ static void caller_abandon(struct txn_branch *b)
 {
     struct caller_link *l = b->link;
 
-    if (l->stage != STAGE_OVER && !caller_has_job(l)) {
+    /* A blocking caller may have spent all the time on another server. This one is healthy, and unprepared. */
+    if (b->op == OP_PREPARE && l->stage == STAGE_COMMAND && conn_withdraw(b)) {
+        branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
+        b->detail = cause_of_code(TX_ETIMEOUT);
+        caller_end(b, ANSWER_NO);
+    } else if (l->stage != STAGE_OVER && !caller_has_job(l)) {
         conn_close(b);
         (void)caller_step(b);
     }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "libtx/txn/conn.h"
 #include "libtx/txn/identify.h"
 
 enum {
@@ -120,10 +121,21 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b)
         c->ended = b->cause;
 }
 
+/* A branch whose request was never sent is not to blame if another one gave no answer. */
+static const struct txn_branch *commit_find_culprit(const struct commit *c, const struct txn_branch *b)
+{
+    for (size_t i = 0; b->exchange != NULL && b->exchange->was_withdrawn && i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->answer == ANSWER_LOST)
+            return commit_get_branch(c, i);
+    }
+    return b;
+}
+
 void commit_fail_branch(struct commit *c, const struct txn_branch *b)
 {
     char why[sizeof b->cause.msg + 32];
 
+    b = commit_find_culprit(c, b);
     commit_note_ended(c, b);
     if (c->code == TX_OK)
         c->cause = cause_blame(b->detail, b->resource);

@@ -81,6 +81,17 @@ void conn_close(struct txn_branch *b)
     x->must_close = true;
 }
 
+bool conn_withdraw(struct txn_branch *b)
+{
+    struct exchange *x = b->exchange;
+
+    if (x->state != EXCHANGE_TO_SEND)
+        return false;
+    x->state = EXCHANGE_IDLE;
+    x->was_withdrawn = true;
+    return true;
+}
+
 /* For the transaction */
 
 int conn_check_free(const struct tx_conn *conn, const struct txn *t, struct tx_error *e)

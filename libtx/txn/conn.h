@@ -66,6 +66,7 @@ struct exchange {
     struct tx_conn *conn; /* NULL once the transaction is over */
     unsigned flags;       /* from txn_enlist() */
     bool has_written;     /* from tx_conn_note_write() */
+    bool was_withdrawn;   /* by conn_withdraw() */
     enum exchange_state state;
     enum tx_action action;
     uint64_t id;
@@ -86,6 +87,9 @@ const struct conn_reply *conn_receive(struct txn_branch *b);
 /* Asks the caller to close the connection. An open request gets the reply "lost", unless it has its reply
  * already. A second call is harmless. */
 void conn_close(struct txn_branch *b);
+
+/* Takes the open request back, and keeps the connection. Returns false if the caller has already got it. */
+bool conn_withdraw(struct txn_branch *b);
 /* Returns whether requests can still reach the database session. */
 bool conn_is_usable(const struct txn_branch *b);
 
