@@ -42,7 +42,7 @@ func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Resu
 				}
 			}
 		}
-		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil {
+		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil && !sqltext.IsRead(text) {
 			t.noteRemote(resource, text)
 		}
 		return err

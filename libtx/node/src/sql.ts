@@ -1,4 +1,4 @@
-/** Finds the statements that control a transaction in a text of SQL. */
+/** Reads enough of a text of SQL to know what it does to the transaction. */
 
 export type Dialect = 'postgresql' | 'mysql';
 
@@ -7,6 +7,9 @@ export type Control = { kind: 'begin' | 'end' } | { kind: 'save' | 'release' | '
 const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release)\b/i;
 /** The longest is ROLLBACK WORK TO SAVEPOINT name. */
 const HEAD_TOKENS = 5;
+/** The functions, keywords and signs that may precede a parenthesis in a read. */
+const HARMLESS = new Set(`count sum min max avg coalesce select distinct from join on using where having by and or not in exists
+  any all between like case when then else union ( , = < > + - * / % |`.split(/\s+/));
 
 /** The groups are: text to skip, the start of a comment, and the start of a quotation. MySQL executes `/*!` comments. */
 const TOKEN = {
@@ -87,4 +90,17 @@ function classify(head: string[], dialect: Dialect): Control | undefined {
 /** Assumes the server's default rules for backslashes. */
 export function findControls(text: string, dialect: Dialect): Control[] {
   return KEYWORD.test(text) ? readHeads(text, dialect).flatMap(head => classify(head, dialect) ?? []) : [];
+}
+
+/** Whether the text is one SELECT that writes nothing. A remote resource's dialect is unknown, so both must agree. */
+export function isRead(text: string): boolean {
+  return (['postgresql', 'mysql'] as const).every(dialect => {
+    let previous = '', mayOpen = false;
+    for (const token of readTokens(text, dialect)) {
+      if ((!previous && token !== 'select') || previous === ';' || token === 'into' || (token === '(' && !mayOpen)) return false;
+      mayOpen = previous !== '.' && HARMLESS.has(token);
+      previous = token;
+    }
+    return previous !== '';
+  });
 }

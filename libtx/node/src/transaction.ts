@@ -8,6 +8,7 @@ import type { Link } from './link';
 import { Lock } from './lock';
 import { type Connection, type Pool, takeLink } from './pools';
 import { outsideRuns } from './retry';
+import { isRead } from './sql';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
@@ -93,7 +94,7 @@ export class Transaction {
       checkText('the resource', resource);
       checkText('the statement', text);
       const values = encodeValues(parameters);
-      this.#guard.remoteCalls++;
+      if (!isRead(text)) this.#guard.remoteCalls++;
       return this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values))) as Promise<Result<Row>>;
     });
   }

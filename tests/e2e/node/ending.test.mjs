@@ -10,12 +10,18 @@ const ID = 64;
 const ROLLED_BACK = { name: 'RolledBackError', retryable: false };
 const clients = { real: makeClient(), testing: new TestingClient() };
 const push = t => t.execute('jobs', 'LPUSH', ['ending', 'x']);
+const readRows = file =>
+  readFileSync(new URL(`../drivers/${file}`, import.meta.url), 'utf8').match(/^\w.*/gm).map(line => line.split('\t'));
+
+test('the shared list of reads', async () => {
+  const { isRead } = await import('../../../build/node/sql.js');
+  for (const [, verdict, json] of readRows('reads.tsv')) assert.equal(isRead(JSON.parse(json)) ? 'reads' : 'writes', verdict, json);
+});
 
 test('the shared list of statements', async () => {
   const { findControls } = await import('../../../build/node/sql.js');
-  const lines = readFileSync(new URL('../drivers/statements.tsv', import.meta.url), 'utf8').match(/^\w.*/gm);
   const dialects = { postgresql: ['postgresql'], mariadb: ['mysql'], both: ['postgresql', 'mysql'] };
-  for (const [database, verdict, json] of lines.map(line => line.split('\t'))) {
+  for (const [database, verdict, json] of readRows('statements.tsv')) {
     for (const dialect of dialects[database]) {
       const isRefused = findControls(JSON.parse(json), dialect).some(({ kind }) => kind === 'end' || kind === 'begin');
       assert.equal(isRefused ? 'ends' : 'stays', verdict, `${dialect}: ${json}`);
@@ -57,6 +63,16 @@ for (const [kind, client] of Object.entries(clients)) {
 
     test(`${kind}, ${bank.driver}: a savepoint before the first write undoes a write or a duplicate key`, async () => {
       for (const sql of [add(ID, 5), 'INSERT INTO accounts VALUES (1, 0)']) await assertCommits(bank, 'SAVEPOINT s', sql, 'ROLLBACK TO s');
+    });
+  }
+
+  // The client for tests has no agents for SQL.
+  for (const [bank, other] of kind === 'real' ? [[bankA, bankM], [bankM, bankA]] : []) {
+    const remote = sql => t => t.execute(other.resource, sql);
+
+    test(`${bank.driver}: ROLLBACK TO may go back past a remote read`, async () => {
+      await assertCommits(bank, 'SAVEPOINT s', remote('SELECT count(*) FROM accounts'), 'ROLLBACK TO s');
+      await assertRollsBack(bank, 'SAVEPOINT s', remote('SELECT abs(1)'), 'ROLLBACK TO s');
     });
   }
 

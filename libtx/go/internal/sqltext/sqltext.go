@@ -113,6 +113,29 @@ func IsWrite(text string, isMySQL bool) bool {
 	return isOnly(text, isMySQL, "INSERT", "UPDATE", "DELETE", "MERGE")
 }
 
+// harmless has the functions, keywords and signs that may precede a parenthesis in a read.
+var harmless = strings.Fields(`count sum min max avg coalesce select distinct from join on using where having by
+	and or not in exists any all between like case when then else union ( , = < > + - * / % |`)
+
+// IsRead reports whether the text is one SELECT that writes nothing, by the rules of every database.
+func IsRead(text string) bool {
+	return lexer{text, false}.isRead() && lexer{text, true}.isRead()
+}
+
+func (l lexer) isRead() bool {
+	if !l.accept("SELECT") {
+		return false
+	}
+	previous, mayOpen := "", true
+	for token := l.next(); token != ""; previous, token = token, l.next() {
+		if previous == ";" || isOneOf(token, "INTO") || token == "(" && !mayOpen {
+			return false
+		}
+		mayOpen = previous != "." && isOneOf(token, harmless...)
+	}
+	return true
+}
+
 func isOnly(text string, isMySQL bool, verbs ...string) bool {
 	l := lexer{text, isMySQL}
 	first := l.next()

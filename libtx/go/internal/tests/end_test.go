@@ -55,6 +55,18 @@ func TestSharedStatements(t *testing.T) {
 	equal(t, checked > 0, true)
 }
 
+func TestSharedReads(t *testing.T) {
+	rows := strings.Split(string(must(os.ReadFile(os.Getenv("ASSENT_ROOT")+"/tests/e2e/drivers/reads.tsv"))), "\nboth\t")[1:]
+	for _, row := range rows {
+		verdict, text, _ := strings.Cut(row, "\t")
+		is(t, json.Unmarshal([]byte(text), &text), nil)
+		if sqltext.IsRead(text) != (verdict == "reads") {
+			t.Errorf("%q: want %s", text, verdict)
+		}
+	}
+	equal(t, len(rows) > 0, true)
+}
+
 func TestOwnEndStopsTheTransaction(t *testing.T) {
 	withClients(t, func(t *testing.T, s scene) {
 		for _, end := range []func(*assent.Conn) error{
@@ -179,6 +191,18 @@ func TestUndoneSavepointKeepsNoRemoteCall(t *testing.T) {
 		}
 		s.expectTransfers(1)
 	})
+}
+
+func TestUndoneSavepointAllowsRemoteRead(t *testing.T) {
+	s := newScene(t, "pq")
+	for text, want := range map[string]error{"SELECT count(*) FROM accounts": nil, "SELECT abs(1)": assent.ErrRolledBack} {
+		is(t, s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
+			must(conn.ExecContext(ctx, "SAVEPOINT s"))
+			must(tx.Exec(ctx, "bank_m", text))
+			return second(conn.ExecContext(ctx, "ROLLBACK TO s"))
+		}), want)
+	}
+	s.expectTransfers(1)
 }
 
 func TestRemoteSavepointUndoesRemoteCall(t *testing.T) {
