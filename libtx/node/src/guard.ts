@@ -4,7 +4,7 @@ import { type AssentError, RolledBackError, UsageError } from './errors';
 import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
 import { findOrigin } from './retry';
-import { followSavepoints, type Savepoint } from './savepoints';
+import { History } from './savepoints';
 import { findControls } from './sql';
 
 /** A call that ends within this time keeps its connection. */
@@ -45,13 +45,11 @@ interface Call {
 }
 
 export class Guard {
-  /** The number of calls that have given work to an agent or a service. */
-  remoteCalls = 0;
+  readonly history = new History();
   /** A connection whose transaction has ended although the guard has seen no such statement. */
   escaped?: Link;
   #state: 'open' | 'closed' | 'cancelled' = 'open';
   readonly #origin = findOrigin();
-  readonly #savepoints = new Map<Link, Savepoint | undefined>();
   readonly #running = new Set<Call>();
   readonly #unawaited = new Set<Call>();
   readonly #findDeadlock: () => AssentError | undefined;
@@ -113,21 +111,14 @@ export class Guard {
     return this.track(what, link, () => this.#screen(what, link, link.readSql(args[0]), run));
   }
 
-  /** Runs the query, unless it would end the transaction or undo only a part of what the program expects. */
+  /** Runs the query, unless it would end the transaction. */
   #screen(what: string, link: Link, sql: string, run: () => Promise<unknown>): Promise<unknown> {
     const controls = findControls(sql, link.dialect);
     if (controls.length === 0) return run();
     if (controls.some(({ kind }) => kind === 'end')) this.refuse(what, HOW_TO_END);
     if (controls.some(({ kind }) => kind === 'begin')) throw new UsageError(`${what}: ${HOW_TO_NEST}`);
-    const before = this.#savepoints.get(link);
-    const { latest, undoesRemoteCall } = followSavepoints(before, controls, this.remoteCalls);
-    if (undoesRemoteCall) this.refuse(what, HOW_TO_UNDO);
-    this.#savepoints.set(link, latest);
     if (controls.some(({ kind }) => kind === 'undo')) link.hasWritten = false;
-    return run().catch((error: unknown) => {
-      if (!/;\s*\S/.test(sql)) this.#savepoints.set(link, before); // Of several statements, the first may have worked.
-      throw error;
-    });
+    return this.history.followQuery(link, sql, controls, run);
   }
 
   track<T>(what: string, link: Link | undefined, run: () => Promise<T>): Promise<T> {
@@ -185,6 +176,7 @@ export class Guard {
   findVeto(): AssentError | undefined {
     for (const call of this.#running) this.veto(`${call.what} was still running when the transaction's function returned. Await it`);
     for (const call of this.#unawaited) this.veto(`${call.what} was not awaited`, call.error);
+    if (this.history.hasStrandedWrite) this.veto(HOW_TO_UNDO);
     return this.#veto;
   }
 

@@ -104,3 +104,7 @@ export function isRead(text: string): boolean {
     return previous !== '';
   });
 }
+
+export function mayBeSeveral(text: string): boolean {
+  return /;\s*\S/.test(text);
+}

@@ -8,7 +8,6 @@ import type { Link } from './link';
 import { Lock } from './lock';
 import { type Connection, type Pool, takeLink } from './pools';
 import { outsideRuns } from './retry';
-import { isRead } from './sql';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
@@ -94,8 +93,8 @@ export class Transaction {
       checkText('the resource', resource);
       checkText('the statement', text);
       const values = encodeValues(parameters);
-      if (!isRead(text)) this.#guard.remoteCalls++;
-      return this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values))) as Promise<Result<Row>>;
+      const run = () => this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values)));
+      return this.#guard.history.followRemote(resource, text, run) as Promise<Result<Row>>;
     });
   }
 
@@ -118,7 +117,7 @@ export class Transaction {
   /** Returns the text to send with one request to a service that takes part as `resource`. */
   export(resource: string): string {
     this.#guard.checkOpen('t.export()');
-    this.#guard.remoteCalls++;
+    this.#guard.history.noteLastingWrite();
     return this.#backend.export(checkText('the resource', resource));
   }
 

@@ -74,6 +74,17 @@ for (const [kind, client] of Object.entries(clients)) {
       await assertCommits(bank, 'SAVEPOINT s', remote('SELECT count(*) FROM accounts'), 'ROLLBACK TO s');
       await assertRollsBack(bank, 'SAVEPOINT s', remote('SELECT abs(1)'), 'ROLLBACK TO s');
     });
+
+    test(`${bank.driver}: ROLLBACK TO may go back past a write that a remote savepoint undoes`, () =>
+      assertChange([other], ID, [0], async () => {
+        const [save, write, undo, release] = ['SAVEPOINT r', add(ID, 1), 'ROLLBACK TO r', 'RELEASE SAVEPOINT r'].map(remote);
+        await assertCommits(bank, 'SAVEPOINT s', save, write, undo, release, 'ROLLBACK TO s');
+        await assertCommits(bank, save, 'SAVEPOINT s', write, 'ROLLBACK TO s', undo);
+        for (const steps of [[write, save, undo], [save, undo, write], [save, write, release], [save, push, undo]]) {
+          await assertRollsBack(bank, 'SAVEPOINT s', ...steps, 'ROLLBACK TO s');
+        }
+        await assertRollsBack(bank, 'SAVEPOINT s', save, t => Promise.all([undo(t), write(t)]), 'ROLLBACK TO s');
+      }));
   }
 
   test(`${kind}: an end that the guard cannot refuse is never reported as a rollback`, async () => {
