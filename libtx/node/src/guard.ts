@@ -5,7 +5,7 @@ import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
 import { findOrigin } from './retry';
 import { History } from './savepoints';
-import { findControls } from './sql';
+import { findControls, mayRollBack } from './sql';
 
 /** A call that ends within this time keeps its connection. */
 const GRACE_MS = 100;
@@ -39,6 +39,8 @@ class Watched<T> extends Promise<T> {
 interface Call {
   readonly what: string;
   readonly link?: Link;
+  /** The first argument of a driver's method. */
+  readonly query?: unknown;
   /** Reports an error to the application. */
   readonly fail: (error: unknown) => void;
   error?: unknown;
@@ -108,7 +110,7 @@ export class Guard {
     if ([...args, submit, callback].some(argument => typeof argument === 'function')) {
       throw new UsageError(`${what} returns a promise in a transaction, and takes no callback, cursor or stream. Await it`);
     }
-    return this.track(what, link, () => this.#screen(what, link, link.readSql(args[0]), run));
+    return this.track(what, link, () => this.#screen(what, link, link.readSql(args[0]), run), args[0]);
   }
 
   /** Runs the query, unless it would end the transaction. */
@@ -121,7 +123,7 @@ export class Guard {
     return this.history.followQuery(link, sql, controls, run);
   }
 
-  track<T>(what: string, link: Link | undefined, run: () => Promise<T>): Promise<T> {
+  track<T>(what: string, link: Link | undefined, run: () => Promise<T>, query?: unknown): Promise<T> {
     let resolve!: (value: T) => void, reject!: (error: unknown) => void;
     const promise = new Watched<T>((...settle) => ([resolve, reject] = settle));
     const fail = (error: unknown) => {
@@ -129,7 +131,7 @@ export class Guard {
       if (this.#unawaited.has(call)) promise.silence();
       reject(error);
     };
-    const call: Call = { what, link, fail };
+    const call: Call = { what, link, query, fail };
     const onError = (error: unknown) => this.#end(call) && fail(this.#explain(call, error));
     this.#unawaited.add(call);
     promise.onAwait = () => this.#unawaited.delete(call);
@@ -156,12 +158,12 @@ export class Guard {
     return wasRunning && this.isOpen;
   }
 
-  #explain({ what, link }: Call, error: unknown): unknown {
+  #explain({ what, link, query }: Call, error: unknown): unknown {
     noteDriverError(error);
     if (!link) return error;
     const fault = link.classify(error);
     if (fault === 'read-only') link.isUnfit = true;
-    if (fault === 'refused end') this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
+    if (fault === 'refused end' && mayRollBack(link.readSql(query))) this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
     if (fault === 'timeout') {
       this.veto("the driver's time limit for a query was over", error);
       this.#running.add({ what, link, fail: () => {} }); // so that cancel() cancels it

@@ -108,3 +108,10 @@ export function isRead(text: string): boolean {
 export function mayBeSeveral(text: string): boolean {
   return /;\s*\S/.test(text);
 }
+
+/** Whether MariaDB or MySQL may reach a ROLLBACK through this text. DDL can only mention one. */
+export function mayRollBack(text: string): boolean {
+  const tokens = [...readTokens(text, 'mysql')];
+  if (!mayBeSeveral(text) && ['create', 'alter', 'drop', 'grant', 'revoke'].includes(tokens[0])) return false;
+  return tokens.some(token => ['rollback', 'call', 'execute'].includes(token));
+}

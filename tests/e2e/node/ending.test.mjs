@@ -46,7 +46,7 @@ for (const [kind, client] of Object.entries(clients)) {
       const goOn = async (t, connection, b) => {
         for (const call of [connection.query(add(ID, 1)), b.query(add(ID, 1)), push(t)]) await assert.rejects(call, ROLLED_BACK);
       };
-      const hidden = bank === bankM ? ["EXECUTE IMMEDIATE 'ROLLBACK'", 'CREATE TABLE ending (n int)'] : [];
+      const hidden = bank === bankM ? ["EXECUTE IMMEDIATE 'ROLLBACK'", 'IF 1 THEN ROLLBACK; END IF'] : [];
       for (const sql of ['/* declined */ ROLLBACK', 'SELECT 1; COMMIT', ...hidden]) await assertRollsBack(bank, sql, goOn);
       await assertRollsBack(bank, (t, connection) => (connection.execute ?? connection.query)({ text: 'COMMIT', sql: 'COMMIT' }));
     });
@@ -121,6 +121,14 @@ for (const [kind, client] of Object.entries(clients)) {
       });
       assert.equal(await seen, before + 1);
     }
+  });
+
+  test(`${kind}: refused DDL allows the commit, but a procedure's refused ROLLBACK does not`, async () => {
+    const create = 'CREATE PROCEDURE IF NOT EXISTS decline() ROLLBACK';
+    const refused = sql => (t, connection) => assert.rejects(connection.query(sql), { errno: 1399 });
+    for (const sql of ['CREATE TABLE ending (n int)', 'TRUNCATE `call`', create]) await assertCommits(bankM, refused(sql));
+    await bankM.admin.query(create);
+    await assertRollsBack({ ...bankM, pool: bankM.admin }, refused('CALL decline()'));
   });
 
   test(`${kind}: RESET ALL does not end the transaction`, () =>
