@@ -84,7 +84,7 @@ func (s statements) refuse(cause error) error {
 func (s statements) noteResult(effects []sqltext.Effect, calls int, err error) error {
 	t, resource := s.gate.tx, s.gate.resource
 	found, isServers := findServerError(err)
-	if found.number == numberRefusedInBranch && !sqltext.IsDDL(s.texts[0]) && !t.confirmConflict(resource) {
+	if found.number == numberRefusedInBranch && !sqltext.ImpliesCommit(s.texts[0]) && !t.confirmConflict(resource) {
 		_ = s.refuse(err)
 	}
 	t.mu.Lock()

@@ -12,6 +12,7 @@ type Verb int
 const (
 	other Verb = iota
 	End        // commits, prepares or rolls back the transaction
+	Begin      // MariaDB and MySQL: implies a commit, so the server refuses it in a branch
 	Savepoint
 	RollbackTo
 	Release
@@ -51,8 +52,10 @@ func (l lexer) classify(first string) Effect {
 			return Effect{RollbackTo, l.readName()}
 		}
 	case l.isMySQL:
-		ends = isOneOf(first, "BEGIN") && l.accept("", ";", "WORK") ||
-			isOneOf(first, "START") && l.accept("TRANSACTION") || isOneOf(first, "XA") && !l.accept("RECOVER")
+		if isOneOf(first, "BEGIN") && l.accept("", ";", "WORK") || isOneOf(first, "START") && l.accept("TRANSACTION") {
+			return Effect{Verb: Begin}
+		}
+		ends = isOneOf(first, "XA") && !l.accept("RECOVER")
 	default:
 		ends = isOneOf(first, "END", "ABORT") || isOneOf(first, "PREPARE") && l.accept("TRANSACTION") && !l.accept("AS", "(")
 	}
@@ -86,8 +89,13 @@ func (l *lexer) skipStatement(first string) {
 	}
 }
 
-// IsDDL reports whether the text is one statement for which MariaDB and MySQL need an implicit commit.
-func IsDDL(text string) bool {
+// ImpliesCommit reports whether the text starts with BEGIN or is one DDL statement. MariaDB and MySQL need an implicit
+// commit for both.
+func ImpliesCommit(text string) bool {
+	l := lexer{text, true}
+	if first := l.next(); l.classify(first).Verb == Begin {
+		return true
+	}
 	return isOnly(text, true, "ALTER", "ANALYZE", "CHECK", "CREATE", "DROP", "FLUSH", "GRANT", "LOCK",
 		"OPTIMIZE", "RENAME", "REPAIR", "REVOKE", "TRUNCATE")
 }

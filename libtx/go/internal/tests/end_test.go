@@ -40,7 +40,7 @@ func TestSharedStatements(t *testing.T) {
 			}
 			is(t, json.Unmarshal([]byte(columns[2]), &text), nil)
 			for _, effect := range sqltext.Scan(text, kind == "mariadb") {
-				if effect.Verb == sqltext.End {
+				if effect.Verb == sqltext.End || effect.Verb == sqltext.Begin {
 					verdict = "ends"
 				}
 			}
@@ -125,6 +125,20 @@ func TestOwnEndThatOnlyTheServerSees(t *testing.T) {
 		}), want)
 	}
 	s.expectTransfers(1)
+}
+
+func TestTransactionGoesOnAfterBegin(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		for _, result := range []error{nil, os.ErrClosed} {
+			is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+				for _, text := range []string{"BEGIN", "/* nested */ START TRANSACTION"} {
+					equal(t, second(conn.ExecContext(ctx, text)) != nil, s.bank.resource == "bank_m")
+				}
+				return result
+			}), result)
+		}
+		s.expectTransfers(1)
+	})
 }
 
 func TestUnseenCommitIsNoRollbackAfterALoss(t *testing.T) {
