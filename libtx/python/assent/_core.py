@@ -31,6 +31,8 @@ T = TypeVar("T")
 _FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
 _UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.export() or t.enlist() was rolled "
                    "back, and their branches have no savepoints. Move that call after the nested block")
+_LEFT_BEHIND = ("rolled back, because a connection has returned to a savepoint from before t.execute(), "
+                "t.export() or a Redis command, which it cannot undo. Move that call after the savepoint's end")
 _log = logging.getLogger("assent")
 
 
@@ -48,10 +50,10 @@ class Core(abc.ABC):
         self.is_completed = False
         self.verdict: Error | None = None  # the exception that reports the outcome
         self.refusal: str | None = None  # why the program may not call commit() or rollback()
-        self.outbox = Outbox()
+        self.gate = Gate()
+        self.outbox = Outbox(self.gate.savepoints)
         self.order = CommitOrder()
         self.scope = Scope()
-        self.gate = Gate()
         self.sentries: list[Sentry] = []
         self._expiry = Expiry(runtime, timeout_ms)
         self._name = name
@@ -189,6 +191,8 @@ class Core(abc.ABC):
             ENDING.set(self.gate)
             if commit and not all(has_survived() for has_survived in self.outbox.bypasses):
                 self.veto(_UNDONE_IN_PART)
+            if commit and self.gate.savepoints.has_leftovers():
+                self.veto(_LEFT_BEHIND)
             if commit and not self._veto and not self.gate.make_error():
                 for resource in self.order.choose_last():
                     self._commit_last(resource.encode())
@@ -314,6 +318,7 @@ class Core(abc.ABC):
         self.gate.check_open()
         context = self._export(name)
         self.outbox.note_bypass()
+        self.gate.savepoints.note_work()
         return context
 
     def commit_last(self, resource: str) -> None:
@@ -367,6 +372,8 @@ class Core(abc.ABC):
             self.outbox.note_bypass()
         results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
         self.order.used.update(results)
+        for name in results:
+            self.gate.savepoints.note_remote(name, statements[name][0])
         for command in queued.values():
             self.outbox.add(command)
         return {name: results.get(name, Rows()) for name in made}

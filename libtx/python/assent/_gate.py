@@ -2,6 +2,7 @@
 
 import contextvars
 
+from ._savepoints import Savepoints
 from ._statements import ends_transaction
 from .errors import RolledBack
 
@@ -17,6 +18,9 @@ class Gate:
     is_ending = False  # the commit or rollback has begun
     blind_spot: str | None = None  # what may have committed a branch unseen, which forbids a retry
     _reason: tuple[str, str | None] | None = None
+
+    def __init__(self) -> None:
+        self.savepoints = Savepoints()
 
     def shut(self, why: str, resource: str | None = None) -> None:
         """The first reason stays."""
@@ -39,6 +43,7 @@ class Gate:
         if ends_transaction(sql, is_postgresql, has_escapes):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
         self.check_open()
+        self.savepoints.note_local(resource, sql, is_postgresql, has_escapes)
 
     def note_own_end(self, resource: str | None, means: str) -> None:
         prefix = f"{resource}: " if resource else ""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from ._libtx import TxnStatement
 from ._rows import Parameter, encode_parameters, make_statement
+from ._savepoints import Savepoints
 from .errors import UsageError
 
 # These keep a batch within libtx's limits for the size of a message and the number of its values.
@@ -33,7 +34,8 @@ def _always() -> bool:
 
 
 class Outbox:
-    def __init__(self) -> None:
+    def __init__(self, savepoints: Savepoints) -> None:
+        self._savepoints = savepoints
         self.resources: set[str] = set()
         # A framework replaces this. The result says at the commit whether work from this moment has survived.
         self.watch_savepoints: Callable[[], Callable[[], bool]] = lambda: _always
@@ -56,6 +58,7 @@ class Outbox:
         has_survived = _always if self._is_closed else self.watch_savepoints()
         with self._mutex:
             if not self._is_closed:
+                self._savepoints.note_work(has_survived)
                 return self._entries.append((command, has_survived))
         raise UsageError(f"{command.resource}: {command.name} is not queued, because the transaction is over. "
                          "Enlist the pipeline again, or make a new one. If django-rq has put the job off, get "

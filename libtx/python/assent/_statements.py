@@ -1,10 +1,11 @@
-"""Finds SQL that would end the transaction."""
+"""Finds SQL that would end the transaction, or that uses a savepoint."""
 
 import functools
 import re
 from collections.abc import Iterator
 
 _KEYWORD = re.compile(r"commit|rollback|abort|end|prepare|begin|start|xa", re.I)
+_SAVEPOINT_KEYWORD = re.compile(r"savepoint|release|rollback", re.I)
 _ORDINARY = re.compile(r"\s*(?:select|insert|update|delete|with)\b", re.I)
 _COMMENT_MARK = re.compile(r"/\*|\*/")
 _LETTER = r"[^\x00-@\[-^`{-\x7f]"  # also the underscore, and all that is not ASCII
@@ -42,7 +43,7 @@ def _skip_nested_comment(text: str, at: int) -> int:
 
 
 def _split(text: str, token: re.Pattern[str]) -> Iterator[list[str]]:
-    """Yield each statement's words in capitals. Any other token becomes "?"."""
+    """Yield each statement's words in capitals. Any other token stays as it is, with its quotes."""
     at = 0
     words: list[str] = []
     while found := token.match(text, at):
@@ -53,7 +54,7 @@ def _split(text: str, token: re.Pattern[str]) -> Iterator[list[str]]:
             yield words
             words = []
         elif found.lastgroup != "blank":
-            words.append(found[0].upper() if found.lastgroup == "word" else "?")
+            words.append(found[0].upper() if found.lastgroup == "word" else found[0])
     yield words
 
 
@@ -88,9 +89,31 @@ def _ends_on_mariadb(statements: Iterator[list[str]]) -> bool:
     return False
 
 
+def _may_have(keyword: re.Pattern[str], text: str) -> bool:
+    return not (text.find(";", 0, -1) < 0 and _ORDINARY.match(text)) and bool(keyword.search(text))
+
+
 def ends_transaction(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> bool:
     """`has_escapes`: a backslash escapes in a plain string. None stands for the server's default."""
-    if (text.find(";", 0, -1) < 0 and _ORDINARY.match(text)) or not _KEYWORD.search(text):
+    if not _may_have(_KEYWORD, text):
         return False
     token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
     return (_ends_on_postgresql if is_postgresql else _ends_on_mariadb)(_split(text, token))
+
+
+def find_savepoint_commands(text: str, is_postgresql: bool,
+                            has_escapes: bool | None = None) -> Iterator[tuple[str, str]]:
+    """Yield SAVEPOINT, RELEASE or ROLLBACK, and a key that is equal for all spellings of the name."""
+    if not _may_have(_SAVEPOINT_KEYWORD, text):
+        return
+    token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
+    for verb, *rest in filter(None, _split(text, token)):
+        if verb == "ROLLBACK" and "TO" in rest[:2]:
+            rest = rest[rest.index("TO") + 1:]
+        elif verb not in ("SAVEPOINT", "RELEASE"):
+            continue
+        name = "".join(rest[1:] if len(rest) > 1 and rest[0] == "SAVEPOINT" else rest)
+        if name.startswith(('"', "`")):
+            name = name[1:-1].swapcase() if is_postgresql else name[1:-1].upper()
+        if name:
+            yield verb, name

@@ -206,6 +206,36 @@ class AsyncpgSentry(Sentry):
         return getattr(self.connection.get_settings(), "standard_conforming_strings", None) == "off"
 
 
+def _note_psycopg_block(block: Any, verb: str) -> None:
+    if (sentry := _sentries.get(id(block.connection))) and block.savepoint_name:
+        name = block.savepoint_name.replace('"', '""')
+        sentry.gate.savepoints.note_local(sentry.resource, f'{verb} "{name}"', is_postgresql=True)
+
+
+@functools.cache
+def _watch_psycopg_blocks(plain: Any, asynchronous: Any) -> None:
+    """psycopg's transaction() sends its SQL without a cursor."""
+    def enter(block: Any, original: Any = plain.__enter__) -> Any:
+        result = original(block)
+        _note_psycopg_block(block, "SAVEPOINT")
+        return result
+
+    async def enter_async(block: Any, original: Any = asynchronous.__aenter__) -> Any:
+        result = await original(block)
+        _note_psycopg_block(block, "SAVEPOINT")
+        return result
+
+    def leave(block: Any, original: Any, kind: object, *details: object) -> Any:
+        if kind or block.force_rollback:
+            _note_psycopg_block(block, "ROLLBACK TO")
+        _note_psycopg_block(block, "RELEASE")
+        return original(block, kind, *details)
+
+    plain.__enter__, asynchronous.__aenter__ = enter, enter_async
+    plain.__exit__ = functools.partialmethod(leave, plain.__exit__)
+    asynchronous.__aexit__ = functools.partialmethod(leave, asynchronous.__aexit__)
+
+
 class PsycopgSentry(Sentry):
     sql_methods = "execute", "executemany", "stream", "copy"
 
@@ -213,6 +243,8 @@ class PsycopgSentry(Sentry):
     def wrap_driver(cls, connection_class: type | None = None) -> None:
         for name in "Cursor", "AsyncCursor", "ServerCursor", "AsyncServerCursor":
             _wrap_class(cls, getattr(sys.modules.get("psycopg"), name, None))
+        if connection_class:
+            _watch_psycopg_blocks(sys.modules["psycopg"].Transaction, sys.modules["psycopg"].AsyncTransaction)
 
     @classmethod
     def find(cls, target: Any) -> Sentry | None:

@@ -1,0 +1,55 @@
+"""Follows the savepoints in SQL, to find the work elsewhere that a ROLLBACK TO has left behind."""
+
+import collections
+from collections.abc import Callable
+
+from ._journal import Journal
+from ._statements import find_savepoint_commands
+
+
+class _Stack:
+    """One branch's savepoints, with their positions in a journal."""
+
+    def __init__(self, journal: Journal) -> None:
+        self.journal = journal
+        self._open: list[tuple[str, int]] = []
+        self._released = "", 0  # the last one, which still exists if its RELEASE has failed
+
+    def apply(self, verb: str, name: str) -> None:
+        if verb == "SAVEPOINT":
+            return self._open.append((name, self.journal.position))
+        at = next((i for i in reversed(range(len(self._open))) if self._open[i][0] == name), None)
+        if at is not None:
+            del self._open[at + 1:]
+            if verb == "RELEASE":
+                self._released = self._open.pop()
+            else:
+                self.journal.undo(self._open[at][1])
+        elif verb == "ROLLBACK":  # An unknown savepoint may precede everything.
+            self.journal.undo(self._released[1] if self._released[0] == name else 0)
+
+
+class Savepoints:
+    def __init__(self) -> None:
+        self._journal = journal = Journal()
+        self._local: dict[str, _Stack] = collections.defaultdict(lambda: _Stack(journal))
+        self._remote: dict[str, _Stack] = collections.defaultdict(lambda: _Stack(Journal()))
+        self._work: list[tuple[Callable[[], bool], Callable[[], bool]]] = []
+
+    def note_local(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None) -> None:
+        for command in find_savepoint_commands(sql, is_postgresql, has_escapes):
+            self._local[resource].apply(*command)
+
+    def note_remote(self, resource: str, sql: str) -> None:
+        """The branch can undo its statements with savepoints of its own."""
+        stack = self._remote[resource]
+        if command := next(find_savepoint_commands(sql, is_postgresql="`" not in sql), None):
+            stack.apply(*command)
+        else:
+            self.note_work(stack.journal.watch())
+
+    def note_work(self, would_commit: Callable[[], bool] = lambda: True) -> None:
+        self._work.append((would_commit, self._journal.watch()))
+
+    def has_leftovers(self) -> bool:
+        return any(not has_survived() and would_commit() for would_commit, has_survived in self._work)

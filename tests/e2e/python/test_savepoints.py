@@ -1,0 +1,118 @@
+"""A savepoint of SQL or of a driver cannot undo work outside of its connection."""
+
+import contextlib
+
+import assent
+import assent.testing
+import django_site
+import psycopg
+import pytest
+from assent._statements import find_savepoint_commands
+from assent.django import atomic
+from banks import MOVED, UNCHANGED
+from django.db import connections
+from drivers import done, entered
+from scene import CREDIT, DEBIT, with_drivers
+from test_gate import both_clients
+from test_redis import enlisted, mails
+
+site = django_site.site
+
+
+def refused():
+    return pytest.raises(assent.RolledBack, match="savepoint")
+
+
+async def push(t, mail="a"):
+    await done(t.execute("jobs", "RPUSH", ["mail", mail]))
+
+
+@pytest.mark.parametrize("text, is_postgresql, commands", [
+    ('savepoint a; /* */ ROLLBACK WORK TO SAVEPOINT "a";', True, [("SAVEPOINT", "A"), ("ROLLBACK", "A")]),
+    ('RELEASE "A"; RELEASE savepoint', True, [("RELEASE", "a"), ("RELEASE", "SAVEPOINT")]),
+    ("SAVEPOINT 1a; RELEASE SAVEPOINT `1A`", False, [("SAVEPOINT", "1A"), ("RELEASE", "1A")]),
+    ("SELECT '; ROLLBACK TO a'; ROLLBACK; SAVEPOINT", True, []),
+])
+def test_the_names(text, is_postgresql, commands):
+    assert list(find_savepoint_commands(text, is_postgresql)) == commands
+
+
+@both_clients
+@with_drivers()
+async def test_sql(s, package, r):
+    async def run(*statements):
+        async with s.transaction() as t:
+            await s.move(t)
+            for each in statements:
+                await (push(t) if each is push else s.sql(each))
+
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    with refused():
+        await run("SAVEPOINT a", "SAVEPOINT b", push, "RELEASE SAVEPOINT b", "ROLLBACK TO A")
+    assert (s.balances(), mails(r)) == (UNCHANGED, [])
+    await run("SAVEPOINT a", push, "SAVEPOINT a", DEBIT, "ROLLBACK TO a", push)
+    assert s.balances() == MOVED
+
+
+@both_clients
+@with_drivers("psycopg", "psycopg_async", "asyncpg")
+async def test_a_drivers_block(s, package, r):
+    async def pipe(t):
+        await done(t.enlist("jobs", r.pipeline().rpush("mail", "a")))
+
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    for work in push, pipe, lambda t: t.export("stock"):
+        with refused():
+            async with s.transaction() as t:
+                await s.move(t)
+                with contextlib.suppress(LookupError):
+                    async with entered(s.conn.transaction()):
+                        await done(work(t))
+                        raise LookupError
+    async with s.transaction() as t:
+        await s.move(t)
+        async with entered(s.conn.transaction()):
+            await pipe(t)
+            with contextlib.suppress(LookupError):
+                async with entered(s.conn.transaction()):
+                    raise LookupError
+    assert (s.balances(), mails(r)) == (MOVED, ["a"])
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+def test_force_rollback(client, a, r):
+    with refused(), client.transaction() as t:
+        t.enlist("bank_a", a)
+        with a.transaction(force_rollback=True):
+            enlisted(t, r).rpush("mail", "a")
+
+
+@with_drivers("psycopg")
+async def test_a_remote_branch_may_undo_its_own_part(s):
+    async with s.transaction() as t:
+        await s.enlist(t)
+        for here, there in (DEBIT, CREDIT), ["SAVEPOINT a"] * 2, (DEBIT, CREDIT), ["ROLLBACK TO a"] * 2:
+            await s.sql(here)
+            t.execute("bank_b", there)
+    assert s.balances() == MOVED
+
+
+@with_drivers("psycopg")
+async def test_a_failed_release_keeps_the_savepoint(s, r):
+    async with s.transaction() as t:
+        await s.move(t)
+        await push(t)
+        for each in "SAVEPOINT a", "SELECT 1 / 0", "RELEASE a", "ROLLBACK TO a":
+            with contextlib.suppress(psycopg.Error):
+                await s.sql(each)
+    assert (s.balances(), mails(r)) == (MOVED, ["a"])
+
+
+@django_site.once
+def test_sql_through_django(site, r):
+    with refused(), atomic("default") as t, connections["default"].cursor() as cursor:
+        cursor.execute("SAVEPOINT a")
+        t.execute("jobs", "RPUSH", ["mail", "a"])
+        cursor.execute("ROLLBACK TO a")
