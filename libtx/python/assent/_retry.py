@@ -98,6 +98,7 @@ def _wrap(function: Callable[P, T], attempts: int) -> Callable[P, T]:
     if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
         raise TypeError(f"cannot retry the generator {function!r}, whose caller has used its values already. "
                         "Move the transaction into a function of its own")
+    PsycopgSentry.wrap_driver()  # It must see the statements before the first call.
     is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
     return cast(Callable[P, T], repeat_async) if is_async else repeat
 

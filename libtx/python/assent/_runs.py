@@ -41,6 +41,10 @@ def note_begin(core: "Core") -> None:
                              "would be done twice. Wait for all tasks inside the retried function")
 
 
+def is_older_than_run(connection: object) -> bool:
+    return any(connection not in run.begun for run in RUNS.get())
+
+
 def note_adoption(resource: str, connection: object) -> None:
     """The connection brings an open transaction into a block."""
     for run in RUNS.get():

@@ -14,7 +14,8 @@ import sqlalchemy
 from assent.django import atomic as django_atomic
 from assent.sqlalchemy import atomic
 from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql, unseen_sql
-from scene import CREDIT, DEBIT, with_drivers
+from drivers import done
+from scene import CREDIT, DEBIT, LOCK_OTHER, READ, with_drivers
 from sqlalchemy.orm import Session
 from test_errors import skew
 
@@ -110,6 +111,37 @@ def test_adopted_work_commits_once_or_not_at_all(package, a, b, debit, error):
         transfer([CONFLICT, CREDIT])
     a.rollback()
     assert balances() == (UNCHANGED if error else MOVED)
+
+
+@pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+@with_drivers("psycopg", "psycopg_async")
+async def test_only_a_plain_read_may_precede_the_call(s, package):
+    @assent.retry
+    async def transfer(statements, is_late=False):
+        async with s.transaction() as t:
+            if is_late:
+                await s.partner.sql(s.other, "SELECT 1")
+            await s.enlist(t)
+            await s.sql(statements.pop(0))
+            await done(t.enlist("bank_b", s.other))
+            await s.partner.sql(s.other, CREDIT)
+
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    for earlier in (LOCK_OTHER, "SELECT pg_advisory_xact_lock(1)", "SET LOCAL app.tenant = 1",
+                    "SELECT set_config('app.tenant', '1', true)"):
+        await s.sql(earlier)
+        await s.sql(READ)
+        with pytest.raises(psycopg.errors.SerializationFailure):
+            await transfer([CONFLICT, DEBIT])
+    await s.sql(READ)
+    await transfer([CONFLICT, DEBIT])
+    await transfer([CONFLICT, DEBIT], is_late=True)
+    await s.sql("SET default_transaction_isolation = serializable; COMMIT")
+    await s.sql(READ)
+    with pytest.raises(psycopg.errors.SerializationFailure):
+        await transfer([CONFLICT, DEBIT])
+    assert s.balances() == [980, 1020]
 
 
 def test_it_sees_through_sqlalchemy(client, orm):

@@ -7,10 +7,10 @@ import time
 from typing import Any, NoReturn
 
 from .._libtx import TX_POSTGRESQL, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
-from .._runs import note_adoption
+from .._runs import is_older_than_run, note_adoption
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
-from .sentry import note_own_end
+from .sentry import PsycopgSentry, note_own_end
 from .watchdog import shut_down
 
 # From libpq-fe.h
@@ -22,6 +22,10 @@ CLEAN_UP_SECONDS = 2  # the wait for a cancelled statement
 RESET_SECONDS = 30
 LOCK_POLL_MS = 5
 ENDING_METHODS = "commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback"
+# A write holds a stronger lock. Above READ COMMITTED, the conflict may be about the values that were read.
+NOTHING_TO_LOSE = ("SELECT 1 WHERE pg_catalog.current_setting('transaction_isolation') = 'read committed' AND "
+                   "NOT EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND "
+                   "locktype <> 'virtualxid' AND mode <> 'AccessShareLock')")
 
 
 class _Passage:
@@ -105,7 +109,7 @@ class PsycopgLink(Link):
         has_modes = (conn.isolation_level, conn.read_only, conn.deferrable) != (None, None, None)
         if self._status == PQTRANS_INTRANS:
             await self._refuse_own_block()
-            if self.purpose is Purpose.OWN:
+            if self.purpose is Purpose.OWN and is_older_than_run(conn) and not await self._has_only_read():
                 note_adoption(self.resource, conn)
             self.flags = TXN_ADOPT
         elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and has_modes):
@@ -119,6 +123,17 @@ class PsycopgLink(Link):
         conn.add_notice_handler(self._note)
         self._is_guarded = True
         vars(conn).update(dict.fromkeys(ENDING_METHODS, self._forbid))
+
+    async def _has_only_read(self) -> bool:
+        """Only the server knows whether a SELECT has written or locked something."""
+        if self.connection not in PsycopgSentry.readers:
+            return False
+        try:
+            cursor = self.connection.cursor()
+            await self._await(cursor.execute(NOTHING_TO_LOSE, prepare=False))
+            return bool(cursor.rowcount == 1)
+        except self.driver_error:  # libtx reports the state at its next request.
+            return False
 
     async def _refuse_own_block(self) -> None:
         """psycopg shows such a block only in the reason that it gives for refusing a change."""

@@ -10,6 +10,7 @@ import inspect
 import re
 import sys
 import time
+import weakref
 from typing import Any, ClassVar
 
 from .._gate import ENDING, Gate
@@ -26,6 +27,7 @@ POLL_MS = 5
 SETTLE_SECONDS = 2
 SQL_ARGUMENTS = "query", "sql", "statement", "command"
 INDIRECT = re.compile(r"\b(CALL|EXECUTE)\b", re.I)
+PLAIN_READ = re.compile(r"\s*SELECT\b(?!.*(;\s*\S|set_config|pg_notify))", re.I | re.S)
 WRITING_TAG = re.compile(r"(INSERT 0|UPDATE|DELETE|MERGE) [1-9]")
 
 _sentries: dict[int, "Sentry"] = {}  # by the id() of the connection
@@ -43,6 +45,7 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
 
     def call(self: Any, /, *arguments: Any, **options: Any) -> Any:
         if (sentry := kind.find(self)) is None:
+            kind.note_unwatched(self, find_sql(arguments, options))
             return method(self, *arguments, **options)
         ticket = object()
         try:
@@ -58,6 +61,7 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
 
     async def call_async(self: Any, /, *arguments: Any, **options: Any) -> Any:
         if (sentry := kind.find(self)) is None:
+            kind.note_unwatched(self, find_sql(arguments, options))
             return await method(self, *arguments, **options)
         if name not in kind.reading_methods:
             sentry.admit(find_sql(arguments, options))
@@ -118,6 +122,10 @@ class Sentry:
         """Return the sentry that must admit a call of one of the target's methods."""
         sentry = _sentries.get(id(target))
         return None if sentry is None or ENDING.get() is sentry.gate else sentry
+
+    @classmethod
+    def note_unwatched(cls, target: Any, sql: Any) -> None:
+        """A call begins that no sentry must admit."""
 
     def post(self) -> None:
         _sentries[id(self.connection)] = self
@@ -238,6 +246,7 @@ def _watch_psycopg_blocks(plain: Any, asynchronous: Any) -> None:
 
 class PsycopgSentry(Sentry):
     sql_methods = "execute", "executemany", "stream", "copy"
+    readers: ClassVar[weakref.WeakSet[object]] = weakref.WeakSet()  # Their transactions have only had SELECTs.
 
     @classmethod
     def wrap_driver(cls, connection_class: type | None = None) -> None:
@@ -253,6 +262,13 @@ class PsycopgSentry(Sentry):
             if conn.pgconn.transaction_status == PQTRANS_IDLE:
                 run.begun.add(conn)
         return super().find(conn)
+
+    @classmethod
+    def note_unwatched(cls, target: Any, sql: Any) -> None:
+        if not (isinstance(sql, str) and PLAIN_READ.match(sql)):
+            cls.readers.discard(target.connection)
+        elif target.connection.pgconn.transaction_status == PQTRANS_IDLE:
+            cls.readers.add(target.connection)
 
     def admit(self, sql: Any) -> None:
         if not self.gate.is_ending:  # Otherwise the statement waits for the lock that the link holds.
