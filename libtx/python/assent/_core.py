@@ -368,12 +368,12 @@ class Core(abc.ABC):
             self.gate.check_open()
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
         queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
-        if not self.outbox.resources.issuperset(made):
+        if not self.outbox.resources.issuperset(queued):
             self.outbox.note_bypass()
         results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
         self.order.used.update(results)
         for name in results:
-            self.gate.savepoints.note_remote(name, statements[name][0])
+            self.outbox.note_bypass(self.gate.savepoints.note_remote(name, statements[name][0]))
         for command in queued.values():
             self.outbox.add(command)
         return {name: results.get(name, Rows()) for name in made}

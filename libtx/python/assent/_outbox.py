@@ -50,9 +50,10 @@ class Outbox:
             raise UsageError(f"{resource}: this client uses Redis's database {number}, but another one in the "
                              f"transaction uses {self._databases[resource]}. Each needs a resource of its own")
 
-    def note_bypass(self) -> None:
+    def note_bypass(self, would_commit: Callable[[], bool] = _always) -> None:
         """Call this for work that takes effect in its branch at once, where no savepoint can undo it."""
-        self.bypasses.add(self.watch_savepoints())
+        has_survived = self.watch_savepoints()
+        self.bypasses.add(lambda: has_survived() or not would_commit())
 
     def add(self, command: Command) -> None:
         has_survived = _always if self._is_closed else self.watch_savepoints()

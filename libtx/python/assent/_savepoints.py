@@ -4,7 +4,7 @@ import collections
 from collections.abc import Callable
 
 from ._journal import Journal
-from ._statements import find_savepoint_commands
+from ._statements import find_savepoint_commands, only_reads
 
 
 class _Stack:
@@ -40,13 +40,17 @@ class Savepoints:
         for command in find_savepoint_commands(sql, is_postgresql, has_escapes):
             self._local[resource].apply(*command)
 
-    def note_remote(self, resource: str, sql: str) -> None:
-        """The branch can undo its statements with savepoints of its own."""
+    def note_remote(self, resource: str, sql: str) -> Callable[[], bool]:
+        """The result says whether the statement has left a write. Its branch's own savepoints can undo it."""
+        def would_commit() -> bool:
+            return not command and has_survived() and not only_reads(sql)
+
         stack = self._remote[resource]
         if command := next(find_savepoint_commands(sql, is_postgresql="`" not in sql), None):
             stack.apply(*command)
-        else:
-            self.note_work(stack.journal.watch())
+        has_survived = stack.journal.watch()
+        self.note_work(would_commit)
+        return would_commit
 
     def note_work(self, would_commit: Callable[[], bool] = lambda: True) -> None:
         self._work.append((would_commit, self._journal.watch()))

@@ -1,4 +1,4 @@
-"""Finds SQL that would end the transaction, or that uses a savepoint."""
+"""Finds SQL that would end the transaction, that uses a savepoint, or that only reads."""
 
 import functools
 import re
@@ -13,6 +13,9 @@ _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
 # MariaDB's compound statements: how they start, and the words after which an inner statement can start.
 _COMPOUNDS = {"BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}
 _OPENERS = {"ATOMIC", "BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", "SQLEXCEPTION"}
+_HARMLESS_CALLS = set("COUNT SUM MIN MAX AVG COALESCE SELECT DISTINCT FROM JOIN ON USING WHERE HAVING BY AND "
+                      "OR NOT IN EXISTS ANY ALL BETWEEN LIKE CASE WHEN THEN ELSE UNION".split())
+_OPERATORS = set("(,+-*/%<>=|&^~![")
 
 
 def _quoted(quote: str, has_escapes: bool) -> str:
@@ -117,3 +120,16 @@ def find_savepoint_commands(text: str, is_postgresql: bool,
             name = name[1:-1].swapcase() if is_postgresql else name[1:-1].upper()
         if name:
             yield verb, name
+
+
+def _is_read(statements: list[list[str]]) -> bool:
+    if len(statements) != 1 or (words := statements[0])[0] != "SELECT" or "INTO" in words:
+        return False
+    return all(word in _OPERATORS or (word in _HARMLESS_CALLS and before != ".")
+               for before, word, after in zip(words, words[1:], words[2:]) if after == "(")
+
+
+def only_reads(text: str) -> bool:
+    """A remote resource's kind is unknown, so this must hold by the rules of both."""
+    return all(_is_read(list(filter(None, _split(text, _compile_token(is_postgresql, not is_postgresql)))))
+               for is_postgresql in (True, False))

@@ -1,20 +1,21 @@
 """A savepoint of SQL or of a driver cannot undo work outside of its connection."""
 
 import contextlib
+import json
 
 import assent
 import assent.testing
 import django_site
 import psycopg
 import pytest
-from assent._statements import find_savepoint_commands
+from assent._statements import find_savepoint_commands, only_reads
 from assent.django import atomic
-from banks import MOVED, UNCHANGED
-from django.db import connections
+from banks import MOVED, ROOT, UNCHANGED
+from django.db import connections, transaction
 from drivers import done, entered
-from scene import CREDIT, DEBIT, with_drivers
+from scene import CREDIT, DEBIT, READ, with_drivers
 from test_gate import both_clients
-from test_redis import enlisted, mails
+from test_redis import enlisted, failing, mails
 
 site = django_site.site
 
@@ -116,3 +117,22 @@ def test_sql_through_django(site, r):
         cursor.execute("SAVEPOINT a")
         t.execute("jobs", "RPUSH", ["mail", "a"])
         cursor.execute("ROLLBACK TO a")
+
+
+def test_the_shared_reads():
+    lines = (ROOT / "tests/e2e/drivers/reads.tsv").read_text().splitlines()
+    cases = [line.split("\t") for line in lines if not line.startswith("#")]
+    assert cases
+    for _, verdict, text in cases:
+        assert only_reads(json.loads(text)) == (verdict == "reads"), text
+
+
+@django_site.once
+@pytest.mark.parametrize("statements", [[READ], ["SAVEPOINT a", CREDIT, "ROLLBACK TO a"]])
+def test_remote_statements_that_leave_nothing_behind(site, statements):
+    with atomic("default") as t:
+        django_site.add("default", 1)
+        with failing(transaction.atomic()):
+            for each in statements:
+                t.execute("bank_b", each)
+    assert django_site.gains() == [1, 0, 0]
