@@ -5,6 +5,7 @@
  *   -DREMOTE=n    the last n branches run through an agent; the others are direct
  *   -DEARLY       the last statement of a remote branch may prepare it, and the client passes its vote on
  *   -DREDIS       the last branch is in Redis, so it commits after the others (REMOTE >= 1)
+ *   -DRANKED=i    branch i has a later rank than the others (not with REDIS or PARALLEL)
  *   -DPARALLEL    parallel commit: stage while preparing
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
@@ -133,6 +134,9 @@ bool calm; /* no more crashes */
 
 #ifdef REDIS
 byte redis = N - 1; /* a variable, so that `check` recognizes the assertion of property 7 */
+#endif
+#ifdef RANKED
+bool ranks_lost; /* the leader has changed since COMMIT was proposed, and the log has no ranks */
 #endif
 /* Whether the leader has the transaction from the log. Only these two switches treat that case differently. */
 #if defined(BREAK_REDIS_AT_ONCE) || defined(BREAK_REDIS_ADOPTED)
@@ -455,6 +459,9 @@ inline commit_prepared(i)
 #ifdef REDIS
     assert(i != redis || ALL(IS_COMMITTED) || by_hand); /* property 7 */
 #endif
+#ifdef RANKED
+    assert(i != RANKED || ALL(IS_COMMITTED) || ranks_lost || by_hand); /* property 8 */
+#endif
     properties()
 }
 
@@ -468,6 +475,18 @@ inline roll_back(i)
 #define FORGET(i) seen[i] = false; do_commit[i] = false; do_rollback[i] = false
 #else
 #define FORGET(i) skip
+#endif
+
+/* The client has committed the earlier ranks itself, or has the leader's report (commit_is_behind_agents()). */
+#ifdef BREAK_RANKS_OVERTAKE
+#define IS_KNOWN_AHEAD(j) (j == RANKED || !DIRECT(j) || IS_COMMITTED(j))
+#else
+#define IS_KNOWN_AHEAD(j) (j == RANKED || reported[j] || DIRECT(j) && IS_COMMITTED(j))
+#endif
+#ifdef RANKED
+#define CLIENT_HAS_TURN(i) (i != RANKED || ALL(IS_KNOWN_AHEAD))
+#else
+#define CLIENT_HAS_TURN(i) true
 #endif
 
 proctype Database(byte i)
@@ -506,7 +525,7 @@ end:
     :: d_step { !DIRECT(i) && vote[i] == LOST && (db[i] == ROLLED_BACK || by_hand && db[i] == COMMITTED) ->
             vote[i] = NO }
     /* The client finishes its branches itself. */
-    :: d_step { DIRECT(i) && client == CARRYING_OUT && db[i] == PREPARED -> commit_prepared(i) }
+    :: d_step { DIRECT(i) && client == CARRYING_OUT && db[i] == PREPARED && CLIENT_HAS_TURN(i) -> commit_prepared(i) }
     :: d_step { DIRECT(i) && client == ROLLING_BACK && db[i] == PREPARED && vote[i] == YES -> roll_back(i) }
 #ifdef BREAK_PHASE_TWO_EARLY
     :: d_step { client == OVER && told == COMMIT && db[i] == PREPARED -> commit_prepared(i) }
@@ -547,15 +566,20 @@ inline note_heuristic()
 
 /*
  * A Redis branch gets its order to commit only after all other branches are reported as finished. That holds for
- * the leader's own orders (MAY_ORDER), and for its answers to a scan (MAY_RECOVER).
+ * the leader's own orders (MAY_ORDER), and for its answers to a scan (MAY_RECOVER). A branch of a later rank
+ * waits in the same way, while the leader knows the ranks.
  */
 #ifdef BREAK_REDIS_HANDED_OVER
 #define IS_AHEAD(j) (j == redis || RESOLVED(j) || DIRECT(j) && tell_acknowledged)
+#elif defined(RANKED)
+#define IS_AHEAD(j) (j == RANKED || RESOLVED(j))
 #else
 #define IS_AHEAD(j) (j == redis || RESOLVED(j))
 #endif
 #ifdef REDIS
 #define HAS_TURN(i) (i != redis || ALL(IS_AHEAD))
+#elif defined(RANKED) && !defined(BREAK_RANKS_UNSENT)
+#define HAS_TURN(i) (i != RANKED || ALL(IS_AHEAD) || ranks_lost)
 #else
 #define HAS_TURN(i) true
 #endif
@@ -824,6 +848,9 @@ inline restart_agent(i)
 inline failover()
 {
     flight = NONE;
+#ifdef RANKED
+    ranks_lost = propose_commit || stood == COMMIT;
+#endif
 #ifdef LIVE
     tell_resolved = false;
     asked_votes = false;

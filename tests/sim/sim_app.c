@@ -17,6 +17,7 @@
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lock.h"
+#include "tests/sim/sim_ranks.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_steps.h"
@@ -424,8 +425,10 @@ static void commit(struct app *a, struct txn *t, enum txn_return when, bool want
 {
     bool is_victim = txn_check(t, NULL) == TX_EDEADLOCK;
     struct tx_error e = {0};
-    int rc = sim_steps_are_used() ? sim_steps_end(t, true, when, &e) : txn_commit(t, when, &e);
+    int rc;
 
+    sim_ranks_assign(t);
+    rc = sim_steps_are_used() ? sim_steps_end(t, true, when, &e) : txn_commit(t, when, &e);
     if (rc == SIM_STEPS_GIVEN_UP)
         return;
     app_report(t, rc, "commit", &e);

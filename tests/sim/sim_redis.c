@@ -8,6 +8,7 @@
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/transactions.h"
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_ranks.h"
 
 static unsigned count_redis_servers(void)
 {
@@ -80,6 +81,7 @@ void __wrap_transactions_adopt(struct leader *ld, const struct decision *decisio
 {
     if (decision->verdict == VERDICT_COMMIT && must_wait(&decision->id))
         sim_count(FAULT_redis_waits_adopted);
+    sim_ranks_forget(&decision->id);
     adopting = fiber_current();
     __real_transactions_adopt(ld, decision);
     adopting = NULL;

@@ -79,6 +79,13 @@ int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const str
         add_proofs((const struct commit *)(void *)((char *)c - offsetof(struct commit, rpc)), m, refs);
         other.decide.branches = refs;
     }
+    if (sim_options.sabotage == SABOTAGE_RANKS_UNSENT && m->type == WIRE_DECIDE) {
+        for (size_t i = 0; i < m->decide.n_branches; i++) {
+            refs[i] = m->decide.branches[i];
+            refs[i].rank = RANK_WRITER;
+        }
+        other.decide.branches = refs;
+    }
     return __real_rpc_start(c, cs, w, &other, agent, want, deadline_ms, e);
 }
 

@@ -8,6 +8,7 @@
 
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_hosts.h"
+#include "tests/sim/sim_ranks.h"
 #include "tests/sim/sim_redis.h"
 #include "tests/sim/sim_rows.h"
 
@@ -85,8 +86,10 @@ static void move(struct work_item *w, enum work_state to, const char *why)
         servers[w->server].forced_xid = w->xid;
     w->prepared_us = sim_now_us;
     check_work(w);
-    if (to == WORK_COMMITTED)
+    if (to == WORK_COMMITTED) {
+        sim_ranks_check_commit(w);
         sim_redis_check_commit(w);
+    }
     if (to >= WORK_COMMITTED)
         rows_release(w);
 }

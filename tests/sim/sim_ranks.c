@@ -1,0 +1,102 @@
+/* sim_ranks: see sim_ranks.h. This file also has two sabotage switches. */
+#include "tests/sim/sim_ranks.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "libtx/txn/commit_order.h"
+#include "libtx/txn/txn.h"
+#include "tests/sim/sim_check.h"
+#include "tests/sim/sim_redis.h"
+
+struct ranking {
+    struct txid id;
+    enum branch_rank ranks[SIM_SERVERS];
+    bool is_forgotten;
+    struct ranking *next;
+};
+
+static struct ranking *rankings; /* the newest first */
+
+static bool ranks_are_used(void)
+{
+    enum sabotage s = sim_options.sabotage;
+
+    if (s != SABOTAGE_NONE)
+        return s >= SABOTAGE_RANKS_UNSENT && s <= SABOTAGE_RANKS_STAGED;
+    return sim_options.seed % 7 == 2;
+}
+
+static struct ranking *ranking_find(const struct txid *id)
+{
+    struct ranking *r = rankings;
+
+    while (r != NULL && !txid_equal(&r->id, id))
+        r = r->next;
+    return r;
+}
+
+void sim_ranks_assign(struct txn *t)
+{
+    struct ranking *r;
+
+    if (!ranks_are_used())
+        return;
+    r = calloc(1, sizeof *r);
+    assert(r != NULL);
+    *r = (struct ranking){.id = t->id, .next = rankings};
+    rankings = r;
+    for (unsigned s = 0; s < SIM_SERVERS && !sim_is_redis(s); s++) {
+        struct txn_branch *b = txn_find_branch(t, server_name(s));
+
+        if (b == NULL || sim_chance(5000))
+            continue;
+        /* On PostgreSQL, a row lock needs a PREPARE as a write does. So a writer can stand for a locker. */
+        b->only_locks = server_lacks_in(s, &t->id, false) && sim_chance(4000);
+        if (b->only_locks)
+            r->ranks[s] = RANK_LOCKER;
+        else if (txn_commit_last(t, b->resource, NULL) == TX_OK)
+            r->ranks[s] = RANK_MARKED;
+        sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " %s has rank %d", t->id.session, t->id.sequence,
+                b->resource, (int)r->ranks[s]);
+    }
+}
+
+void sim_ranks_forget(const struct txid *id)
+{
+    struct ranking *r = ranking_find(id);
+
+    if (r != NULL)
+        r->is_forgotten = true;
+}
+
+void sim_ranks_check_commit(const struct work_item *w)
+{
+    const struct ranking *r = ranking_find(&w->id);
+
+    if (r == NULL || r->is_forgotten || r->ranks[w->server] == RANK_WRITER || !w->wrote ||
+        check_is_meddled(&w->id))
+        return;
+    for (unsigned s = 0; s < SIM_SERVERS && !sim_is_redis(s); s++) {
+        if (r->ranks[s] < r->ranks[w->server] && server_lacks_in(s, &w->id, false)) {
+            sim_about(w->id.session, w->id.sequence);
+            sim_fail("order: transaction %" PRIu64 "/%" PRIu64 ": %s has committed before %s", w->id.session,
+                     w->id.sequence, server_name(w->server), server_name(s));
+        }
+    }
+    sim_count(w->backend != NULL ? FAULT_ranked_direct : FAULT_ranked_remote);
+}
+
+__typeof__(commit_is_behind_agents) __real_commit_is_behind_agents, __wrap_commit_is_behind_agents;
+__typeof__(commit_has_order) __real_commit_has_order, __wrap_commit_has_order;
+
+bool __wrap_commit_is_behind_agents(const struct commit *c, enum branch_rank rank)
+{
+    return sim_options.sabotage != SABOTAGE_RANKS_OVERTAKE && __real_commit_is_behind_agents(c, rank);
+}
+
+bool __wrap_commit_has_order(const struct commit *c)
+{
+    return sim_options.sabotage != SABOTAGE_RANKS_STAGED && __real_commit_has_order(c);
+}

@@ -1,0 +1,15 @@
+/* sim_ranks: gives branches different ranks, and checks that they commit in that order. */
+#ifndef ASSENT_SIM_RANKS_H
+#define ASSENT_SIM_RANKS_H
+
+#include "tests/sim/sim_server.h"
+
+struct txn;
+
+/* In some seeds, ranks the branches of a transaction that is about to commit. */
+void sim_ranks_assign(struct txn *t);
+/* A new leader has taken the transaction from the log, which has no ranks. */
+void sim_ranks_forget(const struct txid *id);
+void sim_ranks_check_commit(const struct work_item *w);
+
+#endif
