@@ -6,10 +6,11 @@
 #include "tests/lib/assertions.h"
 
 /* In the order of enum branch_state. */
-static const char *const states[] = {"active",    "writer",    "prepared",    "unknown", "refused",
-                                     "read only", "committed", "rolled back", "left",    "in doubt"};
+static const char *const states[] = {"active",  "writer",    "prepared",    "unknown", "refused", "read only",
+                                     "holding", "committed", "rolled back", "left",    "in doubt"};
 
 enum { STATES = sizeof states / sizeof *states };
+_Static_assert(STATES == BRANCH_IN_DOUBT + 1, "every state needs a name");
 
 /* Builds a request from one branch in each state. `expected` has the states that the request must list, each
  * with its evidence or session. */
@@ -46,12 +47,14 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
 
 static void test_named(void **state)
 {
-    static const char all[] = "active pid=1, writer pid=1, prepared pid=1, unknown pid=1, refused pid=1, read "
-                              "only pid=1, committed pid=1, rolled back pid=1, left pid=1, in doubt pid=1, ";
+    static const char all[] =
+        "active pid=1, writer pid=1, prepared pid=1, unknown pid=1, refused pid=1, read "
+        "only pid=1, holding pid=1, committed pid=1, rolled back pid=1, left pid=1, in doubt pid=1, ";
     static const char prepared[] = "prepared xid=7, unknown -, committed xid=7, left xid=7, ";
 
-    static const char remote[] = "active xid=7, writer xid=7, prepared xid=7, unknown -, refused xid=7, read "
-                                 "only xid=7, committed xid=7, rolled back xid=7, left xid=7, in doubt xid=7, ";
+    static const char remote[] =
+        "active xid=7, writer xid=7, prepared xid=7, unknown -, refused xid=7, read "
+        "only xid=7, holding xid=7, committed xid=7, rolled back xid=7, left xid=7, in doubt xid=7, ";
 
     (void)state;
     assert_named(VERDICT_STAGED, BRANCH_DIRECT, false, all);
