@@ -356,7 +356,7 @@ static void test_prepare_and_roll_back(void **state)
 
 static void test_read_only(void **state)
 {
-    static const char *const reads[] = {"SELECT * FROM accounts FOR UPDATE",
+    static const char *const reads[] = {"SELECT * FROM accounts",
                                         "UPDATE accounts SET balance = 0 WHERE id = -1",
                                         "SELECT id, COUNT(*) FROM accounts GROUP BY balance, id ORDER BY 2",
                                         "SELECT * FROM information_schema.tables"};
@@ -373,6 +373,18 @@ static void test_read_only(void **state)
         ops->end(w);
     }
     assert_int_equal(world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt"), receipts);
+}
+
+/* A read-only vote would release the locks before the other branches have committed. */
+static void test_locker_is_prepared(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w = begin(gid, "SELECT * FROM accounts FOR UPDATE");
+
+    (void)state;
+    assert_int_equal(prepare(w, gid), RM_DONE);
+    ops->end(w);
+    assert_int_equal(finish(gid, true), RM_DONE);
 }
 
 /* Each of these statements must be detected as a write, because a read-only vote would lose it. */
@@ -707,6 +719,7 @@ int main(void)
         TEST(test_prepare_and_commit),
         TEST(test_prepare_and_roll_back),
         TEST(test_read_only),
+        TEST(test_locker_is_prepared),
         TEST(test_every_write_counts),
         TEST(test_failed_statement_poisons),
         TEST(test_lock_wait_poisons),
