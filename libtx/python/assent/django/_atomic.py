@@ -187,8 +187,9 @@ class _Work:
                         afterwards.callback(database.run_hooks, due)
 
     def find_objection(self) -> RolledBack | None:
-        objection = self.transaction._core.gate.make_error()
-        if objection is None and (broken := self.find_broken()):
+        objection, broken = self.transaction._core.gate.make_error(), self.find_broken()
+        # A pool calls rollback() on a connection that Django closes. The gate blames the program for that.
+        if broken and (objection is None or broken.wrapper.closed_in_transaction):
             objection = RolledBack(f"rolled back: {broken.describe_damage()}")
             objection.resource, objection.__cause__ = broken.resource, broken.caught_error
         return objection
