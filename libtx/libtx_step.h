@@ -37,6 +37,11 @@ enum tx_ability {
     /* MariaDB and MySQL: a failed statement raises an exception, so the application cannot overlook it. If it
      * goes on, the branch can still commit. */
     TX_RAISES_ERRORS = 4,
+    /* PostgreSQL: tx_conn_note_result() gets every result of the application. That saves the server work. */
+    TX_TAGS = 8,
+    /* PostgreSQL, in place of TX_SCRIPT_VALUE: if a TX_SCRIPT begins with "COPY (", the reply has its output.
+     */
+    TX_COPY_VALUE = 16,
 };
 
 /* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
@@ -60,6 +65,9 @@ enum txn_enlist_flag {
     TXN_ADOPT = 1,
     /* PostgreSQL: the driver has just sent BEGIN, perhaps with options, and nothing else. */
     TXN_BEGUN = 2,
+    /* PostgreSQL: the driver shows that the connection is in no transaction, or was until the BEGIN of
+       TXN_BEGUN. That saves the server work. */
+    TXN_IDLE = 4,
 };
 
 /* Makes `conn` the transaction's branch on `resource`, and starts to begin it. It may directly follow
@@ -76,9 +84,15 @@ TX_API TX_MUST_USE int txn_enlist(txn *t, const char *resource, tx_conn *conn, u
                                   struct tx_error *error);
 
 /* Reports that an INSERT, UPDATE, DELETE or MERGE has changed rows in the connection's present branch. The
- * commit then need not ask the server, which saves a round trip. Call it before txn_start_commit(). Does nothing
- * if the connection is not enlisted. */
+ * commit then need not ask the server, which saves a round trip. Call it before txn_start_commit(). Does
+ * nothing if the connection is not enlisted. */
 TX_API void tx_conn_note_write(tx_conn *conn);
+
+/* PostgreSQL: reports a result of one of the application's statements, not of the library's requests. `tag` is
+ * the command tag, or NULL. `status` is the transaction status after it: 'I', 'T', 'E', or 0 if unknown. After
+ * an error, pass 'E' in place of 0. The library then notices the application's COMMIT or ROLLBACK even if the
+ * connection breaks, and needs no tx_conn_note_write(). */
+TX_API void tx_conn_note_result(tx_conn *conn, const char *tag, int status);
 
 /* The results are those of txn_commit() and txn_rollback(). TX_EINVAL: the transaction is over, has an
  * operation in progress, or has a branch of txn_enlist_pg() or txn_enlist_mariadb(). TX_ENOMEM. */

@@ -46,14 +46,25 @@ static bool pg_is_recovering(const PGconn *conn)
 /* OP_CHECK. The application, its driver or its pool may have sent COMMIT or ROLLBACK on the connection.
  * Somebody else may then be in a transaction on it, and libtx must neither prepare nor end that one. */
 
+static enum pg_block pg_block_of(const PGconn *conn)
+{
+    switch (PQtransactionStatus(conn)) {
+    case PQTRANS_IDLE:
+        return BLOCK_NONE;
+    case PQTRANS_INERROR:
+        return BLOCK_FAILED;
+    case PQTRANS_UNKNOWN:
+        return BLOCK_UNKNOWN;
+    default:
+        return BLOCK_OPEN;
+    }
+}
+
 static enum pg_fate pg_branch_fate(const struct txn_branch *b)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
-    bool lost = PQstatus(w->conn) != CONNECTION_OK;
 
-    if (lost && w->track.fate == PG_DOUBTFUL)
-        return PG_ROLLED_BACK;
-    return lost ? w->track.fate : pg_track_fate(&w->track, PQtransactionStatus(w->conn));
+    return pg_track_fate(&w->track, pg_block_of(w->conn));
 }
 
 /* Returns true if the connection is certainly in the branch's transaction, or was until it broke. */
@@ -106,7 +117,7 @@ static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
 
     l->gone = fate != PG_HELD;
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
-    pg_branch_explain_fate(b, pg_track_overrun(&l->watch->track, fate, PQtransactionStatus(l->watch->conn)));
+    pg_branch_explain_fate(b, pg_track_overrun(&l->watch->track, fate, pg_block_of(l->watch->conn)));
 }
 
 /* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */
@@ -117,6 +128,8 @@ static bool pg_start_check(struct txn_branch *b)
     enum pg_fate fate;
 
     l->interrupted = pg_interrupt(b);
+    if (pg_block_of(l->watch->conn) == BLOCK_OPEN)
+        pg_track_status(&l->watch->track, BLOCK_OPEN);
     fate = pg_branch_fate(b);
     if (fate != PG_DOUBTFUL) {
         pg_report_fate(b, fate);
@@ -197,23 +210,29 @@ static const char *pg_identity(struct txn_branch *b)
     return ((struct pg_link *)b->link)->watch->system.identity;
 }
 
-/* Returns true if the answer is known already, so that nothing was sent. */
-static bool pg_start_command(struct txn_branch *b)
+/* Returns true if the answer is known already, so that nothing was sent. `after_miss` is from
+ * vote_cache_take(), or NULL. */
+static bool pg_start_command(struct txn_branch *b, const char *after_miss)
 {
     struct pg_link *l = b->link;
     struct pg_watch *w = l->watch;
     struct pg_command command;
+    char sql[VOTE_CACHE_SQL_SIZE];
 
     l->branch.system = &w->system;
     l->branch.hints = (struct pg_hints){.version = PQserverVersion(w->conn),
                                         .pid = PQbackendPID(w->conn),
                                         .is_recovering = pg_is_recovering(w->conn),
-                                        .wrote = w->track.wrote,
+                                        .wrote = w->track.wrote || b->wrote,
                                         .notified = w->track.notified};
     if (!pg_branch_start(b, &command))
         return true;
     w->wait_has_ended = false;
-    pg_query_start_command(&l->query, w->conn, &command);
+    w->runs_cached_vote = after_miss == NULL && vote_cache_sql(&w->vote_cache, b, &command, false, sql);
+    if (w->runs_cached_vote)
+        pg_query_start(&l->query, w->conn, sql);
+    else
+        pg_query_start_command(&l->query, w->conn, after_miss != NULL ? after_miss : "", &command);
     return false;
 }
 
@@ -229,7 +248,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
                                   l->branch.level) != TX_OK;
         b->answer = ANSWER_LOST;
     } else {
-        l->over = (op == OP_ROLLBACK && pg_nothing_to_roll_back(b)) || pg_start_command(b);
+        l->over = (op == OP_ROLLBACK && pg_nothing_to_roll_back(b)) || pg_start_command(b, NULL);
     }
 }
 
@@ -267,6 +286,17 @@ static void pg_take_forwarded_notice(struct pg_link *l)
     l->watch->wait_has_ended = false;
 }
 
+/* Sends the vote again if its prepared statement has missed, and then returns true. */
+static bool pg_repeat_vote(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+    struct pg_watch *w = l->watch;
+    const char *after_miss = w->runs_cached_vote ? vote_cache_take(&w->vote_cache, &l->query.reply) : NULL;
+
+    w->runs_cached_vote = false;
+    return after_miss != NULL && pg_block_of(w->conn) == BLOCK_FAILED && !pg_start_command(b, after_miss);
+}
+
 static bool pg_step(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
@@ -276,11 +306,11 @@ static bool pg_step(struct txn_branch *b)
         return true;
     if (b->op == OP_STATUS)
         return pg_step_status(b);
-    if (!pg_query_step(&l->query))
+    if (!pg_query_step(&l->query) || pg_repeat_vote(b))
         return false;
     pg_take_forwarded_notice(l);
     if (pg_branch_continue(b, &l->query.reply, &next)) {
-        pg_query_start_command(&l->query, pg_branch_conn(b), &next);
+        pg_query_start_command(&l->query, pg_branch_conn(b), "", &next);
         return false;
     }
     pg_take_reply(b);
@@ -310,6 +340,7 @@ static void pg_abandon(struct txn_branch *b)
         return;
     }
     pg_query_abandon(&l->query);
+    l->watch->runs_cached_vote = false;
     pg_take_forwarded_notice(l);
     pg_take_reply(b);
 }

@@ -7,77 +7,11 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "libtx/postgresql/guard.h"
-#include "libtx/txn/agent_job.h"
+#include "libtx/postgresql/caller_internal.h"
 
 /* How long the agent may take to confirm a PREPARE that raised a warning. Either the standby is down, or the
  * warning came from a trigger and the confirmation is immediate. */
 enum { WARNED_CONFIRM_MS = 2000 };
-
-enum caller_stage {
-    STAGE_OVER,    /* b->answer is set */
-    STAGE_SESSION, /* OP_BEGIN asks which session the connection leads to */
-    STAGE_BEGIN,
-    STAGE_UNDO_BEGIN,       /* the server has refused, and may be in a failed transaction */
-    STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
-    STAGE_COMMAND,          /* the command, or the rest of it */
-    STAGE_SHOW,             /* pg_command.shows_level */
-    STAGE_GUARDED_ROLLBACK, /* see guard_rollback_sql() */
-    STAGE_ROLLBACK,
-    STAGE_FATE,    /* somebody else has ended the branch; asks how */
-    STAGE_CONFIRM, /* the agent waits for the synchronous standby */
-    STAGE_LOOK_UP, /* the agent finds out what became of a lost COMMIT */
-};
-
-/* What a tx_conn remembers. */
-struct caller_memory {
-    struct pg_session session;
-    struct pg_system system;
-    int version;
-};
-
-struct caller_link {
-    struct pg_branch branch; /* must be first */
-    const struct txn_branch *owner;
-    enum caller_stage stage;
-    uint64_t deadline_ms;
-    bool has_begun;      /* the begin script has succeeded */
-    bool has_job_failed; /* the branch's cause has that job's error */
-    enum guard_finding found;
-    char gid[GID_SIZE];
-    struct job_target
-        target; /* `backend` and `stamp` never change after OP_BEGIN, so any thread may read them */
-    struct pg_command command;
-    struct pg_response response;
-    struct agent_job job;
-};
-
-static struct caller_memory *caller_memory(const struct txn_branch *b)
-{
-    return (struct caller_memory *)b->exchange->conn->memory;
-}
-
-static bool caller_can(const struct txn_branch *b, enum tx_ability ability)
-{
-    return (b->exchange->conn->abilities & ability) != 0;
-}
-
-static bool caller_adopts(const struct txn_branch *b)
-{
-    return (b->exchange->flags & TXN_ADOPT) != 0;
-}
-
-static void caller_send(struct txn_branch *b, enum caller_stage stage, enum tx_action action, const char *sql)
-{
-    ((struct caller_link *)b->link)->stage = stage;
-    conn_send(b, action, sql);
-}
-
-static void caller_end(struct txn_branch *b, enum branch_answer answer)
-{
-    ((struct caller_link *)b->link)->stage = STAGE_OVER;
-    b->answer = answer;
-}
 
 /* Replies */
 
@@ -95,6 +29,11 @@ static bool caller_is_lost(const struct conn_reply *reply)
     return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
 }
 
+static bool caller_sends_statement(enum caller_stage stage)
+{
+    return stage == STAGE_COMMAND || stage == STAGE_CACHED_VOTE;
+}
+
 static bool caller_is_staged(const struct txn_branch *b)
 {
     return b->op == OP_PREPARE && b->session != NULL;
@@ -107,13 +46,14 @@ static bool caller_is_staged(const struct txn_branch *b)
 static bool caller_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
 {
     const char *code = reply->sqlstate;
+    enum caller_stage stage = ((const struct caller_link *)b->link)->stage;
     bool ends_branch = b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY;
     bool may_be_crash = strncmp(code, "53", 2) == 0 || strcmp(code, "42501") == 0 || strcmp(code, "42809") == 0;
 
     /* The driver may have repeated a PREPARE that had succeeded. */
     if (strstr(reply->text, GUARD_MOVED) != NULL)
         return true;
-    return ends_branch && ((const struct caller_link *)b->link)->stage == STAGE_COMMAND &&
+    return ends_branch && caller_sends_statement(stage) &&
            (strcmp(code, "57014") == 0 || (may_be_crash && (b->op == OP_COMMIT || caller_is_staged(b))));
 }
 
@@ -163,7 +103,7 @@ static void caller_send_begin(struct txn_branch *b)
 {
     char sql[CONN_SQL_SIZE];
 
-    guard_begin_sql(((struct caller_link *)b->link)->gid, b->exchange->flags, sql);
+    guard_begin_sql(((struct caller_link *)b->link)->gid, b->exchange->flags, !caller_can(b, TX_TAGS), sql);
     caller_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 
@@ -243,6 +183,8 @@ static void caller_take_begin(struct txn_branch *b, const struct conn_reply *rep
 {
     struct caller_link *l = b->link;
 
+    caller_memory(b)->track =
+        (struct pg_track){.fate = PG_HELD, .in_block = true, .savepoint = caller_adopts(b)};
     l->has_begun = caller_read(b, reply, false);
     if (!l->has_begun)
         caller_refuse_begin(b);
@@ -297,20 +239,54 @@ static bool caller_needs_guard(const struct txn_branch *b)
     return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
+/* Returns whether the command needs a value from a script that the driver cannot return as a row. */
+static bool caller_lacks_row(const struct txn_branch *b)
+{
+    const struct pg_command *c = &((const struct caller_link *)b->link)->command;
+
+    return *c->columns != '\0' && *c->statement != '\0' && !caller_can(b, TX_SCRIPT_VALUE);
+}
+
+/* `prefix` is from vote_cache_take(), or "". */
+static void caller_send_guarded(struct txn_branch *b, const char *prefix)
+{
+    const struct caller_link *l = b->link;
+    const struct pg_command *c = &l->command;
+    char guard[GUARD_SQL_SIZE], sql[CONN_SQL_SIZE];
+
+    guard_sql(l->gid, caller_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
+    if (*c->statement == '\0') {
+        caller_send(b, STAGE_COMMAND, TX_QUERY, guard);
+    } else if (!caller_lacks_row(b)) {
+        snprintf(sql, sizeof sql, "%s%s; %s", prefix, guard, c->statement);
+        caller_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
+    } else if (caller_can(b, TX_COPY_VALUE)) {
+        snprintf(sql, sizeof sql, "COPY (%s) TO STDOUT; %s", guard, c->statement);
+        caller_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
+    } else {
+        caller_send(b, STAGE_COLUMNS, TX_QUERY, guard);
+    }
+}
+
+/* A cached vote has its value in a later result. Callers of 0.3.0 may read only the first one, and know neither
+ * TX_TAGS nor TXN_IDLE. */
+static bool caller_may_cache(const struct txn_branch *b)
+{
+    return caller_can(b, TX_SCRIPT_VALUE) && !caller_is_staged(b) &&
+           (caller_can(b, TX_TAGS) || (b->exchange->flags & TXN_IDLE) != 0);
+}
+
 static void caller_send_command(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
-    const struct pg_command *c = &l->command;
-    bool splits = *c->columns != '\0' && *c->statement != '\0' && !caller_can(b, TX_SCRIPT_VALUE);
-    char sql[CONN_SQL_SIZE];
+    const struct pg_command *c = &((const struct caller_link *)b->link)->command;
+    char sql[VOTE_CACHE_SQL_SIZE];
 
-    if (caller_needs_guard(b))
-        guard_sql(l->gid, caller_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns,
-                  splits ? "" : c->statement, sql);
+    if (!caller_needs_guard(b))
+        caller_send(b, STAGE_COMMAND, TX_SCRIPT, c->statement);
+    else if (caller_may_cache(b) && vote_cache_sql(&caller_memory(b)->vote_cache, b, c, true, sql))
+        caller_send(b, STAGE_CACHED_VOTE, TX_SCRIPT, sql);
     else
-        strcpy(sql, c->statement);
-    caller_send(b, splits ? STAGE_COLUMNS : STAGE_COMMAND,
-                splits || *c->statement == '\0' ? TX_QUERY : TX_SCRIPT, sql);
+        caller_send_guarded(b, "");
 }
 
 static void caller_take_response(struct txn_branch *b)
@@ -329,6 +305,8 @@ static void caller_take_failure(struct txn_branch *b)
     caller_take_response(b);
     if (strstr(l->response.text, GUARD_MOVED) != NULL)
         branch_refuse(b, "prepare: " GUARD_MOVED "; enlist a new connection after each reconnect");
+    if (l->response.lost && (b->op == OP_ASK || b->op == OP_PREPARE))
+        caller_explain_loss(b);
     if (!was_guarded)
         return;
     l->found = guard_read_error(l->response.sqlstate);
@@ -377,11 +355,18 @@ static void caller_take_command(struct txn_branch *b, const struct conn_reply *r
     struct caller_link *l = b->link;
     struct pg_response *r = &l->response;
     enum pg_level level = l->branch.level;
+    struct conn_reply copied;
 
+    if (reply->kind == TX_REPLY_OK && caller_lacks_row(b)) {
+        copied = *reply;
+        guard_unescape_copy(reply->text, copied.text);
+        reply = &copied;
+    }
     if (!caller_read(b, reply, *l->command.columns != '\0')) {
         caller_take_failure(b);
         return;
     }
+    pg_track_confirm(&caller_memory(b)->track);
     pg_set_success(b->op, r);
     if (b->op == OP_PREPARE)
         level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
@@ -389,6 +374,18 @@ static void caller_take_command(struct txn_branch *b, const struct conn_reply *r
         caller_check_standby(b, reply->warned && caller_can(b, TX_WARNINGS));
     else
         caller_take_response(b);
+}
+
+static void caller_take_cached_vote(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct pg_response r = {.lost = false};
+    const char *after_miss =
+        pg_caller_read(reply, false, &r) ? NULL : vote_cache_take(&caller_memory(b)->vote_cache, &r);
+
+    if (after_miss != NULL)
+        caller_send_guarded(b, after_miss);
+    else
+        caller_take_command(b, reply);
 }
 
 /* The branch is prepared, whatever this reply is. Without the setting, its commit is left to the agent. */
@@ -403,71 +400,6 @@ static void caller_take_show(struct txn_branch *b, const struct conn_reply *repl
     caller_take_response(b);
 }
 
-/* OP_ROLLBACK */
-
-static void caller_roll_back(struct txn_branch *b)
-{
-    const struct caller_link *l = b->link;
-    char sql[CONN_SQL_SIZE];
-    bool is_final = guard_rollback_sql(l->gid, caller_adopts(b), l->found, sql);
-
-    caller_send(b, is_final ? STAGE_ROLLBACK : STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
-}
-
-static void caller_explain_fate(struct txn_branch *b, enum pg_fate fate)
-{
-    if (fate == PG_UNKNOWN)
-        err_set(
-            &b->cause, TX_EHAZARD,
-            "%s: its branch was ended on its connection, and may be committed: the session does not show how, "
-            "as after RESET ALL or PREPARE, behind a pooler or if enlisted late" PG_ENDED_REMEDY,
-            b->resource);
-    else
-        pg_branch_explain_fate(b, fate);
-}
-
-/* A connection on which the rollback fails must be closed, so that the server rolls back. If the guard has
- * already shown that somebody else ended the branch, nobody can find out how any more. */
-static void caller_lose_rollback(struct txn_branch *b)
-{
-    conn_close(b);
-    if (((const struct caller_link *)b->link)->found == FOUND_LEFT)
-        caller_explain_fate(b, PG_UNKNOWN);
-    caller_end(b, ANSWER_LOST);
-}
-
-static void caller_take_rollback(struct txn_branch *b, const struct conn_reply *reply)
-{
-    struct caller_link *l = b->link;
-    enum guard_finding found =
-        reply->kind == TX_REPLY_ERROR ? guard_read_error(reply->sqlstate) : FOUND_NOTHING;
-
-    if (reply->kind == TX_REPLY_OK && l->found == FOUND_LEFT && l->has_begun) {
-        caller_explain_fate(b, PG_OVERRUN);
-        caller_end(b, ANSWER_NO);
-    } else if (reply->kind == TX_REPLY_OK) {
-        caller_end(b, ANSWER_YES);
-    } else if (l->stage == STAGE_GUARDED_ROLLBACK && (found == FOUND_LEFT || found == FOUND_FAILED)) {
-        l->found = found;
-        caller_roll_back(b);
-    } else if (found == FOUND_LEFT) {
-        l->found = found;
-        caller_send(b, STAGE_FATE, TX_QUERY, guard_fate_sql);
-    } else {
-        caller_lose_rollback(b);
-    }
-}
-
-static void caller_take_fate(struct txn_branch *b, const struct conn_reply *reply)
-{
-    if (reply->kind != TX_REPLY_OK) {
-        caller_lose_rollback(b);
-        return;
-    }
-    caller_explain_fate(b, guard_read_fate(((const struct caller_link *)b->link)->gid, reply->text));
-    caller_end(b, ANSWER_NO);
-}
-
 /* The operations of struct branch_driver */
 
 static void (*const caller_takers[])(struct txn_branch *b, const struct conn_reply *reply) = {
@@ -476,6 +408,7 @@ static void (*const caller_takers[])(struct txn_branch *b, const struct conn_rep
     [STAGE_UNDO_BEGIN] = caller_take_undo_begin,
     [STAGE_COLUMNS] = caller_take_columns,
     [STAGE_COMMAND] = caller_take_command,
+    [STAGE_CACHED_VOTE] = caller_take_cached_vote,
     [STAGE_SHOW] = caller_take_show,
     [STAGE_GUARDED_ROLLBACK] = caller_take_rollback,
     [STAGE_ROLLBACK] = caller_take_rollback,
@@ -489,7 +422,9 @@ static bool caller_has_job(const struct caller_link *l)
 
 static bool caller_ready(struct txn_branch *b)
 {
-    return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
+    if (!conn_is_usable(b))
+        return branch_refuse_for_now(b, "the connection is lost");
+    return !pg_track_has_ended(&caller_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
 }
 
 static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
@@ -497,7 +432,7 @@ static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     struct caller_link *l = b->link;
 
     l->deadline_ms = deadline_ms;
-    l->branch.hints.wrote = b->exchange->has_written;
+    l->branch.hints.wrote = b->exchange->has_written || b->wrote;
     l->stage = STAGE_OVER;
     memset(&l->response, 0, sizeof l->response);
     if (op == OP_BEGIN)
@@ -542,7 +477,7 @@ static void caller_abandon(struct txn_branch *b)
     struct caller_link *l = b->link;
 
     /* A blocking caller may have spent all the time on another server. This one is healthy, and unprepared. */
-    if (b->op == OP_PREPARE && l->stage == STAGE_COMMAND && conn_withdraw(b)) {
+    if (b->op == OP_PREPARE && caller_sends_statement(l->stage) && conn_withdraw(b)) {
         branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
         b->detail = cause_of_code(TX_ETIMEOUT);
         caller_end(b, ANSWER_NO);
@@ -602,4 +537,4 @@ static const struct branch_driver caller_driver = {
 };
 
 const struct conn_kind pg_conn_kind = {&caller_driver, sizeof(struct caller_link), sizeof(struct caller_memory),
-                                       TXN_ADOPT | TXN_BEGUN, &pg_snapshot_caller};
+                                       TXN_ADOPT | TXN_BEGUN | TXN_IDLE, &pg_snapshot_caller};

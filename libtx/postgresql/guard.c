@@ -10,7 +10,6 @@
 #define ELSE_FAIL(why) " ELSE " FAIL(why) " END"
 #define WROTE_NOTHING "pg_catalog.pg_current_xact_id_if_assigned() IS NULL"
 #define REFUSE_WORK "SELECT " FAIL(GUARD_HAS_WORK) " WHERE NOT " WROTE_NOTHING
-#define MARK "SET " PG_MARKER " = '%s" COMMITTED "'; SET LOCAL " PG_MARKER " = '%s'; " TAKE_TOKEN
 /* 3576 is pg_transform. */
 #define TAKE_TOKEN "LOCK pg_catalog.pg_transform IN ACCESS SHARE MODE"
 #define WAS_RESET PG_MARKER_IS "'' AND " PG_HAS_LOCK("l.relation OPERATOR(pg_catalog.=) 3576")
@@ -26,20 +25,28 @@ enum guard_finding guard_read_error(const char *sqlstate)
 }
 
 /* AND CHAIN keeps a pooler from changing the session. SAVEPOINT fails outside of a transaction block. */
-void guard_begin_sql(const char *gid, unsigned flags, char out[CONN_SQL_SIZE])
+void guard_begin_sql(const char *gid, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE])
 {
-    if ((flags & TXN_ADOPT) != 0)
-        snprintf(out, CONN_SQL_SIZE, "SAVEPOINT assent_check; RELEASE assent_check; " MARK, gid, gid);
-    else
-        snprintf(out, CONN_SQL_SIZE,
-                 "%s" REFUSE_WORK "; SET " PG_MARKER " = '%s" ROLLED_BACK "'; COMMIT AND CHAIN; " MARK,
-                 (flags & TXN_BEGUN) != 0 ? "" : "BEGIN; ", gid, gid, gid);
+    bool adopts = (flags & TXN_ADOPT) != 0, is_open = adopts || (flags & TXN_BEGUN) != 0;
+    bool may_have_work = !adopts && (flags & TXN_IDLE) == 0;
+
+    out = stpcpy(out, is_open ? "" : "BEGIN; ");
+    if (may_have_work)
+        out = stpcpy(out, REFUSE_WORK "; ");
+    if (shows_fate && !adopts)
+        out += sprintf(out, "SET " PG_MARKER " = '%s" ROLLED_BACK "'; ", gid);
+    if (may_have_work || (shows_fate && !adopts))
+        out = stpcpy(out, "COMMIT AND CHAIN; ");
+    else if (is_open)
+        out = stpcpy(out, "SAVEPOINT assent_check; RELEASE assent_check; ");
+    if (shows_fate)
+        out += sprintf(out, "SET " PG_MARKER " = '%s" COMMITTED "'; ", gid);
+    sprintf(out, "SET LOCAL " PG_MARKER " = '%s'; " TAKE_TOKEN, gid);
 }
 
 /* A read-only branch commits before the decision, so its guard also fails if a stray query has written since
  * OP_ASK. */
-void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, const char *statement,
-               char out[CONN_SQL_SIZE])
+void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, char out[GUARD_SQL_SIZE])
 {
     bool selects = *columns != '\0';
     char first_case[256] = "";
@@ -51,16 +58,28 @@ void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns,
         columns = "CASE WHEN " WROTE_NOTHING " THEN ''" ELSE_FAIL(GUARD_STRAYED);
     else if (!selects)
         columns = "''";
-    snprintf(out, CONN_SQL_SIZE,
-             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s' OR " WAS_RESET
-             " THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s",
-             first_case, gid, selects ? "ROW(" : "", columns, selects ? ")::pg_catalog.text" : "",
-             *statement != '\0' ? "; " : "", statement);
+    snprintf(out, GUARD_SQL_SIZE,
+             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s' OR " WAS_RESET " THEN %s%s%s" ELSE_FAIL(GUARD_LEFT),
+             first_case, gid, selects ? "ROW(" : "", columns, selects ? ")::pg_catalog.text" : "");
 }
 
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE])
 {
     snprintf(out, CONN_SQL_SIZE, "SELECT ROW(%s)::pg_catalog.text", columns);
+}
+
+/* PostgreSQL 15 manual, COPY, "Text Format". */
+void guard_unescape_copy(const char *output, char out[CONN_TEXT_SIZE])
+{
+    static const char letters[] = "bfnrtv\\", meanings[] = "\b\f\n\r\t\v\\";
+
+    for (const char *at = output; *at != '\0' && *at != '\n'; at++) {
+        const char *letter = *at == '\\' && at[1] != '\0' ? strchr(letters, at[1]) : NULL;
+
+        *out++ = *(letter != NULL ? &meanings[letter - letters] : at);
+        at += letter != NULL;
+    }
+    *out = '\0';
 }
 
 /* Copies one field, cut to size, and returns the address of the character after it. PostgreSQL 15 manual,
@@ -110,7 +129,8 @@ bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding fou
         return true;
     }
     if (found == FOUND_NOTHING) {
-        guard_sql(gid, 0, OP_ROLLBACK, "", "ROLLBACK", out);
+        guard_sql(gid, 0, OP_ROLLBACK, "", out);
+        strcat(out, "; ROLLBACK");
         return false;
     }
     if (!is_adopted)
@@ -139,5 +159,4 @@ enum pg_fate guard_read_fate(const char *gid, const char *marker)
     return strcmp(marker + n, ROLLED_BACK) == 0 ? PG_OVERRUN : PG_UNKNOWN;
 }
 
-_Static_assert((int)PG_COLUMNS_SQL_SIZE + PG_STATEMENT_SIZE + 2 * GID_SIZE + 768 <= CONN_SQL_SIZE,
-               "a guarded command");
+_Static_assert((int)GUARD_SQL_SIZE + PG_STATEMENT_SIZE + 64 <= CONN_SQL_SIZE, "a guarded command");

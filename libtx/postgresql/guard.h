@@ -27,6 +27,8 @@
 #define GUARD_STRAYED "the connection was used during the commit"
 #define GUARD_HAS_WORK "the connection has uncommitted work"
 
+enum { GUARD_SQL_SIZE = PG_COLUMNS_SQL_SIZE + GID_SIZE + 768 };
+
 /* What is known about a branch that must be rolled back. */
 enum guard_finding {
     FOUND_NOTHING,
@@ -38,17 +40,19 @@ enum guard_finding {
 /* Returns what the error of a guarded request shows. */
 enum guard_finding guard_read_error(const char *sqlstate);
 
-/* Begins and marks the branch. `flags` are those of txn_enlist(). With one of them the connection must be in a
- * transaction, and without TXN_ADOPT it must have no uncommitted writes. An adopted transaction never gets the
- * value "NAME rolled back": only a commit could store it. */
-void guard_begin_sql(const char *gid, unsigned flags, char out[CONN_SQL_SIZE]);
-/* Selects the columns, if there are any, as one value; then executes the statement, if there is one. Unless
+/* Begins and marks the branch. `flags` are those of txn_enlist(). With TXN_BEGUN or TXN_ADOPT the connection
+ * must be in a transaction, and without TXN_ADOPT it must have no uncommitted writes. An adopted transaction
+ * never gets the value "NAME rolled back": only a commit could store it. Without `shows_fate`, the marker only
+ * ever has the name. */
+void guard_begin_sql(const char *gid, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE]);
+/* Selects the columns, if there are any, as one value. Unless
  * `pid` is 0, it fails with GUARD_MOVED in any other backend: recovery ends only the one that a staged record
  * names. */
-void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, const char *statement,
-               char out[CONN_SQL_SIZE]);
+void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, char out[GUARD_SQL_SIZE]);
 /* Selects the columns as one value, without a guard. */
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);
+/* Turns the output of COPY, which must fit `out`, into the value of its query. */
+void guard_unescape_copy(const char *output, char out[CONN_TEXT_SIZE]);
 /* Reads such a value. Returns false if it is none. */
 bool guard_read_row(const char *value, struct pg_response *r);
 

@@ -122,12 +122,12 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql)
     q->just_sent = left >= 0;
 }
 
-void pg_query_start_command(struct pg_query *q, PGconn *conn, const struct pg_command *c)
+void pg_query_start_command(struct pg_query *q, PGconn *conn, const char *prefix, const struct pg_command *c)
 {
-    char sql[sizeof c->columns + sizeof c->statement + 64];
+    char sql[sizeof c->columns + sizeof c->statement + 128];
     bool selects = *c->columns != '\0';
 
-    snprintf(sql, sizeof sql, "%s%s%s%s%s", selects ? "SELECT " : "", c->columns,
+    snprintf(sql, sizeof sql, "%s%s%s%s%s%s", prefix, selects ? "SELECT " : "", c->columns,
              selects && *c->statement != '\0' ? "; " : "", c->statement,
              c->shows_level ? "; SHOW synchronous_commit" : "");
     pg_query_start(q, conn, sql);

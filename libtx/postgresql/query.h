@@ -24,7 +24,7 @@ struct pg_query {
 /* Sends the SQL. pg_query_step() reports errors. */
 void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql);
 /* Sends the command as one string. */
-void pg_query_start_command(struct pg_query *q, PGconn *conn, const struct pg_command *c);
+void pg_query_start_command(struct pg_query *q, PGconn *conn, const char *prefix, const struct pg_command *c);
 /* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool pg_query_step(struct pg_query *q);
 /* Returns the socket and events to poll before the next pg_query_step(). */

@@ -49,6 +49,7 @@ static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system 
              careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS ", " : "",
              careful ? incarnation : "", pg_missing_columns(system));
     out->shows_level = careful;
+    out->is_usual_vote = h->wrote && !careful && system->timeline != 0;
 }
 
 /* Asks whether the branch has written, that is, has an xid. A branch that holds a lock or wrote through a
@@ -72,7 +73,7 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
 static void pg_clear_command(struct pg_command *c)
 {
     c->columns[0] = c->statement[0] = '\0';
-    c->shows_level = false;
+    c->shows_level = c->is_usual_vote = false;
 }
 
 void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints *hints,

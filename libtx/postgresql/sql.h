@@ -24,6 +24,9 @@ struct pg_command {
     char columns[PG_COLUMNS_SQL_SIZE]; /* the list of a SELECT; "": none */
     char statement[PG_STATEMENT_SIZE]; /* "": none */
     bool shows_level;                  /* the session's synchronous_commit, for pg_response.shown */
+    /* OP_PREPARE of a writer, on a known server without a pooler or a standby. Its columns are always the same.
+     */
+    bool is_usual_vote;
 };
 
 /* What a driver knows about its connection and its transaction. */

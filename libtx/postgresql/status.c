@@ -126,7 +126,7 @@ static bool pg_status_is_final(struct pg_status *s, enum branch_answer *answer, 
 
         s->confirming = true;
         pg_sql_confirm(s->level, &confirm);
-        pg_query_start_command(&s->query, s->conn, &confirm);
+        pg_query_start_command(&s->query, s->conn, "", &confirm);
         return false;
     }
     if (!is_final)

@@ -159,6 +159,9 @@ static void link_receive(struct link *l)
     while (l->is_busy && !PQisBusy(l->conn)) {
         PGresult *r = PQgetResult(l->conn);
 
+        if (r != NULL && l->id == 0)
+            tx_conn_note_result(l->slot->client->session[l - l->slot->links], PQcmdStatus(r),
+                                PQresultStatus(r) == PGRES_FATAL_ERROR ? 'E' : 0);
         if (r == NULL) {
             link_finish(l, PQstatus(l->conn) != CONNECTION_OK);
         } else if (PQresultStatus(r) == PGRES_FATAL_ERROR || (l->result == NULL && PQntuples(r) > 0)) {
@@ -212,9 +215,10 @@ static void slot_start(struct slot *s)
     s->state = SLOT_BEGINNING;
     link_watch(&s->wakeup, txn_fd(s->txn), EPOLLIN);
     for (unsigned i = 0; !s->failed && i < c->setup->branches; i++) {
-        if (txn_enlist(s->txn, c->setup->resource[i], c->session[i], 0, &e) != TX_OK)
+        unsigned flags = PQtransactionStatus(c->conn[i]) == PQTRANS_IDLE ? TXN_IDLE : 0;
+
+        if (txn_enlist(s->txn, c->setup->resource[i], c->session[i], flags, &e) != TX_OK)
             slot_fail(s, "txn_enlist", e.msg);
-        tx_conn_note_write(c->session[i]); /* a transfer commits only after its UPDATE */
     }
 }
 
@@ -292,8 +296,9 @@ static void slot_open(struct slot *s, struct loop *loop, struct bench_client *c)
         *l = (struct link){.slot = s, .conn = c->conn[i]};
         l->receiver = PQsetNoticeReceiver(l->conn, link_take_notice, l);
         (void)PQsetnonblocking(l->conn, 1);
-        if (c->session[i] == NULL && tx_conn_new(&c->session[i], TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS,
-                                                 (uint64_t)PQbackendPID(l->conn), &c->conn[i], &e) != TX_OK)
+        if (c->session[i] == NULL &&
+            tx_conn_new(&c->session[i], TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS,
+                        (uint64_t)PQbackendPID(l->conn), &c->conn[i], &e) != TX_OK)
             slot_fail(s, "tx_conn_new", e.msg);
     }
 }

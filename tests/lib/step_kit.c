@@ -48,7 +48,18 @@ static void take_pg_error(const PGresult *result, struct step_reply *out)
     set_text(out, PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY));
 }
 
-static void execute_pg(struct step_conn *c, bool wants_value, const char *sql, struct step_reply *out)
+static void take_copy(PGconn *pg, struct step_reply *out)
+{
+    char *row;
+
+    while (PQgetCopyData(pg, &row, 0) > 0) {
+        set_text(out, row);
+        PQfreemem(row);
+    }
+}
+
+static void execute_pg(struct step_conn *c, bool wants_value, bool notes_results, const char *sql,
+                       struct step_reply *out)
 {
     PGresult *result;
 
@@ -59,7 +70,12 @@ static void execute_pg(struct step_conn *c, bool wants_value, const char *sql, s
     }
     out->reply.kind = TX_REPLY_OK;
     while ((result = PQgetResult(c->pg)) != NULL) {
-        if (PQresultStatus(result) == PGRES_FATAL_ERROR) {
+        if (notes_results)
+            tx_conn_note_result(c->conn, PQcmdStatus(result),
+                                PQresultStatus(result) == PGRES_FATAL_ERROR ? 'E' : 0);
+        if (PQresultStatus(result) == PGRES_COPY_OUT) {
+            take_copy(c->pg, out);
+        } else if (PQresultStatus(result) == PGRES_FATAL_ERROR) {
             if (out->reply.kind == TX_REPLY_OK)
                 take_pg_error(result, out);
         } else if (wants_value && PQntuples(result) > 0) {
@@ -152,9 +168,30 @@ void step_execute(struct step_conn *c, enum tx_action action, const char *sql, s
 {
     out->reply = (struct tx_reply){.kind = TX_REPLY_LOST};
     if (c->pg != NULL)
-        execute_pg(c, action == TX_QUERY || (c->abilities & TX_SCRIPT_VALUE) != 0, sql, out);
+        execute_pg(c, action == TX_QUERY || (c->abilities & TX_SCRIPT_VALUE) != 0, false, sql, out);
     else if (c->mariadb != NULL)
         execute_mariadb(c->mariadb, sql, out);
+}
+
+void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
+{
+    static const char letters[PQTRANS_UNKNOWN + 1] = {
+        [PQTRANS_IDLE] = 'I', [PQTRANS_INTRANS] = 'T', [PQTRANS_INERROR] = 'E'};
+
+    if (c->pg == NULL || (c->abilities & (TX_TAGS | TX_COPY_VALUE)) == 0) {
+        step_execute(c, TX_QUERY, sql, out);
+        return;
+    }
+    out->reply = (struct tx_reply){.kind = TX_REPLY_LOST};
+    execute_pg(c, true, (c->abilities & TX_TAGS) != 0, sql, out);
+    tx_conn_note_result(c->conn, NULL, letters[PQtransactionStatus(c->pg)]);
+}
+
+unsigned step_flags(const struct step_conn *c)
+{
+    return (c->abilities & (TX_TAGS | TX_COPY_VALUE)) != 0 && PQtransactionStatus(c->pg) == PQTRANS_IDLE
+               ? TXN_IDLE
+               : 0;
 }
 
 void step_serve(txn *t, const struct tx_request *request)

@@ -33,6 +33,11 @@ struct step_reply {
 
 /* Executes SQL as for TX_QUERY or TX_SCRIPT, and waits for the answer. */
 void step_execute(struct step_conn *c, enum tx_action action, const char *sql, struct step_reply *out);
+/* Executes a statement of the application. With TX_TAGS the library gets its tags and status, and with
+ * TX_COPY_VALUE its status. */
+void step_work(struct step_conn *c, const char *sql, struct step_reply *out);
+/* Returns the flags for txn_enlist() of such a driver. */
+unsigned step_flags(const struct step_conn *c);
 /* Does what txn_step() has asked for: executes and replies, closes, or waits. Does nothing for TX_DONE. */
 void step_serve(txn *t, const struct tx_request *request);
 /* Serves requests until TX_DONE, and returns the operation's result. `error` may be NULL. */

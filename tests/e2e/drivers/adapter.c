@@ -19,7 +19,9 @@ static const struct driver {
     {"enlist_pg", TX_POSTGRESQL, 0, false, true},
     {"enlist_mariadb", TX_MARIADB, 0, false, true},
     {"steps_pg", TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS, true, true},
-    {"steps_pg_plain", TX_POSTGRESQL, 0, true, false}, /* like Go's database/sql */
+    {"steps_pg_tags", TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS, true, true},
+    {"steps_pg_copy", TX_POSTGRESQL, TX_COPY_VALUE, true, true}, /* like asyncpg */
+    {"steps_pg_plain", TX_POSTGRESQL, 0, true, false},           /* like Go's database/sql */
     {"steps_mariadb", TX_MARIADB, 0, true, true},
 };
 
@@ -65,7 +67,7 @@ static int run_steps(struct tx_error *e)
         bool is_sql = request.action == TX_QUERY || request.action == TX_SCRIPT;
 
         if (is_sql && request.user == stray.db && --stray.countdown == 0)
-            step_execute(stray.db, TX_QUERY, stray.sql, &ignored);
+            step_work(stray.db, stray.sql, &ignored);
         step_serve(current, &request);
     }
     *e = request.result;
@@ -124,7 +126,7 @@ static int do_enlist(char *args, struct tx_error *e)
         struct step_conn *db = find(resource);
 
         if (driver->uses_steps)
-            rc = txn_enlist(current, resource, db->conn, 0, e);
+            rc = txn_enlist(current, resource, db->conn, step_flags(db), e);
         else if (driver->kind == TX_MARIADB)
             rc = txn_enlist_mariadb(current, resource, db->mariadb, e);
         else
@@ -146,7 +148,7 @@ static int do_sql(char *args, struct tx_error *e)
     struct step_reply result;
     int rc;
 
-    step_execute(db, TX_QUERY, args, &result);
+    step_work(db, args, &result);
     if (result.reply.kind == TX_REPLY_OK)
         return TX_OK;
     rc = current != NULL ? txn_check(current, e) : TX_OK;

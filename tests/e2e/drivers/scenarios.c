@@ -305,7 +305,7 @@ static void writes_after_own_rollback(struct scene *s)
         has_ended = attempt(p, i < 4 ? "ROLLBACK" : "/* declined */ ROLLBACK");
         snprintf(later, sizeof later, "%s_later", p->mark);
         program_send_mark(p, p->banks[0], later);
-        program_expect(p, (s->traits & (TRAIT_HANDLES | TRAIT_BLIND)) != 0 ? OK : FAILED);
+        program_expect(p, (s->traits & (TRAIT_HANDLES | TRAIT_BLIND | TRAIT_NOTES)) != 0 ? OK : FAILED);
         end(p, command, has_ended ? HAZARD : results_of_rollback(command));
         program_assert_marks(p, false, false);
         assert_true(has_ended || !bank_keeps(p->banks[0], later));
@@ -338,6 +338,61 @@ static void lost_after_own_commit(struct scene *s)
     tcp_proxy_cut(p->banks[0]->proxy);
     execute(p, "SELECT 1", FAILED);
     end(p, "commit", has_ended ? HEURISTIC | HAZARD : ROLLED_BACK);
+}
+
+/* The savepoint makes the command tag ambiguous, and the server can no longer be asked. */
+static void lost_after_own_rollback(struct scene *s)
+{
+    struct program *p = start(s);
+    char later[NAME_SIZE];
+
+    for (int round = 0; round < 2; round++) { /* in the second one, the commit discovers the loss */
+        bool has_ended;
+
+        program_write(p, 2);
+        execute(p, "SAVEPOINT s", OK);
+        has_ended = attempt(p, "ROLLBACK");
+        if (has_ended)
+            write_extra_mark(p, later);
+        tcp_proxy_cut(p->banks[0]->proxy);
+        if (round == 0)
+            execute(p, "SELECT 1", FAILED);
+        end(p, "commit", has_ended ? HAZARD : ROLLED_BACK);
+        program_connect(p, p->banks[0]);
+    }
+}
+
+static void lost_after_savepoint(struct scene *s)
+{
+    struct program *p = start(s);
+    char later[NAME_SIZE];
+
+    program_write(p, 2);
+    execute(p, "SAVEPOINT s", OK);
+    execute(p, "ROLLBACK TO SAVEPOINT s", OK);
+    execute(p, "RELEASE SAVEPOINT s", OK);
+    write_extra_mark(p, later);
+    tcp_proxy_cut(p->banks[0]->proxy);
+    execute(p, "SELECT 1", FAILED);
+    end(p, "commit", ROLLED_BACK);
+}
+
+/* From its third vote on, a connection relies on a prepared statement and on the marker. */
+static void session_is_cleaned(struct scene *s)
+{
+    static const char *const cleaners[] = {"DEALLOCATE ALL", "DO 'BEGIN EXECUTE ''DEALLOCATE ALL''; END'",
+                                           "RESET ALL"};
+    struct program *p = start(s);
+
+    for (size_t i = 0; i < sizeof cleaners / sizeof *cleaners; i++) {
+        assert_commits(p);
+        assert_commits(p);
+        program_write(p, 2);
+        execute(p, cleaners[i], OK);
+        end(p, "commit", OK);
+        assert_commits(p);
+        program_connect(p, p->banks[0]);
+    }
 }
 
 static void refused_commit_and_rollback(struct scene *s)
@@ -719,6 +774,7 @@ static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no d
 static const struct exclusion refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT and BEGIN in a branch"};
 static const struct exclusion allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT in a branch"};
 static const struct exclusion cannot_know = {TRAIT_BLIND, "only the caller of the steps has seen the COMMIT"};
+static const struct exclusion caches_no_vote = {TRAIT_MARIADB, "libtx prepares no statement there"};
 static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the connection to itself"};
 static const struct exclusion has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"};
 static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
@@ -756,6 +812,9 @@ const struct scenario scenarios[] = {
     WITHOUT_DAEMONS(writes_after_own_rollback, NULL),
     WITHOUT_DAEMONS(reader_rolls_back, NULL),
     WITHOUT_DAEMONS(lost_after_own_commit, &cannot_know),
+    WITHOUT_DAEMONS(lost_after_own_rollback, &cannot_know),
+    WITHOUT_DAEMONS(lost_after_savepoint, NULL),
+    DIRECT(session_is_cleaned, &caches_no_vote),
     WITHOUT_DAEMONS(reader_keeps_its_lock, NULL),
     WITHOUT_DAEMONS(marked_writer_commits_last, NULL),
     DIRECT(stray_statement, &has_no_gap),

@@ -1,9 +1,9 @@
-/* test_pg_txn_state: what a connection's results say about the transaction that was enlisted: txn_state.c,
+/* test_pg_txn_state: what a connection's results say about the transaction that was enlisted: track.c,
  * without a server. What servers really answer is in tests/e2e/commit/test_connection_reuse.c.
  */
 #include <string.h>
 
-#include "libtx/postgresql/txn_state.h"
+#include "libtx/postgresql/track.h"
 #include "tests/lib/assertions.h"
 
 /* Tracks these results. Each is a command tag, or "!" and the SQLSTATE of an error. */
@@ -24,7 +24,7 @@ static struct pg_track after(const char *const *results, bool in_block)
 #define AFTER(...) after((const char *const[]){__VA_ARGS__, NULL}, false)
 #define IN_BLOCK_AFTER(...) after((const char *const[]){__VA_ARGS__, NULL}, true)
 
-static void assert_fate(struct pg_track t, PGTransactionStatusType status, enum pg_fate want)
+static void assert_fate(struct pg_track t, enum pg_block status, enum pg_fate want)
 {
     assert_int_equal(pg_track_fate(&t, status), want);
 }
@@ -32,21 +32,21 @@ static void assert_fate(struct pg_track t, PGTransactionStatusType status, enum 
 static void holds_what_was_not_ended(void **state)
 {
     (void)state;
-    assert_fate(AFTER("BEGIN", "UPDATE 1", "", "SAVEPOINT", "RELEASE"), PQTRANS_INTRANS, PG_HELD);
-    assert_fate(AFTER("!22012"), PQTRANS_INERROR, PG_HELD);
-    assert_fate(AFTER("!22012", "ROLLBACK"), PQTRANS_IDLE, PG_ROLLED_BACK);
+    assert_fate(AFTER("BEGIN", "UPDATE 1", "", "SAVEPOINT", "RELEASE"), BLOCK_OPEN, PG_HELD);
+    assert_fate(AFTER("!22012"), BLOCK_FAILED, PG_HELD);
+    assert_fate(AFTER("!22012", "ROLLBACK"), BLOCK_NONE, PG_ROLLED_BACK);
 }
 
 static void knows_a_rollback_from_one_to_a_savepoint(void **state)
 {
     (void)state;
-    assert_fate(AFTER("ROLLBACK", "BEGIN"), PQTRANS_INTRANS, PG_ROLLED_BACK);
-    assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), PQTRANS_IDLE, PG_ROLLED_BACK);
-    assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), PQTRANS_INTRANS, PG_DOUBTFUL);
-    assert_fate(IN_BLOCK_AFTER("ROLLBACK"), PQTRANS_INTRANS, PG_DOUBTFUL);
+    assert_fate(AFTER("ROLLBACK", "BEGIN"), BLOCK_OPEN, PG_ROLLED_BACK);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), BLOCK_NONE, PG_ROLLED_BACK);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), BLOCK_OPEN, PG_DOUBTFUL);
+    assert_fate(IN_BLOCK_AFTER("ROLLBACK"), BLOCK_OPEN, PG_DOUBTFUL);
     /* A failed transaction accepts no query that could settle the doubt. */
-    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "!22012"), PQTRANS_INERROR, PG_HELD);
-    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "BEGIN", "!22012"), PQTRANS_INERROR, PG_ROLLED_BACK);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "!22012"), BLOCK_FAILED, PG_HELD);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "BEGIN", "!22012"), BLOCK_FAILED, PG_ROLLED_BACK);
 }
 
 static void trusts_the_marker_unless_it_can_be_gone(void **state)
@@ -67,20 +67,20 @@ static void trusts_the_marker_unless_it_can_be_gone(void **state)
 static void remembers_how_it_ended(void **state)
 {
     (void)state;
-    assert_fate(AFTER("COMMIT"), PQTRANS_IDLE, PG_COMMITTED);
-    assert_fate(AFTER("COMMIT", "BEGIN", "ROLLBACK", "BEGIN"), PQTRANS_INTRANS, PG_COMMITTED);
-    assert_fate(AFTER("ROLLBACK", "BEGIN", "COMMIT"), PQTRANS_IDLE, PG_ROLLED_BACK);
-    assert_fate(AFTER("PREPARE TRANSACTION"), PQTRANS_IDLE, PG_UNKNOWN);
-    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "COMMIT"), PQTRANS_IDLE, PG_UNKNOWN);
-    assert_fate(AFTER("UPDATE 1"), PQTRANS_IDLE, PG_UNKNOWN); /* its end was not seen */
+    assert_fate(AFTER("COMMIT"), BLOCK_NONE, PG_COMMITTED);
+    assert_fate(AFTER("COMMIT", "BEGIN", "ROLLBACK", "BEGIN"), BLOCK_OPEN, PG_COMMITTED);
+    assert_fate(AFTER("ROLLBACK", "BEGIN", "COMMIT"), BLOCK_NONE, PG_ROLLED_BACK);
+    assert_fate(AFTER("PREPARE TRANSACTION"), BLOCK_NONE, PG_UNKNOWN);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "COMMIT"), BLOCK_NONE, PG_UNKNOWN);
+    assert_fate(AFTER("UPDATE 1"), BLOCK_NONE, PG_UNKNOWN); /* its end was not seen */
 }
 
 static void knows_a_commit_that_failed(void **state)
 {
     (void)state;
-    assert_fate(AFTER("!23505"), PQTRANS_IDLE, PG_ROLLED_BACK);
-    assert_fate(AFTER("!23505", "BEGIN", "INSERT 0 1"), PQTRANS_INTRANS, PG_ROLLED_BACK);
-    assert_fate(AFTER("!23505", "BEGIN", "COMMIT"), PQTRANS_IDLE, PG_ROLLED_BACK);
+    assert_fate(AFTER("!23505"), BLOCK_NONE, PG_ROLLED_BACK);
+    assert_fate(AFTER("!23505", "BEGIN", "INSERT 0 1"), BLOCK_OPEN, PG_ROLLED_BACK);
+    assert_fate(AFTER("!23505", "BEGIN", "COMMIT"), BLOCK_NONE, PG_ROLLED_BACK);
 }
 
 static void knows_a_lost_session(void **state)
@@ -90,8 +90,8 @@ static void knows_a_lost_session(void **state)
     (void)state;
     pg_track_lost(&held);
     pg_track_lost(&committed);
-    assert_fate(held, PQTRANS_INTRANS, PG_ROLLED_BACK);
-    assert_fate(committed, PQTRANS_INTRANS, PG_COMMITTED);
+    assert_fate(held, BLOCK_OPEN, PG_ROLLED_BACK);
+    assert_fate(committed, BLOCK_OPEN, PG_COMMITTED);
 }
 
 static void knows_writers(void **state)
@@ -139,7 +139,7 @@ static void remembers_a_transaction_from_its_beginning(void **state)
         pg_track_begin(&t, true);
         assert_int_equal(t.wrote, rows[i].wrote);
         pg_track_command(&t, "ROLLBACK");
-        assert_fate(t, PQTRANS_INTRANS, i < 4 ? PG_ROLLED_BACK : PG_DOUBTFUL);
+        assert_fate(t, BLOCK_OPEN, i < 4 ? PG_ROLLED_BACK : PG_DOUBTFUL);
     }
 }
 
@@ -162,7 +162,7 @@ static void does_without_a_marker(void **state)
     pg_track_begin(&t, true);
     pg_track_command(&t, "SAVEPOINT");
     pg_track_command(&t, "ROLLBACK");
-    assert_fate(t, PQTRANS_INTRANS, PG_DOUBTFUL);
+    assert_fate(t, BLOCK_OPEN, PG_DOUBTFUL);
     assert_int_equal(pg_track_marked(&t, false), PG_HELD);
     pg_track_command(&t, "BEGIN");
     assert_int_equal(pg_track_marked(&t, false), PG_DOUBTFUL);

@@ -1,0 +1,90 @@
+/* caller_internal: the state that caller.c and caller_fate.c share. */
+#ifndef ASSENT_LIBTX_POSTGRESQL_CALLER_INTERNAL_H
+#define ASSENT_LIBTX_POSTGRESQL_CALLER_INTERNAL_H
+
+#include "libtx/postgresql/caller.h"
+#include "libtx/postgresql/guard.h"
+#include "libtx/postgresql/track.h"
+#include "libtx/postgresql/vote_cache.h"
+#include "libtx/txn/agent_job.h"
+
+enum caller_stage {
+    STAGE_OVER,    /* b->answer is set */
+    STAGE_SESSION, /* OP_BEGIN asks which session the connection leads to */
+    STAGE_BEGIN,
+    STAGE_UNDO_BEGIN,       /* the server has refused, and may be in a failed transaction */
+    STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
+    STAGE_COMMAND,          /* the command, or the rest of it */
+    STAGE_CACHED_VOTE,      /* the command with a prepared statement (vote_cache.h) */
+    STAGE_SHOW,             /* pg_command.shows_level */
+    STAGE_GUARDED_ROLLBACK, /* see guard_rollback_sql() */
+    STAGE_ROLLBACK,
+    STAGE_FATE,    /* somebody else has ended the branch; asks how */
+    STAGE_CONFIRM, /* the agent waits for the synchronous standby */
+    STAGE_LOOK_UP, /* the agent finds out what became of a lost COMMIT */
+};
+
+/* What a tx_conn remembers. */
+struct caller_memory {
+    struct pg_session session;
+    struct pg_system system;
+    int version;
+    struct vote_cache vote_cache;
+    struct pg_track track; /* of the present branch, from tx_conn_note_result() */
+};
+
+struct caller_link {
+    struct pg_branch branch; /* must be first */
+    const struct txn_branch *owner;
+    enum caller_stage stage;
+    uint64_t deadline_ms;
+    bool has_begun;      /* the begin script has succeeded */
+    bool has_job_failed; /* the branch's cause has that job's error */
+    enum guard_finding found;
+    char gid[GID_SIZE];
+    struct job_target
+        target; /* `backend` and `stamp` never change after OP_BEGIN, so any thread may read them */
+    struct pg_command command;
+    struct pg_response response;
+    struct agent_job job;
+};
+
+static inline struct caller_memory *caller_memory(const struct txn_branch *b)
+{
+    return (struct caller_memory *)b->exchange->conn->memory;
+}
+
+static inline bool caller_can(const struct txn_branch *b, enum tx_ability ability)
+{
+    return (b->exchange->conn->abilities & ability) != 0;
+}
+
+static inline bool caller_adopts(const struct txn_branch *b)
+{
+    return (b->exchange->flags & TXN_ADOPT) != 0;
+}
+
+static inline void caller_send(struct txn_branch *b, enum caller_stage stage, enum tx_action action,
+                               const char *sql)
+{
+    ((struct caller_link *)b->link)->stage = stage;
+    conn_send(b, action, sql);
+}
+
+static inline void caller_end(struct txn_branch *b, enum branch_answer answer)
+{
+    ((struct caller_link *)b->link)->stage = STAGE_OVER;
+    b->answer = answer;
+}
+
+/* caller_fate.c */
+
+/* Starts OP_ROLLBACK, and takes the replies of its stages. */
+void caller_roll_back(struct txn_branch *b);
+void caller_take_rollback(struct txn_branch *b, const struct conn_reply *reply);
+void caller_take_fate(struct txn_branch *b, const struct conn_reply *reply);
+/* Call it when the connection is lost inside the branch. Replaces b->cause if the application may have
+ * committed something. */
+void caller_explain_loss(struct txn_branch *b);
+
+#endif
