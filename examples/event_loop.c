@@ -161,6 +161,8 @@ static bool receive(struct connection *c)
     while (!PQisBusy(c->pg) && c->busy) {
         PGresult *result = PQgetResult(c->pg);
 
+        if (result != NULL && c->worker->stage == UPDATING)
+            tx_conn_note_result(c->tx, PQcmdStatus(result), has_severity(result, "ERROR") ? 'E' : 0);
         if (result == NULL) {
             c->busy = false;
             if (c->worker->stage != UPDATING)
@@ -235,8 +237,8 @@ static void on_connecting(uv_poll_t *poll, int status, int events)
     c->busy = false;
     PQsetNoticeReceiver(c->pg, on_notice, c);
     if (next == PGRES_POLLING_OK && PQsetnonblocking(c->pg, 1) == 0 &&
-        tx_conn_new(&c->tx, TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS, (uint64_t)PQbackendPID(c->pg), c,
-                    &c->worker->error) == 0)
+        tx_conn_new(&c->tx, TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS,
+                    (uint64_t)PQbackendPID(c->pg), c, &c->worker->error) == 0)
         flush(c);
     else
         lose(c);
@@ -338,7 +340,9 @@ static void begin(struct worker *w)
         return;
     }
     for (int i = 0; i < BANKS; i++) {
-        if (txn_enlist(w->txn, resources[i], w->connections[i].tx, 0, &w->error) != 0)
+        unsigned flags = PQtransactionStatus(w->connections[i].pg) == PQTRANS_IDLE ? TXN_IDLE : 0;
+
+        if (txn_enlist(w->txn, resources[i], w->connections[i].tx, flags, &w->error) != 0)
             break;
     }
 }

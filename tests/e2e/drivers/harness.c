@@ -311,7 +311,7 @@ void program_send_mark(struct program *p, const struct bank *b, const char *mark
     program_send(p, "sql %s INSERT INTO marks (name) VALUES ('%s')", b->resource, mark);
 }
 
-void program_write(struct program *p, int n_branches)
+static void begin_and_write(struct program *p, int n_branches)
 {
     program_send_begin(p, n_branches);
     program_expect(p, RESULT(TX_OK));
@@ -319,6 +319,15 @@ void program_write(struct program *p, int n_branches)
         program_send_mark(p, p->banks[i], p->mark);
         program_expect(p, RESULT(TX_OK));
     }
+}
+
+void program_write(struct program *p, int n_branches)
+{
+    for (int i = 0; p->is_warm && i < 2; i++) {
+        begin_and_write(p, 2);
+        program_do(p, "commit");
+    }
+    begin_and_write(p, n_branches);
 }
 
 static bool has_nothing_prepared(void *bank)

@@ -64,6 +64,8 @@ struct program {
     int n_branches;                /* of the current transaction: the first one or two of `banks` */
     char mark[MARK_SIZE];          /* of the current transaction */
     char command[WORLD_LINE_SIZE]; /* the last one */
+    bool is_warm; /* program_write() first commits twice, so that libtx takes the shortcuts for a known
+                     connection */
     bool has_answered;
     int code; /* the answer: an enum tx_err, and a text */
     char text[WORLD_LINE_SIZE];

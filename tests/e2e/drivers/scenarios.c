@@ -779,21 +779,25 @@ static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the
 static const struct exclusion has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"};
 static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
 
-#define DIRECT(f, exclusion)                 \
-    {                                        \
-#f, f, ROUTE_DIRECT, exclusion, true \
+#define DIRECT(f, exclusion)                        \
+    {                                               \
+#f, f, ROUTE_DIRECT, exclusion, true, false \
     }
-#define WITHOUT_DAEMONS(f, exclusion)         \
-    {                                         \
-#f, f, ROUTE_DIRECT, exclusion, false \
+#define WITHOUT_DAEMONS(f, exclusion)                \
+    {                                                \
+#f, f, ROUTE_DIRECT, exclusion, false, false \
     }
-#define REPLICATED(f)                                  \
-    {                                                  \
-#f, f, ROUTE_REPLICATED, &has_no_standby, true \
+#define WARM(f, exclusion)                                 \
+    {                                                      \
+        "warm_" #f, f, ROUTE_DIRECT, exclusion, true, true \
     }
-#define POOLED(f)                                           \
-    {                                                       \
-        "pooled_" #f, f, ROUTE_POOLED, &has_no_pooler, true \
+#define REPLICATED(f)                                         \
+    {                                                         \
+#f, f, ROUTE_REPLICATED, &has_no_standby, true, false \
+    }
+#define POOLED(f)                                                  \
+    {                                                              \
+        "pooled_" #f, f, ROUTE_POOLED, &has_no_pooler, true, false \
     }
 
 const struct scenario scenarios[] = {
@@ -829,6 +833,21 @@ const struct scenario scenarios[] = {
     REPLICATED(standby_wait_cancelled_in_prepare),
     REPLICATED(standby_wait_cancelled_after_decision),
     REPLICATED(standby_wait_cancelled_in_one_phase),
+    WARM(commit_with_reader, NULL),
+    WARM(ignored_failure, &raises_failures),
+    WARM(handled_failure, &ends_at_failure),
+    WARM(deferred_failure, &defers_nothing),
+    WARM(savepoint_after_failure, &counts_failures),
+    WARM(application_commits, NULL),
+    WARM(application_rolls_back, NULL),
+    WARM(application_begins_again, &refuses_end),
+    WARM(refused_commit_and_rollback, &allows_end),
+    WARM(reader_rolls_back, NULL),
+    WARM(stray_statement, &has_no_gap),
+    WARM(lost_while_committing, NULL),
+    WARM(lost_one_phase_commit, NULL),
+    WARM(killed_after_decision, NULL),
+    WARM(deadlock, NULL),
     POOLED(commit),
     POOLED(rollback),
     POOLED(ignored_failure),

@@ -38,6 +38,7 @@ struct scenario {
     enum route route;
     const struct exclusion *exclusion; /* NULL if it applies to all */
     bool needs_daemons;                /* it does not apply to a testing client */
+    bool is_warm;                      /* see struct program */
 };
 
 extern const struct scenario scenarios[];

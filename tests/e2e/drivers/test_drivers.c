@@ -49,7 +49,7 @@ static int open_group(void **state)
     return 0;
 }
 
-static void set_up_program(struct program *p, struct adapter *a, int i, enum route route)
+static void set_up_program(struct program *p, struct adapter *a, int i, const struct scenario *s)
 {
     static const enum bank_id first[] = {
         [ROUTE_DIRECT] = BANK_PG_1, [ROUTE_REPLICATED] = BANK_REPLICATED, [ROUTE_POOLED] = BANK_POOLED};
@@ -59,8 +59,9 @@ static void set_up_program(struct program *p, struct adapter *a, int i, enum rou
     snprintf(name, sizeof name, "%s_%d", a->name, i);
     if (a->processes[i] == NULL)
         a->processes[i] = world_client_new(harness_kit.world, name, a->argv);
+    p->is_warm = s->is_warm;
     p->process = a->processes[i];
-    p->banks[0] = &harness_banks[is_mariadb ? BANK_MARIADB_1 : first[route]];
+    p->banks[0] = &harness_banks[is_mariadb ? BANK_MARIADB_1 : first[s->route]];
     p->banks[1] = &harness_banks[is_mariadb ? BANK_MARIADB_2 : BANK_PG_2];
 }
 
@@ -70,7 +71,7 @@ static void run_pairing(void **state)
     struct scene scene = {.traits = pairing->adapter->traits};
 
     for (int i = 0; i < 2; i++)
-        set_up_program(&scene.programs[i], pairing->adapter, i, pairing->scenario->route);
+        set_up_program(&scene.programs[i], pairing->adapter, i, pairing->scenario);
     pairing->scenario->run(&scene);
     for (int i = 0; i < 2; i++) {
         if (world_process_running(scene.programs[i].process))
