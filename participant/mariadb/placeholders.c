@@ -100,8 +100,9 @@ static size_t place_level(const struct place *p)
 static enum misread place_find_misread(const struct place *p)
 {
     static const char *const take_times[] = {"ADDTIME", "SUBTIME", "TIMEDIFF", NULL};
-    static const char *const take_dates[] = {"HOUR",        "MINUTE",  "SECOND", "MICROSECOND", "TIME",
-                                             "TIME_FORMAT", "EXTRACT", "CAST",   "CONVERT",     NULL};
+    static const char *const take_dates[] = {"HOUR",        "MINUTE",  "SECOND",  "MICROSECOND", "TIME",
+                                             "TIME_FORMAT", "EXTRACT", "CAST",    "CONVERT",     "DATE_ADD",
+                                             "DATE_SUB",    "ADDDATE", "SUBDATE", NULL};
     static const char *const before_argument[] = {"(", ",", "FROM", NULL};
 
     if (token_is_any(p->previous, before_argument))
@@ -141,6 +142,18 @@ static bool place_is_expression(const struct place *p, struct token next)
     static const char *const operators[] = {"+", "-", "*", "/", "%", "DIV", "MOD", "THEN", "ELSE", NULL};
 
     return !p->is_list[place_level(p)] || token_is_any(p->previous, operators) || token_is_any(next, operators);
+}
+
+/* Beside an INTERVAL, MySQL would take 10:00:00 for a date in 2010. */
+static enum misread place_misreads(const struct place *p, struct token next, bool has_escapes)
+{
+    static const char *const signs[] = {"+", "-", NULL};
+
+    for (int i = 0; *p->previous.text == '(' && *next.text == ')' && i < DEPTH_LIMIT; i++)
+        next = token_after(next, has_escapes);
+    if (token_is_any(p->previous, signs) || token_is_any(next, signs))
+        return MISREADS_TIME_OF_DAY;
+    return p->misreads[place_level(p)];
 }
 
 /* Casts */
@@ -203,7 +216,7 @@ char *placeholders_cast(const struct rm_statement *s, bool has_escapes)
             end = mempcpy(end, rest, (size_t)(t.text - rest));
             if (end > sql && token_is_word_byte(end[-1]))
                 *end++ = ' ';
-            end = stpcpy(end, cast_value(s, n - 1, place.misreads[place_level(&place)], room));
+            end = stpcpy(end, cast_value(s, n - 1, place_misreads(&place, next, has_escapes), room));
             rest = t.text + 1;
         }
         place_advance(&place, t);

@@ -34,6 +34,7 @@ static void test_types(void **state)
     assert_cast("ADDTIME((?), t)", TXN_TEXT, "2024-01-02 '", "ADDTIME((CONCAT(?)), t)");
     assert_cast("ADDTIME(?, t)", TXN_TEXT, "08:00:00", "ADDTIME(?, t)");
     assert_cast("hour(?)", TXN_TEXT, "08:00:00", "hour(CONCAT(?))");
+    assert_cast("(?) + INTERVAL 1 DAY", TXN_TEXT, "08:00:00", "(CONCAT(?)) + INTERVAL 1 DAY");
     assert_cast("(t = ?)", TXN_TEXT, "08:00:00", "(t = ?)");
     assert_cast("GREATEST(d, ?)", TXN_TEXT, "2024-01-02", "GREATEST(d, ?)");
     assert_cast("f(?)", TXN_TEXT, "12", "f(?)");
