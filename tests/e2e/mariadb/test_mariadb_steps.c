@@ -233,7 +233,7 @@ static void test_ended_by_hand(void **state)
                 {"PREPARE", "", TX_EROLLBACK, 0},
                 {"ROLLBACK", "", TX_EHAZARD, 0},
                 {"COMMIT", " ONE PHASE", result_of_own_commit(), 1}};
-    char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 32];
+    char xid[XA_XID_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE];
     struct txid id;
 
     (void)state;
@@ -242,6 +242,9 @@ static void test_ended_by_hand(void **state)
 
         assert_true(txid_parse(txn_id(t), &id));
         xa_xid_format(&id, 1, xid);
+        /* A scan takes a prepared branch without a receipt for an old one, and its agent would roll it back. */
+        xa_xid_receipt(world_dialect(), &id, 1, sql);
+        query(my, sql);
         snprintf(sql, sizeof sql, "XA END %s", xid);
         query(my, sql);
         if (ends[i].verb != NULL) {
