@@ -120,7 +120,7 @@ static bool commit_ready(struct commit *c)
 
 /* Starts the vote of each direct branch. Known or expected writers skip OP_ASK and prepare at once, which saves
  * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase.
- * PostgreSQL cannot prepare all that it can commit, so it never prepares because of a guess. */
+ * A guess never causes a decision, because a prepare can fail where a commit would not. */
 static void commit_begin_vote(struct commit *c)
 {
     struct txn *t = c->txn;
@@ -136,10 +136,9 @@ static void commit_begin_vote(struct commit *c)
         rpcs_expect_decision(t->client->rpcs, t->waiter);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
-        bool predict = needs_decision || (writers > 1 && b->driver->writes == NULL);
 
         if (b->kind == BRANCH_DIRECT)
-            commit_start(c, b, predict && commit_writes(c, b) ? OP_PREPARE : OP_ASK);
+            commit_start(c, b, needs_decision && commit_writes(c, b) ? OP_PREPARE : OP_ASK);
     }
 }
 

@@ -98,13 +98,18 @@ static void commit(struct scene *s)
     }
 }
 
+static void write_and_read(struct program *p)
+{
+    program_write(p, 1);
+    program_do(p, "enlist %s", p->banks[1]->resource);
+    program_do(p, "sql %s SELECT count(*) FROM marks", p->banks[1]->resource);
+}
+
 static void commit_with_reader(struct scene *s)
 {
     struct program *p = start(s);
 
-    program_write(p, 1);
-    program_do(p, "enlist %s", p->banks[1]->resource);
-    program_do(p, "sql %s SELECT count(*) FROM marks", p->banks[1]->resource);
+    write_and_read(p);
     end(p, "commit", OK);
     assert_commits(p);
 }
@@ -489,6 +494,23 @@ static void reader_keeps_its_lock(struct scene *s)
     }
 }
 
+/* The only writer needs no decision, whatever the previous transaction has done. */
+static void only_writer_is_not_prepared(struct scene *s)
+{
+    struct program *p = start(s);
+    struct bank *b = p->banks[0];
+
+    assert_commits(p);
+    write_and_read(p);
+    tcp_proxy_hold_at(b->proxy, 1);
+    program_send(p, "commit");
+    while (program_await_hold(p, b)) {
+        assert_false(bank_has_prepared(b));
+        tcp_proxy_hold_at(b->proxy, 2);
+    }
+    program_assert_outcome(p, OK);
+}
+
 static void marked_writer_commits_last(struct scene *s)
 {
     struct program *p = start(s);
@@ -821,6 +843,7 @@ const struct scenario scenarios[] = {
     DIRECT(session_is_cleaned, &caches_no_vote),
     WITHOUT_DAEMONS(reader_keeps_its_lock, NULL),
     WITHOUT_DAEMONS(marked_writer_commits_last, NULL),
+    DIRECT(only_writer_is_not_prepared, NULL),
     DIRECT(stray_statement, &has_no_gap),
     DIRECT(lost_while_beginning, NULL),
     WITHOUT_DAEMONS(lost_while_working, NULL),

@@ -341,10 +341,10 @@ static void test_a_transaction_is_a_committer_while_it_prepares(void **state)
     client_note_write(client, "untold", true);
     sibling_ops = 0;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
-    assert_int_equal(sibling_ops, 1U << OP_PREPARE);
+    assert_int_equal(sibling_ops, 1U << OP_ASK | 1U << OP_PREPARE);
     sibling_ops = 0;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "untold", &e), TX_EROLLBACK);
-    assert_int_equal(sibling_ops, 1U << OP_PREPARE);
+    assert_int_equal(sibling_ops, 1U << OP_ASK | 1U << OP_PREPARE);
     tx_client_close(client);
 }
 
