@@ -319,7 +319,7 @@ static void exec_answered(struct execution *x)
     struct txn_branch *b = x->branch;
 
     b->wrote |= rows->affected > 0;
-    b->only_locks = !b->wrote && (b->only_locks || lock_clause_find(x->statement->text) != LOCK_CLAUSE_NONE);
+    b->only_locks = !b->wrote && (b->only_locks || lock_clause_is_in(x->statement->text));
     x->is_refused = rows->epoch == 0;
     if (rows->epoch != 0) {
         remote_note_epoch(b, rows->epoch);

@@ -31,7 +31,7 @@ struct maria_branch {
     struct maria_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
     bool failed;        /* a statement has failed */
-    bool has_locked;    /* a statement had FOR UPDATE, so the branch must outlast its vote */
+    bool has_locked;    /* a statement asked for locks, so the branch must outlast its vote */
     bool has_written;   /* a statement has reported changed rows, so the counters need not be read */
     bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
@@ -666,7 +666,7 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
     if (rm_branch_keep_statement(&b->common, s, e) != TX_OK)
         return TX_ENOMEM;
     rm_branch_expect_rows(&b->common, done, arg);
-    b->has_locked = b->has_locked || lock_clause_find(s->text) == LOCK_CLAUSE_FOR_UPDATE;
+    b->has_locked = b->has_locked || lock_clause_is_in(s->text);
     if (b->phase == RM_BRANCH_NEW) {
         b->phase = RM_BRANCH_WAITING;
         rm_pool_submit(&b->rm->pool, &b->job.base);

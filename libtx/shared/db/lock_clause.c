@@ -2,7 +2,6 @@
 #include "libtx/shared/db/lock_clause.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A blank in `phrase` matches any white space. */
@@ -18,22 +17,23 @@ static bool clause_begins_with(const char *sql, const char *phrase)
     return true;
 }
 
-enum lock_clause lock_clause_find(const char *sql)
+bool lock_clause_is_in(const char *sql)
 {
-    static const char *const others[] = {"for no key update",     "for share",
-                                         "for key share",         "lock ",
-                                         "pg_advisory_xact_lock", "pg_try_advisory_xact_lock"};
-    enum lock_clause found = LOCK_CLAUSE_NONE;
+    static const char *const phrases[] = {"for update",
+                                          "for no key update",
+                                          "for share",
+                                          "for key share",
+                                          "lock ",
+                                          "pg_advisory_xact_lock",
+                                          "pg_try_advisory_xact_lock"};
 
     for (const char *at = sql; *at != '\0'; at++) {
         if (at > sql && (isalnum((unsigned char)at[-1]) || at[-1] == '_'))
             continue;
-        if (clause_begins_with(at, "for update"))
-            return LOCK_CLAUSE_FOR_UPDATE;
-        for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-            if (clause_begins_with(at, others[i]))
-                found = LOCK_CLAUSE_OTHER;
+        for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++) {
+            if (clause_begins_with(at, phrases[i]))
+                return true;
         }
     }
-    return found;
+    return false;
 }

@@ -5,12 +5,9 @@
 #ifndef ASSENT_DB_LOCK_CLAUSE_H
 #define ASSENT_DB_LOCK_CLAUSE_H
 
-enum lock_clause {
-    LOCK_CLAUSE_NONE,
-    LOCK_CLAUSE_OTHER, /* another lock on rows, a lock on a table, or an advisory lock */
-    LOCK_CLAUSE_FOR_UPDATE,
-};
+#include <stdbool.h>
 
-enum lock_clause lock_clause_find(const char *sql);
+/* Looks for a lock on rows, a lock on a table, or an advisory lock. */
+bool lock_clause_is_in(const char *sql);
 
 #endif

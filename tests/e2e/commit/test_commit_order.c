@@ -76,7 +76,7 @@ static long long read_balance(int bank)
     return world_sql_number(kit.bank[bank], "SELECT balance FROM accounts WHERE id = 1");
 }
 
-/* Looks at both databases after each request of the commit. A branch that locks by writing is marked. */
+/* Looks at both databases before each step of the commit. A branch that locks by writing is marked. */
 static void assert_protects(const char *lock, int variant)
 {
     int locker = variant & LOCK_IN_B, writer = 1 - locker;
@@ -95,9 +95,9 @@ static void assert_protects(const char *lock, int variant)
         (void)txn_id(t);
     assert_int_equal(txn_start_commit(t, variant & IS_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e), TX_OK);
     while (txn_step(t, &r) != TX_DONE) {
-        step_serve(t, &r);
-        if (r.action != TX_WAIT && !is_locked(locker) && read_balance(writer) == before)
+        if (!is_locked(locker) && read_balance(writer) == before)
             fail_msg("variant %d: the lock has ended before the write is visible", variant);
+        step_serve(t, &r);
     }
     if (r.result.code != TX_OK)
         fail_msg("variant %d: %s", variant, r.result.msg);
@@ -120,11 +120,12 @@ static void test_marked_writer(void **state)
         assert_protects(WRITE, variant);
 }
 
-/* Each reader in bank_b follows a writer there, so libtx tries to prepare it. */
+/* Each reader in bank_b follows a writer there, so libtx tries to prepare it. A remote one is prepared, and
+ * MariaDB then releases its shared locks. */
 static void test_shared_lock(void **state)
 {
     (void)state;
-    for (int variant = 0; variant < REMOTE_LOCKER; variant++)
+    for (int variant = 0; variant < (world_is_mysql() ? VARIANTS : REMOTE_LOCKER); variant++)
         assert_protects(variant & LOCK_IN_B ? "SELECT id FROM accounts WHERE id = 1 LOCK IN SHARE MODE"
                                             : "SELECT id FROM accounts WHERE id = 1 FOR SHARE",
                         variant);

@@ -159,7 +159,7 @@ static void test_read_only(void **state)
 
     (void)state;
     exec(t, "bank_a", "INSERT INTO receipts VALUES ('writer')");
-    exec(t, "bank_b", "SELECT * FROM accounts LOCK IN SHARE MODE");
+    exec(t, "bank_b", "SELECT * FROM accounts");
     assert_committed(t);
     assert_int_equal(evidence_texts(), before);
     world_sql(kit.bank[0], "DELETE FROM receipts");
