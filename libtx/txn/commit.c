@@ -107,16 +107,39 @@ static bool commit_run_branches(struct commit *c)
 
 /* PHASE_ROLLBACK and PHASE_HAND_OVER */
 
+static bool commit_is_unprepared(const struct txn_branch *b)
+{
+    return b->state == BRANCH_ACTIVE || b->state == BRANCH_WRITER || b->state == BRANCH_REFUSED;
+}
+
+/* Returns whether a branch that needs no pooler holds locks that agents cannot release. */
+static bool commit_holds_locks(const struct commit *c)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->kind == BRANCH_DIRECT && !b->is_pooled &&
+            (commit_is_unprepared(b) || b->state == BRANCH_HOLDING))
+            return true;
+    }
+    return commit_is_attached(c, RANK_LOCKER);
+}
+
+/* The pool's sessions may wait for such locks. So pooled branches are left to a second run of the phase. */
 static void commit_enter_rollback(struct commit *c)
 {
-    if (commit_is_pooled(c))
+    bool skips_pooled = commit_holds_locks(c);
+
+    if (commit_is_pooled(c) && !skips_pooled)
         commit_keep_resending(c, VERDICT_ABORT);
+    if (commit_is_pooled(c))
+        commit_end_readers(c);
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 
-        if (b->state == BRANCH_PREPARED)
+        if (b->state == BRANCH_PREPARED && !(b->is_pooled && skips_pooled))
             commit_start(c, b, OP_ROLLBACK_PREPARED);
-        else if (b->state == BRANCH_ACTIVE || b->state == BRANCH_WRITER || b->state == BRANCH_REFUSED)
+        else if (commit_is_unprepared(b))
             commit_start(c, b, OP_ROLLBACK);
     }
 }
@@ -149,7 +172,10 @@ static bool commit_step_rollback(struct commit *c)
                   commit_pending_rollbacks(c);
     bool asks = (lost > 0 || c->asked) && c->verdict != VERDICT_ABORT;
 
-    commit_enter(c, asks || commit_refused(c) ? PHASE_HAND_OVER : PHASE_OVER);
+    if (commit_is_pooled(c))
+        commit_enter(c, PHASE_ROLLBACK);
+    else
+        commit_enter(c, asks || commit_refused(c) ? PHASE_HAND_OVER : PHASE_OVER);
     return true;
 }
 

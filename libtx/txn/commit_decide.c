@@ -163,7 +163,8 @@ void commit_enter_decide(struct commit *c)
         deadline_ms -= DECIDED_MS;
     if (!direct && c->txn->lock_requests == 0) /* batching would delay lock release */
         rpcs_expect_decision(c->txn->client->rpcs, c->txn->waiter);
-    rc = commit_ask(c, VERDICT_COMMIT, wait, logged || commit_is_pooled(c), deadline_ms, &e);
+    rc = commit_ask(c, VERDICT_COMMIT, wait,
+                    logged || (commit_is_pooled(c) && !commit_is_attached(c, RANK_LOCKER)), deadline_ms, &e);
     if (rc == TX_OK)
         crash_point(CRASH_CLIENT_COMMIT_SENT);
     else
@@ -312,7 +313,7 @@ static void commit_leave_rest(struct commit *c)
 void commit_enter_carry_out(struct commit *c)
 {
     enum branch_rank rank = commit_next_rank(c);
-    bool has_more = false;
+    bool skips_pooled = commit_is_attached(c, rank), has_more = false;
 
     if (commit_must_yield(c)) {
         commit_enter(c, PHASE_YIELD);
@@ -325,7 +326,7 @@ void commit_enter_carry_out(struct commit *c)
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         struct txn_branch *b = commit_get_branch(c, i);
 
-        if (b->state == BRANCH_PREPARED && commit_rank(b) == rank)
+        if (b->state == BRANCH_PREPARED && commit_rank(b) == rank && !(b->is_pooled && skips_pooled))
             commit_carry_out(c, b);
         else
             has_more |= b->state == BRANCH_PREPARED;

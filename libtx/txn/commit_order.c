@@ -54,26 +54,46 @@ bool commit_is_behind_agents(const struct commit *c, enum branch_rank rank)
     return false;
 }
 
-bool commit_is_pooled(const struct commit *c)
+/* Poolers */
+
+static bool branch_is_pooled(const struct txn_branch *b)
+{
+    return b->is_pooled;
+}
+
+/* Returns whether a prepared branch of this rank, or of a lower one, passes the test. */
+static bool commit_has_prepared(const struct commit *c, bool (*test)(const struct txn_branch *b),
+                                enum branch_rank rank)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && commit_get_branch(c, i)->is_pooled)
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && commit_rank(b) <= rank && test(b))
             return true;
     }
     return false;
 }
 
+bool commit_is_pooled(const struct commit *c)
+{
+    return commit_has_prepared(c, branch_is_pooled, RANK_LOCKER);
+}
+
+bool commit_is_attached(const struct commit *c, enum branch_rank rank)
+{
+    return commit_has_prepared(c, branch_is_attached, rank);
+}
+
 /* PHASE_YIELD */
 
-/* Agents already have the task of a pooled branch. The client waits for them, because the loser of a race
- * leaves an error in the server's log. But first it must commit the branches that agents cannot reach. */
+/* The client waits for the agents to commit pooled branches, because the loser of a race leaves an error in the
+ * server's log. If an attached branch has yet to commit, it can wait only for the writers. */
 static bool commit_avoids_pooler(const struct commit *c)
 {
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && branch_is_attached(commit_get_branch(c, i)))
-            return false;
-    }
-    return !c->has_avoided_pooler && commit_is_pooled(c);
+    enum branch_rank rank = commit_is_attached(c, RANK_LOCKER) ? RANK_WRITER : RANK_LOCKER;
+
+    return !c->has_avoided_pooler && !commit_is_attached(c, rank) &&
+           commit_has_prepared(c, branch_is_pooled, rank);
 }
 
 bool commit_must_yield(const struct commit *c)
@@ -86,10 +106,11 @@ bool commit_must_yield(const struct commit *c)
 
 void commit_enter_yield(struct commit *c)
 {
-    enum wire_wait wait = commit_avoids_pooler(c) ? WAIT_COMPLETED : WAIT_WRITERS;
-    bool agents_finish = wait == WAIT_COMPLETED || commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+    bool is_avoiding = commit_avoids_pooler(c);
+    bool agents_finish = is_avoiding || commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) > 0;
+    enum wire_wait wait = is_avoiding && !commit_is_attached(c, RANK_LOCKER) ? WAIT_COMPLETED : WAIT_WRITERS;
 
-    if (wait == WAIT_COMPLETED) {
+    if (is_avoiding) {
         c->has_avoided_pooler = true;
         c->deadline_ms = MIN(c->deadline_ms, clock_now_ms() + POOLED_MS);
     } else {
@@ -97,6 +118,19 @@ void commit_enter_yield(struct commit *c)
     }
     if (commit_ask(c, VERDICT_COMMIT, wait, agents_finish, c->deadline_ms, NULL) != TX_OK)
         commit_enter(c, PHASE_CARRY_OUT);
+}
+
+/* ◆ The direct writers count as left, not as committed, because an older leader answers without waiting. */
+static void commit_note_writers(struct commit *c)
+{
+    c->writers = WRITERS_FINISHED;
+    c->has_avoided_pooler = false; /* later ranks may be pooled too */
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b->state == BRANCH_PREPARED && commit_rank(b) == RANK_WRITER)
+            b->state = BRANCH_LEFT;
+    }
 }
 
 bool commit_step_yield(struct commit *c)
@@ -112,7 +146,7 @@ bool commit_step_yield(struct commit *c)
     else
         commit_asked(c, rc);
     if (rc == TX_OK && c->wait == WAIT_WRITERS)
-        c->writers = WRITERS_FINISHED;
+        commit_note_writers(c);
     commit_enter(c, rc == TX_OK && c->wait == WAIT_COMPLETED && c->completed ? PHASE_OVER : PHASE_CARRY_OUT);
     return true;
 }

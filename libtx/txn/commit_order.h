@@ -17,6 +17,9 @@ bool commit_is_behind_agents(const struct commit *c, enum branch_rank rank);
 /* Returns whether a prepared branch's connection leads through a pooler. Its session went back to the pool
  * with the PREPARE. All sessions may now wait for the branch's locks, and then only an agent can finish it. */
 bool commit_is_pooled(const struct commit *c);
+/* Returns whether a prepared branch of this rank, or of a lower one, can end only in its own session. It must
+ * not wait for a pooler, because the programs that have the pool's sessions may wait for its locks. */
+bool commit_is_attached(const struct commit *c, enum branch_rank rank);
 
 /* Returns whether PHASE_YIELD must precede the next direct commits. */
 bool commit_must_yield(const struct commit *c);
