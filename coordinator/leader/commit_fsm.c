@@ -351,8 +351,11 @@ size_t commit_fsm_decided_branches(const struct commit_fsm *c, struct branch_ref
         const struct commit_branch *b = &c->branches[i];
 
         if (b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO)
-            out[n++] = (struct branch_ref){
-                .number = b->number, .kind = b->kind, .resource = b->resource, .evidence = b->evidence};
+            out[n++] = (struct branch_ref){.number = b->number,
+                                           .kind = b->kind,
+                                           .resource = b->resource,
+                                           .evidence = b->evidence,
+                                           .rank = b->turn};
     }
     return n;
 }

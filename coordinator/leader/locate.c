@@ -1,11 +1,14 @@
 /* locate: see locate.h. */
 #include "coordinator/leader/locate.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/leader/agents.h"
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/resources.h"
+#include "libtx/shared/protocol/wire_cause.h"
 
 static bool has_address(const struct binding *const *listeners, size_t n, const char *address)
 {
@@ -51,6 +54,21 @@ static const struct binding *find_on_wrong_server(const struct leader *ld, const
     return b;
 }
 
+/* WIRE_CAUSE_UNAVAILABLE means that the agent may only be restarting. */
+__attribute__((format(printf, 4, 5))) static void
+reply_not_found(struct leader *ld, const struct reply_to *to, struct wire_cause cause, const char *format, ...)
+{
+    char text[TEXT_LIMIT + 1];
+    const struct wire_message m = {.type = WIRE_ERROR,
+                                   .error = {.code = TX_ENOTFOUND, .text = text, .cause = cause}};
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    leader_reply(ld, to, &m);
+}
+
 static void refuse_without_listener(struct leader *ld, const struct reply_to *from, const char *resource)
 {
     const struct binding *binding = resources_first_agent(ld, resource);
@@ -58,23 +76,23 @@ static void refuse_without_listener(struct leader *ld, const struct reply_to *fr
     const char *denied = agents_why_denied(ld, resource);
 
     if (binding != NULL)
-        leader_reply_error(ld, from, TX_ENOTFOUND,
-                           "agent %s of resource %s accepts no statements; start it with --listen",
-                           binding->agent->name, resource);
+        reply_not_found(ld, from, WIRE_CAUSE_REFUSED,
+                        "agent %s of resource %s accepts no statements; start it with --listen",
+                        binding->agent->name, resource);
     else if (agents_may_appear(ld, resource))
         leader_reply_error(ld, from, TX_EUNREACHABLE,
                            "no agent of resource %s has connected to the new leader yet", resource);
     else if (wrong != NULL)
-        leader_reply_error(ld, from, TX_ENOTFOUND, "no running agent serves resource %s, and %s cannot: %s",
-                           resource, wrong->agent->name, standing_refusal(STANDING_OTHER));
+        reply_not_found(ld, from, WIRE_CAUSE_UNAVAILABLE,
+                        "no running agent serves resource %s, and %s cannot: %s", resource, wrong->agent->name,
+                        standing_refusal(STANDING_OTHER));
     else if (denied != NULL)
-        leader_reply_error(ld, from, TX_ENOTFOUND, "no agent serves resource %s: %s", resource, denied);
+        reply_not_found(ld, from, WIRE_CAUSE_REFUSED, "no agent serves resource %s: %s", resource, denied);
     else
-        leader_reply_error(
-            ld, from, TX_ENOTFOUND,
-            "no running agent serves resource %s; start txagentd for it (a service serves itself), "
-            "or correct the name",
-            resource);
+        reply_not_found(ld, from, WIRE_CAUSE_UNAVAILABLE,
+                        "no running agent serves resource %s; start txagentd for it (a service serves itself), "
+                        "or correct the name",
+                        resource);
 }
 
 static void reply_listeners(struct leader *ld, const struct reply_to *from, const struct binding **listeners,

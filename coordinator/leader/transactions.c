@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "coordinator/leader/commit_pause.h"
+#include "coordinator/leader/decision_facts.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/quota.h"
@@ -321,14 +322,15 @@ static void explain_presumed_abort(const struct leader *ld, uint64_t session, st
     out->cause = has_expired ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED;
 }
 
-/* Adds the cause if the logged reason is the one that this leader proposed. The log may have cut it short. */
-static void explain_logged_abort(const struct leader_txn *t, struct wire_decided *out)
+/* Adds the cause. The log may have cut the reason short, so this leader's own copy is better. */
+static void explain_logged_abort(const struct decision *decision, const struct leader_txn *t,
+                                 char resource[NAME_LIMIT + 1], struct wire_decided *out)
 {
-    if (t == NULL || t->reason == NULL || out->reason == NULL ||
-        strncmp(t->reason, out->reason, strlen(out->reason)) != 0)
-        return;
-    out->resource = t->blamed;
-    out->cause = t->blamed != NULL ? t->failure : WIRE_CAUSE_REFUSED;
+    if (decision_facts_get_cause(txn_name_skip(decision), &out->cause, resource))
+        out->resource = resource;
+    if (t != NULL && t->reason != NULL && out->reason != NULL &&
+        strncmp(t->reason, out->reason, strlen(out->reason)) == 0)
+        out->reason = t->reason;
 }
 
 /* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. `t` may be
@@ -372,7 +374,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
         m.decided.reason =
             decision->verdict == VERDICT_COMMIT ? explain_heuristic(decision, text) : txn_name_reason(decision);
         if (decision->verdict == VERDICT_ABORT)
-            explain_logged_abort(t, &m.decided);
+            explain_logged_abort(decision, t, text, &m.decided);
     } else if (m.decided.verdict == VERDICT_ABORT) {
         explain_presumed_abort(ld, id->session, &m.decided);
     }
@@ -525,19 +527,22 @@ static size_t leave_unknown_out(const struct leader *ld, struct branch_ref *bran
 
 static void transactions_propose(struct leader *ld, struct leader_txn *t)
 {
-    char text[TEXT_LIMIT + 1];
+    char text[TEXT_LIMIT + 1], facts[TEXT_LIMIT + 1];
     struct branch_ref branches[BRANCH_LIMIT];
     size_t n = commit_fsm_decided_branches(&t->commit, branches);
     struct record r = {.type = RECORD_DECIDE, .session = t->id.session, .sequence = t->id.sequence};
 
-    if (t->commit.verdict == VERDICT_ABORT)
+    if (t->commit.verdict == VERDICT_ABORT) {
         n = leave_unknown_out(ld, branches, n);
-    else if (t->commit.verdict == VERDICT_COMMIT)
+        r.decide.reason = decision_facts_put_cause(&t->failure, t->blamed, t->reason, facts);
+    } else if (t->commit.verdict == VERDICT_COMMIT) {
         crash_point(CRASH_COORD_ALL_VOTED);
+        r.decide.reason = decision_facts_put_ranks(branches, n, facts);
+    }
     r.decide.verdict = (uint8_t)t->commit.verdict;
     r.decide.origin = (uint8_t)t->origin;
     r.decide.agents_finish = t->commit.agents_finish;
-    r.decide.reason = txn_name_join(t->label, t->commit.verdict == VERDICT_ABORT ? t->reason : NULL, text);
+    r.decide.reason = txn_name_join(t->label, r.decide.reason, text);
     r.decide.n_branches = n;
     r.decide.branches = branches;
     t->proposal_id = leader_log(ld, &r);
@@ -643,8 +648,8 @@ static void transactions_load_decision(struct leader *ld, struct leader_txn *t, 
                                 .kind = from->kind,
                                 .resource = from->resource,
                                 .agent = known != NULL ? transactions_get_owning_agent(t, known) : NULL};
-        if (known != NULL && decision->verdict == VERDICT_COMMIT && decision->origin == ORIGIN_CLIENT)
-            branches[i].rank = known->turn; /* the log has no ranks */
+        if (decision->verdict == VERDICT_COMMIT)
+            branches[i].rank = (uint8_t)decision_facts_get_rank(txn_name_skip(decision), i);
     }
     transactions_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/decision_facts.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Marks a label at the start of a decision's text. This is unambiguous, because no abort reason begins this way
@@ -24,7 +25,7 @@ const char *txn_name_join(const char *label, const char *reason, char out[TEXT_L
     return out;
 }
 
-const char *txn_name_reason(const struct decision *decision)
+const char *txn_name_skip(const struct decision *decision)
 {
     const char *newline;
 
@@ -32,6 +33,11 @@ const char *txn_name_reason(const struct decision *decision)
         return decision->reason;
     newline = strchr(decision->reason, '\n');
     return newline != NULL ? newline + 1 : NULL;
+}
+
+const char *txn_name_reason(const struct decision *decision)
+{
+    return decision_facts_skip(txn_name_skip(decision));
 }
 
 void txn_name_heard(struct client_session *cs, const struct wire_heartbeat *m)

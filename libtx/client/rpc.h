@@ -159,6 +159,12 @@ int rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error
  * message; these are in `scratch`. */
 int rpc_decode_result(const struct rpc *c, struct wire_message *reply, struct wire_scratch *scratch);
 
+/* Returns the cause that the server stated with its error, also after rpc_end(). */
+static inline struct wire_cause rpc_error_cause(const struct rpc *c)
+{
+    return c->reply.type == WIRE_ERROR ? c->reply.error.cause : (struct wire_cause){0};
+}
+
 /* Ends the RPC in any state; later answers are dropped. It may be called twice. */
 void rpc_end(struct rpc *c);
 

@@ -6,8 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/protocol.h"
-
-#define DIGITS "0123456789"
+#include "libtx/shared/protocol/wire_cause.h"
 
 _Static_assert(NAME_LIMIT == 63 && sizeof((struct tx_cause){0}).resource == 64, "the patterns read a name");
 
@@ -33,7 +32,7 @@ static const struct {
     {{TX_EBUSY}, {"53300"}, {1040}},
 };
 
-/* How an agent's text begins if it has lost the branch through no fault of the transaction. Add
+/* How an older agent's text begins if it has lost the branch through no fault of the transaction. Add
  * nothing here: a new failure states its cause (struct wire_cause). */
 static const char *const agent_losses[] = {
     "the server has rolled the branch back", /* MariaDB's deadlock, which a procedure has hidden */
@@ -60,7 +59,7 @@ static const char *const agent_losses[] = {
     "MySQL server has gone away",
 };
 
-/* A coordinator's reasons for an abort, as patterns for sscanf(). An agent's text may follow. */
+/* An older coordinator's reasons for an abort, as patterns for sscanf(). An agent's text may follow. */
 static const struct {
     const char *pattern;
     bool is_temporary;
@@ -126,8 +125,8 @@ struct tx_cause cause_for_mariadb(struct tx_cause cause)
     return cause_blame(cause_of_database("", (unsigned)strtoul(cause.sqlstate, NULL, 10)), cause.resource);
 }
 
-/* Reading the texts of agents and coordinators. Only their beginning counts, because the rest may quote the
- * application's data. */
+/* Reading the texts of older agents and coordinators. Only their beginning counts, because the rest may quote
+ * the application's data. */
 
 static bool cause_begins_with(const char *text, const char *start)
 {
@@ -138,18 +137,12 @@ static bool cause_begins_with(const char *text, const char *start)
 struct tx_cause cause_of_agent(int code, const char *text)
 {
     struct tx_cause cause = cause_of_code(code);
-    char sqlstate[sizeof cause.sqlstate];
-    size_t n;
+    struct wire_cause coded = {0};
 
     if (text == NULL)
         return cause;
-    n = strspn(text, DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
-    if (n == 4 && text[n] == ':' && strspn(text, DIGITS) == n)
-        return cause_of_database("", (unsigned)strtoul(text, NULL, 10));
-    if (n == 5 && text[n] == ':' && strcspn(text, DIGITS) < n) {
-        snprintf(sqlstate, sizeof sqlstate, "%.5s", text);
-        return cause_of_database(sqlstate, 0);
-    }
+    if (wire_cause_read_code(&coded, text))
+        return cause_of_database(coded.sqlstate, coded.number);
     for (size_t i = 0; i < COUNT(agent_losses) && code == TX_EROLLBACK; i++)
         cause.is_temporary |= cause_begins_with(text, agent_losses[i]);
     return cause;
@@ -192,4 +185,11 @@ struct tx_cause cause_of_decision(const struct wire_decided *decided)
         return cause_of_abort(decided->reason != NULL ? decided->reason : "");
     return cause_blame(cause_of_answer(TX_EROLLBACK, &decided->cause, NULL),
                        decided->resource != NULL ? decided->resource : "");
+}
+
+struct tx_cause cause_of_missing_agent(const struct wire_cause *stated, const char *text)
+{
+    if (stated->reason == WIRE_REASON_UNSTATED)
+        return (struct tx_cause){.is_temporary = strstr(text, "no running agent") != NULL};
+    return cause_of_answer(TX_ENOTFOUND, stated, NULL);
 }

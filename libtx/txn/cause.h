@@ -16,9 +16,10 @@ struct tx_cause cause_of_database(const char *sqlstate, unsigned number);
 struct tx_cause cause_of_answer(int code, const struct wire_cause *stated, const char *text);
 /* Returns the cause of a coordinator's ABORT, with the resource to blame. */
 struct tx_cause cause_of_decision(const struct wire_decided *decided);
+/* Returns the cause of the leader's TX_ENOTFOUND for WIRE_LOCATE. `text` counts only if no reason is stated. */
+struct tx_cause cause_of_missing_agent(const struct wire_cause *stated, const char *text);
 
-/* The next two read sentences. Programs before 0.4.0 and services send nothing else, and neither does a leader
- * that knows an abort only from the log. */
+/* The next two read sentences, because programs before 0.4.0 send nothing else. */
 
 /* Returns the cause of an agent's answer with this code and text. `text` may be NULL. */
 struct tx_cause cause_of_agent(int code, const char *text);

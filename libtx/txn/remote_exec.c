@@ -554,8 +554,11 @@ static struct tx_cause exec_cause(const struct execution *x)
     struct tx_cause cause = is_answered ? cause_of_answer(x->rc, &x->reply->rows.cause, x->reply->rows.text)
                                         : txn_cause_of_code(t, x->rc);
 
-    if (x->rc == TX_ENOTFOUND && strstr(x->error.msg, "no running agent") != NULL) /* it may be restarting */
-        cause.is_temporary = 1;
+    if (x->rc == TX_ENOTFOUND && !is_answered) {
+        const struct wire_cause stated = rpc_error_cause(&exec_link(x)->question.rpc);
+
+        cause = cause_of_missing_agent(&stated, x->error.msg);
+    }
     return txn_fit_cause(t, cause_blame(cause, x->branch->resource));
 }
 

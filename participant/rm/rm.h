@@ -45,7 +45,7 @@ struct rm_answer {
     enum rm_outcome outcome;
     const char *text;     /* a human-readable reason; may be NULL */
     const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
-    /* Why a running branch has failed. A service has only its text, and states none. */
+    /* Why a running branch has failed. */
     struct wire_cause cause;
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);

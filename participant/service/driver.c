@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_cause.h"
 #include "libtx/shared/util/buf.h"
 #include "participant/service/service_internal.h"
 
@@ -20,10 +21,25 @@ static void job_ask(struct service_rm *rm, enum service_op op, const char *branc
     service_queue(rm, op, branch, arg, done)->answer_cb = cb;
 }
 
+/* A program states a cause with its callback's result, or with a database's code at the start of its reason. */
+static struct wire_cause job_cause(const struct service_job *job)
+{
+    struct wire_cause cause = WIRE_CAUSE_REFUSED;
+
+    if (job->answer == TX_EUNREACHABLE || job->answer == TX_ETIMEOUT || job->answer == TX_EBUSY)
+        cause = WIRE_CAUSE_UNAVAILABLE;
+    else if (job->answer == TX_EDEADLOCK || job->answer == TX_ELOCKED)
+        cause = WIRE_CAUSE_CONFLICT;
+    if (job->answer != TX_OK)
+        (void)wire_cause_read_code(&cause, job->text);
+    return cause;
+}
+
 static void job_report(const struct service_job *job, enum rm_outcome outcome, const char *text,
                        const char *evidence)
 {
-    const struct rm_answer a = {.outcome = outcome, .text = text, .evidence = evidence};
+    const struct rm_answer a = {
+        .outcome = outcome, .text = text, .evidence = evidence, .cause = job_cause(job)};
 
     job->answer_cb(job->arg, &a);
 }
@@ -117,11 +133,11 @@ static void service_roll_back_all(struct service_rm *rm)
 static void job_end(const struct service_job *job)
 {
     static const char text[] = "the participant is being closed";
-    const struct wire_rows rows = {.code = TX_EUNREACHABLE, .text = text};
+    const struct wire_rows rows = {.code = TX_EUNREACHABLE, .text = text, .cause = WIRE_CAUSE_UNAVAILABLE};
     const struct rm_list list = {.n = -1};
 
     if (job->answer_cb != NULL)
-        job_report(job, RM_UNKNOWN, text, NULL);
+        job->answer_cb(job->arg, &(struct rm_answer){.outcome = RM_UNKNOWN, .text = text, .cause = rows.cause});
     if (job->rows_cb != NULL)
         job->rows_cb(job->arg, &rows, true);
     if (job->list_cb != NULL)
@@ -215,7 +231,8 @@ static void exec_done(struct service_job *job)
 {
     /* The positive codes are votes, which make no sense for a statement. */
     int code = job->answer > TX_OK ? TX_ESTATEMENT : job->answer;
-    struct wire_rows rows = {.code = code, .text = job->answer == TX_OK ? NULL : service_text(job)};
+    struct wire_rows rows = {
+        .code = code, .text = job->answer == TX_OK ? NULL : service_text(job), .cause = job_cause(job)};
     struct buf cells;
 
     buf_init(&cells);

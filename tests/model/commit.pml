@@ -136,7 +136,8 @@ bool calm; /* no more crashes */
 byte redis = N - 1; /* a variable, so that `check` recognizes the assertion of property 7 */
 #endif
 #ifdef RANKED
-bool ranks_lost; /* the leader has changed since COMMIT was proposed, and the log has no ranks */
+byte ranked = RANKED; /* the same for property 8 */
+bool ranks_lost;      /* only with BREAK_RANKS_UNLOGGED */
 #endif
 /* Whether the leader has the transaction from the log. Only these two switches treat that case differently. */
 #if defined(BREAK_REDIS_AT_ONCE) || defined(BREAK_REDIS_ADOPTED)
@@ -460,7 +461,7 @@ inline commit_prepared(i)
     assert(i != redis || ALL(IS_COMMITTED) || by_hand); /* property 7 */
 #endif
 #ifdef RANKED
-    assert(i != RANKED || ALL(IS_COMMITTED) || ranks_lost || by_hand); /* property 8 */
+    assert(i != ranked || ALL(IS_COMMITTED) || by_hand); /* property 8 */
 #endif
     properties()
 }
@@ -567,7 +568,7 @@ inline note_heuristic()
 /*
  * A Redis branch gets its order to commit only after all other branches are reported as finished. That holds for
  * the leader's own orders (MAY_ORDER), and for its answers to a scan (MAY_RECOVER). A branch of a later rank
- * waits in the same way, while the leader knows the ranks.
+ * waits in the same way.
  */
 #ifdef BREAK_REDIS_HANDED_OVER
 #define IS_AHEAD(j) (j == redis || RESOLVED(j) || DIRECT(j) && tell_acknowledged)
@@ -848,8 +849,8 @@ inline restart_agent(i)
 inline failover()
 {
     flight = NONE;
-#ifdef RANKED
-    ranks_lost = propose_commit || stood == COMMIT;
+#ifdef BREAK_RANKS_UNLOGGED
+    ranks_lost = stood == COMMIT;
 #endif
 #ifdef LIVE
     tell_resolved = false;

@@ -97,6 +97,7 @@ enum {
     X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)                 \
     X(NO_CANCEL, "a victim's statement is not cancelled", 60)                                       \
     X(RANKS_UNSENT, "the leader does not learn the branches' ranks", 60)                            \
+    X(RANKS_UNLOGGED, "a new leader does not know the branches' ranks", 200)                        \
     X(RANKS_OVERTAKE, "a client commits a later rank while agents still commit an earlier one", 60) \
     X(RANKS_STAGED, "a transaction with different ranks is staged", 60)                             \
     X(REDIS_AT_ONCE, "a Redis branch commits together with the others", 60)                         \

@@ -1,4 +1,4 @@
-/* sim_ranks: see sim_ranks.h. This file also has two sabotage switches. */
+/* sim_ranks: see sim_ranks.h. This file also has three sabotage switches. */
 #include "tests/sim/sim_ranks.h"
 
 #include <assert.h>
@@ -13,7 +13,6 @@
 struct ranking {
     struct txid id;
     enum branch_rank ranks[SIM_SERVERS];
-    bool is_forgotten;
     struct ranking *next;
 };
 
@@ -63,20 +62,20 @@ void sim_ranks_assign(struct txn *t)
     }
 }
 
-void sim_ranks_forget(const struct txid *id)
+struct decision sim_ranks_adopt(const struct decision *logged)
 {
-    struct ranking *r = ranking_find(id);
+    struct decision seen = *logged;
 
-    if (r != NULL)
-        r->is_forgotten = true;
+    if (sim_options.sabotage == SABOTAGE_RANKS_UNLOGGED)
+        seen.reason = NULL;
+    return seen;
 }
 
 void sim_ranks_check_commit(const struct work_item *w)
 {
     const struct ranking *r = ranking_find(&w->id);
 
-    if (r == NULL || r->is_forgotten || r->ranks[w->server] == RANK_WRITER || !w->wrote ||
-        check_is_meddled(&w->id))
+    if (r == NULL || r->ranks[w->server] == RANK_WRITER || !w->wrote || check_is_meddled(&w->id))
         return;
     for (unsigned s = 0; s < SIM_SERVERS && !sim_is_redis(s); s++) {
         if (r->ranks[s] < r->ranks[w->server] && server_lacks_in(s, &w->id, false)) {

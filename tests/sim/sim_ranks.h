@@ -2,14 +2,15 @@
 #ifndef ASSENT_SIM_RANKS_H
 #define ASSENT_SIM_RANKS_H
 
+#include "coordinator/ledger/ledger.h"
 #include "tests/sim/sim_server.h"
 
 struct txn;
 
 /* In some seeds, ranks the branches of a transaction that is about to commit. */
 void sim_ranks_assign(struct txn *t);
-/* A new leader has taken the transaction from the log, which has no ranks. */
-void sim_ranks_forget(const struct txid *id);
+/* Returns the decision as a new leader sees it. */
+struct decision sim_ranks_adopt(const struct decision *logged);
 void sim_ranks_check_commit(const struct work_item *w);
 
 #endif

@@ -79,11 +79,12 @@ static const struct fiber *adopting, *recovering;
 
 void __wrap_transactions_adopt(struct leader *ld, const struct decision *decision)
 {
+    const struct decision seen = sim_ranks_adopt(decision);
+
     if (decision->verdict == VERDICT_COMMIT && must_wait(&decision->id))
         sim_count(FAULT_redis_waits_adopted);
-    sim_ranks_forget(&decision->id);
     adopting = fiber_current();
-    __real_transactions_adopt(ld, decision);
+    __real_transactions_adopt(ld, &seen);
     adopting = NULL;
 }
 

@@ -708,6 +708,8 @@ static void encode_error(struct wire_writer *w, const struct wire_message *m)
     buf_put_u32(w->to, (uint32_t)m->error.code);
     wire_put_text(w, m->error.text);
     wire_put_optional(w, m->error.leader, ADDRESS_LIMIT);
+    if (m->error.cause.reason != WIRE_REASON_UNSTATED)
+        wire_put_cause(w, &m->error.cause);
 }
 
 static void decode_error(struct wire_reader *r, struct wire_message *m)
@@ -717,6 +719,12 @@ static void decode_error(struct wire_reader *r, struct wire_message *m)
         wire_reject_field(r, "code");
     m->error.text = wire_get_text(r, m->error.code);
     m->error.leader = wire_get_optional(r, "leader", ADDRESS_LIMIT);
+    m->error.cause = (struct wire_cause){0};
+    if (m->error.code != TX_ENOTFOUND || cur_done(&r->from))
+        return;
+    m->error.cause = wire_get_cause(r);
+    if (m->error.cause.reason == WIRE_REASON_UNSTATED)
+        wire_reject_field(r, "cause");
 }
 
 static void encode_nothing(struct wire_writer *w, const struct wire_message *m)

@@ -519,6 +519,9 @@ struct wire_error {
     int32_t code; /* enum tx_err */
     const char *text;
     const char *leader; /* the leader's address, with TX_ENOTLEADER; may be NULL */
+    /* Why WIRE_LOCATE finds no agent. It is encoded only if stated, so other errors are the same in every
+     * version. */
+    struct wire_cause cause;
 };
 
 struct wire_message {

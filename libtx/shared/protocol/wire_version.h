@@ -4,7 +4,7 @@
  * it speaks, and the server answers in the same one. If the request is too new for the server, the server does
  * nothing except answer with WIRE_ERROR in its own newest version. The caller then writes the request again in
  * that version, and ignores further refusals of what it sent before. So both use the newest version that both
- * speak, at the cost of one message per connection. A message's first four bytes and WIRE_ERROR are the same in
+ * speak, at the cost of one message per connection. A message's first four bytes and that error are the same in
  * every version, so that even programs without a common version can report this.
  *
  * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version

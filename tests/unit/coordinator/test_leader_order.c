@@ -86,14 +86,15 @@ static void expect_jobs_after(uint16_t branch, enum report_kind kind)
     assert_true(was_sent(TASK_COMMIT, JOBS));
 }
 
-static void test_a_later_rank_waits_for_the_writers(void **state)
+static void expect_writers_first(bool fails_over)
 {
     struct branch_ref branches[] = {direct[0], remote[1]};
     uint32_t asked;
 
-    (void)state;
     branches[0].rank = RANK_LOCKER;
-    (void)commit(branches);
+    assert_null(commit(branches).reason);
+    if (fails_over)
+        kit_fail_over(k);
     asked = kit_decide(k, 1, VERDICT_COMMIT, WAIT_WRITERS, branches);
     pass(2 * GRACE_MS);
     report(1, SHOP, REPORT_FOUND);
@@ -102,6 +103,18 @@ static void test_a_later_rank_waits_for_the_writers(void **state)
     report(1, STOCK, REPORT_COMMITTED);
     (void)kit_expect_decided(k, asked, VERDICT_COMMIT);
     assert_true(was_sent(TASK_COMMIT, SHOP));
+}
+
+static void test_a_later_rank_waits_for_the_writers(void **state)
+{
+    (void)state;
+    expect_writers_first(false);
+}
+
+static void test_a_new_leader_keeps_the_ranks(void **state)
+{
+    (void)state;
+    expect_writers_first(true);
 }
 
 static void test_the_clients_report_releases_it_without_delay(void **state)
@@ -355,6 +368,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_the_clients_report_releases_it_without_delay),
         TEST(test_a_later_rank_waits_for_the_writers),
+        TEST(test_a_new_leader_keeps_the_ranks),
         TEST(test_other_transactions_do_not_report_at_once),
         TEST(test_an_agent_takes_over_from_a_silent_client),
         TEST(test_it_waits_for_a_service),

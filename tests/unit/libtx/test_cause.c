@@ -109,6 +109,8 @@ static struct tx_cause cause_in_version(uint8_t version, const struct wire_messa
     assert_int_equal(wire_decode(&back, b.data, b.len, &scratch, NULL), TX_OK);
     if (back.type == WIRE_DECIDED)
         cause = cause_of_decision(&back.decided);
+    else if (back.type == WIRE_ERROR)
+        cause = cause_of_missing_agent(&back.error.cause, back.error.text);
     else if (back.type == WIRE_ROWS)
         cause = cause_of_answer(back.rows.code, &back.rows.cause, back.rows.text);
     else
@@ -127,6 +129,12 @@ static void test_text_counts_only_in_older_messages(void **state)
           .rows = {.code = TX_EROLLBACK, .text = "connection lost", .cause = {WIRE_REASON_REFUSED, "", 0}}},
          ",,0,1",
          ",,0,0"},
+        {{WIRE_ERROR, .error = {TX_ENOTFOUND, "no running agent", NULL, {WIRE_REASON_REFUSED, "", 0}}},
+         ",,0,1",
+         ",,0,0"},
+        {{WIRE_ERROR, .error = {TX_ENOTFOUND, "why", NULL, {WIRE_REASON_UNAVAILABLE, "", 0}}},
+         ",,0,0",
+         ",,0,1"},
         {{WIRE_FINISHED, .finished = {TX_EROLLBACK, "why", NULL, {WIRE_REASON_UNAVAILABLE, "", 1290}}},
          ",,0,0",
          ",,1290,1"},

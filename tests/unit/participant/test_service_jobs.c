@@ -203,6 +203,28 @@ static void one_of_a_branch_at_a_time(void **state)
     service_close(&service);
 }
 
+static struct wire_cause cause_of_vote(int answer, const char *text)
+{
+    struct rm_branch *b = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct service_job *job;
+
+    service_ops.prepare(b, BRANCH, on_reported, NULL);
+    job = service_take(&service, 0);
+    service_answer(&service, BRANCH, answer, text);
+    service_done(&service, job);
+    service_ops.end(b);
+    return reported.cause;
+}
+
+static void a_no_vote_states_its_cause(void **state)
+{
+    (void)state;
+    assert_int_equal(cause_of_vote(TX_EROLLBACK, "connection lost").reason, WIRE_REASON_REFUSED);
+    assert_int_equal(cause_of_vote(TX_EUNREACHABLE, "why").reason, WIRE_REASON_UNAVAILABLE);
+    assert_int_equal(cause_of_vote(TX_EDEADLOCK, "why").reason, WIRE_REASON_CONFLICT);
+    assert_int_equal(cause_of_vote(TX_EROLLBACK, "1213: why").number, 1213);
+}
+
 static void answered_later(void **state)
 {
     struct rm_prepared f = finish_of(BRANCH);
@@ -582,6 +604,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(one_of_a_branch_at_a_time),
+        TEST(a_no_vote_states_its_cause),
         TEST(answered_later),
         TEST(a_branch_is_settled_only_by_being_prepared),
         TEST(a_list_is_not_answered_later),
