@@ -12,7 +12,13 @@
 #define REFUSE_WORK "SELECT " FAIL(GUARD_HAS_WORK) " WHERE NOT " WROTE_NOTHING
 /* 3576 is pg_transform. */
 #define TAKE_TOKEN "LOCK pg_catalog.pg_transform IN ACCESS SHARE MODE"
-#define WAS_RESET PG_MARKER_IS "'' AND " PG_HAS_LOCK("l.relation OPERATOR(pg_catalog.=) 3576")
+#define FIND_TOKEN                                                                                         \
+    PG_OWN_LOCKS " AND l.relation OPERATOR(pg_catalog.=) 3576 AND pg_catalog.current_setting(''" PG_MARKER \
+                 "'', true) OPERATOR(pg_catalog.=) ''''"
+/* This is EXISTS, except that the server plans the query only if it needs the answer. Planning it costs as much
+ * as a small branch. A query without columns needs no libxml. */
+#define WAS_RESET \
+    "pg_catalog.query_to_xml('" FIND_TOKEN "', false, true, '')::pg_catalog.text OPERATOR(pg_catalog.<>) ''"
 
 /* A cancel request can hit the guard before it has checked anything. */
 enum guard_finding guard_read_error(const char *sqlstate)

@@ -7,7 +7,7 @@
  *
  * RESET ALL erases the marker inside the branch too. So the branch also takes a token that only its end
  * removes: the weakest lock on a catalog that programs do not read. LOCK leaves the isolation level open. The
- * server looks for the token only if the marker is empty.
+ * token counts only if the marker is empty.
  *
  * The guard is a SELECT that fails unless the connection is in the branch. It precedes PREPARE TRANSACTION or
  * COMMIT in the same string, so that no other query can come between them. Both would otherwise succeed in a

@@ -22,9 +22,9 @@
 
 /* Whether the transaction has run a statement that can change rows. An xid does not show that, because a row
  * lock takes one too. */
-#define PG_CHANGES_ROWS                                                          \
-    "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL AND " PG_HAS_LOCK( \
-        "l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock'") ")"
+#define PG_CHANGES_ROWS                                                                  \
+    "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL AND EXISTS (" PG_OWN_LOCKS \
+    " AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock'))"
 
 #define PG_DATABASE_COLUMNS PG_DATABASE_NUMBER ", pg_catalog.current_database()"
 

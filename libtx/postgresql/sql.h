@@ -12,10 +12,9 @@
 #define PG_MARKER "assent.branch"
 /* SQL: a comparison of the marker with the text that follows. It is null if the marker was never set. */
 #define PG_MARKER_IS "pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) "
-/* SQL: whether the session holds a lock `l` that meets the condition. */
-#define PG_HAS_LOCK(condition)                          \
-    "EXISTS (SELECT FROM pg_catalog.pg_lock_status() l" \
-    " WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid() AND " condition ")"
+/* SQL: a query for the session's locks `l`. Further conditions may follow. */
+#define PG_OWN_LOCKS \
+    "SELECT FROM pg_catalog.pg_lock_status() l WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()"
 
 enum { PG_COLUMNS_SQL_SIZE = 2560, PG_STATEMENT_SIZE = GID_SIZE + 32 };
 
