@@ -1,7 +1,7 @@
 /* libtx, step by step: for event loops, and for any database driver. See libtx_step(3).
  *
  * The library hands out SQL. The caller executes it with its own driver, and replies with a value, an error, or
- * "lost". The library alone judges what that means. No function here waits for the network.
+ * "lost". The library alone judges what that means. Only txn_drive() waits for the network.
  *
  * A txn_start…() function or txn_enlist() starts an operation. The caller then repeats txn_step() until that
  * returns TX_DONE with the operation's result. A transaction has one operation at a time; until it is done,
@@ -163,6 +163,37 @@ struct tx_reply {
  * TX_EINVAL: the transaction awaits no reply with this id, or the reply is malformed. It is then rolled back,
  * unless its commit was already under way at the coordinator or the database. */
 TX_API int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error *error);
+
+/* Drivers that are built on libpq */
+
+/* Lets the library see every result on the driver's PGconn, which gives `conn` TX_TAGS and TX_SCRIPT_VALUE: the
+ * caller notes no results, and may reply without the value. It must execute each request in the thread that got
+ * it. `module` names the driver's loaded shared object, whose libpq the library then calls, and `version` is
+ * the driver's PQlibVersion(). Call it once, while the connection is not in use. Either of the two may be freed
+ * first.
+ *
+ * After an error `conn` works as before. TX_EREFUSED: the driver may use another libpq. TX_EINVAL, TX_ENOMEM.
+ */
+TX_API TX_MUST_USE int tx_conn_watch_libpq(tx_conn *conn, void *pgconn, const char *module, int version,
+                                           struct tx_error *error);
+
+enum tx_event {
+    TX_SAW_COMMIT = 1,
+    TX_SAW_IDLE = 2,  /* a statement has left the session in no transaction */
+    TX_SAW_STRAY = 4, /* a statement of the application has followed the branch's end, so it is no part of it */
+};
+
+/* Returns the sum of a watched connection's events since the last call, or since its branch began. Strays count
+ * until the first call after the transaction. */
+TX_API unsigned tx_conn_take_events(tx_conn *conn);
+
+/* Like txn_step(), but executes the requests of watched connections itself if it can. It also waits, unless the
+ * caller owes a reply; a signal, or 100 ms, ends that with TX_WAIT. Once used, it replaces txn_step() until
+ * TX_DONE. No other thread may use or close a watched connection meanwhile. */
+TX_API enum tx_action txn_drive(txn *t, struct tx_request *request);
+
+/* A driver with TX_WARNINGS and its own notice receiver calls this for each WARNING during txn_drive(). */
+TX_API void tx_conn_note_warning(tx_conn *conn);
 
 /* Errors */
 

@@ -10,6 +10,19 @@
 
 #include "libtx/shared/util/err.h"
 
+void conn_notify(const struct exchange *x, enum conn_event event)
+{
+    if (x != NULL && x->conn != NULL && x->conn->watch != NULL)
+        x->conn->watch->notify(x->conn, event);
+}
+
+void conn_free(struct tx_conn *conn)
+{
+    if (conn != NULL && conn->watch != NULL)
+        conn->watch->release(conn->watch);
+    free(conn);
+}
+
 static void conn_answer_lost(struct exchange *x)
 {
     x->reply.kind = TX_REPLY_LOST;
@@ -22,8 +35,10 @@ static void conn_answer_lost(struct exchange *x)
 /* Stops waiting for the open request, if there is one. */
 static void conn_give_up(struct exchange *x)
 {
-    if (x->state == EXCHANGE_SENT)
+    if (x->state == EXCHANGE_SENT) {
         x->late_id = x->id;
+        conn_notify(x, CONN_ANSWERED);
+    }
     if (x->state == EXCHANGE_SENT || x->state == EXCHANGE_TO_SEND)
         conn_answer_lost(x);
 }
@@ -143,6 +158,7 @@ bool conn_take_request(struct txn_branch *b, struct tx_request *r)
         r->action = x->action;
         r->id = x->id = ++last_id;
         r->sql = x->sql;
+        conn_notify(x, CONN_ASKED);
     } else {
         return false;
     }
@@ -176,6 +192,7 @@ bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *r
     }
     if (x->state != EXCHANGE_SENT || id != x->id)
         return false;
+    conn_notify(x, CONN_ANSWERED);
     if (!conn_is_valid_reply(reply)) {
         conn_answer_lost(x);
         return true;
@@ -184,7 +201,8 @@ bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *r
     x->reply.warned = reply->warned != 0;
     x->reply.number = reply->number;
     snprintf(x->reply.sqlstate, sizeof x->reply.sqlstate, "%s", reply->sqlstate != NULL ? reply->sqlstate : "");
-    snprintf(x->reply.text, sizeof x->reply.text, "%s", reply->text != NULL ? reply->text : "");
+    if (reply->text != NULL || x->conn == NULL || x->conn->watch == NULL)
+        snprintf(x->reply.text, sizeof x->reply.text, "%s", reply->text != NULL ? reply->text : "");
     x->state = EXCHANGE_ANSWERED;
     return true;
 }
@@ -206,6 +224,7 @@ void conn_abandon(struct txn_branch *b)
 {
     if (b->exchange == NULL)
         return;
+    conn_notify(b->exchange, CONN_ENDING);
     conn_give_up(b->exchange);
     if (conn_is_usable(b))
         b->exchange->conn->state = CONN_ABANDONED;
@@ -217,9 +236,10 @@ void conn_detach(struct txn_branch *b)
 
     if (conn == NULL)
         return;
+    conn_notify(b->exchange, CONN_DETACHED);
     b->exchange->conn = NULL;
     conn->branch = NULL;
     conn->snapshot = NULL;
     if (conn->state == CONN_FREED)
-        free(conn);
+        conn_free(conn);
 }

@@ -33,11 +33,27 @@ enum conn_state {
     CONN_FREED,     /* by the caller; the memory stays until its branch lets go of it */
 };
 
+enum conn_event {
+    CONN_ASKED,    /* the caller gets a request */
+    CONN_ANSWERED, /* it has replied, or the request is given up */
+    CONN_WORKING,  /* the branch has begun, and the application's statements follow */
+    CONN_ENDING,   /* its commit or rollback starts */
+    CONN_DETACHED,
+};
+
+/* Sees the results inside the caller's driver. During a request it may write exchange.reply.text, which stays
+ * if the caller's reply has none. */
+struct conn_watch {
+    void (*notify)(struct tx_conn *conn, enum conn_event event);
+    void (*release)(struct conn_watch *watch);
+};
+
 struct tx_conn {
     const struct conn_kind *kind;
     unsigned abilities; /* enum tx_ability */
     uint64_t backend;   /* from the driver; 0: unknown */
     void *user;
+    struct conn_watch *watch; /* or NULL */
     enum conn_state state;
     const struct txn_branch *branch;     /* NULL: not enlisted */
     const tx_snapshot *snapshot;         /* the owner of `branch`, if that is no transaction */
@@ -110,5 +126,9 @@ int conn_check_reply(const char *owner, bool is_taken, uint64_t id, const struct
 void conn_abandon(struct txn_branch *b);
 /* Lets other transactions enlist the connection. A second call is harmless. */
 void conn_detach(struct txn_branch *b);
+/* Reports to the connection's watch, if there is one. `x` may be NULL. */
+void conn_notify(const struct exchange *x, enum conn_event event);
+/* `conn` must be detached, or NULL. */
+void conn_free(struct tx_conn *conn);
 
 #endif

@@ -183,7 +183,7 @@ void tx_conn_free(tx_conn *conn)
     const struct txn *t;
 
     if (conn == NULL || conn->branch == NULL) {
-        free(conn);
+        conn_free(conn);
         return;
     }
     t = conn->branch->txn;

@@ -47,6 +47,8 @@ static void begin_end_branch(struct txn_branch *b)
 
     b->op = OP_NONE;
     b->state = branch_next(OP_BEGIN, b->answer);
+    if (b->answer == ANSWER_YES)
+        conn_notify(b->exchange, CONN_WORKING);
     if (b->answer == ANSWER_YES || result->code != TX_OK)
         return;
     *result = b->cause;

@@ -45,6 +45,8 @@ static int end_start(struct txn *t, bool commits, enum txn_return when, struct t
         rc = txn_end_prepare(t, &t->steps->end, commits, when, e);
     if (rc == TX_OK)
         steps_start(t, &operation);
+    for (size_t i = 0; rc == TX_OK && i < t->n_branches; i++)
+        conn_notify(t->branches[i]->exchange, CONN_ENDING);
     return txn_note_code(t, rc);
 }
 

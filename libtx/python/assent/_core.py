@@ -33,6 +33,8 @@ _UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.expor
                    "back, and their branches have no savepoints. Move that call after the nested block")
 _LEFT_BEHIND = ("rolled back, because a connection has returned to a savepoint from before t.execute(), "
                 "t.export() or a Redis command, which it cannot undo. Move that call after the savepoint's end")
+_STRAYED = ("the transaction is %s, but another statement ran on the connection while it ended. That one may "
+            "have committed alone, or be lost. Check the data, and wait for other threads inside the block")
 _log = logging.getLogger("assent")
 
 
@@ -200,11 +202,12 @@ class Core(abc.ABC):
             if refusal := await self._stop_statements():
                 self.veto(refusal.text)
             await self._conclude(commit)
-            self._heed_blind_spots()
+            self._heed_blind_spots(links := self._list_links())
             if commit and self._veto and self.verdict is None:
                 self.verdict = refusal or RolledBack(self._veto)
                 self.verdict.transaction_id = self._read_id() or None
             await self._close()
+            self._heed_strays(links)
         except BaseException as mishap:  # from a signal handler, for example
             await self._close()
             self._keep_outcome_visible(mishap)
@@ -222,11 +225,21 @@ class Core(abc.ABC):
             await sentry.settle(self.runtime)
         return self.gate.make_error()
 
-    def _heed_blind_spots(self) -> None:
-        for link in () if self.is_committed else self._list_links():
-            self.gate.blind_spot = self.gate.blind_spot or link.find_blind_spot()
-        if self.gate.blind_spot and self.verdict:
-            self.verdict.retryable = False
+    def _heed_blind_spots(self, links: list[Link]) -> None:
+        for link in () if self.is_committed else links:
+            if spot := link.find_blind_spot():
+                self._report_hazard(link.resource, f"the connection is lost, and {spot} may have committed "
+                                    "work on it. Check the data, and leave COMMIT and ROLLBACK to the block")
+
+    def _heed_strays(self, links: list[Link]) -> None:
+        for link in links:
+            if link.has_strays:
+                self._report_hazard(link.resource, _STRAYED % ("committed" if self.is_committed else "over"))
+
+    def _report_hazard(self, resource: str, why: str) -> None:
+        if not isinstance(self.verdict, (Heuristic, Hazard)):
+            self.verdict = Hazard(f"{resource}: {why}", self._read_id() if self._id is None else self._id)
+            self.verdict.resource = resource
 
     async def _empty_outbox(self) -> None:
         try:

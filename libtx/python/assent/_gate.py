@@ -7,6 +7,7 @@ from ._statements import ends_transaction
 from .errors import RolledBack
 
 REMEDY = "Leave the block to commit, or raise an exception to roll back"
+POOL_REMEDY = "If a pool has made this call, return the connection to it only after the block"
 
 # Set in the thread or task that ends the gate's transaction, whose SQL passes unchecked.
 ENDING: contextvars.ContextVar["Gate | None"] = contextvars.ContextVar("assent.ending", default=None)
@@ -16,7 +17,6 @@ class Gate:
     """Once it is shut, it refuses every statement, and the transaction can only roll back."""
 
     is_ending = False  # the commit or rollback has begun
-    blind_spot: str | None = None  # what may have committed a branch unseen, which forbids a retry
     _reason: tuple[str, str | None] | None = None
 
     def __init__(self) -> None:
@@ -49,3 +49,8 @@ class Gate:
         prefix = f"{resource}: " if resource else ""
         self.shut(f"{prefix}rolled back, because the program tried to end the transaction with {means}. "
                   f"{REMEDY}. To undo only a part, use a savepoint", resource)
+
+    def note_ending_method(self, resource: str | None) -> None:
+        prefix = f"{resource}: " if resource else ""
+        self.shut(f"{prefix}rolled back, because a method of the connection tried to end the transaction. "
+                  f"{REMEDY}. To undo only a part, use a savepoint. {POOL_REMEDY}", resource)

@@ -16,7 +16,8 @@ TX_RESULT_COMMITTED = 0
 TXN_CONTEXT_SIZE = 256
 TX_POSTGRESQL, TX_MARIADB, TX_MYSQL = 1, 2, 3
 TX_SCRIPT_VALUE, TX_WARNINGS, TX_RAISES_ERRORS = 1, 2, 4
-TXN_ADOPT, TXN_BEGUN = 1, 2
+TX_SAW_COMMIT, TX_SAW_IDLE, TX_SAW_STRAY = 1, 2, 4
+TXN_ADOPT, TXN_BEGUN, TXN_IDLE = 1, 2, 4
 TX_QUERY, TX_SCRIPT, TX_CLOSE, TX_WAIT, TX_DONE = range(1, 6)
 TX_REPLY_LOST, TX_REPLY_ERROR, TX_REPLY_OK = range(3)
 
@@ -77,6 +78,9 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_conn_new": (c_int, _OUT, c_int, c_uint, c_uint64, c_void_p, _ERROR),
     "tx_conn_free": (None, c_void_p),
     "tx_conn_note_write": (None, c_void_p),
+    "tx_conn_note_warning": (None, c_void_p),
+    "tx_conn_take_events": (c_uint, c_void_p),
+    "tx_conn_watch_libpq": (c_int, c_void_p, c_void_p, c_char_p, c_int, _ERROR),
     "tx_is_temporary": (c_int, c_char_p, c_uint),
     "tx_result_of": (c_int, c_int),
     "tx_set_owner": (None, c_uint64),
@@ -101,6 +105,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_start_commit": (c_int, c_void_p, c_int, _ERROR),
     "txn_start_rollback": (c_int, c_void_p, _ERROR),
     "txn_step": (c_int, c_void_p, POINTER(TxRequest)),
+    "txn_drive": (c_int, c_void_p, POINTER(TxRequest)),
     "txn_reply": (c_int, c_void_p, c_uint64, POINTER(TxReply), _ERROR),
     "txn_fd": (c_int, c_void_p),
     "txn_interrupt": (None, c_void_p),

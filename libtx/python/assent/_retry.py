@@ -27,10 +27,6 @@ _random = random.SystemRandom()  # It leaves the program's seeded generator alon
 def _may_repeat(run: Run, failure: Exception) -> bool:
     if not all(core.is_undone for core in run.cores) or any(failure is each for each in run.exhausted):
         return False
-    if spots := [core.gate.blind_spot for core in run.cores if core.gate.blind_spot]:
-        failure.add_note(f"assent.retry has not run the function again, because {spots[0]} from before "
-                         "enlist() may have committed unseen. Make it after enlist()")
-        return False
     if run.has_older_work:
         failure.add_note("assent.retry has not run the function again, because the rollback has also undone "
                          "statements from before the call. Move them into the function, or commit them first")

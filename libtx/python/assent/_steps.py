@@ -4,13 +4,14 @@ import contextlib
 import ctypes
 import logging
 import select
+import threading
 from collections.abc import Callable
 from typing import Any
 
 from ._drivers import make_link
 from ._drivers.link import Link, Purpose, lost
 from ._libtx import TX_CLOSE, TX_DONE, TX_SCRIPT, TX_WAIT, TxReply, TxRequest, libtx
-from ._runtime import Awaited, Runtime
+from ._runtime import THREADS, Awaited, Runtime
 from .errors import UsageError
 
 MAX_MISHAPS = 100  # exceptions in one operation; more mean that waiting itself is broken
@@ -26,6 +27,9 @@ class Steps:
         library = libtx()
         self.pointer = ctypes.c_void_p()  # the owner has libtx fill it
         self._step = getattr(library, prefix + "_step")
+        self._drive = library.txn_drive if prefix == "txn" and runtime is THREADS else None
+        self._next = self._step  # one of the two, for a whole operation
+        self._driving = threading.RLock() if self._drive else Link.driving
         self._reply = getattr(library, prefix + "_reply")
         self._fd = getattr(library, prefix + "_fd")
         self._runtime = runtime
@@ -53,6 +57,7 @@ class Steps:
         """
         try:
             self._request.action = 0
+            self._next = self._drive if self._drive and self._can_drive() else self._step
             if start(*arguments, self.result):
                 self._request.action = TX_DONE
             await self._advance()
@@ -61,6 +66,12 @@ class Steps:
         except BaseException as mishap:
             await self._finish_in_spite_of(mishap, interrupt)
             raise
+
+    def _can_drive(self) -> bool:
+        for link in self._links.values():
+            if link.tx_conn.is_watched and not link.can_be_driven():
+                return False
+        return True
 
     async def _finish_in_spite_of(self, mishap: BaseException, interrupt: Callable[[Any], None] | None) -> None:
         failures = 0
@@ -83,7 +94,8 @@ class Steps:
     async def _advance(self) -> None:
         request = self._request
         while True:
-            action = request.action or self._step(self.pointer, request)
+            with self._driving:
+                action = request.action or self._next(self.pointer, request)
             if action == TX_DONE:
                 return
             if action == TX_WAIT:
@@ -135,6 +147,8 @@ class Steps:
         try:
             self._links[link.tx_conn.address] = link
             link.tx_conn.resource = resource
+            link.driving = self._driving
+            link.watch()
             await link.begin()
         except BaseException as failure:
             if not isinstance(failure, (UsageError, link.driver_error)):

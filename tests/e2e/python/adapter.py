@@ -1,15 +1,18 @@
-"""adapter.py DRIVER[_testing]: runs the commands of ../drivers/README.md with the public interface."""
+"""adapter.py DRIVER[_WAY]: runs the commands of ../drivers/README.md with the public interface."""
 
 import asyncio
 import contextlib
+import contextvars
 import re
 import sys
+import threading
 from unittest import mock
 
 import assent
 import assent.testing
 from assent._drivers import find_link_class
-from drivers import DRIVERS, done, entered
+from assent._drivers.libpq import LibpqLink
+from drivers import done, entered, split_adapter
 
 TX_EIO, TX_ESTATEMENT = -3, -16
 # PgBouncer cannot keep prepared statements.
@@ -24,8 +27,12 @@ class Failure(Exception):
 
 class Adapter:
     def __init__(self, name):
-        self.driver = DRIVERS[name.removesuffix("_testing")]
-        self.is_testing = name not in DRIVERS
+        self.driver, way = split_adapter(name)
+        self.is_testing = way == "testing"
+        if way == "threaded":
+            threading.Thread(target=threading.Event().wait, daemon=True).start()
+        if way == "unwatched":  # as if the driver's libpq could not be found
+            mock.patch.object(LibpqLink, "watch").start()
         self.connections = {}
         self.block = contextlib.AsyncExitStack()
         self.patches = contextlib.ExitStack()  # for the next commit
@@ -85,13 +92,18 @@ class Adapter:
             self.countdown -= link.resource == resource
             return link.resource == resource and self.countdown == 0
 
+        def execute():
+            with contextlib.suppress(self.driver.errors):
+                if self.driver.package == "psycopg":  # The link holds the connection's lock.
+                    conn.pgconn.exec_(statement.encode())
+                else:
+                    conn.cursor().execute(statement)
+
         def send(link, *request):
             if is_due(link):
-                with contextlib.suppress(self.driver.errors):
-                    if self.driver.package == "psycopg":  # The link holds the connection's lock.
-                        conn.pgconn.exec_(statement.encode())
-                    else:
-                        conn.cursor().execute(statement)
+                (thread := threading.Thread(target=contextvars.copy_context().run, args=[execute])).start()
+                thread.join()
+                link.tx_conn.take_events()  # The scenario is about the transaction's outcome, not the stray's.
             return original(link, *request)
 
         async def run(link, *request):
@@ -105,6 +117,7 @@ class Adapter:
         wrapper = run if hasattr(link_class, "run") else send
         original = getattr(link_class, wrapper.__name__)
         self.patches.enter_context(mock.patch.object(link_class, wrapper.__name__, wrapper))
+        self.patches.enter_context(mock.patch.object(link_class, "can_be_driven", return_value=False))
 
     async def do_strayed(self):
         return "yes" if self.countdown <= 0 else "no"

@@ -73,3 +73,9 @@ DRIVERS = {driver.name: driver for driver in [
     Driver("mysqlclient", "MySQLdb", is_mariadb=True),
     Driver("aiomysql", "aiomysql", is_mariadb=True, is_async=True),
 ]}
+
+
+def split_adapter(name):
+    """Return the driver, and how the adapter uses it: "", "testing", "threaded" or "unwatched"."""
+    driver, way = (name, "") if name in DRIVERS else name.rsplit("_", 1)
+    return DRIVERS[driver], way

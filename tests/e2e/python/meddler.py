@@ -21,6 +21,7 @@ class Meddler:
         self._asked = []  # the SQL since the last action was planned
         self._step = libtx().txn_step
         monkeypatch.setattr(libtx(), "txn_step", self._watch)
+        monkeypatch.setattr(libtx(), "txn_drive", self._watch)  # It would hide the steps.
 
     def _watch(self, pointer, request):
         kind = self._step(pointer, request)

@@ -7,17 +7,19 @@ import subprocess
 import sys
 
 from banks import BUILD
-from drivers import DRIVERS
+from drivers import DRIVERS, split_adapter
 
 HARNESS = BUILD / "tests/e2e/test_drivers"
-ADAPTERS = [*DRIVERS, "psycopg2_testing", "asyncpg_testing", "pymysql_testing"]
+ADAPTERS = [*DRIVERS, "psycopg2_threaded", "psycopg_unwatched", "psycopg2_unwatched",
+            "psycopg2_testing", "asyncpg_testing", "pymysql_testing"]
 ADAPTERS_PER_LANE = 5  # A lane is a process of the harness, with its own servers.
 
 
 def kind_of(adapter):
-    if adapter not in DRIVERS:
-        return kind_of(adapter.removesuffix("_testing")).removesuffix("-raising") + "-testing"
-    return "mariadb-raising" if DRIVERS[adapter].is_mariadb else "postgresql"
+    driver, way = split_adapter(adapter)
+    if way == "testing":
+        return "mariadb-testing" if driver.is_mariadb else "postgresql-testing"
+    return "mariadb-raising" if driver.is_mariadb else "postgresql"
 
 
 def make_arguments(adapter):

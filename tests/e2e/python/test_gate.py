@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import inspect
 import json
 
 import assent
@@ -10,17 +11,20 @@ import assent.testing
 import psycopg.sql
 import psycopg2.extras
 import psycopg2.sql
+import psycopg_pool
 import pytest
 from assent._drivers.psycopg2 import Psycopg2Link
 from assent._libtx import libtx
 from assent._statements import ends_transaction
-from banks import (BANK_A, MOVED, ROOT, UNCHANGED, admin, balances, growing_timeouts_ms, kill_session, move,
-                   sql, unseen_sql)
+from assent.sqlalchemy import atomic
+from banks import BANK_A, MOVED, ROOT, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, unseen_sql
 from drivers import done, entered
 from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, with_drivers
+from sqlalchemy.orm import Session
 from test_asyncpg import make_pool
 
 LATE = "UPDATE accounts SET balance = 0 WHERE id = 2"
+TOO_EARLY = "bank_a: .*pool .*only after the block"
 both_clients = pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
 
 
@@ -98,38 +102,63 @@ def test_an_unseen_rollback_is_a_hazard_and_is_not_retried(package, a, b):
     assert balances() == [990, 1000]
 
 
-@pytest.mark.parametrize("driver", [psycopg2])
-@pytest.mark.parametrize("goes_on", [True, False])
-@both_clients
-def test_a_loss_after_an_older_cursors_commit_is_not_retried(package, connect, goes_on):
-    @assent.retry
-    def withdraw():
-        with (conn := connect(BANK_A)).cursor() as cursor, client.transaction() as t:
-            t.enlist("bank_a", conn)
-            cursor.execute(f"{DEBIT}; COMMIT")
-            kill_session(BANK_A, conn.get_backend_pid())
-            if goes_on:
-                cursor.execute("SELECT")
+@contextlib.asynccontextmanager
+async def asyncpg_connection(s, is_pooled):
+    async with make_pool() as pool, pool.acquire() as pooled:
+        yield pooled if is_pooled else s.conn
 
-    with package.Client() as client, pytest.raises((assent.Error, psycopg2.OperationalError)) as caught:
-        withdraw()
-    assert (balances(), getattr(caught.value, "retryable", False)) == ([990, 1000], False)
+
+@pytest.mark.parametrize("is_pooled", [False, True])
+@both_clients
+@with_drivers("asyncpg")
+async def test_an_older_prepared_commit_is_refused(s, package, is_pooled):
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    async with asyncpg_connection(s, is_pooled) as conn:
+        commit, unrelated = await conn.prepare("COMMIT"), await (await s.connect()).prepare("COMMIT")
+        with pytest.raises(assent.RolledBack, match="tried to end"):
+            async with s.transaction() as t:
+                await s.move(t, conn)
+                await unrelated.fetch()
+                with pytest.raises(assent.RolledBack):
+                    await commit.fetch()
+        await s.assert_moves(conn)
 
 
 @with_drivers("asyncpg")
-async def test_a_loss_after_a_prepared_commit_is_not_retried(s):
-    @assent.retry
-    async def withdraw():
-        s.conn = await s.connect()
-        commit = await s.conn.prepare("COMMIT")
+async def test_a_loss_after_a_saved_methods_commit_is_a_hazard(s):
+    with pytest.raises(assent.Hazard):
         async with s.transaction() as t:
             await s.move(t)
-            await commit.fetch()
+            await inspect.unwrap(type(s.conn).execute)(s.conn, "COMMIT")
             await s.kill()
+    assert s.balances() == [990, 1000]
 
-    with pytest.raises(assent.Error) as caught:
-        await withdraw()
-    assert (s.balances(), caught.value.retryable) == ([990, 1000], False)
+
+def test_a_connection_that_returns_to_psycopgs_pool_too_early(client):
+    with psycopg_pool.ConnectionPool(BANK_A, min_size=1, open=True) as pool:
+        with pytest.raises(assent.RolledBack, match=TOO_EARLY), client.transaction() as t:
+            t.enlist("bank_a", conn := pool.getconn())
+            sql(conn, DEBIT)
+            pool.putconn(conn)
+        with pytest.raises(assent.UsageError, match=TOO_EARLY), client.transaction() as t:
+            with pool.connection() as conn:
+                t.enlist("bank_a", conn)
+                sql(conn, DEBIT)
+    assert balances() == UNCHANGED
+
+
+@pytest.mark.filterwarnings("ignore:Can't invalidate an already-closed")
+def test_a_connection_that_returns_to_sqlalchemys_pool_too_early(client, orm):
+    with pytest.raises(assent.RolledBack, match=TOO_EARLY), client.transaction() as t:
+        with contextlib.closing(orm.engine_a.raw_connection()) as pooled:
+            t.enlist("bank_a", pooled.driver_connection)
+            sql(pooled, DEBIT)
+    with Session(orm.engine_a) as session, pytest.raises(assent.RolledBack, match=TOO_EARLY):
+        with atomic(client, session, {"bank_a": orm.engine_a}):
+            session.connection().exec_driver_sql(DEBIT)
+            session.connection().connection.close()
+    assert balances() == UNCHANGED
 
 
 @pytest.mark.parametrize("body", ["ROLLBACK", "BEGIN SELECT 1; ROLLBACK; END"])
@@ -187,12 +216,14 @@ def test_another_threads_statement_waits_for_the_commit(client, a, b, meddler):
     assert (balances(1), balances(2)) == (MOVED, UNCHANGED)
 
 
+@pytest.mark.parametrize("is_prepared", [False, True])
 @with_drivers("asyncpg", "aiomysql")
-async def test_another_tasks_statement_during_the_commit_is_refused(s, meddler):
+async def test_another_tasks_statement_during_the_commit_is_refused(s, meddler, is_prepared):
     async def meddle():
         await is_due.wait()
-        await s.sql(LATE)
+        await (older.fetch() if older else s.sql(LATE))
 
+    older = await s.conn.prepare(LATE) if is_prepared and s.driver.name == "asyncpg" else None
     is_due, late = asyncio.Event(), asyncio.create_task(meddle())
     meddler.before_phase_two(is_due.set)
     await s.assert_moves()
@@ -237,6 +268,7 @@ def test_commit_last(package, a, b, last, first, monkeypatch):
 
     order = []
     monkeypatch.setattr(Psycopg2Link, "send", note)
+    monkeypatch.setattr(Psycopg2Link, "can_be_driven", lambda _: False)
     with package.Client() as client, client.transaction() as t:
         move(t, a, b)
         t.commit_last(last)

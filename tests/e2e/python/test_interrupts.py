@@ -130,7 +130,7 @@ def test_replies_that_arrive_with_the_exception_end_the_wait(a, b, monkeypatch):
         return action
 
     exceptions = []
-    monkeypatch.setattr(libtx(), "txn_step", step)
+    monkeypatch.setattr(libtx(), "txn_drive", step)
     with pytest.raises(KeyboardInterrupt), assent.Client() as client, client.transaction() as t:
         move(t, a, b)
         exceptions.append(KeyboardInterrupt)

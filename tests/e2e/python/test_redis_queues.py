@@ -105,6 +105,15 @@ if hasattr(rq, "RateLimit"):
         queue.enqueue(send_mail, "outside", pipeline=r.pipeline(), **unique)
         assert queue.job_ids == ["one"]
 
+    def test_rq_is_imported_after_enlisting(r):
+        assert "UsageError: jobs: the job is not queued" in python("-c", f"""if True:
+            import assent, redis
+            with assent.Client() as client, client.transaction() as t:
+                t.enlist("jobs", pipe := (r := redis.from_url({URL!r})).pipeline())
+                import rq
+                rq.Queue(connection=r).enqueue(print, pipeline=pipe, job_id="one", unique=True)""", status=1)
+        assert list_keys(r) == []
+
 
 @once
 @override_settings(RQ_QUEUES={"default": {"URL": URL}})

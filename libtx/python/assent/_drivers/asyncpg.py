@@ -55,6 +55,7 @@ class AsyncpgLink(TaskLink):
     # By the connection's settings: every proxy returns the same object, but that allows no weak reference.
     _sessions: ClassVar["weakref.WeakValueDictionary[Any, _Session]"] = weakref.WeakValueDictionary()
     _transaction: Any = None
+    _has_left = False
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "get_server_pid"), purpose, runtime)
@@ -146,6 +147,9 @@ class AsyncpgLink(TaskLink):
 
     async def seize(self) -> bool:
         is_free = True
+        # A lost connection keeps its last status, but a terminated one has none.
+        with contextlib.suppress(self.driver_error, AttributeError):
+            self._has_left = self._transaction is not None and not self.connection.is_in_transaction()
         async with self._closing_on_failure():
             if await self._is_busy():
                 is_free = False
@@ -164,6 +168,9 @@ class AsyncpgLink(TaskLink):
                 await self.connection.execute("BEGIN")
             if self._transaction is not None:
                 await self._transaction.rollback()
+
+    def find_blind_spot(self) -> str | None:
+        return "a method that was saved before enlist()" if self._has_left and self.is_gone() else None
 
     def cut(self) -> None:
         if self.connection.is_in_transaction():  # Otherwise libtx must ask how the branch ended.

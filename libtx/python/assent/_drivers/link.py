@@ -5,6 +5,7 @@ import ctypes
 import enum
 import functools
 import weakref
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, ClassVar, NoReturn
 
 from .._libtx import TX_REPLY_ERROR, TX_REPLY_LOST, TX_REPLY_OK, TxReply, call, libtx
@@ -47,6 +48,7 @@ class TxConn:
         self._arguments = kind, abilities, backend
         self.backend: int | None = backend  # None: the session is closed
         self.resource: str | None = None  # None unless the connection is lent
+        self.is_watched: bool | None = None  # by tx_conn_watch_libpq(); None: not tried
 
     @functools.cached_property
     def address(self) -> int:
@@ -55,6 +57,9 @@ class TxConn:
         call(libtx().tx_conn_new, pointer, *self._arguments, None)
         weakref.finalize(self, libtx().tx_conn_free, pointer).atexit = False
         return pointer.value or 0
+
+    def take_events(self) -> int:
+        return int(libtx().tx_conn_take_events(self.address)) if self.is_watched else 0
 
 
 class Link(abc.ABC):
@@ -73,12 +78,21 @@ class Link(abc.ABC):
     tx_conn: TxConn
     flags = 0  # for txn_enlist(); begin() sets them
     awaited: Awaited  # set when send() or receive() returns None
+    driving: AbstractContextManager[Any] = nullcontext()  # held while libtx itself may use the connection
+    has_strays = False  # give_back() has found that a statement ran after the branch's end
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         self.resource = resource
         self.connection = connection
         self.purpose = purpose
         self.runtime = runtime
+
+    def watch(self) -> None:
+        """Let libtx see the connection's results, if the driver allows that. It precedes `begin()`."""
+
+    def can_be_driven(self) -> bool:
+        """True if libtx may now execute its requests on the watched connection itself."""
+        return False
 
     @abc.abstractmethod
     async def begin(self) -> None:
@@ -112,7 +126,7 @@ class Link(abc.ABC):
         self.close()
 
     def find_blind_spot(self) -> str | None:
-        """Name what may have committed the branch, if the connection is lost and libtx cannot ask."""
+        """Name what may have ended the branch unseen, if the connection is lost and libtx cannot ask."""
         return None
 
     def has_reconnected(self) -> bool:

@@ -6,10 +6,12 @@ import sys
 import time
 from typing import Any, NoReturn
 
-from .._libtx import TX_POSTGRESQL, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._gate import POOL_REMEDY, REMEDY
+from .._libtx import TX_SAW_STRAY, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply, libtx
 from .._runs import is_older_than_run, note_adoption
 from .._runtime import Runtime
-from .link import Link, Purpose, failed, lost, succeeded, unwrap
+from .libpq import LibpqLink
+from .link import Purpose, failed, lost, succeeded, unwrap
 from .sentry import PsycopgSentry, note_own_end
 from .watchdog import shut_down
 
@@ -59,10 +61,9 @@ class _Passage:
         self.__exit__()
 
 
-class PsycopgLink(Link):
+class PsycopgLink(LibpqLink):
     """psycopg asks libpq for the state of the transaction, so it follows what libtx does."""
 
-    kind = TX_POSTGRESQL
     abilities = TX_SCRIPT_VALUE | TX_WARNINGS
 
     _has_tpc = False
@@ -71,6 +72,7 @@ class PsycopgLink(Link):
     _reply: TxReply | None = None  # from the results so far
     _is_warned = False
     _is_sent = True
+    _is_shared = False  # seize() has not got the lock
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
@@ -90,6 +92,20 @@ class PsycopgLink(Link):
             self.refuse("the connection is in a transaction; end that first")
         if self._status not in (PQTRANS_IDLE, PQTRANS_INTRANS):
             self.refuse("the connection is in a failed transaction; call its rollback() first")
+
+    def find_libpq(self) -> tuple[int, str, int]:
+        pq = sys.modules["psycopg.pq"]
+        module = sys.modules[type(self._pgconn).__module__]
+        file = "libpq.so.5" if pq.__impl__ == "python" else str(module.__file__)
+        return self._pgconn.pgconn_ptr, file, pq.version()
+
+    def can_be_driven(self) -> bool:
+        return not self._is_shared and vars(self.connection).get("close") == self._close_in_turn
+
+    def _close_in_turn(self) -> None:
+        """psycopg's close() takes no lock, so another thread could free the PGconn under libtx."""
+        with self.driving:
+            type(self.connection).close(self.connection)
 
     async def _await(self, result: Any) -> None:
         """Finish a call of one of the connection's methods."""
@@ -120,9 +136,13 @@ class PsycopgLink(Link):
             self._has_tpc = True
             await self._await(conn.tpc_begin("assent"))
             self.flags = TXN_BEGUN
+        else:
+            self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)
         self._is_guarded = True
         vars(conn).update(dict.fromkeys(ENDING_METHODS, self._forbid))
+        if not self.is_async:
+            vars(conn).setdefault("close", self._close_in_turn)
 
     async def _has_only_read(self) -> bool:
         """Only the server knows whether a SELECT has written or locked something."""
@@ -149,10 +169,13 @@ class PsycopgLink(Link):
             self.refuse("the connection's commit() and rollback() cannot be used during a snapshot")
         note_own_end(self.connection)
         self.refuse("the connection's commit() and rollback() cannot be used during a two-phase transaction. "
-                    "Leave the block to commit, or raise an exception to roll back")
+                    f"{REMEDY}. {POOL_REMEDY}")
 
     def _note(self, notice: Any) -> None:
-        self._is_warned |= notice.severity_nonlocalized == "WARNING"
+        if notice.severity_nonlocalized == "WARNING":
+            self._is_warned = True
+            if self.tx_conn.is_watched:
+                libtx().tx_conn_note_warning(self.tx_conn.address)
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
         self._reply, self._is_warned = None, False
@@ -210,6 +233,7 @@ class PsycopgLink(Link):
             await self._try_lock()
         if self._pgconn.transaction_status == PQTRANS_ACTIVE:
             await self._discard_results(CLEAN_UP_SECONDS)
+        self._is_shared = not self._has_lock
         return False
 
     async def _discard_results(self, seconds: int) -> None:
@@ -226,8 +250,11 @@ class PsycopgLink(Link):
             if self._is_guarded:
                 for name in ENDING_METHODS:
                     vars(conn).pop(name, None)
+                if vars(conn).get("close") == self._close_in_turn:
+                    del conn.close
                 self._is_guarded = False
                 conn.remove_notice_handler(self._note)
+            self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)
             if (self._has_tpc or not is_clean) and not conn.closed:
                 conn.lock = _Passage(self._lock, self.runtime)
                 await self._end_own_transaction(is_clean)

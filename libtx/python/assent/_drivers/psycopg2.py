@@ -1,26 +1,28 @@
-"""psycopg2. It blocks, so its branches take turns."""
+"""psycopg2. It blocks, so its branches take turns unless libtx can drive them."""
 
 import contextlib
 import gc
 import sys
+import threading
 import weakref
 from typing import Any
 
-from .._libtx import TX_POSTGRESQL, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._libtx import TX_SAW_STRAY, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
 from .._runtime import Runtime
-from .link import Link, Purpose, failed, lost, succeeded, unwrap
+from .._statements import ends_transaction
+from .libpq import LibpqLink
+from .link import Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch, shut_down
 
 _own_cursors: weakref.WeakSet[object] = weakref.WeakSet()
 
 
-class Psycopg2Link(Link):
+class Psycopg2Link(LibpqLink):
     """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback().
 
     It keeps its own idea of the transaction, so it adds no BEGIN to COMMIT PREPARED.
     """
 
-    kind = TX_POSTGRESQL
     abilities = TX_WARNINGS
 
     _has_tpc = False
@@ -45,6 +47,18 @@ class Psycopg2Link(Link):
         self._cursor = conn.cursor(cursor_factory=names.cursor)
         _own_cursors.add(self._cursor)
         names.register_type(names.BYTES, self._cursor)  # in place of the program's own typecaster for text
+
+    def find_libpq(self) -> tuple[int, str, int]:
+        version = self._names.libpq_version
+        return self.connection.pgconn_ptr, str(sys.modules[version.__module__].__file__), version()
+
+    def can_be_driven(self) -> bool:
+        """Threads may share a connection. Its lock is private, and nothing else stops an older cursor.
+
+        Django and SQLAlchemy give each thread its own connection.
+        """
+        return self._is_seized and self._names.get_wait_callback() is None and (
+            self.purpose is Purpose.MANAGED or [threading.current_thread()] == threading.enumerate())
 
     async def begin(self) -> None:
         conn = self.connection
@@ -96,23 +110,28 @@ class Psycopg2Link(Link):
 
     async def give_back(self, is_clean: bool) -> None:
         conn = self.connection
-        if conn.closed:
-            return
-        if (self._has_tpc or self._is_seized) and conn.status != self._names.STATUS_READY:
+        if (self._has_tpc or self._is_seized) and not conn.closed and conn.status != self._names.STATUS_READY:
             # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
             if conn.get_transaction_status() == self._names.TRANSACTION_STATUS_IDLE:
                 self._cursor.execute("BEGIN")
             (conn.tpc_rollback if self._has_tpc else conn.rollback)()
-        if self._had_autocommit:
+        self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)
+        if self._had_autocommit and not conn.closed:
             conn.autocommit = True
 
     def find_blind_spot(self) -> str | None:
         """A connection has no list of its cursors. The search is slow, but follows only a loss."""
         if self.connection.closed and self.purpose is Purpose.OWN:
             for each in gc.get_referrers(self.connection):
-                if type(each) is self._names.cursor and each not in _own_cursors and each.query:
-                    return f"a cursor of {self.resource}"
+                if type(each) is self._names.cursor and each not in _own_cursors and self._is_suspect(each):
+                    return "a cursor from before enlist()"
         return None
+
+    def _is_suspect(self, cursor: Any) -> bool:
+        """On a watched connection, libtx misses only a statement whose answer is lost."""
+        if not (cursor.query and self.tx_conn.is_watched):
+            return bool(cursor.query)
+        return ends_transaction(cursor.query.decode("latin-1"), is_postgresql=True)
 
     def cut(self) -> None:
         """An idle connection stays, because libtx must ask how its branch ended."""

@@ -6,6 +6,7 @@ driver wraps the public methods of its classes, as tracing libraries do. Other c
 
 import contextlib
 import functools
+import gc
 import inspect
 import re
 import sys
@@ -16,7 +17,6 @@ from typing import Any, ClassVar
 from .._gate import ENDING, Gate
 from .._runs import RUNS, find_open_blocks
 from .._runtime import Runtime, find_runtime, run_now
-from .._statements import ends_transaction
 from ..errors import UsageError
 from .link import unwrap
 
@@ -51,7 +51,7 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         try:
             sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
             if name not in kind.reading_methods:
-                sentry.admit(find_sql(arguments, options))
+                sentry.admit(find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
             return sentry.note_result(self, name, method(self, *arguments, **options))
         except Exception as error:
             sentry.note_error(name, find_sql(arguments, options), error)
@@ -64,7 +64,7 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
             kind.note_unwatched(self, find_sql(arguments, options))
             return await method(self, *arguments, **options)
         if name not in kind.reading_methods:
-            sentry.admit(find_sql(arguments, options))
+            sentry.admit(find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
         sentry.running.add(ticket := object())
         try:
             return sentry.note_result(self, name, await method(self, *arguments, **options))
@@ -93,7 +93,7 @@ def _wrap_class(kind: type["Sentry"], owner: Any) -> None:
 def note_own_end(connection: object) -> None:
     """The program has called a method such as rollback(), and may ignore the refusal."""
     if sentry := _sentries.get(id(connection)):
-        sentry.gate.note_own_end(sentry.resource, "a method of the connection")
+        sentry.gate.note_ending_method(sentry.resource)
 
 
 class Sentry:
@@ -126,6 +126,11 @@ class Sentry:
     @classmethod
     def note_unwatched(cls, target: Any, sql: Any) -> None:
         """A call begins that no sentry must admit."""
+
+    @classmethod
+    def find_own_sql(cls, target: Any) -> Any:
+        """Return what a method without an argument for SQL executes, or an empty string."""
+        return ""
 
     def post(self) -> None:
         _sentries[id(self.connection)] = self
@@ -186,29 +191,54 @@ class MariadbSentry(Sentry):
 
 
 class _PreparedSentry(Sentry):
-    """asyncpg's prepared statement does not show its connection, so nothing can be refused."""
+    """Passes the calls of asyncpg's prepared statements to their connection's sentry."""
 
     sql_methods = ()
-    other_methods = "executemany", "fetch", "fetchrow", "fetchval", "fetchmany"
+    other_methods = "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "cursor"
 
     @classmethod
-    def find(cls, target: Any) -> None:
-        if (cores := find_open_blocks()) and ends_transaction(target.get_query(), is_postgresql=True):
-            for core in cores:
-                core.gate.blind_spot = "a prepared statement"
+    def find(cls, target: Any) -> Sentry | None:
+        """No public attribute leads from a statement to its connection, or from that to a pool's proxy."""
+        for each in gc.get_referents(target) if AsyncpgSentry.posted else ():
+            if isinstance(each, sys.modules["asyncpg"].Connection):
+                sentry = AsyncpgSentry.posted.get(each.get_settings())
+                return super().find(sentry.connection) if sentry and not sentry.is_released() else None
+        return None
+
+    @classmethod
+    def find_own_sql(cls, target: Any) -> Any:
+        return target.get_query()
 
 
 class AsyncpgSentry(Sentry):
-    """It sees a prepared statement only when the program prepares it."""
+    posted: ClassVar[dict[object, "AsyncpgSentry"]] = {}  # by the settings, which a proxy shares
+    _settings: object = None
 
     plain_method = "get_server_pid"
-    sql_methods = "execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "prepare", "cursor"
-    other_methods = "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
+    sql_methods = "execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "cursor"
+    other_methods = "prepare", "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
 
     @classmethod
     def wrap_driver(cls, connection_class: type) -> None:
         super().wrap_driver(connection_class)
         _PreparedSentry.wrap_driver(sys.modules["asyncpg.prepared_stmt"].PreparedStatement)
+
+    def post(self) -> None:
+        super().post()
+        if not self.is_released():
+            self._settings = self.connection.get_settings()
+            self.posted[self._settings] = self
+
+    def withdraw(self) -> None:
+        if self.posted.get(self._settings) is self:
+            del self.posted[self._settings]
+        super().withdraw()
+
+    def is_released(self) -> bool:
+        try:
+            return bool(self.connection.is_closed())
+        except sys.modules["asyncpg"].InterfaceError:
+            return True
 
     def _has_escapes(self) -> bool:
         return getattr(self.connection.get_settings(), "standard_conforming_strings", None) == "off"
@@ -288,7 +318,7 @@ def _watch_psycopg2_refusals() -> None:
         if arguments and arguments[0] in refusals:
             for core in find_open_blocks():
                 if names := [each.resource for each in core.sentries if isinstance(each, Psycopg2Sentry)]:
-                    core.gate.note_own_end(names[0] if len(names) == 1 else None, "a method of the connection")
+                    core.gate.note_ending_method(names[0] if len(names) == 1 else None)
 
     refusals = [f"{name} cannot be used during a two-phase transaction" for name in ("commit", "rollback")]
     error_class = sys.modules["psycopg2"].ProgrammingError

@@ -1,6 +1,8 @@
 """Refuses the options with which RQ ignores the pipeline that it is given, and queues the job at once."""
 
+import contextlib
 import functools
+import importlib
 import inspect
 import sys
 from collections.abc import Callable
@@ -34,7 +36,17 @@ def _install(queue_class: Any, find_resource: FindResource) -> None:
     queue_class.schedule_job = _guard(queue_class.schedule_job, find_resource)
 
 
+@functools.cache
+def _import_if_installed() -> None:
+    """The program may import RQ only after enlist()."""
+    from importlib import metadata  # slow to import
+    with contextlib.suppress(ImportError):
+        metadata.distribution("rq")
+        importlib.import_module("rq.queue")
+
+
 def guard_queues(find_resource: FindResource) -> None:
     """`find_resource` returns None for anything but an enlisted pipeline. Those calls stay as they are."""
+    _import_if_installed()
     if queue_class := getattr(sys.modules.get("rq.queue"), "Queue", None):
         _install(queue_class, find_resource)

@@ -121,7 +121,7 @@ class Bridge:
         """SQLAlchemy's own calls follow an event, which has ended the transaction."""
         gate = self.transaction._core.gate
         if self.transaction.is_open and not gate.is_ending:
-            gate.note_own_end(resource, "a method of the connection")
+            gate.note_ending_method(resource)
             raise UsageError(f"{resource}: {_NO_END}")
         getattr(dbapi_connection, name)()
 

@@ -14,7 +14,9 @@ HARMLESS = "SHOW transaction_isolation"  # takes no snapshot, so SET TRANSACTION
 
 
 def find_driver_connection(connection: Connection) -> Any:
-    return connection.connection.driver_connection
+    """Return None if it is back in its pool."""
+    pooled = connection.connection
+    return None if pooled.dbapi_connection is None else pooled.driver_connection
 
 
 def is_mariadb(connection: Connection) -> bool:
@@ -32,7 +34,8 @@ def is_lost(connection: Connection) -> bool:
     """True if the driver's connection is closed, and SQLAlchemy does not know that yet."""
     if connection.closed or connection.invalidated:
         return False
-    conn = find_driver_connection(connection)
+    if (conn := find_driver_connection(connection)) is None:
+        return True
     if connection.dialect.driver == "asyncpg":
         return bool(conn.is_closed())
     return bool(getattr(conn, "closed", False) or not getattr(conn, "open", True))
@@ -108,7 +111,9 @@ def settle(connection: Connection) -> None:
     """
     if connection.dialect.driver != "asyncpg" or connection.closed or connection.invalidated:
         return
+    if (conn := find_driver_connection(connection)) is None:
+        return
     try:
         connection.connection.dbapi_connection.rollback()
     except Exception:
-        find_driver_connection(connection).terminate()
+        conn.terminate()

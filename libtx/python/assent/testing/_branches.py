@@ -11,7 +11,7 @@ from .._causes import blame, read_codes
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
 from .._drivers.sentry import note_own_end
-from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TXN_ADOPT, TXN_BEGUN
+from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TX_SAW_COMMIT, TXN_ADOPT, TXN_BEGUN
 from .._runtime import IDLE_WAIT_MS, Runtime
 from ..errors import Error, Hazard, Heuristic, RolledBack, StatementError, UsageError
 
@@ -144,6 +144,8 @@ class LinkBranch(Branch):
 
     async def begin(self) -> None:
         self.link.tx_conn.resource = self.resource
+        self.link.watch()
+        self.link.tx_conn.take_events()
         await self.link.begin()
         # On MariaDB and MySQL, BEGIN would commit it, and not every driver shows it.
         if not self._is_postgresql and await self._is_in_mysql_transaction():
@@ -183,6 +185,16 @@ class LinkBranch(Branch):
         self._is_open = False
 
     async def roll_back(self) -> None:
+        events = 0 if self._is_snapshot or self._is_committing else self.link.tx_conn.take_events()
+        try:
+            await self._roll_back_and_ask()
+        except Failed as cause:
+            if isinstance(cause, Ended) or not events:
+                raise
+        if events:
+            raise Ended(self.resource, Heuristic if events & TX_SAW_COMMIT else Hazard)
+
+    async def _roll_back_and_ask(self) -> None:
         has_left = False
         with contextlib.suppress(Failed):  # The branch has failed, or has voted.
             if self._is_xa:

@@ -3,6 +3,7 @@
 import os
 from typing import Any
 
+import pytest
 from lists import read_list
 
 failed: set[str] = set()
@@ -16,6 +17,13 @@ def name_of(nodeid: str) -> str:
 def pytest_collection_modifyitems(items: list[Any]) -> None:
     left_out = [entry for entry in read_list("left-out") if entry.suite == os.environ["SUITE"]]
     items[:] = [item for item in items if not any(entry.matches(name_of(item.nodeid)) for entry in left_out)]
+
+
+@pytest.fixture(autouse=True)
+def steps_for_meddlers(request: Any) -> None:
+    """A meddler acts between two calls of txn_step(), so the package must not use txn_drive()."""
+    if "meddler" in request.fixturenames:
+        request.getfixturevalue("monkeypatch").setattr("assent._steps.Steps._can_drive", lambda _: False)
 
 
 def pytest_runtest_logreport(report: Any) -> None:

@@ -1,0 +1,226 @@
+/* borrowed_watch: see borrowed.h. PostgreSQL 15 manual, libpq, "Event System". */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/postgresql/borrowed.h"
+#include "libtx/postgresql/caller.h"
+#include "libtx/shared/util/err.h"
+
+#define FORGETTING_TAG "DEALLOCATE ALL"
+
+/* Takes no lock: a forked child may close a connection whose mutex another thread of its parent held. */
+static void borrowed_release(struct conn_watch *watch)
+{
+    struct borrowed *w = (struct borrowed *)watch;
+
+    if (--w->n_owners == 0)
+        free(w);
+}
+
+/* libpq's events */
+
+/* Returns 'I', 'T', 'E', or 0 if the server has not sent it yet. It usually arrives with the last result, and
+ * PQisBusy() parses it. Only the status distinguishes ROLLBACK from ROLLBACK TO. */
+static int borrowed_status(const struct libpq *pq, void *pgconn)
+{
+    static const char letters[] = {[LIBPQ_IDLE] = 'I', [LIBPQ_INTRANS] = 'T', [LIBPQ_INERROR] = 'E'};
+    size_t status;
+
+    if (pq->pipelineStatus != NULL && pq->pipelineStatus(pgconn) != 0)
+        return 0; /* it would be that of the last synchronization */
+    (void)pq->isBusy(pgconn);
+    status = (size_t)pq->transactionStatus(pgconn);
+    return status < sizeof letters ? letters[status] : 0;
+}
+
+/* Returns a lasting copy of the tag if its command may have ended the transaction, or NULL. */
+static const char *borrowed_ending_tag(const char *tag, int status)
+{
+    if (strcmp(tag, "ROLLBACK") == 0)
+        return status != 'T' ? "ROLLBACK" : NULL;
+    if (strcmp(tag, "COMMIT") == 0)
+        return "COMMIT";
+    return strcmp(tag, "PREPARE TRANSACTION") == 0 ? "PREPARE TRANSACTION" : NULL;
+}
+
+static bool borrowed_is_own(const struct borrowed *w)
+{
+    if (!w->is_asked || !pthread_equal(w->thread, pthread_self()))
+        return false;
+    return w->id != w->conn->branch->exchange->id || w->is_reading;
+}
+
+static void borrowed_keep_value(struct borrowed *w, void *result)
+{
+    struct conn_reply *reply = &w->conn->branch->exchange->reply;
+
+    if (w->has_value || w->pq.ntuples(result) == 0 || w->pq.nfields(result) == 0)
+        return;
+    snprintf(reply->text, sizeof reply->text, "%s", w->pq.getvalue(result, 0, 0));
+    w->has_value = true;
+}
+
+/* The caller may send BEGIN, ROLLBACK and DEALLOCATE ALL to make its driver leave the transaction. A BEGIN from
+ * another thread shows that the driver has left it. */
+static void borrowed_note_stray(struct borrowed *w, const char *tag)
+{
+    if (strcmp(tag, FORGETTING_TAG) == 0)
+        return;
+    if (strcmp(tag, "BEGIN") != 0)
+        w->events |= TX_SAW_STRAY;
+    else if (!pthread_equal(w->thread, pthread_self()))
+        w->phase = BORROWED_FREE;
+}
+
+static void borrowed_note_success(struct borrowed *w, void *result, const char *tag, int status)
+{
+    const char *end = borrowed_ending_tag(tag, status);
+
+    if (strcmp(tag, "COMMIT") == 0)
+        w->events |= TX_SAW_COMMIT;
+    if (status == 'I')
+        w->events |= TX_SAW_IDLE;
+    if (w->phase != BORROWED_WORKING && (strcmp(tag, FORGETTING_TAG) == 0 || strcmp(tag, "DISCARD ALL") == 0))
+        w->has_forgotten = true;
+    if (borrowed_is_own(w))
+        borrowed_keep_value(w, result);
+    else if (w->phase == BORROWED_WORKING)
+        tx_conn_note_result(w->conn, tag, status);
+    else if (w->phase == BORROWED_ENDING)
+        w->late_tag = end;
+    else if (w->phase == BORROWED_ENDED && end == NULL)
+        borrowed_note_stray(w, tag);
+    if (w->phase == BORROWED_ENDING && end != NULL)
+        w->phase = BORROWED_ENDED;
+}
+
+/* A failed PREPARE TRANSACTION or COMMIT ends the transaction too. */
+static void borrowed_note_error(struct borrowed *w)
+{
+    if (w->phase == BORROWED_WORKING)
+        tx_conn_note_result(w->conn, NULL, 'E');
+    else if (w->phase == BORROWED_ENDING)
+        w->phase = BORROWED_ENDED;
+}
+
+static void borrowed_note_result(struct borrowed *w, const struct libpq_result_event *e)
+{
+    int kind = w->pq.resultStatus(e->result);
+    const char *tag = kind == LIBPQ_COMMAND_OK || kind == LIBPQ_TUPLES_OK ? w->pq.cmdStatus(e->result) : "";
+    int status =
+        *tag != '\0' ? borrowed_status(&w->pq, e->pgconn) : 0; /* may call the driver, so no lock yet */
+
+    w->n_unclaimed++;
+    pthread_mutex_lock(&w->mutex);
+    if (*tag != '\0')
+        borrowed_note_success(w, e->result, tag, status);
+    else if (kind == LIBPQ_FATAL_ERROR && w->pq.resultErrorField(e->result, LIBPQ_SQLSTATE) != NULL)
+        borrowed_note_error(w);
+    pthread_mutex_unlock(&w->mutex);
+}
+
+static int borrowed_event(int id, void *info, void *arg)
+{
+    struct borrowed *w = arg;
+
+    if (id == LIBPQ_RESULTCREATE)
+        borrowed_note_result(w, info);
+    if (id == LIBPQ_CONNRESET || id == LIBPQ_CONNDESTROY)
+        w->pgconn = NULL;
+    if (id == LIBPQ_CONNDESTROY)
+        borrowed_release(&w->watch);
+    return 1;
+}
+
+/* libtx's events */
+
+static void borrowed_notify(struct tx_conn *conn, enum conn_event event)
+{
+    struct borrowed *w = borrowed_of(conn);
+
+    pthread_mutex_lock(&w->mutex);
+    w->conn = event != CONN_DETACHED ? conn : NULL;
+    w->is_asked = event == CONN_ASKED;
+    if (event == CONN_ASKED) {
+        w->thread = pthread_self();
+        w->has_value = false;
+        conn->branch->exchange->reply.text[0] = '\0';
+    } else if (event == CONN_ANSWERED && w->late_tag != NULL) {
+        tx_conn_note_result(conn, w->late_tag, 0);
+        w->late_tag = NULL;
+    } else if (event == CONN_WORKING) {
+        if (w->has_forgotten)
+            tx_conn_note_result(conn, FORGETTING_TAG, 0);
+        w->has_forgotten = false;
+        w->phase = BORROWED_WORKING;
+        w->events = 0;
+    } else if (event == CONN_ENDING && w->phase == BORROWED_WORKING) {
+        w->phase = BORROWED_ENDING;
+    } else if (event == CONN_DETACHED) {
+        w->phase = w->phase == BORROWED_ENDED ? BORROWED_ENDED : BORROWED_FREE;
+        w->late_tag = NULL;
+    }
+    pthread_mutex_unlock(&w->mutex);
+}
+
+unsigned tx_conn_take_events(tx_conn *conn)
+{
+    struct borrowed *w = borrowed_of(conn);
+    unsigned events;
+
+    if (w == NULL)
+        return 0;
+    pthread_mutex_lock(&w->mutex);
+    events = w->events;
+    w->events = 0;
+    if (w->conn == NULL)
+        w->phase = BORROWED_FREE;
+    pthread_mutex_unlock(&w->mutex);
+    return events;
+}
+
+/* libpq cannot remove an event procedure, so a PGconn keeps its watch for good. NULL: out of memory. */
+static struct borrowed *borrowed_find(const struct libpq *pq, void *pgconn)
+{
+    struct borrowed *w = pq->instanceData(pgconn, borrowed_event);
+
+    if (w != NULL)
+        return w;
+    w = malloc(sizeof *w);
+    if (w == NULL)
+        return NULL;
+    *w = (struct borrowed){.watch = {borrowed_notify, borrowed_release},
+                           .pq = *pq,
+                           .n_owners = 1,
+                           .mutex = PTHREAD_MUTEX_INITIALIZER};
+    if (!pq->registerEventProc(pgconn, borrowed_event, "libtx", w)) {
+        free(w);
+        return NULL;
+    }
+    (void)pq->setInstanceData(pgconn, borrowed_event, w);
+    return w;
+}
+
+int tx_conn_watch_libpq(tx_conn *conn, void *pgconn, const char *module, int version, struct tx_error *error)
+{
+    struct libpq pq;
+    struct borrowed *w;
+
+    if (conn_check_free(conn, NULL, error) != TX_OK)
+        return TX_EINVAL;
+    if (conn->kind != &pg_conn_kind || conn->watch != NULL || pgconn == NULL || module == NULL)
+        return err_set(error, TX_EINVAL, "pass an unwatched connection to PostgreSQL, its PGconn and a module");
+    if (libpq_borrow(&pq, module, version, error) != TX_OK)
+        return TX_EREFUSED;
+    if ((uint32_t)pq.backendPID(pgconn) != (uint32_t)conn->backend)
+        return err_set(error, TX_EREFUSED, "the PGconn is closed, or leads to another session");
+    w = borrowed_find(&pq, pgconn);
+    if (w == NULL)
+        return err_set(error, TX_ENOMEM, "out of memory");
+    w->pgconn = pgconn;
+    w->n_owners++;
+    conn->watch = &w->watch;
+    conn->abilities |= TX_SCRIPT_VALUE | TX_TAGS;
+    return TX_OK;
+}
