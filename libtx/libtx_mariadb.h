@@ -32,7 +32,8 @@ extern "C" {
  *
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
  * and the branch continues. A refused ROLLBACK forbids the commit. SAVEPOINT and ROLLBACK TO are allowed,
- * but the server counts a return to a savepoint from before the first write like a failed statement.
+ * but the server counts a return to a savepoint from before the first write like a failed statement;
+ * TXN_CHECKS_ERRORS allows both.
  * mysql_reset_connection(), mysql_change_user() and a reconnect (a connection pool may do these) end the
  * branch: the server rolls it back, and the whole transaction is rolled back with it. But what the application
  * writes on the connection afterwards is, or may be, committed. In this case txn_commit() and txn_rollback()
@@ -56,6 +57,20 @@ extern "C" {
  * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
  * TX_ENOMEM it can only be rolled back. */
 TX_API TX_MUST_USE int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error);
+
+/* The values differ from those of enum txn_enlist_flag, so that a mix-up is refused. */
+enum txn_mariadb_flag {
+    /* The application checks the result of every statement, also of a ROLLBACK, which the server refuses. If it
+     * goes on after an error, the branch can still commit, unless the server has rolled all of it back. */
+    TXN_CHECKS_ERRORS = 256,
+    /* With TXN_CHECKS_ERRORS: the branch counts as a writer, even if it changes no row. The library then reads
+     * none of the session's counters, which saves most of the server's work. */
+    TXN_WRITES = 512,
+};
+
+/* Like txn_enlist_mariadb(). `flags` is a sum of enum txn_mariadb_flag. */
+TX_API TX_MUST_USE int txn_enlist_mariadb_with(txn *t, const char *resource, MYSQL *conn, unsigned flags,
+                                               struct tx_error *error);
 
 /* Adds `conn` to a closed snapshot, which borrows it. TX_EINVAL: the connection is not idle, or does not lead
  * to the primary server of `resource`. */

@@ -42,6 +42,10 @@ enum tx_ability {
     /* PostgreSQL, in place of TX_SCRIPT_VALUE: if a TX_SCRIPT begins with "COPY (", the reply has its output.
      */
     TX_COPY_VALUE = 16,
+    /* MariaDB and MySQL, with TX_RAISES_ERRORS: tx_conn_announce() precedes each branch's first statement. */
+    TX_ANNOUNCES = 32,
+    /* MariaDB: the driver never reconnects or resets the session during an operation. That saves checks. */
+    TX_ONE_SESSION = 64,
 };
 
 /* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
@@ -87,6 +91,14 @@ TX_API TX_MUST_USE int txn_enlist(txn *t, const char *resource, tx_conn *conn, u
  * commit then need not ask the server, which saves a round trip. Call it before txn_start_commit(). Does
  * nothing if the connection is not enlisted. */
 TX_API void tx_conn_note_write(tx_conn *conn);
+
+/* With TX_ANNOUNCES, call this before the application's first statement in a branch; the branch counts as empty
+ * until then. `sql` is the statement or its beginning, or NULL if it is unknown. An INSERT, UPDATE, DELETE or
+ * REPLACE makes the branch a writer, even if it changes no row. That saves most of the server's work.
+ *
+ * Returns NULL, or a statement to execute first, which needs no reply. It is valid until the commit or rollback
+ * starts. Later calls return NULL. It may run during txn_start_exec(), a lock's steps or another enlist. */
+TX_API TX_MUST_USE const char *tx_conn_announce(tx_conn *conn, const char *sql);
 
 /* PostgreSQL: reports a result of one of the application's statements, not of the library's requests. `tag` is
  * the command tag, or NULL. `status` is the transaction status after it: 'I', 'T', 'E', or 0 if unknown. After

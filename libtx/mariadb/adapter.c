@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/mariadb/branch.h"
+#include "libtx/mariadb/begin.h"
+#include "libtx/mariadb/handles.h"
 #include "libtx/mariadb/library.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/mariadb/status.h"
@@ -110,7 +111,7 @@ static bool mariadb_ready(struct txn_branch *b)
                  mysql_error(l->conn));
     if (!mariadb_can_send(b))
         return false;
-    b->wrote = l->conn->field_count == 0 && (long long)l->conn->affected_rows > 0;
+    b->wrote = l->branch.is_writer || (l->conn->field_count == 0 && (long long)l->conn->affected_rows > 0);
     return !mariadb_has_reconnected(l) ||
            branch_refuse(b, "the connection has reconnected since it was enlisted");
 }
@@ -256,8 +257,8 @@ int mariadb_check_free(MYSQL *conn, struct tx_error *e)
         return err_set(e, TX_EINVAL, "the connection is busy: read its results first");
     if (mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &reconnects) != 0 || reconnects)
         return err_set(e, TX_EINVAL, "the connection has MYSQL_OPT_RECONNECT; switch it off");
-    return mariadb_branch_check_server(mariadb_find_dialect(conn), mysql_get_server_version(conn),
-                                       mysql_get_server_info(conn), e);
+    return mariadb_begin_check_server(mariadb_find_dialect(conn), mysql_get_server_version(conn),
+                                      mysql_get_server_info(conn), e);
 }
 
 static int mariadb_check_enlisted(const struct txn *t, const MYSQL *conn, struct tx_error *e)
@@ -284,18 +285,27 @@ static int mariadb_begin(struct txn_branch *b, struct tx_error *e)
 {
     struct mariadb_link *l = b->link;
     const struct mariadb_reply *r = &l->query.reply;
+    struct mariadb_session_facts *session = &l->branch.facts.session;
+    enum mariadb_sql sent, next;
     int rc;
 
     l->origin.dialect = mariadb_find_dialect(l->conn);
     l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
     l->greeted_thread = mysql_thread_id(l->conn);
     l->origin.enlisted_ms = clock_now_ms();
-    mariadb_branch_name(b, l->origin.dialect);
-    mariadb_run(l, SQL_BEGIN);
-    rc = mariadb_branch_take_begin(b, r, e);
-    l->origin.thread = l->branch.facts.thread;
-    l->origin.identity = l->branch.identity;
-    l->origin.stamp = l->branch.stamp;
+    mariadb_handles_recall(b->txn->client, l->conn, l->greeted_thread, session);
+    next = mariadb_begin_start(b, l->origin.dialect, l->branch.is_writer);
+    do {
+        sent = next;
+        mariadb_run(l, sent);
+        next = mariadb_begin_continue(sent, r);
+    } while (next != SQL_NONE);
+    rc = mariadb_begin_finish(b, sent, r, e);
+    if (rc == TX_OK && (sent == SQL_BEGIN || sent == SQL_LEARN))
+        mariadb_handles_store(b->txn->client, l->conn, l->greeted_thread, session);
+    l->origin.thread = session->thread;
+    l->origin.identity = session->identity;
+    l->origin.stamp = session->stamp;
     return rc;
 }
 
@@ -311,7 +321,7 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
     rc = mariadb_begin(b, e);
     if (rc == TX_OK) {
         l->login = mariadb_copy_login(l->conn, l->origin.tls);
-        txn_list_branch(b, l->origin.thread, l->branch.stamp);
+        txn_list_branch(b, l->origin.thread, l->origin.stamp);
         return rc;
     }
     mariadb_run(l, SQL_END_AND_ROLLBACK);
@@ -321,20 +331,29 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
 
 int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)
 {
+    return txn_enlist_mariadb_with(t, resource, conn, 0, error);
+}
+
+int txn_enlist_mariadb_with(txn *t, const char *resource, MYSQL *conn, unsigned flags, struct tx_error *error)
+{
     struct mariadb_link *l = NULL;
     struct tx_error e;
     int rc = client_check_process(t->client, &e);
 
+    if (rc == TX_OK && flags != 0 && (flags & ~(unsigned)TXN_WRITES) != TXN_CHECKS_ERRORS)
+        rc = err_set(&e, TX_EINVAL, "flags: 0x%x is not 0, TXN_CHECKS_ERRORS, or that with TXN_WRITES", flags);
     if (rc == TX_OK)
         rc = mariadb_check_free(conn, &e);
     if (rc == TX_OK)
         rc = mariadb_check_enlisted(t, conn, &e);
     if (rc == TX_OK)
-        rc = mariadb_branch_check_idle((conn->server_status & SERVER_STATUS_IN_TRANS) != 0, &e);
+        rc = mariadb_begin_check_idle((conn->server_status & SERVER_STATUS_IN_TRANS) != 0, &e);
     if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
         rc = err_set(&e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK) {
         l->conn = conn;
+        l->branch.facts.allows_undo = (flags & TXN_CHECKS_ERRORS) != 0;
+        l->branch.is_writer = (flags & TXN_WRITES) != 0;
         rc = mariadb_join(t, resource, l, &e);
     }
     if (rc != TX_OK) {

@@ -2,84 +2,14 @@
 #include "libtx/mariadb/branch.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/txn.h"
 
-/* Beginning */
-
-int mariadb_branch_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,
-                                struct tx_error *e)
-{
-    if (version < d->oldest_version)
-        return err_set(e, TX_EINVAL, "the server is %.40s; %s %s or later is needed", name, d->name,
-                       d->oldest_text);
-    return TX_OK;
-}
-
-int mariadb_branch_check_idle(bool in_transaction, struct tx_error *e)
-{
-    if (in_transaction)
-        return err_set(
-            e, TX_EINVAL,
-            "the connection is in a transaction; send COMMIT or ROLLBACK first, or enlist before it");
-    return TX_OK;
-}
-
-static int mariadb_check_settings(const struct mariadb_dialect *d, const struct mariadb_reply *r,
-                                  struct tx_error *e)
-{
-    if (strcmp(r->column[BEGUN_FORCES_LOG], "1") != 0)
-        return err_set(e, TX_EINVAL,
-                       "innodb_flush_log_at_trx_commit is neither 1 nor 3: prepared branches can be lost; set "
-                       "it to 1");
-    if (strcmp(r->column[BEGUN_FORCES_BINLOG], "1") != 0)
-        return err_set(e, TX_EINVAL,
-                       "the binary log is on and sync_binlog is not 1: prepared branches can be lost; set it "
-                       "to 1" MARIADB_BINLOG_VERSION_TEXT);
-    if (d->detaches && strcmp(r->column[BEGUN_DETACHES], "1") != 0)
-        return err_set(e, TX_EINVAL,
-                       "xa_detach_on_prepare is off: a commit can be lost; set it to ON, and reconnect");
-    return TX_OK;
-}
-
-void mariadb_branch_name(struct txn_branch *b, const struct mariadb_dialect *d)
-{
-    struct mariadb_branch *m = b->link;
-
-    m->facts.dialect = d;
-    b->detaches = d->detaches;
-    xa_xid_format(&b->txn->id, b->number, m->facts.xid);
-    xa_xid_receipt(d, &b->txn->id, b->number, m->facts.receipt);
-    xa_xid_key(&b->txn->id, b->number, m->facts.key);
-}
-
-/* The statement that begins the branch also returns the server's identity and settings, so they are current
- * even if the connection was reset or reconnected. */
-int mariadb_branch_take_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
-{
-    struct mariadb_branch *m = b->link;
-    const char *location[MARIADB_LOCATION_COLUMNS];
-
-    if (r->error == MARIADB_NO_VALUE)
-        return err_set(e, TX_EINVAL, "%s; %s", r->text, mariadb_remedy(r->error));
-    if (r->error != 0)
-        return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
-    m->facts.begun = mariadb_sql_read_counts(r);
-    m->facts.thread = strtoul(r->column[BEGUN_THREAD], NULL, 10);
-    m->facts.no_binlog = !m->facts.dialect->detaches && strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
-    m->stamp = strtoull(r->column[BEGUN_STAMP], NULL, 10);
-    for (int i = 0; i < MARIADB_LOCATION_COLUMNS; i++)
-        location[i] = r->column[BEGUN_LOCATION + i];
-    identity_format_mariadb(location, m->identity);
-    return mariadb_check_settings(m->facts.dialect, r, e);
-}
-
 const char *mariadb_branch_identity(struct txn_branch *b)
 {
-    return ((struct mariadb_branch *)b->link)->identity;
+    return ((struct mariadb_branch *)b->link)->facts.session.identity;
 }
 
 /* A branch that its session has left before txn_commit() or txn_rollback()
@@ -91,7 +21,7 @@ const char *mariadb_branch_identity(struct txn_branch *b)
  * either, because it may belong to somebody else by now.
  *
  * The session's counters show what happened. In a new session they start at zero, and the user variable that
- * libtx set at the branch's start is missing.
+ * libtx has set is missing.
  */
 
 #define LEFT_BRANCH_TEXT \
@@ -103,16 +33,18 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
 {
     const struct mariadb_branch *m = b->link;
     const struct mariadb_counts now = mariadb_sql_read_counts(r), none = {0};
-    const struct mariadb_counts begun = strcmp(r->column[ASKED_SAME_SESSION], "1") == 0 ? m->facts.begun : none;
+    bool is_same = strcmp(r->column[ASKED_SAME_SESSION], "1") == 0;
+    bool can_compare = !is_same || !m->facts.has_receipt;
+    const struct mariadb_counts begun = is_same ? m->facts.begun : none;
     bool open = strcmp(r->column[ASKED_IN_TRANSACTION], "0") != 0;
 
     if (!r->rows)
         err_set(&b->cause, TX_EHAZARD,
                 "%s: " LEFT_BRANCH_TEXT ", and the server does not say what was committed: %u %s", b->resource,
                 r->error, r->text);
-    else if (now.writes == begun.writes)
+    else if (can_compare && now.writes == begun.writes)
         err_set(&b->cause, TX_EROLLBACK, "%s: " LEFT_BRANCH_TEXT, b->resource);
-    else if (now.undone == begun.undone && !open)
+    else if (can_compare && now.undone == begun.undone && !open)
         err_set(&b->cause, TX_EHEURISTIC, "%s: " LEFT_BRANCH_TEXT "; what it wrote is committed", b->resource);
     else
         err_set(&b->cause, TX_EHAZARD, "%s: " LEFT_BRANCH_TEXT "; some of what it wrote may be committed",
@@ -121,26 +53,51 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
 
 /* Choosing the statements */
 
+static enum mariadb_sql mariadb_start_ask(struct mariadb_branch *m)
+{
+    /* If the session is gone already, a writer must find out now: a one-phase commit would be in doubt. */
+    if (m->is_writer)
+        return SQL_ASK_SESSION;
+    if (!m->facts.has_receipt)
+        return SQL_ASK;
+    m->question = QUESTION_START;
+    return m->has_statement ? SQL_RECALL_WRITES : SQL_ASK;
+}
+
+static enum mariadb_sql mariadb_start_prepare(struct txn_branch *b)
+{
+    const struct mariadb_branch *m = b->link;
+
+    if (m->is_writer)
+        return SQL_PREPARE;
+    if (m->facts.has_receipt) {
+        b->answer = ANSWER_READ_ONLY; /* so OP_ASK follows */
+        return SQL_NONE;
+    }
+    /* The XA START of SQL_CHECK would hide a FLUSH STATUS from SQL_CONFIRM_COUNTERS. */
+    return m->is_checking ? SQL_ASK : SQL_CHECK_AND_PREPARE;
+}
+
 enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
 {
     struct mariadb_branch *m = b->link;
 
     m->tries = 0;
-    m->is_confirming = false;
-    m->is_checking = (op == OP_HOLD ? m->facts.for_any_driver : op == OP_PREPARE && !m->counted) &&
+    m->question = QUESTION_COUNTS;
+    m->is_checking = (op == OP_HOLD ? m->facts.for_any_driver : op == OP_PREPARE && !m->is_writer) &&
                      !m->facts.dialect->has_compounds;
     m->asking = op == OP_ROLLBACK && m->has_reconnected;
     switch (op) {
     case OP_ASK:
-        return SQL_ASK;
-    case OP_COMMIT_READ_ONLY:
-        return SQL_END_READ_ONLY;
+        return mariadb_start_ask(m);
+    case OP_COMMIT_READ_ONLY: /* MySQL's usual rollback would lose a write that nobody has announced */
+        return m->facts.has_receipt && !m->has_statement ? SQL_END_AND_COMMIT : SQL_END_READ_ONLY;
     case OP_HOLD:
         return m->is_checking ? SQL_CHECK : SQL_HOLD;
     case OP_RELEASE:
         return SQL_RELEASE;
     case OP_PREPARE:
-        return m->counted ? SQL_PREPARE : m->is_checking ? SQL_CHECK : SQL_CHECK_AND_PREPARE;
+        return mariadb_start_prepare(b);
     case OP_COMMIT:
         return SQL_COMMIT;
     case OP_COMMIT_PREPARED:
@@ -220,6 +177,8 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
     }
     if (!m->facts.in_branch && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
         r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
+    if (b->op == OP_PREPARE && m->is_checking && r->error != MARIADB_UNDONE)
+        return; /* SQL_ASK also works outside the branch */
     m->facts.in_branch = m->facts.in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
 }
 
@@ -256,6 +215,20 @@ static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsi
     return SQL_NONE;
 }
 
+static enum mariadb_sql mariadb_continue_ask(struct mariadb_branch *m, const struct mariadb_reply *r)
+{
+    if (m->question == QUESTION_START && r->error == 0) {
+        m->facts.begun = mariadb_sql_read_counts(r);
+        m->question = QUESTION_COUNTS;
+        return m->has_statement ? SQL_ASK : SQL_NONE;
+    }
+    if (m->question == QUESTION_COUNTS && !m->is_writer && mariadb_may_hide_writes(&m->facts, r)) {
+        m->question = QUESTION_FLUSH;
+        return SQL_CONFIRM_COUNTERS;
+    }
+    return SQL_NONE;
+}
+
 enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
@@ -265,10 +238,8 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         mariadb_take_vote(b, r);
     if (m->tries == 0)
         m->failure = *r;
-    if (b->op == OP_ASK && !m->is_confirming && mariadb_may_hide_writes(&m->facts, r)) {
-        m->is_confirming = true;
-        return SQL_CONFIRM_COUNTERS;
-    }
+    if (b->op == OP_ASK)
+        return mariadb_continue_ask(m, r);
     if (m->is_checking) {
         m->is_checking = false;
         if (r->error == 0)
@@ -289,7 +260,7 @@ static void mariadb_voted(struct txn_branch *b)
     const struct mariadb_branch *m = b->link;
 
     b->wrote = true;
-    snprintf(b->evidence, sizeof b->evidence, "thread=%lu", m->facts.thread);
+    snprintf(b->evidence, sizeof b->evidence, "thread=%lu", m->facts.session.thread);
 }
 
 /* Handles the reply to OP_ASK, which has the session's counters. Turns it into an error if a statement had
@@ -298,17 +269,18 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
 
-    if (r->error == 0 && !m->is_confirming)
+    if (r->error == 0 && m->question != QUESTION_FLUSH)
         r->error = mariadb_find_obstacle(&m->facts, r);
     else if (r->error != 0 && mariadb_is_rolled_back(r->error))
         r->error = MARIADB_UNDONE; /* MySQL answers no query of a deadlock's victim */
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)
         return;
-    m->counted = m->is_confirming ? !r->rows : mariadb_has_written(&m->facts, r);
-    b->wrote = m->counted;
-    b->only_locks = !m->counted; /* the server does not show whether a reader has locked rows */
-    if (m->counted)
+    if (!m->is_writer)
+        m->is_writer = m->question == QUESTION_FLUSH ? !r->rows : mariadb_has_written(&m->facts, r);
+    b->wrote = m->is_writer;
+    b->only_locks = !m->is_writer; /* the server does not show whether a reader has locked rows */
+    if (m->is_writer)
         mariadb_voted(b);
     else
         b->answer = ANSWER_READ_ONLY;

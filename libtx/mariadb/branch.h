@@ -2,12 +2,16 @@
  * outcome. It does no I/O; a driver executes the statements.
  *
  * A statement here is one text of sql.h, which may take several requests. A branch writes its receipt
- * (db/mariadb.h) last. Everybody can see the receipt if and only if the branch is committed.
+ * (db/mariadb.h) last, or first if it is expected to write. Everybody can see the receipt if and only if the
+ * branch is committed.
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
  *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
  *   no. Other counters show whether the branch wrote. With TX_RAISES_ERRORS only those count. If the server has
  *   undone the whole branch, as for a deadlock's victim, it refuses the XA END with which every vote begins.
+ * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
+ *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
+ *   statement is a write, SQL_STORE_WRITES precedes it.
  * - Unless the dialect detaches, the session that prepared a branch must finish it. If that fails, libtx ends
  *   the session, because the agent can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
@@ -19,33 +23,28 @@
 
 #include "libtx/mariadb/sql.h"
 
+/* What the statement in flight asks for during OP_ASK. */
+enum mariadb_question {
+    QUESTION_START,  /* the counters before the application's first statement */
+    QUESTION_COUNTS, /* the counters now */
+    QUESTION_FLUSH,  /* whether somebody has reset them */
+};
+
 /* It must be the first member of a driver's link, and starts zeroed. */
 struct mariadb_branch {
     struct mariadb_facts facts;
-    uint64_t stamp;                       /* the value of MARIADB_STAMP */
-    char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
-    bool is_checking;                     /* the statement in flight is SQL_CHECK */
-    bool is_confirming;                   /* the statement in flight is SQL_CONFIRM_COUNTERS */
-    unsigned tries;               /* further statements that this operation tried after the first one failed */
-    bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
-    bool counted;                 /* OP_ASK has found that the branch wrote, and that no statement failed */
-    bool asking;                  /* the statement in flight asks how the branch ended */
+    enum mariadb_question question;
+    bool is_checking; /* the statement in flight reads the counters before SQL_HOLD or SQL_PREPARE */
+    unsigned tries;   /* further statements that this operation tried after the first one failed */
+    bool rolled_back; /* a vote or a failed commit has rolled the branch back */
+    bool asking;      /* the statement in flight asks how the branch ended */
     struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
+    bool is_writer; /* no counters are needed any more. OP_ASK sets it; a driver may with facts.allows_undo */
+    bool has_statement;                 /* the application has announced a statement */
     char last_error[MARIADB_TEXT_SIZE]; /* of the application's last call before the commit; "": none */
 };
-
-/* Beginning. The functions that check return TX_EINVAL. */
-
-/* `version` is a number like 100600. `name` is for the message. */
-int mariadb_branch_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,
-                                struct tx_error *e);
-int mariadb_branch_check_idle(bool in_transaction, struct tx_error *e);
-/* Derives the xid from the branch's transaction and number. SQL_BEGIN may follow. */
-void mariadb_branch_name(struct txn_branch *b, const struct mariadb_dialect *d);
-/* Checks and stores the reply to SQL_BEGIN. After an error the driver must send SQL_END_AND_ROLLBACK. */
-int mariadb_branch_take_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e);
 
 /* The operations from OP_ASK to OP_ROLLBACK_PREPARED, except OP_STATUS */
 

@@ -7,11 +7,15 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "libtx/mariadb/branch.h"
+#include "libtx/mariadb/begin.h"
+#include "libtx/shared/db/mariadb_statement.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/agent_job.h"
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
+
+/* A wrong guess costs a reader a receipt. So after any other branch, this many must begin with a write. */
+enum { WRITERS_IN_A_ROW = 2 };
 
 struct mariadb_caller {
     struct mariadb_branch branch;
@@ -19,29 +23,37 @@ struct mariadb_caller {
     struct txn_branch *owner; /* for the thread that cancels */
     struct job_target target; /* constant once the branch has begun */
     struct agent_job job;
+    bool is_ending;           /* the commit or rollback has reached the branch */
+    unsigned writers_missing; /* for the memory, if this branch begins with a write */
 };
 
-/* The memory of a tx_conn of TX_MYSQL. */
-struct mysql_memory {
-    const struct mariadb_dialect *dialect; /* NULL: the server has not been asked */
+/* The memory of a tx_conn. */
+struct mariadb_memory {
+    const struct mariadb_dialect *dialect; /* TX_MYSQL; NULL: the server has not been asked */
+    struct mariadb_session_facts session;
+    unsigned writers_missing; /* until libtx expects the next branch to write */
 };
 
 _Static_assert((int)MARIADB_SQL_SIZE <= (int)CONN_SQL_SIZE, "a statement fits into a request");
 
 /* Requests and replies */
 
-static struct mysql_memory *mariadb_caller_memory(const struct txn_branch *b)
+static struct mariadb_memory *mariadb_caller_memory(const struct txn_branch *b)
 {
-    struct tx_conn *conn = b->exchange->conn;
+    return (struct mariadb_memory *)b->exchange->conn->memory;
+}
 
-    return conn != NULL && conn->kind == &mysql_conn_kind ? (struct mysql_memory *)conn->memory : NULL;
+static bool mariadb_caller_may_be_mysql(const struct txn_branch *b)
+{
+    return b->exchange->conn != NULL && b->exchange->conn->kind == &mysql_conn_kind;
 }
 
 const struct mariadb_dialect *mariadb_caller_dialect(const struct txn_branch *b)
 {
-    const struct mysql_memory *memory = mariadb_caller_memory(b);
+    const struct mariadb_dialect *d =
+        mariadb_caller_may_be_mysql(b) ? mariadb_caller_memory(b)->dialect : &dialect_mariadb;
 
-    return memory == NULL ? &dialect_mariadb : memory->dialect != NULL ? memory->dialect : &dialect_mysql;
+    return d != NULL ? d : &dialect_mysql;
 }
 
 void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum mariadb_sql which,
@@ -105,32 +117,54 @@ bool mariadb_call_step(struct txn_branch *b, struct mariadb_call *call, struct m
 
 /* OP_BEGIN */
 
+static bool mariadb_caller_announces(const struct tx_conn *conn)
+{
+    return (conn->abilities & TX_ANNOUNCES) != 0 && (conn->abilities & TX_RAISES_ERRORS) != 0;
+}
+
 /* Returns the operation's first statement. */
 static enum mariadb_sql mariadb_caller_begin(struct txn_branch *b)
 {
-    const struct mysql_memory *memory = mariadb_caller_memory(b);
+    const struct tx_conn *conn = b->exchange->conn;
+    const struct mariadb_memory *memory = mariadb_caller_memory(b);
+    struct mariadb_caller *l = b->link;
+    enum mariadb_sql first;
 
-    mariadb_branch_name(b, mariadb_caller_dialect(b));
-    return memory != NULL && memory->dialect == NULL ? SQL_VERSION : SQL_BEGIN;
+    l->branch.facts.for_any_driver = true;
+    l->branch.facts.may_reconnect = (conn->abilities & TX_ONE_SESSION) == 0;
+    l->branch.facts.allows_undo = (conn->abilities & TX_RAISES_ERRORS) != 0;
+    l->branch.facts.session = memory->session;
+    first = mariadb_begin_start(b, mariadb_caller_dialect(b),
+                                mariadb_caller_announces(conn) && memory->writers_missing == 0);
+    return mariadb_caller_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
+}
+
+/* Until its first statement, the branch counts as one that does not begin with a write. */
+static void mariadb_caller_remember(struct txn_branch *b)
+{
+    struct mariadb_memory *memory = mariadb_caller_memory(b);
+    struct mariadb_caller *l = b->link;
+
+    memory->session = l->branch.facts.session;
+    l->writers_missing = memory->writers_missing > 0 ? memory->writers_missing - 1 : 0;
+    memory->writers_missing = WRITERS_IN_A_ROW;
 }
 
 static int mariadb_caller_check_version(const struct mariadb_dialect *d, const char *version,
                                         struct tx_error *e)
 {
-    return mariadb_branch_check_server(d, mariadb_dialect_parse_version(version), version, e);
+    return mariadb_begin_check_server(d, mariadb_dialect_parse_version(version), version, e);
 }
 
 static int mariadb_caller_learn_dialect(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
 {
     const struct mariadb_dialect *d = mariadb_dialect_of_version(r->column[0]);
-    struct mysql_memory *memory = mariadb_caller_memory(b);
 
     if (r->error != 0)
-        return mariadb_branch_take_begin(b, r, e);
+        return mariadb_begin_finish(b, SQL_VERSION, r, e);
     if (mariadb_caller_check_version(d, r->column[0], e) != TX_OK)
         return TX_EINVAL;
-    if (memory != NULL)
-        memory->dialect = d;
+    mariadb_caller_memory(b)->dialect = d;
     return TX_OK;
 }
 
@@ -147,25 +181,30 @@ static int mariadb_caller_check_begin(struct txn_branch *b, const struct mariadb
 {
     const struct mariadb_caller *l = b->link;
 
-    if (r->error == MARIADB_SYNTAX_ERROR && mariadb_caller_memory(b) == NULL)
+    if (r->error == MARIADB_SYNTAX_ERROR && !mariadb_caller_may_be_mysql(b))
         return err_set(e, TX_EINVAL,
                        "the server is MySQL, or older than MariaDB %s; for MySQL, give tx_conn_new() the kind "
                        "TX_MYSQL",
                        dialect_mariadb.oldest_text);
-    if (mariadb_branch_check_idle(mariadb_caller_was_not_idle(&l->call, r), e) != TX_OK)
+    if (mariadb_begin_check_idle(mariadb_caller_was_not_idle(&l->call, r), e) != TX_OK)
         return TX_EINVAL;
-    if (r->error == 0 && mariadb_caller_check_version(l->call.dialect, r->column[BEGUN_VERSION], e) != TX_OK)
+    if (r->error == 0 && (l->call.sent == SQL_BEGIN || l->call.sent == SQL_LEARN) &&
+        mariadb_caller_check_version(l->call.dialect, r->column[BEGUN_VERSION], e) != TX_OK)
         return TX_EINVAL;
-    return mariadb_branch_take_begin(b, r, e);
+    return mariadb_begin_finish(b, l->call.sent, r, e);
 }
 
-/* Takes the reply to SQL_VERSION or SQL_BEGIN. Returns the statement that must follow. */
+/* Takes the reply to SQL_VERSION, or to a statement of begin.h. Returns the statement that must follow. */
 static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const struct mariadb_reply *r)
 {
     struct mariadb_caller *l = b->link;
-    bool has_tried = l->call.sent == SQL_BEGIN;
+    bool has_tried = l->call.sent != SQL_VERSION;
+    enum mariadb_sql next = mariadb_begin_continue(l->call.sent, r);
+    const struct mariadb_session_facts *session = &l->branch.facts.session;
     struct tx_error e;
 
+    if (next != SQL_NONE)
+        return next;
     if (mariadb_is_lost(r->error)) {
         mariadb_branch_explain(b, r);
         b->cause.code = TX_EIO;
@@ -182,9 +221,10 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
     }
     if (!has_tried)
         return mariadb_caller_begin(b);
+    mariadb_caller_remember(b);
     l->owner = b;
-    l->target = (struct job_target){
-        .identity = l->branch.identity, .backend = l->branch.facts.thread, .stamp = l->branch.stamp};
+    l->target =
+        (struct job_target){.identity = session->identity, .backend = session->thread, .stamp = session->stamp};
     txn_list_branch(b, l->target.backend, l->target.stamp);
     b->answer = ANSWER_YES;
     return SQL_NONE;
@@ -196,6 +236,27 @@ static enum mariadb_sql mariadb_caller_take_undo(struct txn_branch *b, const str
     if (r->error != 0 && r->error != MARIADB_NOTA && r->error != MARIADB_RMFAIL)
         conn_close(b);
     return SQL_NONE;
+}
+
+/* The text alone makes a writer, also in a branch that has its counters. So no result depends on the guess. */
+const char *tx_conn_announce(tx_conn *conn, const char *sql)
+{
+    struct mariadb_caller *l;
+
+    if (conn == NULL || conn->kind->driver != mariadb_conn_kind.driver || conn->branch == NULL ||
+        conn->snapshot != NULL || !mariadb_caller_announces(conn))
+        return NULL;
+    l = conn->branch->link;
+    if (l->owner == NULL || l->branch.has_statement || l->is_ending)
+        return NULL;
+    l->branch.has_statement = true;
+    l->branch.is_writer = sql != NULL && mariadb_statement_is_write(sql);
+    if (l->branch.is_writer)
+        mariadb_caller_memory(conn->branch)->writers_missing = l->writers_missing;
+    if (l->branch.is_writer || !l->branch.facts.has_receipt)
+        return NULL;
+    mariadb_sql_write(&l->branch.facts, SQL_STORE_WRITES, l->call.script.sql);
+    return l->call.script.sql;
 }
 
 /* OP_STATUS */
@@ -214,7 +275,10 @@ static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer 
 
 static bool mariadb_caller_ready(struct txn_branch *b)
 {
-    b->wrote = b->exchange->has_written;
+    struct mariadb_branch *m = b->link;
+
+    m->is_writer = m->is_writer || (b->exchange->has_written && m->facts.allows_undo);
+    b->wrote = b->exchange->has_written || m->is_writer;
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 
@@ -222,9 +286,8 @@ static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64
 {
     struct mariadb_caller *l = b->link;
 
+    l->is_ending = op != OP_BEGIN;
     if (op == OP_BEGIN) {
-        l->branch.facts.for_any_driver = true;
-        l->branch.facts.allows_undo = (b->exchange->conn->abilities & TX_RAISES_ERRORS) != 0;
         mariadb_caller_send(b, mariadb_caller_begin(b));
     } else if (op == OP_STATUS) {
         agent_job_start(&l->job, b, JOB_LOOK_UP, &l->target, deadline_ms);
@@ -325,8 +388,9 @@ static const struct branch_driver mariadb_caller_driver = {
 
 const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_caller_driver,
                                             .link_size = sizeof(struct mariadb_caller),
+                                            .memory_size = sizeof(struct mariadb_memory),
                                             .snapshot = &mariadb_snapshot_caller};
 const struct conn_kind mysql_conn_kind = {.driver = &mariadb_caller_driver,
                                           .link_size = sizeof(struct mariadb_caller),
-                                          .memory_size = sizeof(struct mysql_memory),
+                                          .memory_size = sizeof(struct mariadb_memory),
                                           .snapshot = &mariadb_snapshot_caller};

@@ -15,6 +15,8 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
     switch (which) {
     case SQL_END_AND_ROLLBACK:
         return snprintf(to, size, "XA END %s; XA ROLLBACK %s", f->xid, f->xid);
+    case SQL_END_AND_COMMIT:
+        return snprintf(to, size, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
     case SQL_HOLD:
         return snprintf(to, size, "XA END %s", f->xid);
     case SQL_RELEASE:
@@ -30,7 +32,11 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
 
 void mariadb_sql_write(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE])
 {
-    if (f->dialect->has_compounds)
+    if (which == SQL_STORE_WRITES)
+        snprintf(sql, MARIADB_SQL_SIZE,
+                 "SET " STORED " = (SELECT " WRITES FROM_COUNTERS("%s") "), " STORED_FOR " = %s",
+                 f->dialect->session_status, f->key);
+    else if (f->dialect->has_compounds)
         mariadb_sql_write_compound(f, which, sql);
     else
         mariadb_sql_write_plain(f, which, sql);
@@ -53,7 +59,11 @@ bool mariadb_sql_split_value(const struct mariadb_dialect *d, enum mariadb_sql w
 {
     static const int widths[] = {[SQL_VERSION] = 1,
                                  [SQL_BEGIN] = BEGUN_COLUMNS,
+                                 [SQL_LEARN] = BEGUN_COLUMNS,
+                                 [SQL_BEGIN_KNOWN] = ASKED_COLUMNS,
+                                 [SQL_RECALL_WRITES] = ASKED_COLUMNS,
                                  [SQL_ASK] = ASKED_COLUMNS,
+                                 [SQL_ASK_SESSION] = ASKED_COLUMNS,
                                  [SQL_CHECK] = ASKED_COLUMNS,
                                  [SQL_LOCATE] = LOCATED_COLUMNS};
     int columns = which == SQL_END_READ_ONLY && !d->has_compounds ? ASKED_COLUMNS : widths[which];

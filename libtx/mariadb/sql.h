@@ -16,7 +16,14 @@ enum mariadb_sql {
     SQL_NONE,
     SQL_VERSION, /* only for any driver; MySQL's form runs on both servers */
     SQL_BEGIN,   /* returns enum begun_column */
-    SQL_ASK,     /* returns enum asked_column */
+    SQL_LEARN,   /* the same, in a branch that has just begun */
+    /* These two send XA START, and check that the session is the known one and still has fit settings. */
+    SQL_BEGIN_KNOWN,   /* returns enum asked_column */
+    SQL_BEGIN_WRITER,  /* writes the receipt */
+    SQL_STORE_WRITES,  /* keeps the session's count of writes in a variable */
+    SQL_RECALL_WRITES, /* returns it as enum asked_column; 0 if it is missing, which shows a writer */
+    SQL_ASK,           /* returns enum asked_column */
+    SQL_ASK_SESSION,   /* the same, with 0 for the counters */
     /* Only if the dialect flushes all counters. Returns a row unless they were reset since SQL_BEGIN. */
     SQL_CONFIRM_COUNTERS,
     /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without
@@ -25,9 +32,10 @@ enum mariadb_sql {
     SQL_HOLD,    /* XA END. With compound statements it checks the counters as SQL_END_READ_ONLY does */
     SQL_RELEASE, /* commits after SQL_HOLD */
     SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
-    SQL_CHECK, /* its first half, for a dialect without compound statements; returns enum asked_column */
+    SQL_CHECK, /* precedes SQL_HOLD in a dialect without compound statements; returns enum asked_column */
     SQL_PREPARE,
     SQL_COMMIT,
+    SQL_END_AND_COMMIT,
     SQL_END_AND_ROLLBACK,
     SQL_XA_COMMIT,
     SQL_XA_ROLLBACK,
@@ -68,6 +76,15 @@ struct mariadb_counts {
     uint64_t writes, undone;
 };
 
+/* What SQL_BEGIN has found out. It holds until the session ends or is reset. */
+struct mariadb_session_facts {
+    char marker[XA_KEY_SQL_SIZE];         /* the key of the branch that sent it; "": the session is unknown */
+    char identity[MARIADB_IDENTITY_SIZE]; /* of the server; see identity.h */
+    uint64_t stamp;                       /* the value of MARIADB_STAMP */
+    unsigned long thread;
+    bool no_binlog; /* the server writes no binary log */
+};
+
 /* What the statements depend on. */
 struct mariadb_facts {
     const struct mariadb_dialect *dialect;
@@ -75,12 +92,12 @@ struct mariadb_facts {
      * time. So a result is a single text for mariadb_sql_split_value(). A statement that could harm or mislead
      * in another session fails there: a compound one with MARIADB_OTHER_SESSION. */
     bool for_any_driver;
-    bool allows_undo; /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
-    bool in_branch;   /* during the commit, a statement has shown that the session is in the branch */
-    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
-    /* From the result of SQL_BEGIN */
-    unsigned long thread;
-    bool no_binlog;              /* the server writes no binary log */
+    bool may_reconnect; /* for_any_driver, without TX_ONE_SESSION */
+    bool allows_undo;   /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
+    bool in_branch;     /* during the commit, a statement has shown that the session is in the branch */
+    bool has_receipt;   /* SQL_BEGIN_WRITER has succeeded, so `begun` is unknown until OP_ASK */
+    char xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
+    struct mariadb_session_facts session;
     struct mariadb_counts begun; /* the session's counters when the branch began */
 };
 

@@ -6,12 +6,14 @@
 #include "libtx/mariadb/sql_internal.h"
 
 #define COUNTERS FROM_COUNTERS("information_schema.SESSION_STATUS")
-#define WRITES "SUM(IF(" IS_UNDO ", 0, VARIABLE_VALUE))"
+
+/* Without this, InnoDB loads an empty table without an undo log. */
+#define HAS_CHECKS "(@@unique_checks OR @@foreign_key_checks)"
 
 /* It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
 #define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin")
 
-/* The columns of SQL_ASK. Takes the key. */
+/* The columns of SQL_ASK. Takes the marker. */
 #define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"
 
 /* Fails with an error of libtx's own. Takes its number. */
@@ -23,35 +25,44 @@
 #define SELECT_ONE_VALUE(columns, from) \
     "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ") v" from " LIMIT 1"
 
-/* Statements with a result */
+/* Each function below writes the parts of a compound statement, without BEGIN NOT ATOMIC and END. */
 
-/* For any driver the result comes last, because a driver may hide an error that follows a result. */
-static void mariadb_sql_begin(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+static int mariadb_sql_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
-    if (f->for_any_driver)
-        snprintf(sql, MARIADB_SQL_SIZE,
-                 "BEGIN NOT ATOMIC IF @@in_transaction THEN " FAIL(
-                     "not idle") "END IF; XA START %s; SET " MARKER
-                                 " = %s; " SELECT_ONE_VALUE(
-                                     BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"),
-                                     COUNTERS) "; END",
-                 MARIADB_NOT_IDLE, f->xid, f->key);
-    else
-        snprintf(sql, MARIADB_SQL_SIZE,
-                 "BEGIN NOT ATOMIC SELECT " BEGUN ", " MARIADB_LOCATION ", " MARKER " := %s" COUNTERS
-                 "; XA START %s; END",
-                 f->key, f->xid);
+    return snprintf(to, size, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, f->key));
 }
 
-static void mariadb_sql_ask(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+/* Statements that begin the branch. A result comes last, because a driver may hide an error that follows it. */
+
+static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char *to, size_t size)
 {
-    if (f->for_any_driver)
-        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(ASKED, COUNTERS), f->key);
-    else
-        snprintf(sql, MARIADB_SQL_SIZE, "SELECT " ASKED COUNTERS, f->key);
+    int n = 0;
+
+    if (has_begun)
+        n = snprintf(to, size, "XA END %s; ", f->xid);
+    else if (f->for_any_driver)
+        n = snprintf(to, size, "IF @@in_transaction THEN " FAIL("not idle") "END IF; ", MARIADB_NOT_IDLE);
+    return n + snprintf(to + n, size - (size_t)n, "XA START %s%s; SET " MARKER " = %s; %s", f->xid,
+                        has_begun ? " RESUME" : "", f->key,
+                        f->for_any_driver
+                            ? SELECT_ONE_VALUE(BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"),
+                                               COUNTERS)
+                            : "SELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1");
 }
 
-/* Statements that end the branch. Each function writes the parts, without BEGIN NOT ATOMIC and END. */
+static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer, char *to, size_t size)
+{
+    int n = snprintf(to, size,
+                     "XA START %s; IF NOT (" IS_KNOWN " AND " IS_DURABLE "%s) THEN " FAIL("changed") "END IF; ",
+                     f->xid, f->session.marker, f->session.thread, is_writer ? " AND " HAS_CHECKS : "",
+                     MARIADB_OTHER_SESSION);
+
+    if (is_writer)
+        return n + mariadb_sql_receipt(f, to + n, size - (size_t)n);
+    return n + snprintf(to + n, size - (size_t)n, SELECT_FOR(f, COUNTS ", 1, 1", COUNTERS));
+}
+
+/* Statements that end the branch */
 
 /* Returns the sum of the counters that stay the same in a branch that only reads, and sets *begun to its first
  * value. */
@@ -86,32 +97,50 @@ static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, siz
     if (!f->allows_undo)
         return n;
     return n + snprintf(to + n, size - (size_t)n,
-                        "IF NOT (@@unique_checks OR @@foreign_key_checks) THEN IF (SELECT " UNDONE COUNTERS
+                        "IF NOT " HAS_CHECKS " THEN IF (SELECT " UNDONE COUNTERS
                         ") <> %llu THEN " FAIL("failed") "END IF; END IF; ",
                         (unsigned long long)f->begun.undone, MARIADB_FAILED);
 }
 
+/* Ends the work of a branch that is known to write. If its receipt came first, that shows whether a failed load
+ * has undone the transaction. */
+static int mariadb_sql_end_writer(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n;
+
+    if (f->has_receipt)
+        return snprintf(to, size,
+                        "IF NOT " HAS_CHECKS " THEN " WHILE_IN_THIS_BRANCH
+                        "IF (SELECT COUNT(*) FROM assent.receipt WHERE gid = %s) = 0 THEN " FAIL(
+                            "failed") "END IF; END IF; XA END %s; ",
+                        f->xid, f->xid, f->key, MARIADB_FAILED, f->xid);
+    n = mariadb_sql_check_branch(f, to, size);
+    n += mariadb_sql_receipt(f, to + n, size - (size_t)n);
+    return n + snprintf(to + n, size - (size_t)n, "; XA END %s; ", f->xid);
+}
+
 static int mariadb_sql_prepare(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n = mariadb_sql_check_branch(f, to, size);
+    int n = mariadb_sql_end_writer(f, to, size);
 
-    return n + snprintf(to + n, size - (size_t)n, "%s; XA END %s; XA PREPARE %s", f->receipt, f->xid, f->xid);
+    return n + snprintf(to + n, size - (size_t)n, "XA PREPARE %s", f->xid);
 }
 
 static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
 {
-    char has_failed[sizeof UNDONE + 32] = "FALSE";
+    char has_failed[sizeof UNDONE + 32] = "FALSE", receipt[XA_RECEIPT_SQL_SIZE];
     unsigned long long begun;
     const char *sum = mariadb_sql_sum(f, &begun);
     int n = mariadb_sql_check_branch(f, to, size);
 
+    (void)mariadb_sql_receipt(f, receipt, sizeof receipt);
     if (!f->allows_undo)
         snprintf(has_failed, sizeof has_failed, UNDONE " <> %llu", (unsigned long long)f->begun.undone);
     return n + snprintf(to + n, size - (size_t)n,
                         "CASE (SELECT IF(%s, 'failed', IF(%s = %llu, 'nothing', 'wrote'))" COUNTERS ")"
                         " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
                             "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
-                        has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, f->receipt, f->xid, f->xid);
+                        has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, receipt, f->xid, f->xid);
 }
 
 /* Commits in one phase. If the server would not force such a commit to disk, the
@@ -120,10 +149,9 @@ static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to
  * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. */
 static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n = mariadb_sql_check_branch(f, to, size);
+    int n = mariadb_sql_end_writer(f, to, size);
 
-    n += snprintf(to + n, size - (size_t)n, "%s; XA END %s; ", f->receipt, f->xid);
-    if (f->no_binlog)
+    if (f->session.no_binlog)
         return n + snprintf(to + n, size - (size_t)n, "XA COMMIT %s ONE PHASE", f->xid);
     return n + snprintf(to + n, size - (size_t)n,
                         "IF " MARIADB_FORCES_ONE_PHASE " THEN XA COMMIT %s ONE PHASE; "
@@ -134,6 +162,12 @@ static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t si
 static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size)
 {
     switch (which) {
+    case SQL_BEGIN:
+    case SQL_LEARN:
+        return mariadb_sql_learn(f, which == SQL_LEARN, to, size);
+    case SQL_BEGIN_KNOWN:
+    case SQL_BEGIN_WRITER:
+        return mariadb_sql_begin_known(f, which == SQL_BEGIN_WRITER, to, size);
     case SQL_END_READ_ONLY:
     case SQL_HOLD:
         return mariadb_sql_end_reader(f, which == SQL_END_READ_ONLY, to, size);
@@ -148,19 +182,21 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     }
 }
 
-/* Writes a compound statement. For any driver it first checks the session, for two reasons. A repeated commit
- * finds no branch, and that would look like a refusal. And XA COMMIT from another session can answer OK without
- * committing. SQL_END_AND_ROLLBACK needs no check, because XA END works only in the branch's own session. */
+/* Writes a compound statement. If the driver may reconnect, an ending first checks the session, for two
+ * reasons. A repeated commit finds no branch, and that would look like a refusal. And XA COMMIT from another
+ * session can answer OK without committing. SQL_END_AND_ROLLBACK needs no check, because XA END works only in
+ * the branch's own session. */
 static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql which,
                                  char sql[MARIADB_SQL_SIZE])
 {
+    bool begins =
+        which == SQL_BEGIN || which == SQL_LEARN || which == SQL_BEGIN_KNOWN || which == SQL_BEGIN_WRITER;
     int n = snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC ");
 
-    if (f->for_any_driver && which != SQL_END_AND_ROLLBACK)
+    if (f->may_reconnect && !begins && which != SQL_END_AND_ROLLBACK)
         n += snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n,
-                      "IF NOT (" MARKER
-                      " <=> %s AND CONNECTION_ID() = %lu) THEN " FAIL("other session") "END IF; ",
-                      f->key, f->thread, MARIADB_OTHER_SESSION);
+                      "IF NOT (" IS_KNOWN ") THEN " FAIL("other session") "END IF; ", f->session.marker,
+                      f->session.thread, MARIADB_OTHER_SESSION);
     n += mariadb_sql_parts(f, which, sql + n, MARIADB_SQL_SIZE - (size_t)n);
     snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n, "; END");
 }
@@ -170,13 +206,15 @@ void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql 
 {
     bool has_one_part = which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK || which == SQL_CLEAN_UP;
 
-    if (which == SQL_BEGIN)
-        mariadb_sql_begin(f, sql);
-    else if (which == SQL_ASK)
-        mariadb_sql_ask(f, sql);
+    if (which == SQL_ASK)
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, ASKED, COUNTERS), f->session.marker);
+    else if (which == SQL_ASK_SESSION)
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, ASKED_SESSION, ""), f->session.marker);
+    else if (which == SQL_RECALL_WRITES)
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, RECALLED, ""), f->key);
     else if (which == SQL_LOCATE)
         strcpy(sql, SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@in_transaction"), ""));
-    else if (has_one_part && !f->for_any_driver)
+    else if (has_one_part && !f->may_reconnect)
         (void)mariadb_sql_parts(f, which, sql, MARIADB_SQL_SIZE);
     else
         mariadb_sql_compound(f, which, sql);

@@ -11,6 +11,7 @@
  * branch, and each further CAST or IF adds a tenth. */
 #define IS_UNDO "RIGHT(VARIABLE_NAME, 8) = 'ROLLBACK'"
 #define UNDONE "SUM(IF(" IS_UNDO ", VARIABLE_VALUE, 0))"
+#define WRITES "SUM(IF(" IS_UNDO ", 0, VARIABLE_VALUE))"
 #define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
 #define FROM_COUNTERS(table)                 \
     " FROM " table " WHERE VARIABLE_NAME IN" \
@@ -22,18 +23,34 @@
 /* A counter that is not 0 in a branch, unless it was reset. */
 #define STARTS "Com_xa_start"
 
-/* A user variable that libtx sets when a branch begins. If it is missing later, the session was reset or
+/* A user variable that SQL_BEGIN sets. If it is missing later, the session was reset or
  * reconnected. */
 #define MARKER "@assent_branch"
+
+/* Whether this is the known session. Takes its marker and its thread. */
+#define IS_KNOWN MARKER " <=> %s AND CONNECTION_ID() = %lu"
+#define IS_DURABLE MARIADB_FORCES_LOG " AND " MARIADB_FORCES_BINLOG
+
+/* The columns of SQL_ASK_SESSION. Takes the marker. */
+#define ASKED_SESSION "0, 0, " MARKER " <=> %s, 1"
+
+/* The variables of SQL_STORE_WRITES, and the columns of SQL_RECALL_WRITES, which take the key. */
+#define STORED "@assent_writes"
+#define STORED_FOR "@assent_writes_for"
+#define RECALLED "CAST(IF(" STORED_FOR " <=> %s, " STORED ", 0) AS UNSIGNED), 0, 1, 1"
 
 /* The columns of SQL_BEGIN before the location. `own` is the column that differs between the dialects. */
 #define BEGUN_WITH(counts, own) \
     counts ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", " own ", CONNECTION_ID(), " MARIADB_STAMP
 
+/* The format of a query in the form that the driver needs. Each dialect defines SELECT_ONE_VALUE. */
+#define SELECT_FOR(f, columns, from) \
+    ((f)->for_any_driver ? SELECT_ONE_VALUE(columns, from) : "SELECT " columns from " LIMIT 1")
+
 /* A text as a column of a single value. CONCAT_WS would skip a null. */
 #define IN_HEX(text) "IFNULL(HEX(LEFT(CAST(" text " AS BINARY), 127)), '00')"
 
-/* Writes SQL_END_AND_ROLLBACK, SQL_XA_COMMIT, SQL_XA_ROLLBACK or SQL_CLEAN_UP, and returns its length. */
+/* Writes a statement that only ends the branch, and returns its length. */
 int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size);
 
 /* These implement mariadb_sql_write() for a dialect with compound statements, and for one without. */

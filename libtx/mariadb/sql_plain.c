@@ -27,7 +27,7 @@
 /* It also sets the marker. Takes the key and the dialect's detaches_sql. */
 #define BEGUN BEGUN_WITH(ALL_COUNTS, "IF(LENGTH(" MARKER " := %s), %s, 0)")
 
-/* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the key. */
+/* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the marker. */
 #define ASKED ALL_COUNTS ", " MARKER " <=> %s, 1"
 
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
@@ -39,22 +39,45 @@ static const char *plain_copy_rollbacks(const struct mariadb_facts *f)
     return f->allows_undo ? "" : COPY_ROLLBACKS;
 }
 
-static void plain_begin(const struct mariadb_facts *f, char *to, size_t size)
+static void plain_learn(const struct mariadb_facts *f, bool has_begun, char *to, size_t size)
 {
     const struct mariadb_dialect *d = f->dialect;
+    int n = has_begun ? snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid)
+                      : snprintf(to, size, "XA START %s; ", f->xid);
 
-    snprintf(to, size,
-             f->for_any_driver ? "XA START %s; %s" SELECT_ONE_VALUE(
+    snprintf(to + n, size - (size_t)n,
+             f->for_any_driver ? "%s" SELECT_ONE_VALUE(
                                      BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"), COUNTERS)
-                               : "XA START %s; %sSELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1",
-             f->xid, plain_copy_rollbacks(f), f->key, d->detaches_sql, d->session_status);
+                               : "%sSELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1",
+             plain_copy_rollbacks(f), f->key, d->detaches_sql, d->session_status);
+}
+
+static void plain_begin_known(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = snprintf(to, size, "XA START %s; %s", f->xid, plain_copy_rollbacks(f));
+
+    snprintf(to + n, size - (size_t)n,
+             SELECT_FOR(f, ALL_COUNTS ", " IS_KNOWN " AND " IS_DURABLE " AND %s, 1", COUNTERS),
+             f->session.marker, f->session.thread, f->dialect->detaches_sql, f->dialect->session_status);
+}
+
+/* The receipt's key is null unless all is well. With binlog_format = STATEMENT a replica computes it again, in
+ * what seems to be the same session. The stamp keeps the replica's own settings out of that. */
+static void plain_begin_writer(const struct mariadb_facts *f, char *to, size_t size)
+{
+    char key[2 * XA_KEY_SQL_SIZE + 384];
+
+    snprintf(key, sizeof key,
+             "IF(" IS_KNOWN " AND (" IS_DURABLE " AND %s OR " MARIADB_STAMP " <> %llu), %s, NULL)",
+             f->session.marker, f->session.thread, f->dialect->detaches_sql,
+             (unsigned long long)f->session.stamp, f->key);
+    snprintf(to, size, "XA START %s; " XA_RECEIPT_INSERT_FORMAT, f->xid,
+             XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key));
 }
 
 static void plain_ask(const struct mariadb_facts *f, char *to, size_t size)
 {
-    snprintf(to, size,
-             f->for_any_driver ? SELECT_ONE_VALUE(ASKED, COUNTERS) : "SELECT " ASKED COUNTERS " LIMIT 1",
-             f->key, f->dialect->session_status);
+    snprintf(to, size, SELECT_FOR(f, ASKED, COUNTERS), f->session.marker, f->dialect->session_status);
 }
 
 static size_t plain_check_branch(const struct mariadb_facts *f, char *to, size_t size)
@@ -67,10 +90,12 @@ static size_t plain_check_branch(const struct mariadb_facts *f, char *to, size_t
 static size_t plain_end_with_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
     char key[2 * XA_KEY_SQL_SIZE + 96];
-    size_t n = plain_check_branch(f, to, size);
+    size_t n;
 
-    snprintf(key, sizeof key, "IF(" MARKER " <=> %s AND CONNECTION_ID() = %lu, %s, NULL)", f->key, f->thread,
-             f->key);
+    if (f->has_receipt)
+        return (size_t)snprintf(to, size, "XA END %s; ", f->xid);
+    n = plain_check_branch(f, to, size);
+    snprintf(key, sizeof key, "IF(" IS_KNOWN ", %s, NULL)", f->session.marker, f->session.thread, f->key);
     return n + (size_t)snprintf(to + n, size - n, XA_RECEIPT_INSERT_FORMAT "; XA END %s; ",
                                 XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key), f->xid);
 }
@@ -98,7 +123,20 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
         snprintf(sql, size, SELECT_ONE_VALUE(IN_HEX("@@version"), ""));
         break;
     case SQL_BEGIN:
-        plain_begin(f, sql, size);
+    case SQL_LEARN:
+        plain_learn(f, which == SQL_LEARN, sql, size);
+        break;
+    case SQL_BEGIN_KNOWN:
+        plain_begin_known(f, sql, size);
+        break;
+    case SQL_BEGIN_WRITER:
+        plain_begin_writer(f, sql, size);
+        break;
+    case SQL_RECALL_WRITES:
+        snprintf(sql, size, SELECT_FOR(f, RECALLED, ""), f->key);
+        break;
+    case SQL_ASK_SESSION:
+        snprintf(sql, size, SELECT_FOR(f, ASKED_SESSION, ""), f->session.marker);
         break;
     case SQL_CONFIRM_COUNTERS: /* only SHOW has this counter */
         snprintf(sql, size, "SHOW SESSION STATUS WHERE Variable_name = '" STARTS "' AND Value <> '0'");

@@ -4,8 +4,8 @@
  * An xid consists of formatID 0x41535354 ("ASST"); gtrid: group, session, sequence and nonce, eight bytes each,
  * big-endian; bqual: the branch's number, two bytes, big-endian (X/Open XA, "The XID": at most 64 bytes each).
  *
- * A receipt is a row in assent.receipt (sql/setup-mariadb.sql). The branch itself writes it as its last
- * statement before XA PREPARE or XA COMMIT … ONE PHASE. So everybody can see the row if and only if the branch
+ * A receipt is a row in assent.receipt (sql/setup-mariadb.sql). The branch itself writes it,
+ * before XA PREPARE or XA COMMIT … ONE PHASE. So everybody can see the row if and only if the branch
  * is committed. A reader at READ UNCOMMITTED also sees it while the branch is open or prepared, and learns from
  * it to which session the branch belongs.
  */

@@ -92,20 +92,32 @@ static bool maria_statement_ends(const char *sql)
     return false;
 }
 
-bool mariadb_statement_executes_others(const char *sql)
+/* `words` ends with NULL. */
+static bool maria_statement_begins_with(const char *sql, const char *const *words)
 {
-    static const char *const plain[] = {"SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SAVEPOINT"};
     char first[16];
 
     sql = maria_statement_skip(sql);
     if (maria_statement_executable(sql) != NULL)
-        return true; /* the server may execute the comment, so the statement's first word is unknown */
+        return false; /* the server may execute the comment, so the statement's first word is unknown */
     maria_statement_word(&sql, first, sizeof first);
-    for (size_t i = 0; i < sizeof plain / sizeof *plain; i++) {
-        if (strcmp(first, plain[i]) == 0)
-            return false;
-    }
-    return true;
+    while (*words != NULL && strcmp(first, *words) != 0)
+        words++;
+    return *words != NULL;
+}
+
+bool mariadb_statement_is_write(const char *sql)
+{
+    static const char *const writes[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", NULL};
+
+    return maria_statement_begins_with(sql, writes);
+}
+
+bool mariadb_statement_executes_others(const char *sql)
+{
+    static const char *const plain[] = {"SELECT", "WITH", "SAVEPOINT", NULL};
+
+    return !mariadb_statement_is_write(sql) && !maria_statement_begins_with(sql, plain);
 }
 
 /* The server's version decides which comments are executed. So the statement is checked both with and without

@@ -1,4 +1,4 @@
-/* mariadb_statement: what the text of a remote statement shows about its effect on a MariaDB branch. Pure.
+/* mariadb_statement: what the text of a statement shows about its effect on a MariaDB branch. Pure.
  *
  * Inside a branch the server itself refuses COMMIT, and every statement that implies it (XAER_RMFAIL). The
  * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. The text
@@ -16,5 +16,7 @@ bool mariadb_statement_ends_transaction(const char *sql);
  * Functions and triggers don't count. XA takes an xid only as a literal, and they cannot use dynamic SQL. So
  * they could end a branch only if somebody had written them for this one transaction. */
 bool mariadb_statement_executes_others(const char *sql);
+/* Whether the statement certainly is an INSERT, UPDATE, DELETE or REPLACE. */
+bool mariadb_statement_is_write(const char *sql);
 
 #endif

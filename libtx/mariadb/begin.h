@@ -1,0 +1,30 @@
+/* begin: begins a direct MariaDB or MySQL branch, and remembers its session for the next one. It does no I/O.
+ *
+ *   a known session ─▶ SQL_BEGIN_WRITER or SQL_BEGIN_KNOWN ─ fails ─▶ SQL_LEARN ─ no branch ─▶ SQL_BEGIN
+ *   any other       ─▶ SQL_BEGIN
+ *
+ * The short forms fail in another session and on an unfit server, so an outdated memory only costs time.
+ * SQL_LEARN stays in the branch, because a second XA START would lose the application's SET TRANSACTION.
+ */
+#ifndef ASSENT_LIBTX_MARIADB_BEGIN_H
+#define ASSENT_LIBTX_MARIADB_BEGIN_H
+
+#include "libtx/mariadb/branch.h"
+
+/* The functions that check return TX_EINVAL. */
+
+/* `version` is a number like 100600. `name` is for the message. */
+int mariadb_begin_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,
+                               struct tx_error *e);
+int mariadb_begin_check_idle(bool in_transaction, struct tx_error *e);
+
+/* Names the branch, and returns its first statement. The driver has set facts.session to that of the
+ * connection's previous branch, if it knows one. `expects_write` needs facts.allows_undo. */
+enum mariadb_sql mariadb_begin_start(struct txn_branch *b, const struct mariadb_dialect *d, bool expects_write);
+/* Returns the statement that the reply calls for. After SQL_NONE, pass the reply to mariadb_begin_finish(). */
+enum mariadb_sql mariadb_begin_continue(enum mariadb_sql sent, const struct mariadb_reply *r);
+/* Checks and stores the reply. After an error the driver must send SQL_END_AND_ROLLBACK. */
+int mariadb_begin_finish(struct txn_branch *b, enum mariadb_sql sent, const struct mariadb_reply *r,
+                         struct tx_error *e);
+
+#endif
