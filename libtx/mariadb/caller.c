@@ -16,6 +16,8 @@ enum { MARIADB_SYNTAX_ERROR = 1064 };
 
 /* A wrong guess costs a reader a receipt. So after any other branch, this many must begin with a write. */
 enum { WRITERS_IN_A_ROW = 2 };
+/* Some pools reset a session after each use. So if a short begin has failed, this many branches do not try. */
+enum { FULL_BEGINS = 8 };
 
 struct mariadb_caller {
     struct mariadb_branch branch;
@@ -31,6 +33,7 @@ struct mariadb_caller {
 struct mariadb_memory {
     const struct mariadb_dialect *dialect; /* TX_MYSQL; NULL: the server has not been asked */
     struct mariadb_session_facts session;
+    unsigned full_begins_left;
     unsigned writers_missing; /* until libtx expects the next branch to write */
 };
 
@@ -133,7 +136,8 @@ static enum mariadb_sql mariadb_caller_begin(struct txn_branch *b)
     l->branch.facts.for_any_driver = true;
     l->branch.facts.may_reconnect = (conn->abilities & TX_ONE_SESSION) == 0;
     l->branch.facts.allows_undo = (conn->abilities & TX_RAISES_ERRORS) != 0;
-    l->branch.facts.session = memory->session;
+    if (memory->full_begins_left == 0)
+        l->branch.facts.session = memory->session;
     first = mariadb_begin_start(b, mariadb_caller_dialect(b),
                                 mariadb_caller_announces(conn) && memory->writers_missing == 0);
     return mariadb_caller_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
@@ -146,6 +150,10 @@ static void mariadb_caller_remember(struct txn_branch *b)
     struct mariadb_caller *l = b->link;
 
     memory->session = l->branch.facts.session;
+    if (l->call.sent == SQL_LEARN)
+        memory->full_begins_left = FULL_BEGINS;
+    else if (memory->full_begins_left > 0)
+        memory->full_begins_left--;
     l->writers_missing = memory->writers_missing > 0 ? memory->writers_missing - 1 : 0;
     memory->writers_missing = WRITERS_IN_A_ROW;
 }

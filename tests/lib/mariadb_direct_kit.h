@@ -9,6 +9,7 @@
 
 #include "tests/lib/commit_kit.h"
 #include "tests/lib/kit.h"
+#include "tests/lib/step_kit.h"
 
 static struct kit kit;
 static tx_client *client;
@@ -149,6 +150,29 @@ static inline txn *begin_single(void)
     enlist(t, "bank_b", my);
     query(my, "INSERT INTO receipts VALUES ('alone')");
     return t;
+}
+
+static inline txn *begin_steps(struct step_conn *c)
+{
+    txn *t = kit_begin(client);
+    struct tx_error e;
+
+    if (txn_enlist(t, "bank_b", c->conn, 0, &e) != TX_OK || step_run(t, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+    return t;
+}
+
+/* Makes libtx expect a writer on a connection with TX_ANNOUNCES. */
+static inline void expect_writer(struct step_conn *c)
+{
+    for (int i = 0; i < 2; i++) {
+        txn *t = begin_steps(c);
+
+        assert_null(tx_conn_announce(c->conn, "DELETE"));
+        assert_int_equal(txn_start_rollback(t, NULL), TX_OK);
+        assert_int_equal(step_run(t, NULL), TX_OK);
+        txn_free(t);
+    }
 }
 
 /* Connects as root, who may take locks that block other sessions. */

@@ -147,6 +147,15 @@ void step_open_mariadb(struct step_conn *c, MYSQL *mariadb, bool shows_backend)
             &error);
 }
 
+void step_renew_mariadb(struct step_conn *c, unsigned abilities)
+{
+    struct tx_error error;
+
+    tx_conn_free(c->conn);
+    c->abilities = abilities;
+    require(tx_conn_new(&c->conn, TX_MYSQL, abilities, 0, c, &error), &error);
+}
+
 static void disconnect(struct step_conn *c)
 {
     PQfinish(c->pg);
@@ -177,7 +186,10 @@ void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
 {
     static const char letters[PQTRANS_UNKNOWN + 1] = {
         [PQTRANS_IDLE] = 'I', [PQTRANS_INTRANS] = 'T', [PQTRANS_INERROR] = 'E'};
+    const char *first = tx_conn_announce(c->conn, sql);
 
+    if (first != NULL)
+        step_execute(c, TX_QUERY, first, out);
     if (c->pg == NULL || (c->abilities & (TX_TAGS | TX_COPY_VALUE)) == 0) {
         step_execute(c, TX_QUERY, sql, out);
         return;

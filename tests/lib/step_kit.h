@@ -22,6 +22,8 @@ struct step_conn {
  * the library does not get the session's number. */
 void step_open_pg(struct step_conn *c, PGconn *pg, unsigned abilities, bool shows_backend);
 void step_open_mariadb(struct step_conn *c, MYSQL *mariadb, bool shows_backend);
+/* Replaces the tx_conn with one of TX_MYSQL that has these abilities. */
+void step_renew_mariadb(struct step_conn *c, unsigned abilities);
 /* Closes the connection, unless TX_CLOSE has done that, and frees the tx_conn. */
 void step_close(struct step_conn *c);
 

@@ -1,6 +1,7 @@
 /* adapter: see adapter.h. Of libtx it uses only the public headers. */
 #include "tests/e2e/drivers/adapter.h"
 
+#include <mysqld_error.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,9 @@ static const struct driver {
     {"steps_pg_copy", TX_POSTGRESQL, TX_COPY_VALUE, true, true}, /* like asyncpg */
     {"steps_pg_plain", TX_POSTGRESQL, 0, true, false},           /* like Go's database/sql */
     {"steps_mariadb", TX_MARIADB, 0, true, true},
+    {"counting_mariadb", TX_MARIADB, TX_RAISES_ERRORS, true, false},
+    {"announcing_mariadb", TX_MARIADB, TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION, true, false},
+    {"checking_mariadb", TX_MARIADB, TX_RAISES_ERRORS, false, true}, /* with TXN_CHECKS_ERRORS */
 };
 
 static struct connection {
@@ -39,6 +43,7 @@ static struct {
 static const struct driver *driver;
 static tx_client *client;
 static txn *current;
+static bool was_refused; /* with TX_RAISES_ERRORS: the server has refused to end the branch */
 
 static int answer(struct tx_error *e, int code, const char *text)
 {
@@ -80,6 +85,7 @@ static int end_transaction(int rc, struct tx_error *e)
         rc = run_steps(e);
     txn_free(current);
     current = NULL;
+    was_refused = false;
     stray.db = NULL;
     return rc;
 }
@@ -106,6 +112,8 @@ static int do_connect(char *args, struct tx_error *e)
         if (mariadb == NULL)
             return answer(e, TX_EIO, "cannot connect");
         step_open_mariadb(db, mariadb, driver->shows_backend);
+        if (driver->abilities != 0)
+            step_renew_mariadb(db, driver->abilities);
         return TX_OK;
     }
     snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%s dbname=bank user=app", args);
@@ -117,7 +125,7 @@ static int do_connect(char *args, struct tx_error *e)
     return PQstatus(pg) == CONNECTION_OK ? TX_OK : answer(e, TX_EIO, PQerrorMessage(pg));
 }
 
-static int do_enlist(char *args, struct tx_error *e)
+static int enlist(char *args, unsigned mariadb_flags, struct tx_error *e)
 {
     int rc = TX_OK;
 
@@ -127,6 +135,8 @@ static int do_enlist(char *args, struct tx_error *e)
 
         if (driver->uses_steps)
             rc = txn_enlist(current, resource, db->conn, step_flags(db), e);
+        else if (driver->abilities == TX_RAISES_ERRORS)
+            rc = txn_enlist_mariadb_with(current, resource, db->mariadb, mariadb_flags, e);
         else if (driver->kind == TX_MARIADB)
             rc = txn_enlist_mariadb(current, resource, db->mariadb, e);
         else
@@ -135,11 +145,17 @@ static int do_enlist(char *args, struct tx_error *e)
     return rc == TX_OK && driver->uses_steps ? run_steps(e) : rc;
 }
 
+static int do_enlist(char *args, struct tx_error *e)
+{
+    return enlist(args, TXN_CHECKS_ERRORS, e);
+}
+
+/* The scenarios enlist their readers later. */
 static int do_begin(char *args, struct tx_error *e)
 {
     int rc = driver->uses_steps ? txn_start(client, &current, e) : txn_begin(client, &current, e);
 
-    return rc == TX_OK ? do_enlist(args, e) : rc;
+    return rc == TX_OK ? enlist(args, TXN_CHECKS_ERRORS | TXN_WRITES, e) : rc;
 }
 
 static int do_sql(char *args, struct tx_error *e)
@@ -151,6 +167,7 @@ static int do_sql(char *args, struct tx_error *e)
     step_work(db, args, &result);
     if (result.reply.kind == TX_REPLY_OK)
         return TX_OK;
+    was_refused |= (driver->abilities & TX_RAISES_ERRORS) != 0 && result.reply.number == ER_XAER_RMFAIL;
     rc = current != NULL ? txn_check(current, e) : TX_OK;
     return rc != TX_OK ? rc : answer(e, TX_ESTATEMENT, result.reply.text);
 }
@@ -172,18 +189,20 @@ static int do_plan(char *args, struct tx_error *e)
     return answer(e, TX_OK, NULL);
 }
 
-static int do_commit(char *args, struct tx_error *e)
-{
-    enum txn_return when = args != NULL ? TXN_DECISION_LOGGED : TXN_COMPLETED;
-
-    return end_transaction(
-        driver->uses_steps ? txn_start_commit(current, when, e) : txn_commit(current, when, e), e);
-}
-
 static int do_rollback(char *args, struct tx_error *e)
 {
     (void)args;
     return end_transaction(driver->uses_steps ? txn_start_rollback(current, e) : txn_rollback(current, e), e);
+}
+
+static int do_commit(char *args, struct tx_error *e)
+{
+    enum txn_return when = args != NULL ? TXN_DECISION_LOGGED : TXN_COMPLETED;
+
+    if (was_refused)
+        return do_rollback(NULL, e) == TX_OK ? TX_EROLLBACK : e->code;
+    return end_transaction(
+        driver->uses_steps ? txn_start_commit(current, when, e) : txn_commit(current, when, e), e);
 }
 
 static int do_stray(char *args, struct tx_error *e)

@@ -229,6 +229,8 @@ static unsigned results_after_end(const struct scene *s, bool commits, const cha
 {
     if ((s->traits & TRAIT_MARIADB) != 0 && (!commits || world_is_mysql()))
         return HAZARD; /* the session's counters do not show what it has committed */
+    if (s->programs[0].skips_counters)
+        return s->programs[0].is_warm ? HAZARD : HEURISTIC | HAZARD;
     if ((s->traits & TRAIT_HANDLES) != 0)
         return commits ? HEURISTIC : results_of_rollback(command);
     if (!commits)
@@ -563,6 +565,8 @@ static void lost_while_beginning(struct scene *s)
     struct bank *b = p->banks[1];
 
     for (unsigned turn = 1;; turn++) {
+        if (p->is_warm)
+            assert_commits(p);
         tcp_proxy_hold_at(b->proxy, turn);
         program_send_begin(p, 2);
         if (!cut_at_hold(p, b, turn))
@@ -866,6 +870,14 @@ const struct scenario scenarios[] = {
     WARM(application_begins_again, &refuses_end),
     WARM(refused_commit_and_rollback, &allows_end),
     WARM(reader_rolls_back, NULL),
+    WARM(savepoint, NULL),
+    WARM(writes_after_own_rollback, NULL),
+    WARM(reader_keeps_its_lock, NULL),
+    WARM(marked_writer_commits_last, NULL),
+    WARM(lost_while_beginning, NULL),
+    WARM(lost_while_working, NULL),
+    WARM(lost_while_rolling_back, NULL),
+    WARM(killed_before_decision, NULL),
     WARM(stray_statement, &has_no_gap),
     WARM(lost_while_committing, NULL),
     WARM(lost_one_phase_commit, NULL),

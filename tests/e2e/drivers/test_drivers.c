@@ -32,6 +32,10 @@ static struct adapter c_adapters[] = {
     C_ADAPTER("steps_pg_copy", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_NOTES),
     C_ADAPTER("steps_pg_plain", TRAIT_POSTGRESQL | TRAIT_STEPS | TRAIT_BLIND),
     C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_STEPS | TRAIT_BLIND),
+    C_ADAPTER("counting_mariadb",
+              TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_STEPS | TRAIT_BLIND | TRAIT_COUNTS),
+    C_ADAPTER("announcing_mariadb", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_STEPS | TRAIT_BLIND),
+    C_ADAPTER("checking_mariadb", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_HANDLES),
 };
 
 static struct pairing {
@@ -60,6 +64,7 @@ static void set_up_program(struct program *p, struct adapter *a, int i, const st
     if (a->processes[i] == NULL)
         a->processes[i] = world_client_new(harness_kit.world, name, a->argv);
     p->is_warm = s->is_warm;
+    p->skips_counters = is_mariadb && (a->traits & (TRAIT_RETURNS_ERRORS | TRAIT_COUNTS | TRAIT_TESTING)) == 0;
     p->process = a->processes[i];
     p->banks[0] = &harness_banks[is_mariadb ? BANK_MARIADB_1 : first[s->route]];
     p->banks[1] = &harness_banks[is_mariadb ? BANK_MARIADB_2 : BANK_PG_2];

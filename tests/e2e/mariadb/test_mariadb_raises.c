@@ -13,6 +13,9 @@
 /* The ways in which a branch votes. */
 enum way { WAY_ONE_PHASE, WAY_ASKED, WAY_EXPECTED_TO_WRITE, WAYS };
 
+/* What precedes a test's own statements. With the last two, libtx expects a writer and reads no counters. */
+static enum start { START_COUNTED, START_WRITER, START_WRONG_GUESS } start;
+
 /* Statements that wait for account 1. All but the first hide their error, but MySQL's DO does not. */
 static const char *const blocked[] = {
     "SELECT * FROM accounts WHERE id = 1 FOR UPDATE",
@@ -36,17 +39,12 @@ static int open_raises_group(void **state)
     return 0;
 }
 
-static void renew_conn(unsigned abilities)
-{
-    tx_conn_free(conn.conn);
-    assert_int_equal(tx_conn_new(&conn.conn, TX_MYSQL, abilities, 0, &conn, &e), TX_OK);
-}
-
 static int open_raises(void **state)
 {
     set_up(state);
     step_open_mariadb(&conn, my, false);
-    renew_conn(TX_RAISES_ERRORS);
+    start = *state != NULL ? *(enum start *)*state : START_COUNTED;
+    step_renew_mariadb(&conn, TX_RAISES_ERRORS | (start != START_COUNTED ? TX_ANNOUNCES | TX_ONE_SESSION : 0));
     return 0;
 }
 
@@ -59,11 +57,14 @@ static int close_raises(void **state)
 
 static txn *begin(enum way way)
 {
-    txn *t = kit_begin(client);
+    struct step_reply reply;
+    txn *t;
 
+    if (start != START_COUNTED)
+        expect_writer(&conn);
     client_note_write(client, "bank_b", way == WAY_EXPECTED_TO_WRITE);
-    assert_int_equal(txn_enlist(t, "bank_b", conn.conn, 0, &e), TX_OK);
-    assert_int_equal(step_run(t, &e), TX_OK);
+    t = begin_steps(&conn);
+    step_work(&conn, start == START_WRITER ? "DELETE FROM receipts WHERE FALSE" : "DO 0", &reply);
     if (way != WAY_ONE_PHASE)
         (void)txn_id(t);
     return t;
@@ -116,7 +117,7 @@ static void test_handled_error_commits(void **state)
 static void test_error_without_the_ability(void **state)
 {
     (void)state;
-    renew_conn(0);
+    step_renew_mariadb(&conn, 0);
     for (enum way way = 0; way < WAYS; way++) {
         assert_ends(begin_with_duplicate(way), TX_EROLLBACK, 0);
         assert_string_equal(e.msg, "rolled back: bank_b: a statement on its connection had failed");
@@ -232,7 +233,7 @@ static void test_timed_out_branch_never_commits(void **state)
 static void test_failed_bulk_load_never_commits(void **state)
 {
     (void)state;
-    world_sql(kit.bank[1], "CREATE TABLE loaded (n int PRIMARY KEY)");
+    world_sql(kit.bank[1], "DROP TABLE IF EXISTS loaded; CREATE TABLE loaded (n int PRIMARY KEY)");
     for (enum way way = 0; way < WAYS; way++) {
         txn *t = begin(way);
 
@@ -246,6 +247,7 @@ static void test_failed_bulk_load_never_commits(void **state)
         query(my, WRITE);
         assert_ends(t, TX_OK, 1);
         query(my, "SET unique_checks = 1, foreign_key_checks = 1");
+        step_renew_mariadb(&conn, conn.abilities); /* the next branch would read the counters */
     }
 }
 
@@ -363,23 +365,32 @@ static void test_interrupt_after_the_answer_is_no_hazard(void **state)
 }
 
 #define RAISES_TEST(f) cmocka_unit_test_setup_teardown(f, open_raises, close_raises)
+#define STARTED_TEST(f, name, how)                               \
+    {                                                            \
+#f "_" name, f, open_raises, close_raises, &(enum start) \
+        {                                                        \
+            how                                                  \
+        }                                                        \
+    }
+#define READER_TESTS(f) RAISES_TEST(f), STARTED_TEST(f, "after_a_wrong_guess", START_WRONG_GUESS)
+#define WRITER_TESTS(f) READER_TESTS(f), STARTED_TEST(f, "without_counters", START_WRITER)
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        RAISES_TEST(test_handled_error_commits),
+        WRITER_TESTS(test_handled_error_commits),
         RAISES_TEST(test_error_without_the_ability),
-        RAISES_TEST(test_rollback_to_savepoint_commits),
-        RAISES_TEST(test_failed_read_is_no_write),
+        WRITER_TESTS(test_rollback_to_savepoint_commits),
+        READER_TESTS(test_failed_read_is_no_write),
         RAISES_TEST(test_stray_write_is_noticed),
-        RAISES_TEST(test_victim_never_commits),
-        RAISES_TEST(test_timed_out_branch_never_commits),
-        RAISES_TEST(test_cause_of_a_lost_connection),
+        WRITER_TESTS(test_victim_never_commits),
+        WRITER_TESTS(test_timed_out_branch_never_commits),
+        WRITER_TESTS(test_cause_of_a_lost_connection),
         RAISES_TEST(test_cause_of_a_remote_statement),
         RAISES_TEST(test_interrupt_does_not_hide_a_hazard),
         RAISES_TEST(test_interrupt_after_the_answer_is_no_hazard),
-        RAISES_TEST(test_no_retry_after_a_heuristic_outcome),
-        RAISES_TEST(test_failed_bulk_load_never_commits),
+        WRITER_TESTS(test_no_retry_after_a_heuristic_outcome),
+        WRITER_TESTS(test_failed_bulk_load_never_commits),
     };
 
     kit_main(argc, argv);

@@ -6,6 +6,7 @@
 #include "tests/lib/step_kit.h"
 
 static struct step_conn conn;
+static bool is_fast; /* writers begin without the counters */
 
 static int open_binlog_group(void **state)
 {
@@ -20,6 +21,7 @@ static int open_binlog_group(void **state)
 /* `conn` takes over `my`. */
 static int open_steps(void **state)
 {
+    is_fast = *state != NULL;
     set_up(state);
     step_open_mariadb(&conn, my, false);
     return 0;
@@ -66,11 +68,14 @@ static txn *start_enlist(void)
 /* With `is_logged`, the branch is prepared and the coordinator decides. */
 static txn *begin_writer(bool is_logged)
 {
-    txn *t = start_enlist();
-    struct tx_error e;
+    txn *t;
 
-    if (step_run(t, &e) != TX_OK)
-        fail_msg("%s", e.msg);
+    if (is_fast) {
+        step_renew_mariadb(&conn, TX_RAISES_ERRORS | TX_ANNOUNCES);
+        expect_writer(&conn);
+    }
+    t = begin_steps(&conn);
+    assert_null(tx_conn_announce(conn.conn, "INSERT"));
     if (is_logged)
         (void)txn_id(t);
     query(my, "INSERT INTO receipts VALUES ('step')");
@@ -144,7 +149,7 @@ static bool await_query(txn *t, struct tx_request *r)
 /* The number of the request that commits a single branch. */
 static int commit_request(void)
 {
-    return world_dialect()->has_compounds ? 1 : 6;
+    return world_dialect()->has_compounds ? 1 : is_fast ? 2 : 6;
 }
 
 /* Ends the transaction. Before statement number `at`, the session changes. With `repeats`, the old session has
@@ -232,7 +237,7 @@ static void test_ended_by_hand(void **state)
     } ends[] = {{NULL, NULL, TX_EROLLBACK, 0},
                 {"PREPARE", "", TX_EROLLBACK, 0},
                 {"ROLLBACK", "", TX_EHAZARD, 0},
-                {"COMMIT", " ONE PHASE", result_of_own_commit(), 1}};
+                {"COMMIT", " ONE PHASE", is_fast ? TX_EHAZARD : result_of_own_commit(), 1}};
     char xid[XA_XID_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE];
     struct txid id;
 
@@ -244,7 +249,8 @@ static void test_ended_by_hand(void **state)
         xa_xid_format(&id, 1, xid);
         /* A scan takes a prepared branch without a receipt for an old one, and its agent would roll it back. */
         xa_xid_receipt(world_dialect(), &id, 1, sql);
-        query(my, sql);
+        if (!is_fast)
+            query(my, sql);
         snprintf(sql, sizeof sql, "XA END %s", xid);
         query(my, sql);
         if (ends[i].verb != NULL) {
@@ -315,6 +321,8 @@ static void test_statements_in_utf16_only_mariadb(void **state)
 static void test_in_a_transaction(void **state)
 {
     (void)state;
+    if (is_fast)
+        assert_commits();
     query(my, "BEGIN");
     query(my, "INSERT INTO receipts VALUES ('earlier')");
     assert_refused("is in a transaction");
@@ -329,6 +337,7 @@ static void test_in_a_transaction(void **state)
 static void test_durability_settings(void **state)
 {
     (void)state;
+    assert_commits();
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 0");
     assert_refused("sync_binlog is not 1");
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 2");
@@ -418,10 +427,10 @@ static void test_mangled_value(void **state)
 static void test_flush_status_keeps_a_write(void **state)
 {
     (void)state;
-    for (int is_logged = 0; is_logged < 2; is_logged++) {
-        txn *t = begin_writer(is_logged);
+    for (int i = 0; i < 3; i++) {
+        txn *t = begin_writer(i > 0);
 
-        client_note_write(client, "bank_b", false);
+        client_note_write(client, "bank_b", i == 2);
         world_sql(kit.bank[1], "FLUSH STATUS");
         assert_int_equal(end(t, true, NULL), TX_OK);
         assert_int_equal(take_rows(), 1);
@@ -528,23 +537,28 @@ static void test_decision_logged_leaves_the_commit_only_mysql(void **state)
 }
 
 #define STEP_TEST(f) cmocka_unit_test_setup_teardown(f, open_steps, close_steps)
+#define BOTH_TESTS(f)                                                \
+    STEP_TEST(f),                                                    \
+    {                                                                \
+#f "_without_counters", f, open_steps, close_steps, &is_fast \
+    }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        STEP_TEST(test_other_session_in_single_commit),
-        STEP_TEST(test_other_session_in_two_phases),
-        STEP_TEST(test_other_session_in_rollback),
-        STEP_TEST(test_work_in_other_session),
-        STEP_TEST(test_ended_by_hand),
+        BOTH_TESTS(test_other_session_in_single_commit),
+        BOTH_TESTS(test_other_session_in_two_phases),
+        BOTH_TESTS(test_other_session_in_rollback),
+        BOTH_TESTS(test_work_in_other_session),
+        BOTH_TESTS(test_ended_by_hand),
         STEP_TEST(test_victim_of_the_server),
-        STEP_TEST(test_session_settings),
-        STEP_TEST(test_in_a_transaction),
-        STEP_TEST(test_error_of_the_driver),
+        BOTH_TESTS(test_session_settings),
+        BOTH_TESTS(test_in_a_transaction),
+        BOTH_TESTS(test_error_of_the_driver),
         STEP_TEST(test_mangled_value),
         STEP_TEST(test_flush_status_keeps_a_write),
         STEP_TEST(test_flush_status_keeps_a_native_writer),
-        STEP_TEST(test_durability_settings),
+        BOTH_TESTS(test_durability_settings),
         STEP_TEST(test_statements_in_utf16_only_mariadb),
         STEP_TEST(test_old_server_only_mariadb),
         STEP_TEST(test_completion_type_only_mysql),

@@ -1,0 +1,284 @@
+/* test_mariadb_guess: what libtx remembers of a MariaDB or MySQL connection saves work, and changes no result.
+ * Each test begins with a connection on which libtx expects a writer. */
+#include "tests/lib/mariadb_direct_kit.h"
+
+#define WRITE "INSERT INTO receipts VALUES ('kept')"
+#define READ "SELECT balance FROM accounts WHERE id = 1"
+
+static struct step_conn conn, other;
+static struct tx_error e;
+static int n_requests, n_counts;
+
+static void renew(void)
+{
+    step_renew_mariadb(&conn, TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION);
+    expect_writer(&conn);
+}
+
+static int open_guess(void **state)
+{
+    set_up(state);
+    step_open_pg(&other, pg, TX_SCRIPT_VALUE | TX_WARNINGS, true);
+    step_open_mariadb(&conn, my, false);
+    renew();
+    return 0;
+}
+
+static int close_guess(void **state)
+{
+    step_close(&conn);
+    step_close(&other);
+    my = NULL;
+    pg = NULL;
+    return tear_down(state);
+}
+
+/* Counts the requests to bank_b, and those among them that read the counters in the usual case. */
+static void run(txn *t)
+{
+    struct tx_request r;
+
+    for (; txn_step(t, &r) != TX_DONE; step_serve(t, &r)) {
+        if (r.action == TX_QUERY && r.user == &conn) {
+            n_requests++;
+            n_counts += strstr(r.sql, "SUM(VARIABLE_VALUE)") != NULL;
+        }
+    }
+    if (r.result.code != TX_OK)
+        fail_msg("%s", r.result.msg);
+}
+
+static txn *begin(void)
+{
+    txn *t = kit_begin(client);
+
+    n_requests = n_counts = 0;
+    assert_int_equal(txn_enlist(t, "bank_a", other.conn, 0, &e), TX_OK);
+    assert_int_equal(txn_enlist(t, "bank_b", conn.conn, 0, &e), TX_OK);
+    run(t);
+    kit_exec(pg, "UPDATE accounts SET balance = balance WHERE id = 1");
+    tx_conn_note_write(other.conn);
+    return t;
+}
+
+static long long work(const char *sql)
+{
+    struct step_reply r;
+
+    step_work(&conn, sql, &r);
+    if (r.reply.kind != TX_REPLY_OK)
+        fail_msg("%s: %s", sql, r.reply.text);
+    return r.reply.text != NULL ? atoll(r.reply.text) : 0;
+}
+
+static void assert_rows(long long rows)
+{
+    assert_usable();
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), rows);
+    world_sql(kit.bank[1], "DELETE FROM receipts");
+}
+
+static void assert_commits(txn *t, long long rows)
+{
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    run(t);
+    txn_free(t);
+    assert_rows(rows);
+}
+
+static void assert_writes(void)
+{
+    long long before = evidence_texts();
+    txn *t = begin();
+
+    work(WRITE);
+    assert_commits(t, 1);
+    assert_int_equal(evidence_texts(), before + 1);
+}
+
+/* PostgreSQL cannot prepare a NOTIFY, so this commits only if bank_b counts as a reader. `sql` may be NULL. */
+static void assert_reads(const char *sql)
+{
+    txn *t = begin();
+
+    kit_exec(pg, "NOTIFY news");
+    if (sql != NULL)
+        work(sql);
+    assert_commits(t, 0);
+}
+
+static long long count_prepares(void)
+{
+    MYSQL_RES *rows;
+    long long n;
+
+    assert_int_equal(mysql_query(my, "SHOW SESSION STATUS LIKE 'Com_xa_prepare'"), 0);
+    rows = mysql_store_result(my);
+    n = atoll(mysql_fetch_row(rows)[1]);
+    mysql_free_result(rows);
+    return n;
+}
+
+static void test_writer_reads_no_counters(void **state)
+{
+    (void)state;
+    assert_writes();
+    assert_int_equal(n_counts, 0);
+    assert_int_equal(n_requests, world_is_mysql() ? 5 : 3);
+}
+
+static void test_later_writer_reads_them_once(void **state)
+{
+    txn *t;
+
+    (void)state;
+    assert_reads(READ);
+    t = begin();
+    work(READ);
+    work(WRITE);
+    tx_conn_note_write(conn.conn);
+    assert_commits(t, 1);
+    assert_int_equal(n_counts, 1);
+}
+
+static void test_reader_stays_a_reader(void **state)
+{
+    /* With that limit, MySQL cannot show that its counters are intact, so every branch is a writer. */
+    const char *const settings[] = {"DO 0", world_is_mysql() ? "DO 0" : "SET sql_select_limit = 0",
+                                    "SET character_set_results = utf16",
+                                    "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,TRADITIONAL'"};
+
+    (void)state;
+    for (size_t i = 0; i < 2 * (sizeof settings / sizeof *settings); i++) {
+        query(my, settings[i / 2]);
+        expect_writer(&conn);
+        assert_reads(i % 2 == 0 ? READ : NULL);
+    }
+}
+
+static void test_read_only_refuses_the_receipt(void **state)
+{
+    txn *t;
+
+    (void)state;
+    query(my, "SET TRANSACTION READ ONLY");
+    t = begin();
+    work(READ);
+    assert_int_not_equal(mysql_query(my, WRITE), 0);
+    assert_commits(t, 0);
+    renew();
+    world_sql(kit.bank[1], "SET GLOBAL read_only = 1");
+    assert_reads(READ);
+    world_sql(kit.bank[1], "SET GLOBAL read_only = 0");
+}
+
+static void test_receipt_takes_no_snapshot(void **state)
+{
+    txn *t = begin();
+
+    (void)state;
+    world_sql(kit.bank[1], WRITE);
+    assert_int_equal(work("SELECT COUNT(*) FROM receipts"), 1);
+    assert_commits(t, 1);
+}
+
+/* The caller executes the statement of tx_conn_announce(), or omits it, or the counters are reset after it. */
+static void test_hidden_writer_is_prepared(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "CREATE FUNCTION hide() RETURNS int DETERMINISTIC BEGIN " WRITE "; RETURN 1; END");
+    for (int i = 0; i < 3; i++) {
+        long long before;
+        txn *t;
+
+        expect_writer(&conn);
+        t = begin();
+        if (i == 1)
+            assert_non_null(tx_conn_announce(conn.conn, NULL));
+        work("SELECT hide()");
+        if (i == 2)
+            world_sql(kit.bank[1], "FLUSH STATUS");
+        before = count_prepares();
+        assert_commits(t, 1);
+        assert_int_equal(count_prepares(), before + 1);
+    }
+}
+
+static void test_write_without_rows_always_counts(void **state)
+{
+    (void)state;
+    for (int i = 1; i <= 2; i++) {
+        txn *t = begin();
+
+        work("/* nothing */ delete FROM receipts");
+        assert_commits(t, 0);
+        assert_int_equal(count_prepares(), i);
+        assert_reads(READ);
+    }
+}
+
+static void test_unannounced_write_is_not_lost(void **state)
+{
+    txn *t = begin_steps(&conn);
+
+    (void)state;
+    query(my, WRITE);
+    assert_commits(t, 1);
+}
+
+static void test_new_session_between_branches(void **state)
+{
+    (void)state;
+    assert_int_equal(mysql_reset_connection(my), 0);
+    assert_writes();
+    for (int i = 0; n_counts > 0; i++) {
+        assert_true(i < 20);
+        assert_writes();
+    }
+    assert_reads(READ);
+    mysql_close(my);
+    connect_mariadb();
+    conn.mariadb = my;
+    assert_writes();
+}
+
+/* The rounds have no TXN_WRITES, a known session, and one that was reset. */
+static void test_program_that_checks_its_errors(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        long long before = evidence_texts();
+        txn *t = kit_begin(client);
+
+        if (i == 2)
+            assert_int_equal(mysql_reset_connection(my), 0);
+        assert_int_equal(txn_enlist_mariadb_with(t, "bank_b", my, TXN_WRITES, &e), TX_EINVAL);
+        assert_int_equal(txn_enlist_mariadb_with(t, "bank_b", my, TX_RAISES_ERRORS, &e), TX_EINVAL);
+        assert_int_equal(
+            txn_enlist_mariadb_with(t, "bank_b", my, TXN_CHECKS_ERRORS | (i > 0 ? TXN_WRITES : 0), &e), TX_OK);
+        query(my, "SAVEPOINT first");
+        query(my, WRITE);
+        assert_int_not_equal(mysql_query(my, WRITE), 0);
+        query(my, "ROLLBACK TO SAVEPOINT first");
+        assert_int_equal(work("SELECT COUNT(*) FROM assent.receipt"), before + (i == 1));
+        query(my, WRITE);
+        assert_committed(t);
+        assert_rows(1);
+    }
+}
+
+#define GUESS_TEST(f) cmocka_unit_test_setup_teardown(f, open_guess, close_guess)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        GUESS_TEST(test_writer_reads_no_counters),       GUESS_TEST(test_later_writer_reads_them_once),
+        GUESS_TEST(test_reader_stays_a_reader),          GUESS_TEST(test_receipt_takes_no_snapshot),
+        GUESS_TEST(test_hidden_writer_is_prepared),      GUESS_TEST(test_write_without_rows_always_counts),
+        GUESS_TEST(test_unannounced_write_is_not_lost),  GUESS_TEST(test_new_session_between_branches),
+        GUESS_TEST(test_program_that_checks_its_errors), GUESS_TEST(test_read_only_refuses_the_receipt),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
