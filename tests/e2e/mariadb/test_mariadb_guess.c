@@ -143,13 +143,12 @@ static void test_later_writer_reads_them_once(void **state)
 
 static void test_reader_stays_a_reader(void **state)
 {
-    /* With that limit, MySQL cannot show that its counters are intact, so every branch is a writer. */
-    const char *const settings[] = {"DO 0", world_is_mysql() ? "DO 0" : "SET sql_select_limit = 0",
-                                    "SET character_set_results = utf16",
-                                    "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,TRADITIONAL'"};
+    /* The last two hide MySQL's proof that its counters are intact, so every branch is a writer there. */
+    static const char *const settings[] = {"DO 0", "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,TRADITIONAL'",
+        "SET sql_select_limit = 0", "SET character_set_results = utf16"};
 
     (void)state;
-    for (size_t i = 0; i < 2 * (sizeof settings / sizeof *settings); i++) {
+    for (int i = 0; i < (world_is_mysql() ? 4 : 8); i++) {
         query(my, settings[i / 2]);
         expect_writer(&conn);
         assert_reads(i % 2 == 0 ? READ : NULL);
