@@ -1,10 +1,14 @@
 package assent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 )
+
+// After the context has ended or the time is up, a rollback waits this long for a connection. Closing it rolls back too.
+const rollbackGrace = 2 * time.Second
 
 // An ending is what the commit or rollback has found.
 type ending struct {
@@ -21,9 +25,8 @@ func (t *Tx) watchLimits() (stop func()) {
 			t.finish(false, true)
 		})
 	}
-	timer := time.AfterFunc(t.client.timeout, func() {
-		abort(&Error{Code: ErrRolledBack, Message: fmt.Sprintf("rolled back after %v", t.client.timeout), Err: errTooOld})
-	})
+	t.deadline = time.Now().Add(t.client.timeout)
+	timer := time.AfterFunc(t.client.timeout, func() { abort(t.explainAge()) })
 	if t.ctx.Done() == nil {
 		return func() { timer.Stop() }
 	}
@@ -40,17 +43,20 @@ func (t *Tx) watchLimits() (stop func()) {
 
 var errTooOld = errors.New("the transaction has reached Options.TransactionTimeout; shorten it, or raise that limit")
 
+func (t *Tx) explainAge() error {
+	return &Error{Code: ErrRolledBack, Message: fmt.Sprintf("rolled back after %v", t.client.timeout), Err: errTooOld}
+}
+
 // finish takes the connections from the program, and commits or rolls back. It runs in endOnce.
 func (t *Tx) finish(wantsCommit, isAbort bool) {
+	t.poolGate.seal(isAbort)
 	t.gate.seal(isAbort)
 	t.gate.drain()
 	for _, b := range t.branches {
 		b.seal(isAbort)
 	}
 	for _, b := range t.branches {
-		b.drain()
-		_ = b.noteError(t.ctx, b.link.Tidy())
-		if b.hasWritten {
+		if (b.isTidy() || t.tidy(b)) && b.hasWritten {
 			t.txn.NoteWrite(b.resource)
 		}
 	}
@@ -62,8 +68,40 @@ func (t *Tx) finish(wantsCommit, isAbort bool) {
 	if t.ending.triedCommit {
 		t.ending.err = t.txn.Commit(t.waits)
 	} else {
-		t.ending.err = t.txn.Rollback(t.ctx)
+		limit, cancel := context.WithDeadline(t.ctx, t.deadline)
+		defer cancel()
+		t.ending.err = t.txn.Rollback(limit)
 	}
+}
+
+// tidy waits for the branch's running call, and closes its rows and statements. A driver may wait for a silent server
+// in spite of its context, while the other branches hold their rows. tidy then gives the branch up, and returns false.
+func (t *Tx) tidy(b *branch) bool {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		b.drain()
+		_ = b.noteError(t.ctx, b.link.Tidy())
+	}()
+	limit, cancel := context.WithDeadline(t.ctx, t.deadline)
+	defer cancel()
+	select {
+	case <-done:
+		return true
+	case <-limit.Done():
+	}
+	if t.stop(t.ctx.Err()) == nil {
+		_ = t.stop(t.explainAge())
+	}
+	b.seal(true)
+	select {
+	case <-done:
+		return true
+	case <-time.After(rollbackGrace):
+	}
+	t.txn.Abandon(b.link)
+	go func() { <-done; b.link.Release(true) }()
+	return false
 }
 
 // collectVetoes reports whether there is none.

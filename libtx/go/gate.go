@@ -186,6 +186,17 @@ func (g *gate) seal(isAbort bool) {
 	}
 }
 
+// isTidy reports whether a sealed gate's connection has no running call, open rows or statements.
+func (g *gate) isTidy() bool {
+	select {
+	case g.turn <- struct{}{}:
+		defer func() { <-g.turn }()
+		return g.stream == nil && (g.front == nil || g.front.link.statements == nil)
+	default:
+		return false
+	}
+}
+
 // drain waits until a sealed gate's connection is idle.
 func (g *gate) drain() {
 	g.turn <- struct{}{}

@@ -76,9 +76,25 @@ func (a *arena) free() {
 	}
 }
 
+var goNames = strings.NewReplacer("the transaction timeout", "Options.TransactionTimeout",
+	"the commit timeout", "Options.CommitTimeout", "application_name:", "Options.ApplicationName:",
+	"enlist it or execute a statement on it", "call Tx.Conn or Tx.Exec for it")
+
+// reword names Go's options and calls. A database's message may quote the program's data, so it stays as it is.
+func reword(e *C.struct_tx_error) string {
+	text := C.GoString(&e.msg[0])
+	switch Code(e.code) {
+	case ErrStatement:
+		return text
+	case ErrInDoubt:
+		text += "; pass the error's TransactionID to Client.Outcome before you run it again"
+	}
+	return goNames.Replace(text)
+}
+
 // convertError is for errors outside of a transaction, which have no txn_cause().
 func convertError(e *C.struct_tx_error) *Error {
-	err := &Error{Code: Code(e.code), Message: C.GoString(&e.msg[0])}
+	err := &Error{Code: Code(e.code), Message: reword(e)}
 	switch e.code {
 	case C.TX_EDEADLOCK, C.TX_EBUSY, C.TX_ETIMEOUT, C.TX_EUNREACHABLE, C.TX_ELOCKED, C.TX_ENOTLEADER, C.TX_ESESSION:
 		err.Retryable = true

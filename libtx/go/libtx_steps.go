@@ -14,9 +14,6 @@ import (
 // If the kernel refuses to watch a transaction's descriptor, the steps run this often.
 const blindInterval = 5 * time.Millisecond
 
-// After its context has ended, a rollback waits this long for a connection. Closing it rolls back too.
-const rollbackGrace = 2 * time.Second
-
 // A peer is an enlisted connection. Only the goroutine that runs the steps uses its fields.
 type peer struct {
 	resource string
@@ -97,6 +94,10 @@ func (t *libtxTxn) findPeer() *peer {
 
 func (t *libtxTxn) send(p *peer) {
 	id, text, isScript := t.request.id, C.GoString(t.request.sql), t.request.action == C.TX_SCRIPT
+	if p.isClosed {
+		t.reply(answer{p, id, seam.Reply{Err: context.DeadlineExceeded}})
+		return
+	}
 	p.isBusy, p.request = true, id
 	p.running.Add(1)
 	go func() {

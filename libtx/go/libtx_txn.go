@@ -59,7 +59,7 @@ func (c *libtxClient) Begin(ctx context.Context, name string) (seam.Txn, error) 
 func (t *libtxTxn) explain(e *C.struct_tx_error) *Error {
 	var cause C.struct_tx_cause
 	C.txn_cause(t.handle, &cause, C.sizeof_struct_tx_cause)
-	err := &Error{Code: Code(e.code), Message: C.GoString(&e.msg[0]), Resource: C.GoString(&cause.resource[0]),
+	err := &Error{Code: Code(e.code), Message: reword(e), Resource: C.GoString(&cause.resource[0]),
 		SQLState: C.GoString(&cause.sqlstate[0]), Number: int(cause.number), Retryable: cause.is_temporary != 0}
 	if err.Code != ErrLocked { // The transaction may go on, and reading its id would change how it commits.
 		err.TransactionID = C.GoString(C.txn_id(t.handle))
@@ -67,12 +67,32 @@ func (t *libtxTxn) explain(e *C.struct_tx_error) *Error {
 	return err
 }
 
+// describe closes the link if it fails. It ends with ctx, even if the driver does not.
+func describe(ctx context.Context, link seam.Link) (seam.Session, error) {
+	var facts seam.Session
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		facts, err = link.Describe(ctx)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if err != nil {
+			link.Release(true)
+		}
+		return facts, err
+	case <-ctx.Done():
+		go func() { <-done; link.Release(true) }()
+		return seam.Session{}, ctx.Err()
+	}
+}
+
 func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
 	s, isKnown := t.client.sessions.take(link.Key())
 	if !isKnown {
-		facts, err := link.Describe(ctx)
+		facts, err := describe(ctx, link)
 		if err != nil {
-			link.Release(true)
 			return 0, explainConnect(ctx, t.client, resource, err)
 		}
 		if s, err = newSession(link.Key(), facts); err != nil {
@@ -180,6 +200,15 @@ func (t *libtxTxn) NoteWrite(resource string) {
 	}
 }
 
+func (t *libtxTxn) Abandon(link seam.Link) {
+	for _, p := range t.peers {
+		if p.link == link {
+			p.isClosed = true
+			p.cancel()
+		}
+	}
+}
+
 func (t *libtxTxn) ID() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -193,7 +222,7 @@ func (t *libtxTxn) Check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var e C.struct_tx_error
-	if C.txn_check(t.handle, &e) != 0 {
+	if t.handle != nil && C.txn_check(t.handle, &e) != 0 {
 		return convertError(&e)
 	}
 	return nil
@@ -226,11 +255,19 @@ func (t *libtxTxn) Rollback(ctx context.Context) error {
 func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int) error {
 	hasStarted := false
 	defer func() { t.free(hasStarted) }()
-	return t.run(ctx, nil, func(e *C.struct_tx_error) C.int {
+	err := t.run(ctx, nil, func(e *C.struct_tx_error) C.int {
 		code := start(e)
 		hasStarted = code == 0
 		return code
 	})
+	if e, ok := err.(*Error); ok && e.SQLState == "" && e.Number == 0 { // The fault may be the server's identity or role.
+		for _, p := range t.peers {
+			if p.resource == e.Resource && !p.isClosed && !p.isBusy {
+				p.link.Discard()
+			}
+		}
+	}
+	return err
 }
 
 // free releases the connections. Unless libtx has ended their branches, they must not return to a pool.

@@ -139,14 +139,20 @@ func (l *sqlLink) retire(stmt *sql.Stmt) {
 	}
 }
 
-func (l *sqlLink) closeStatements(all bool) (first error) {
+func (l *sqlLink) takeStatements(all bool) (taken []*sql.Stmt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for stmt, isRetired := range l.statements {
-		if !all && !isRetired {
-			continue
+		if all || isRetired {
+			delete(l.statements, stmt)
+			taken = append(taken, stmt)
 		}
-		delete(l.statements, stmt)
+	}
+	return taken
+}
+
+func (l *sqlLink) closeStatements(all bool) (first error) {
+	for _, stmt := range l.takeStatements(all) {
 		// After an error database/sql may have closed the connection, whose statements must not be used then.
 		if l.conn.Raw(func(any) error { return nil }) != nil {
 			continue

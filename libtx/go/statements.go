@@ -3,6 +3,8 @@ package assent
 import (
 	"context"
 	"database/sql"
+	"reflect"
+	"strings"
 
 	"assent/internal/seam"
 	"assent/internal/sqltext"
@@ -43,7 +45,7 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
 	return s.gate.Open(ctx, func(ctx context.Context) (func() error, error) {
-		effects, err := s.scan()
+		effects, err := s.scan(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -60,16 +62,39 @@ func (s statements) Open(ctx context.Context, call func(context.Context) (func()
 }
 
 // scan stops the transaction if a statement would end it.
-func (s statements) scan() (effects []sqltext.Effect, err error) {
+func (s statements) scan(ctx context.Context) (effects []sqltext.Effect, err error) {
 	for _, text := range s.texts {
-		effects = append(effects, sqltext.Scan(s.gate.link.Resolve(text), s.gate.kind == seam.MySQL)...)
+		effects = append(effects, s.gate.findEffects(ctx, s.gate.link.Resolve(text))...)
 	}
 	for _, effect := range effects {
 		if effect.Verb == sqltext.End {
 			return nil, s.refuse(nil)
 		}
+		if effect.Verb == sqltext.RollbackTo {
+			s.gate.hasWritten = false
+		}
 	}
 	return effects, nil
+}
+
+// findEffects asks PostgreSQL how it reads a backslash, if the effects depend on that. A failed transaction gives no
+// answer, so both readings count then.
+func (g *gate) findEffects(ctx context.Context, text string) []sqltext.Effect {
+	effects := sqltext.Scan(text, g.kind == seam.MySQL)
+	if g.kind == seam.MySQL || !strings.Contains(text, `\'`) {
+		return effects
+	}
+	escaped := sqltext.ScanWithEscapes(text)
+	if reflect.DeepEqual(effects, escaped) {
+		return effects
+	}
+	switch g.link.Run(ctx, "SHOW standard_conforming_strings", false).Value.String {
+	case "on":
+		return effects
+	case "off":
+		return escaped
+	}
+	return append(effects, escaped...)
 }
 
 const leaveTheEndToTransact = "return nil from the function of Transact to commit, or an error to roll back"

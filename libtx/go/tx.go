@@ -38,7 +38,9 @@ type Tx struct {
 	waits    bool
 	txn      seam.Txn
 	gate     *gate
-	branches []*branch // needs the gate's turn
+	poolGate *gate     // for taking connections; the end does not wait for it, because a login may ignore its context
+	branches []*branch // changes only in the turn of both gates
+	deadline time.Time
 	endOnce  sync.Once
 	ending   ending
 
@@ -73,7 +75,7 @@ func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options .
 
 func (c *Client) transact(ctx context.Context, work func(t *Tx) error, options []TxOption) (err error) {
 	t := &Tx{client: c, ctx: ctx, waits: true}
-	t.gate = newGate(t, "")
+	t.gate, t.poolGate = newGate(t, ""), newGate(t, "")
 	for _, option := range options {
 		option.apply(t)
 	}
@@ -159,7 +161,7 @@ func init() {
 }
 
 func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLink) (link seam.Link, err error) {
-	err = t.gate.Do(ctx, func(ctx context.Context) error {
+	err = t.poolGate.Do(ctx, func(ctx context.Context) error {
 		if reflect.ValueOf(pool).IsNil() {
 			return invalid("%s: the pool is nil", resource)
 		}
@@ -175,12 +177,17 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 		if link, err = open(ctx, g); err != nil {
 			return explainConnect(ctx, t.client.backend, resource, err)
 		}
-		g.link = link
-		if g.kind, err = t.txn.Enlist(ctx, resource, link); err != nil {
+		err = t.gate.pass(ctx, func() (err error) {
+			g.link = link
+			if g.kind, err = t.txn.Enlist(ctx, resource, link); err == nil {
+				t.branches = append(t.branches, &branch{g, pool})
+			}
 			return err
+		})
+		if g.link == nil {
+			link.Release(false)
 		}
-		t.branches = append(t.branches, &branch{g, pool})
-		return nil
+		return err
 	})
 	return link, err
 }

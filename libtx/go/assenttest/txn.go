@@ -77,6 +77,14 @@ func (t *txn) CommitLast(resource string) error {
 	return nil
 }
 
+func (t *txn) Abandon(link seam.Link) {
+	for _, b := range t.branches {
+		if b.link == link {
+			b.link = nil
+		}
+	}
+}
+
 func (t *txn) Exec(_ context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
 	if err := t.addResource(resource, true); err != nil {
 		return seam.Result{}, err
@@ -117,8 +125,13 @@ func (t *txn) Commit(bool) error              { return t.end(t.commit()) }
 func (t *txn) Rollback(context.Context) error { return t.end(assent.Aborted, nil) }
 
 func (t *txn) end(outcome assent.Outcome, err error) error {
-	for _, b := range t.branches {
-		switch cause := b.end(); cause {
+	causes := make([]chan error, len(t.branches))
+	for i := range t.branches { // A silent server must not keep the rows of the others.
+		causes[i] = make(chan error, 1)
+		go func(i int) { causes[i] <- t.branches[i].end() }(i)
+	}
+	for i, b := range t.branches {
+		switch cause := <-causes[i]; cause {
 		case errCommitted:
 			outcome, err = assent.Forgotten, t.blame(assent.ErrHeuristic, b, "committed alone", cause)
 		case errEnded:

@@ -86,7 +86,7 @@ type Link interface {
 	// Describe is called only if the key is unknown.
 	Describe(ctx context.Context) (Session, error)
 
-	// Run executes SQL unchanged, and reads all results. It must return soon after ctx is cancelled.
+	// Run executes SQL unchanged, and reads all results. If the server is silent, it may outlast ctx.
 	Run(ctx context.Context, text string, isScript bool) Reply
 
 	// Resolve returns the SQL of the driver's prepared statement with this name, or else the text itself.
@@ -126,7 +126,7 @@ type Backend interface {
 	Close()
 }
 
-// A Txn is a backend's transaction. Check may be called at any time before its end, the others one at a time.
+// A Txn is a backend's transaction. Check may be called at any time, the others one at a time.
 type Txn interface {
 	// Enlist takes over the link, even if it fails: the transaction must release it.
 	Enlist(ctx context.Context, resource string, link Link) (Kind, error)
@@ -138,6 +138,9 @@ type Txn interface {
 
 	// NoteWrite is tx_conn_note_write().
 	NoteWrite(resource string)
+
+	// Abandon makes the rollback treat an enlisted link as lost. The caller must release it.
+	Abandon(link Link)
 
 	// ID may also be called after the end.
 	ID() string

@@ -5,8 +5,9 @@ import "strings"
 // A lexer splits SQL as a server with default settings does. PostgreSQL manual, "Lexical Structure"; MariaDB manual,
 // "Comment Syntax" and "String Literals".
 type lexer struct {
-	rest    string
-	isMySQL bool
+	rest       string
+	isMySQL    bool
+	hasEscapes bool // PostgreSQL with standard_conforming_strings = off
 }
 
 func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
@@ -101,11 +102,11 @@ func (l *lexer) measureToken() int {
 	s := l.rest
 	switch c := s[0]; {
 	case c == '\'', c == '"':
-		return measureQuoted(s, l.isMySQL)
+		return measureQuoted(s, l.isMySQL || l.hasEscapes && c == '\'')
 	case c == '`' && l.isMySQL:
 		return measureQuoted(s, false)
 	case c|0x20 == 'e' && strings.HasPrefix(s[1:], "'"):
-		return 1 + measureQuoted(s[1:], true)
+		return l.measureEscapeString()
 	case c == '$' && !l.isMySQL:
 		n := measureWord(s, false)
 		if strings.HasPrefix(s[n:], "$") && !isDigit(s[1]) {
@@ -116,6 +117,18 @@ func (l *lexer) measureToken() int {
 		return measureWord(s, true)
 	}
 	return 1
+}
+
+// measureEscapeString includes the parts that continue E'…' on further lines, because they have escapes too.
+func (l lexer) measureEscapeString() (n int) {
+	length := len(l.rest)
+	for l.rest = l.rest[1:]; strings.HasPrefix(l.rest, "'"); {
+		l.rest = l.rest[measureQuoted(l.rest, true):]
+		for n = length - len(l.rest); l.rest != "" && l.measureSpace() > 0; {
+			l.rest = l.rest[l.measureSpace():]
+		}
+	}
+	return n
 }
 
 func measureWord(s string, allowsDollar bool) int {

@@ -25,10 +25,15 @@ type Effect struct {
 }
 
 // Scan returns the effects of a string of statements, in order.
-func Scan(text string, isMySQL bool) (effects []Effect) {
-	for l := (lexer{text, isMySQL}); l.rest != ""; {
+func Scan(text string, isMySQL bool) []Effect { return lexer{rest: text, isMySQL: isMySQL}.scan() }
+
+// ScanWithEscapes is Scan for PostgreSQL with standard_conforming_strings = off.
+func ScanWithEscapes(text string) []Effect { return lexer{rest: text, hasEscapes: true}.scan() }
+
+func (l lexer) scan() (effects []Effect) {
+	for l.rest != "" {
 		first := l.next()
-		if first == ";" || isMySQL && isOneOf(first, "BEGIN") && l.accept("NOT") && l.accept("ATOMIC") {
+		if first == ";" || l.isMySQL && isOneOf(first, "BEGIN") && l.accept("NOT") && l.accept("ATOMIC") {
 			continue
 		}
 		if effect := l.classify(first); effect.Verb != other {
@@ -92,7 +97,7 @@ func (l *lexer) skipStatement(first string) {
 // ImpliesCommit reports whether the text starts with BEGIN or is one DDL statement. MariaDB and MySQL need an implicit
 // commit for both.
 func ImpliesCommit(text string) bool {
-	l := lexer{text, true}
+	l := lexer{rest: text, isMySQL: true}
 	if first := l.next(); l.classify(first).Verb == Begin {
 		return true
 	}
@@ -127,7 +132,7 @@ var harmless = strings.Fields(`count sum min max avg coalesce select distinct fr
 
 // IsRead reports whether the text is one SELECT that writes nothing, by the rules of every database.
 func IsRead(text string) bool {
-	return lexer{text, false}.isRead() && lexer{text, true}.isRead()
+	return lexer{rest: text}.isRead() && lexer{rest: text, isMySQL: true}.isRead()
 }
 
 func (l lexer) isRead() bool {
@@ -145,7 +150,7 @@ func (l lexer) isRead() bool {
 }
 
 func isOnly(text string, isMySQL bool, verbs ...string) bool {
-	l := lexer{text, isMySQL}
+	l := lexer{rest: text, isMySQL: isMySQL}
 	first := l.next()
 	l.skipStatement(first)
 	return isOneOf(first, verbs...) && l.next() == ""

@@ -250,6 +250,38 @@ func TestCommitLastLosesNoUpdate(t *testing.T) {
 			is(t, <-result, nil)
 		}
 		s.expectTransfers(len(results))
-		is(t, s.client.Transact(ctx, func(tx *assent.Tx) error { return tx.CommitLast("bank_a") }), assent.ErrInvalid)
+		err := s.client.Transact(ctx, func(tx *assent.Tx) error { return tx.CommitLast("bank_a") })
+		is(t, err, assent.ErrInvalid)
+		equal(t, strings.Contains(err.Error(), "Tx.Conn"), true)
+	})
+}
+
+func TestBackslashesFollowTheSession(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		if s.bank.isMySQL() {
+			return // The server itself refuses the end of a branch.
+		}
+		const lose = "; SELECT pg_terminate_backend(pg_backend_pid())"
+		for _, c := range []struct {
+			setting, before, text string
+			want                  error
+		}{
+			{"off", selected, `SELECT 'it\'s'; COMMIT` + lose, assent.ErrRolledBack},
+			{"off", failing, `ROLLBACK TO s; SELECT 'it\'s'; COMMIT` + lose, assent.ErrRolledBack},
+			{"on", selected, "SELECT E'it' -- goes on\n'\\'s'; COMMIT" + lose, assent.ErrRolledBack},
+			{"off", selected, `SELECT 'it\'s; end of story'`, nil},
+			{"on", selected, `SELECT 'C:\', '; end of story'`, nil},
+		} {
+			runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+				return s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+					must(conn.ExecContext(ctx, "SET LOCAL standard_conforming_strings = "+c.setting+"; SAVEPOINT s"))
+					_, _ = conn.ExecContext(ctx, c.before)
+					return second(conn.ExecContext(ctx, c.text))
+				})
+			})
+			is(t, err, c.want)
+			equal(t, runs, 1)
+		}
+		s.expectTransfers(2)
 	})
 }

@@ -2,6 +2,9 @@ package tests
 
 import (
 	"context"
+	"database/sql"
+	"fmt"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -89,4 +92,81 @@ func TestUselessConnectionLeavesItsPool(t *testing.T) {
 		}
 		s.expectTransfers(3)
 	})
+}
+
+// lib/pq goes on waiting for a silent server after its context has ended.
+func TestSilentServerKeepsNoOtherRows(t *testing.T) {
+	for name, work := range map[string]func(s scene, conn *assent.Conn, silence func()){
+		"idle": func(_ scene, _ *assent.Conn, silence func()) { silence() },
+		"running": func(s scene, conn *assent.Conn, silence func()) {
+			statement, await := s.bank.block(s.T)
+			go func() { await(); silence() }()
+			_, _ = conn.ExecContext(ctx, statement)
+		},
+		"prepared": func(_ scene, conn *assent.Conn, silence func()) { must(conn.PrepareContext(ctx, debit)); silence() },
+		"unread": func(_ scene, conn *assent.Conn, silence func()) {
+			must(conn.QueryContext(ctx, "SELECT repeat('x', 1000), generate_series(1, 1000000)"))
+			silence()
+		},
+	} {
+		for _, client := range []string{"real", "fake"} {
+			t.Run(name+"/"+client, func(t *testing.T) {
+				s, pid := newScene(t, "pq"), 0
+				if client == "fake" {
+					s.useFake()
+				}
+				short, cancel := context.WithCancel(ctx)
+				result := inBackground(func() error {
+					defer cancel()
+					return s.client.Transact(short, func(tx *assent.Tx) error {
+						must(s.other.conn(tx).ExecContext(ctx, credit))
+						conn := s.bank.conn(tx)
+						must(0, conn.QueryRowContext(ctx, debit+" RETURNING pg_backend_pid()").Scan(&pid))
+						work(s, conn, func() { _ = syscall.Kill(pid, syscall.SIGSTOP); cancel() })
+						return nil
+					})
+				})
+				func() {
+					<-short.Done()
+					defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
+					s.other.awaitFreeRow(t)
+				}()
+				is(t, <-result, assent.ErrRolledBack, context.Canceled)
+				s.expectTransfers(0)
+			})
+		}
+	}
+}
+
+func (b bank) awaitFreeRow(t *testing.T) {
+	until(t, "the row is free", func() bool {
+		return second(b.observer.Exec("SELECT FROM accounts WHERE id = 1 FOR UPDATE NOWAIT")) == nil
+	})
+}
+
+func TestSilentLoginKeepsNoRows(t *testing.T) {
+	s, listener := newScene(t, "pq"), must(net.Listen("tcp", "127.0.0.1:0"))
+	defer listener.Close()
+	silent := must(sql.Open("postgres", fmt.Sprintf("postgres://app@%v/bank?sslmode=disable", listener.Addr())))
+	defer silent.Close()
+	short, cancel := context.WithCancel(ctx)
+	result := inBackground(func() error {
+		return s.transfer(short, func(tx *assent.Tx, _ *assent.Conn) error { return second(tx.Conn(ctx, "silent", silent)) })
+	})
+	func() {
+		login := must(listener.Accept())
+		defer login.Close()
+		must(login.Read(make([]byte, 1)))
+		cancel()
+		s.other.awaitFreeRow(t)
+	}()
+	is(t, <-result, context.Canceled)
+	s.expectTransfers(0)
+}
+
+func TestConnectionToAnotherServerLeavesItsPool(t *testing.T) {
+	s := newScene(t, "mysql")
+	s.other.resource = "bank_a"
+	is(t, s.transfer(ctx, nothing), assent.ErrRolledBack)
+	until(t, "it is closed", func() bool { return s.other.db.Stats().OpenConnections == 0 })
 }

@@ -358,6 +358,7 @@ func TestInDoubtAndOutcome(t *testing.T) {
 	is(t, err, assent.ErrInDoubt)
 	e := as[*assent.Error](t, err)
 	equal(t, e.Retryable || errors.Is(err, assent.ErrRolledBack), false)
+	equal(t, strings.Contains(e.Message, "Client.Outcome"), true)
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	is(t, second(s.client.Outcome(short, e.TransactionID)), context.DeadlineExceeded)
@@ -398,6 +399,8 @@ func TestWrongOptions(t *testing.T) {
 	for _, options := range []assent.Options{{CommitTimeout: -1}, {Coordinators: "nonsense"}, {Keys: "a\x00b"}} {
 		is(t, second(assent.NewClient(options)), assent.ErrInvalid)
 	}
+	err := second(assent.NewClient(assent.Options{ApplicationName: "\n"}))
+	equal(t, strings.Contains(err.Error(), "Options.ApplicationName"), true)
 }
 
 func TestCloseLetsOpenWorkFinish(t *testing.T) {
