@@ -64,7 +64,9 @@ classes.set(new errors.UsageError().code, errors.UsageError);
 /** Names Node's options and calls. A database's message may quote the program's data, so it stays as it is. */
 function reword(kind: typeof errors.AssentError, text: string): string {
   if (kind === errors.StatementError) return text;
-  text = text.replace(/\bthe (connect|session|transaction|commit) timeout\b/g, '$1TimeoutMs');
+  text = text.replace(/\bthe (connect|session|transaction|commit) timeout\b/g, '$1TimeoutMs')
+    .replace('application_name:', 'applicationName:')
+    .replace('enlist it or execute a statement on it', 'await t.connect() or t.execute() for it');
   return kind === errors.InDoubtError ? `${text}. Ask client.outcome(error.transactionId) before you run it again` : text;
 }
 

@@ -5,7 +5,7 @@ import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
 import { findOrigin } from './retry';
 import { History } from './savepoints';
-import { findControls, mayRollBack } from './sql';
+import { findControls, mayHideEnd, mayRollBack } from './sql';
 
 /** A call that ends within this time keeps its connection. */
 const GRACE_MS = 100;
@@ -48,8 +48,9 @@ interface Call {
 
 export class Guard {
   readonly history = new History();
-  /** A connection whose transaction has ended although the guard has seen no such statement. */
-  escaped?: Link;
+  #escaped?: Link;
+  /** Has an entry for each query that may hide the end of the transaction, until the server answers it. */
+  readonly #suspects: Link[] = [];
   #state: 'open' | 'closed' | 'cancelled' = 'open';
   readonly #origin = findOrigin();
   readonly #running = new Set<Call>();
@@ -66,6 +67,11 @@ export class Guard {
 
   get isOpen(): boolean {
     return this.#state === 'open';
+  }
+
+  /** A connection whose transaction has or may have ended, although the guard has seen no such statement. */
+  get escaped(): Link | undefined {
+    return this.#escaped ?? this.#suspects[0];
   }
 
   checkOpen(what: string): void {
@@ -95,7 +101,7 @@ export class Guard {
 
   noteEscape(link: Link): void {
     if (!this.isOpen) return;
-    this.escaped ??= link;
+    this.#escaped ??= link;
     this.ban('a connection has ended its transaction');
   }
 
@@ -114,13 +120,21 @@ export class Guard {
   }
 
   /** Runs the query, unless it would end the transaction. */
-  #screen(what: string, link: Link, sql: string, run: () => Promise<unknown>): Promise<unknown> {
+  #screen(what: string, link: Link, sql: string, send: () => Promise<unknown>): Promise<unknown> {
+    const run = link.dialect === 'postgresql' && mayHideEnd(sql) ? () => this.#runSuspect(link, send) : send;
     const controls = findControls(sql, link.dialect);
     if (controls.length === 0) return run();
     if (controls.some(({ kind }) => kind === 'end')) this.refuse(what, HOW_TO_END);
     if (controls.some(({ kind }) => kind === 'begin')) throw new UsageError(`${what}: ${HOW_TO_NEST}`);
     if (controls.some(({ kind }) => kind === 'undo')) link.hasWritten = false;
     return this.history.followQuery(link, sql, controls, run);
+  }
+
+  #runSuspect(link: Link, run: () => Promise<unknown>): Promise<unknown> {
+    const result = run(), clear = () => this.isOpen && this.#suspects.splice(this.#suspects.indexOf(link), 1);
+    this.#suspects.push(link);
+    result.then(clear, (error?: { severity?: string }) => error?.severity && clear());
+    return result;
   }
 
   track<T>(what: string, link: Link | undefined, run: () => Promise<T>, query?: unknown): Promise<T> {

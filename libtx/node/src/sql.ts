@@ -92,6 +92,11 @@ export function findControls(text: string, dialect: Dialect): Control[] {
   return KEYWORD.test(text) ? readHeads(text, dialect).flatMap(head => classify(head, dialect) ?? []) : [];
 }
 
+/** Whether PostgreSQL would end the transaction if a backslash escapes a quote, as with standard_conforming_strings = off. */
+export function mayHideEnd(text: string): boolean {
+  return text.includes("\\'") && findControls(text.replace(/\\['\\]/g, '__'), 'postgresql').some(({ kind }) => kind === 'end');
+}
+
 /** Whether the text is one SELECT that writes nothing. A remote resource's dialect is unknown, so both must agree. */
 export function isRead(text: string): boolean {
   return (['postgresql', 'mysql'] as const).every(dialect => {
@@ -111,7 +116,8 @@ export function mayBeSeveral(text: string): boolean {
 
 /** Whether MariaDB or MySQL may reach a ROLLBACK through this text. DDL can only mention one. */
 export function mayRollBack(text: string): boolean {
+  if (mayBeSeveral(text)) return /rollback|call|execute/i.test(text); // The session's sql_mode decides where a quotation ends.
   const tokens = [...readTokens(text, 'mysql')];
-  if (!mayBeSeveral(text) && ['create', 'alter', 'drop', 'grant', 'revoke'].includes(tokens[0])) return false;
+  if (['create', 'alter', 'drop', 'grant', 'revoke'].includes(tokens[0])) return false;
   return tokens.some(token => ['rollback', 'call', 'execute'].includes(token));
 }

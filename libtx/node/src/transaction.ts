@@ -234,7 +234,7 @@ export class Transaction {
     }
     const resource = this.#guard.escaped && this.#links.get(this.#guard.escaped);
     if (resource) {
-      const text = `${resource}: the connection has ended its transaction, so its work may be committed. Check the data`;
+      const text = `${resource}: a statement may have ended the connection's transaction, and committed its work. Check the data`;
       return this.#label(Object.assign(new HazardError(text, { cause: error }), { resource }));
     }
     // A query builder may have wrapped the victim's error.

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { HazardError, HeuristicError, retry, UsageError } from 'assent';
+import { HazardError, HeuristicError, retry } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
-import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient } from './banks.mjs';
+import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient, until } from './banks.mjs';
 
 const ID = 64;
 const ROLLED_BACK = { name: 'RolledBackError', retryable: false };
@@ -102,12 +102,29 @@ for (const [kind, client] of Object.entries(clients)) {
     }
   });
 
+  test(`${kind}: a COMMIT behind a backslash is a hazard, even if its answer is lost`, async () => {
+    const before = await bankA.balance(ID);
+    const work = async t => {
+      const { connection: { stream } } = await connectRaw(t, bankA), a = await t.connect('bank_a', bankA.pool);
+      await a.query('SET LOCAL standard_conforming_strings = off');
+      stream.pause();
+      const lost = until(async () => (await bankA.balance(ID)) > before).then(() => stream.destroy());
+      await Promise.all([a.query(`${add(ID, 1)}; SELECT 'it\\'s'; COMMIT`), lost]);
+    };
+    await assert.rejects(client.transaction(work), HazardError);
+    await assertRollsBack(bankA, "SELECT 'C:\\', '; end'", "SELECT 'C:\\', '; end', nonsense");
+  });
+
+  test(`${kind}: a refused ROLLBACK behind a backslash forbids the commit`, () =>
+    assertRollsBack({ ...bankM, pool: bankM.makePool({ multipleStatements: true }) },
+      "SET sql_mode = 'NO_BACKSLASH_ESCAPES'", "SELECT 'C:\\'; ROLLBACK"));
+
   test(`${kind}: commitLast() commits a branch when the other one's work is visible`, async () => {
     for (const [last, other] of [[bankA, bankB], [bankB, bankA]]) {
       const before = await other.balance(ID);
       let seen;
       await client.transaction(async t => {
-        assert.throws(() => t.commitLast(last.resource), UsageError);
+        assert.throws(() => t.commitLast(last.resource), /UsageError.*t\.connect\(\)/);
         for (const bank of [bankA, bankB]) {
           const raw = await connectRaw(t, { ...bank, pool: bank.makePool() }), query = raw.query.bind(raw);
           await query(add(ID, 1));
