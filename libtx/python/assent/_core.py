@@ -361,18 +361,20 @@ class Core(abc.ABC):
         `is_begun`: the framework has just sent BEGIN to PostgreSQL, so there is no work to adopt.
         """
         encode("the resource", resource)
-        if enlist_sender := find_sender(connection):
+        sentry = make_sentry(self.gate, resource, connection)
+        if sentry is None and (enlist_sender := find_sender(connection)):
             self._check_idle()
             enlist_sender(self, resource, connection)
             self.outbox.resources.add(resource)
         else:
-            sentry = make_sentry(self.gate, resource, connection)
             await self._alone(self._enlist, resource, connection, is_managed, is_begun)
             self.order.used.add(resource)
             if not is_managed:
                 self.outbox.note_bypass()
             if sentry:
                 self.sentries.append(sentry)
+                if self.is_real:
+                    sentry.link = self._list_links()[-1]
                 sentry.post()
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],

@@ -3,7 +3,7 @@
 import contextvars
 
 from ._savepoints import Savepoints
-from ._statements import ends_transaction
+from ._statements import ends_transaction, is_ordinary
 from .errors import RolledBack
 
 REMEDY = "Leave the block to commit, or raise an exception to roll back"
@@ -40,6 +40,8 @@ class Gate:
 
     def check(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None) -> None:
         """Raise `RolledBack` if the statement must not be sent."""
+        if self._reason is None and is_ordinary(sql):
+            return
         if ends_transaction(sql, is_postgresql, has_escapes):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
         self.check_open()

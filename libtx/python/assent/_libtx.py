@@ -1,4 +1,4 @@
-"""The public headers for ctypes, which releases the interpreter's lock during every call."""
+"""The public headers for ctypes."""
 
 import ctypes
 import functools
@@ -15,7 +15,8 @@ TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME, TXN_BYTES = range(5)
 TX_RESULT_COMMITTED = 0
 TXN_CONTEXT_SIZE = 256
 TX_POSTGRESQL, TX_MARIADB, TX_MYSQL = 1, 2, 3
-TX_SCRIPT_VALUE, TX_WARNINGS, TX_RAISES_ERRORS = 1, 2, 4
+TX_SCRIPT_VALUE, TX_WARNINGS, TX_RAISES_ERRORS, TX_COPY_VALUE = 1, 2, 4, 16
+TX_ANNOUNCES, TX_ONE_SESSION = 32, 64
 TX_SAW_COMMIT, TX_SAW_IDLE, TX_SAW_STRAY = 1, 2, 4
 TXN_ADOPT, TXN_BEGUN, TXN_IDLE = 1, 2, 4
 TX_QUERY, TX_SCRIPT, TX_CLOSE, TX_WAIT, TX_DONE = range(1, 6)
@@ -78,6 +79,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_conn_new": (c_int, _OUT, c_int, c_uint, c_uint64, c_void_p, _ERROR),
     "tx_conn_free": (None, c_void_p),
     "tx_conn_note_write": (None, c_void_p),
+    "tx_conn_announce": (c_char_p, c_void_p, c_char_p),
     "tx_conn_note_warning": (None, c_void_p),
     "tx_conn_take_events": (c_uint, c_void_p),
     "tx_conn_watch_libpq": (c_int, c_void_p, c_void_p, c_char_p, c_int, _ERROR),
@@ -127,15 +129,21 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_rows_affected": (c_longlong, c_void_p),
     "txn_rows_free": (None, c_void_p),
 }
+# These never wait, so they keep the interpreter's lock. Getting it back from other threads costs far more.
+BRIEF = ("tx_conn_note_write", "tx_conn_take_events", "tx_result_of", "tx_set_owner", "txn_start", "txn_enlist",
+         "txn_start_commit", "txn_reply", "txn_fd", "txn_id", "txn_set_name", "txn_rows_count",
+         "txn_rows_columns", "txn_rows_name", "txn_rows_value", "txn_rows_length", "txn_rows_affected",
+         "txn_rows_free", "tx_conn_announce")
 
 
 @functools.cache
 def libtx() -> ctypes.CDLL:
     """Load libtx at its first use: the wheel's own copy, or else the system's."""
     try:
-        library = ctypes.CDLL(BUNDLED if os.path.exists(BUNDLED) else SONAME)
+        library = ctypes.CDLL(path := BUNDLED if os.path.exists(BUNDLED) else SONAME)
+        locked = ctypes.PyDLL(path)
         for name, (result, *arguments) in PROTOTYPES.items():
-            function = getattr(library, name)
+            setattr(library, name, function := getattr(locked if name in BRIEF else library, name))
             function.restype, function.argtypes = result, arguments
     except OSError as cause:
         raise errors.LibraryError(f"cannot load libtx: {cause}. Install the package libtx0, or add the "

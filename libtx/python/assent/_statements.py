@@ -92,8 +92,13 @@ def _ends_on_mariadb(statements: Iterator[list[str]]) -> bool:
     return False
 
 
+def is_ordinary(text: str) -> bool:
+    """True for most statements, which certainly neither end the transaction nor use a savepoint."""
+    return text.find(";", 0, -1) < 0 and bool(_ORDINARY.match(text))
+
+
 def _may_have(keyword: re.Pattern[str], text: str) -> bool:
-    return not (text.find(";", 0, -1) < 0 and _ORDINARY.match(text)) and bool(keyword.search(text))
+    return not is_ordinary(text) and bool(keyword.search(text))
 
 
 def ends_transaction(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> bool:

@@ -47,6 +47,10 @@ class Meddler:
         """The client has sent both requests. A driver that does not block has not read the second vote."""
         self._plan(lambda kind: kind == TX_WAIT and self._count(VOTE) == 2, action)
 
+    def after_postgresqls_vote(self, action):
+        """The client has sent that request, and waits for a reply."""
+        self._plan(lambda kind: kind == TX_WAIT and self._count(rb"PREPARE TRANSACTION"), action)
+
     def before_phase_two(self, action):
         """The client has read all votes and the decision, and has committed no branch yet."""
         self._plan(lambda _: self._count(PHASE_TWO), action)

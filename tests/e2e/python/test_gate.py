@@ -277,6 +277,7 @@ def test_commit_last(package, a, b, last, first, monkeypatch):
 
 @with_drivers("psycopg", "psycopg_async", "psycopg2", "asyncpg")
 async def test_libtx_hears_only_of_changed_rows(s, monkeypatch):
+    monkeypatch.setattr("assent._drivers.libpq.LibpqLink.watch", lambda _: None)
     monkeypatch.setattr(libtx(), "tx_conn_note_write", (notes := []).append)
     for statement, count in (LOCK_OTHER, 0), (DEBIT + " AND false", 0), (DEBIT, 1):
         async with s.transaction() as t:

@@ -1,6 +1,8 @@
 """The database drivers. None of them is imported unless the program has done so."""
 
+import functools
 import sys
+from typing import Any
 
 from .._gate import Gate
 from .._runtime import Runtime
@@ -24,14 +26,23 @@ LINKS: dict[tuple[str, str], tuple[type[Link], type[Sentry]]] = {
 }
 
 
-def find_link_class(resource: str, connection: object, is_async: bool) -> type[Link]:
+@functools.lru_cache
+def _find_driver(given: type) -> tuple[type[Link], type[Sentry], type] | None:
+    """The last item is the driver's own class of connections."""
+    for (module, name), (link_class, sentry_class) in LINKS.items():
+        connection_class = getattr(sys.modules.get(module), name, None)
+        if connection_class and issubclass(given, connection_class):
+            return link_class, sentry_class, connection_class
+    return None
+
+
+def find_link_class(resource: str, connection: Any, is_async: bool) -> type[Link]:
     """`__class__` sees through a transparent proxy, such as tracing libraries hand out."""
+    driver = _find_driver(connection.__class__)
+    if driver and driver[0].is_async == is_async:
+        return driver[0]
     given = f"{type(connection).__module__}.{type(connection).__name__}"
-    for (module, name), (link_class, _) in LINKS.items():
-        if not issubclass(connection.__class__, getattr(sys.modules.get(module), name, ())):
-            continue
-        if link_class.is_async == is_async:
-            return link_class
+    if driver:
         raise TypeError(f"{resource}: expected an asynchronous connection, but {given} would block the event "
                         "loop. Use assent.Client in a thread" if is_async else
                         f"{resource}: expected a synchronous connection, not {given}. Use assent.AsyncClient")
@@ -46,10 +57,7 @@ def make_link(resource: str, connection: object, purpose: Purpose, runtime: Runt
     return find_link_class(resource, connection, runtime.is_async)(resource, connection, purpose, runtime)
 
 
-def make_sentry(gate: Gate, resource: str, connection: object) -> Sentry | None:
+def make_sentry(gate: Gate, resource: str, connection: Any) -> Sentry | None:
     """Return None for an unknown driver."""
-    for (module, name), (_, sentry_class) in LINKS.items():
-        connection_class = getattr(sys.modules.get(module), name, None)
-        if connection_class and issubclass(connection.__class__, connection_class):
-            return sentry_class(gate, resource, connection, connection_class)
-    return None
+    driver = _find_driver(connection.__class__)
+    return driver[1](gate, resource, connection, driver[2]) if driver else None

@@ -6,27 +6,19 @@ import struct
 import sys
 import weakref
 from collections.abc import AsyncIterator
-from typing import Any, ClassVar
+from typing import Any
 
-from .._libtx import TX_POSTGRESQL, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._libtx import TX_COPY_VALUE, TX_POSTGRESQL, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply
 from .._runtime import Runtime
+from .asyncpg_session import SESSIONS, call_muted, find_session
+from .coroutine_link import CoroutineLink
 from .link import Purpose, failed, succeeded, unwrap
-from .task_link import TaskLink
 
 PATIENCE_SECONDS = 30  # for a cancelled statement, and for the link's own BEGIN and ROLLBACK
 
 # PostgreSQL's manual, "COPY", "Binary Format": the signature, the flags, and the length of an extension.
 COPY_HEADER = struct.Struct("!11sii")
 COPY_ROW = struct.Struct("!hi")  # the number of values, and the length of the first one
-
-
-class _Session:
-    """Stands for a database session. The connection keeps it alive, as one of its termination listeners."""
-
-    last_link: "weakref.ref[AsyncpgLink] | None" = None
-
-    def __call__(self, connection: object) -> None:
-        pass
 
 
 @functools.cache
@@ -42,7 +34,7 @@ def _read_first_value(copy: bytes) -> bytes | None:
     return row[COPY_ROW.size:][:length]
 
 
-class AsyncpgLink(TaskLink):
+class AsyncpgLink(CoroutineLink):
     """asyncpg allows savepoints and cursors only inside its own `Transaction`, so the link holds one open.
 
     The link never looks behind a pool's proxy. A proxy that was released refuses every call, which protects the
@@ -50,12 +42,12 @@ class AsyncpgLink(TaskLink):
     """
 
     kind = TX_POSTGRESQL
-    abilities = 0  # Scripts return no rows, and asyncpg does not promise to report a warning before the result.
+    abilities = TX_COPY_VALUE  # asyncpg does not promise to report a warning before the result.
 
-    # By the connection's settings: every proxy returns the same object, but that allows no weak reference.
-    _sessions: ClassVar["weakref.WeakValueDictionary[Any, _Session]"] = weakref.WeakValueDictionary()
+    _sessions = SESSIONS
+    _can_mute = False  # asyncpg's `Transaction` sends its statements through execute()
     _transaction: Any = None
-    _has_left = False
+    _has_begun = _has_left = False
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "get_server_pid"), purpose, runtime)
@@ -72,9 +64,7 @@ class AsyncpgLink(TaskLink):
 
     def _find_session(self) -> None:
         conn = self.connection
-        if (session := self._sessions.get(conn.get_settings())) is None:
-            session = self._sessions[conn.get_settings()] = _Session()
-            conn.add_termination_listener(session)
+        self._session = session = find_session(conn)
         last = session.last_link() if session.last_link else None
         if last and last.tx_conn.resource is not None and last.is_gone():
             self._tx_conns.pop(session, None)  # It was released too early, and its block is still open.
@@ -98,10 +88,20 @@ class AsyncpgLink(TaskLink):
             self.close()
 
     async def _is_busy(self) -> bool:
+        """If this misses a statement, asyncpg refuses libtx's next request, which then counts as lost."""
+        if self._session.is_settled and not self._session.n_calls:
+            return False
+        async with self._closing_on_failure():
+            if await self._probe():
+                return True
+            self._session.is_settled = True
+        return False
+
+    async def _probe(self) -> bool:
         """asyncpg waits for a cancelled statement, and then refuses a new one if another is running."""
         try:
             if _checks_timeout_last():
-                await self._fetch("SELECT ''", timeout=0)  # sends nothing
+                await self._copy("SELECT ''", timeout=0)  # sends nothing
             else:
                 await self.connection.execute("SHOW transaction_isolation")  # takes no snapshot
         except self.driver_error:
@@ -111,50 +111,54 @@ class AsyncpgLink(TaskLink):
         return False
 
     async def begin(self) -> None:
-        is_busy = False
-        async with self._closing_on_failure():
-            is_busy = await self._is_busy()  # A start() that fails would spoil the connection.
-            if not is_busy and self.flags != TXN_ADOPT:
-                self.flags = TXN_BEGUN
-                transaction = self.connection.transaction()
-                await transaction.start()
-                self._transaction = transaction
-                if self.purpose is Purpose.SNAPSHOT:
-                    await self.connection.execute("ROLLBACK")  # asyncpg's Transaction does not notice this
-        if is_busy:
+        conn = self.connection
+        if await self._is_busy():  # A start() that fails would spoil the connection.
             self.flags = 0
             self.refuse("the connection is busy with another task's statement")
+        if self.flags == TXN_ADOPT:
+            return
+        try:
+            transaction = conn.transaction()
+            await call_muted(self._session, "BEGIN;", transaction.start)  # It refuses unless conn is idle.
+            self._transaction, self._can_mute = transaction, not conn.is_in_transaction()
+            self.flags = TXN_IDLE if self._can_mute else TXN_BEGUN
+            if self.purpose is Purpose.SNAPSHOT and not self._can_mute:
+                await conn.execute("ROLLBACK")  # asyncpg's Transaction does not notice this
+        except Exception:
+            self.close()
 
     async def run(self, sql: str, is_script: bool) -> TxReply:
         try:
             if not is_script:
-                return succeeded(await self._fetch(sql))
+                return succeeded(_read_first_value(await self._copy(sql, format="binary")))
+            if sql.startswith("COPY ("):  # The comment hides the end of asyncpg's own COPY statement.
+                return succeeded(await self._copy(sql.removeprefix("COPY (") + " --"))
             await self.connection.execute(sql)
+            self._has_begun = self._has_begun or self.connection.is_in_transaction()
             return succeeded(None)
         except self._server_error as error:
             if not error.severity:  # asyncpg has made it up, for a lost connection
                 raise
             return failed(error.message, error.sqlstate)
 
-    async def _fetch(self, query: str, timeout: float | None = None) -> bytes | None:
+    async def _copy(self, query: str, **options: object) -> bytes:
         """Unlike fetchval(), COPY takes one round trip, prepares nothing, and ignores the user's codecs."""
         async def collect(chunk: bytes) -> None:
             chunks.append(bytes(chunk))
 
         chunks: list[bytes] = []
-        await self.connection.copy_from_query(query, output=collect, format="binary", timeout=timeout)
-        return _read_first_value(b"".join(chunks))
+        await self.connection.copy_from_query(query, output=collect, **options)
+        return b"".join(chunks)
 
     async def seize(self) -> bool:
-        is_free = True
         # A lost connection keeps its last status, but a terminated one has none.
         with contextlib.suppress(self.driver_error, AttributeError):
-            self._has_left = self._transaction is not None and not self.connection.is_in_transaction()
+            self._has_left = self._has_begun and not self.connection.is_in_transaction()
+        if not await self._is_busy():
+            return True
         async with self._closing_on_failure():
-            if await self._is_busy():
-                is_free = False
-                await self.connection.close()  # the only way to cancel another task's statement
-        return is_free
+            await self.connection.close()  # the only way to cancel another task's statement
+        return False
 
     async def give_back(self, is_clean: bool) -> None:
         """A `Transaction` ends only by sending COMMIT or ROLLBACK, and without BEGIN the server logs a warning.
@@ -163,6 +167,8 @@ class AsyncpgLink(TaskLink):
         """
         if self.is_gone() or (self._transaction is None and self.flags != TXN_ADOPT):
             return
+        if self._can_mute and not self.connection.is_in_transaction():
+            return await call_muted(self._session, "ROLLBACK;", self._transaction.rollback)
         async with self._closing_on_failure():
             if not self.connection.is_in_transaction():
                 await self.connection.execute("BEGIN")

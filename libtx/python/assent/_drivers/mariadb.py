@@ -1,15 +1,16 @@
-"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. The first two block, so their branches take turns."""
+"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. PyMySQL blocks, so its branches take turns."""
 
 import contextlib
+import select
 import sys
 from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
-from .._libtx import TX_MARIADB, TX_MYSQL, TX_RAISES_ERRORS, TxReply
+from .._libtx import TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .sentry import MariadbSentry, note_own_end
-from .task_link import TaskLink
+from .coroutine_link import CoroutineLink
 from .watchdog import Watch, shut_down
 
 SERVER_STATUS_IN_TRANS = 1
@@ -21,7 +22,7 @@ class MariadbLink(Link):
     """A branch begins with XA START, so it cannot adopt a transaction, not even a framework's."""
 
     kind = TX_MYSQL  # also fits MariaDB, at the price of one question per session
-    abilities = TX_RAISES_ERRORS
+    abilities = TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION
     package: ClassVar[str]
     converters: ClassVar[str] = "decoders"  # the connection's attribute
 
@@ -34,6 +35,8 @@ class MariadbLink(Link):
             self.refuse("the connection is closed")
         if "MariaDB" in conn.get_server_info():  # from the greeting, in which a proxy may name any server
             self.kind = TX_MARIADB
+        if "query" in vars(conn):  # The program's replacement may bypass the sentry.
+            self.abilities &= ~TX_ANNOUNCES
         self._thread_id = conn.thread_id()
         self.find_tx_conn(conn, self._thread_id)
         # mysqlclient hides the status, and the others miss what a SELECT has begun. libtx refuses those.
@@ -96,7 +99,8 @@ class MariadbLink(Link):
 class PymysqlLink(MariadbLink):
     package = "pymysql"
 
-    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
+        """No public method sends a statement without reading its result."""
         try:
             with self._without_converters():
                 cursor = self.connection.cursor(self._cursor_class)
@@ -120,6 +124,7 @@ class PymysqlLink(MariadbLink):
 
 
 class MysqlclientLink(PymysqlLink):
+    abilities = TX_RAISES_ERRORS | TX_ANNOUNCES
     package = "MySQLdb"
     converters = "converter"
 
@@ -148,28 +153,54 @@ class MysqlclientLink(PymysqlLink):
                 raise
 
         losses: list[Exception] = []
+        self._losses = losses
 
         await super().begin()
         query = self.connection.query
         self._replace("query", query_unless_lost)
 
-    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
-        """Unlike PyMySQL, it shows its socket, so a request can have a time limit."""
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
+        if self._losses:
+            return lost(str(self._losses[0]))
         try:
-            watch = Watch(self.connection.fileno(), wait_ms)
-        except (self.driver_error, OSError) as error:
+            self.connection.send_query(sql)
+            self.awaited = self.connection.fileno(), select.POLLIN
+        except self.driver_error as error:
+            return self._read_error(error)
+        self._wait_ms = wait_ms
+        return None
+
+    def receive(self) -> TxReply | None:
+        """Once a reply has begun, the driver blocks until its end."""
+        try:
+            (poller := select.poll()).register(fd := self.connection.fileno(), select.POLLIN)
+            if not poller.poll(0):
+                return None
+            watch = Watch(fd, self._wait_ms)
+        except (self.driver_error, OSError, ValueError) as error:
             return lost(f"the connection has no socket: {error}")
         try:
-            reply = super().send(sql, is_script, wait_ms)
+            reply = succeeded(self._read_value())
+        except self.driver_error as error:
+            reply = self._read_error(error)
         finally:
             is_in_time = watch.end()
-        return reply if is_in_time else lost(f"no answer within {wait_ms} ms")
+        return reply if is_in_time else lost(f"no answer within {self._wait_ms} ms")
+
+    def _read_value(self) -> Any:
+        conn = self.connection
+        with self._without_converters():
+            conn.read_query_result()
+            rows = result.fetch_row() if (result := conn.store_result()) else None
+            while conn.next_result() == 0:
+                conn.store_result()
+        return rows[0][0] if rows else None
 
     def cut(self) -> None:
         shut_down(self.connection.fileno)
 
 
-class AiomysqlLink(TaskLink, MariadbLink):
+class AiomysqlLink(CoroutineLink, MariadbLink):
     package = "aiomysql"
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:

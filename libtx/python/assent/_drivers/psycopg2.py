@@ -28,6 +28,7 @@ class Psycopg2Link(LibpqLink):
     _has_tpc = False
     _had_autocommit = False
     _is_seized = False
+    _may_leave_early = _has_left_early = False
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
@@ -67,11 +68,33 @@ class Psycopg2Link(LibpqLink):
         self._had_autocommit = conn.autocommit
         if self._had_autocommit:
             conn.autocommit = False
+        self._may_leave_early = bool(self.tx_conn.is_watched and self._is_autocommit_plain())
         conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
         self._has_tpc = True
         self.flags = TXN_BEGUN
         if self.purpose is Purpose.SNAPSHOT:
             self._cursor.execute("ROLLBACK")  # psycopg2 does not notice this
+
+    def _is_autocommit_plain(self) -> bool:
+        """With modes, a change of `autocommit` sends SQL. Inside `with conn:` it does not prevent BEGIN."""
+        conn = self.connection
+        if (type(conn), conn.isolation_level, conn.readonly, conn.deferrable) != (
+                self._names.connection, None, None, None):
+            return False
+        try:
+            with conn:  # sends nothing, and cannot be nested
+                return True
+        except self.driver_error:
+            return False
+
+    def _leave_early(self) -> None:
+        """The vote has carried the BEGIN that give_back() would send. COMMIT PREPARED cannot do that."""
+        try:
+            self._may_leave_early, self._has_left_early = False, True
+            self.connection.tpc_rollback()
+            self.connection.autocommit = True
+        except self.driver_error:  # The vote stands.
+            self.close()
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
         """Notices come as text in the server's language, so each of them counts as a warning."""
@@ -83,9 +106,12 @@ class Psycopg2Link(LibpqLink):
         watch = Watch(conn.fileno(), wait_ms)
         try:
             conn.notices = notices
-            cursor.execute(sql)
+            leaves = self._may_leave_early and b"PREPARE TRANSACTION" in sql
+            cursor.execute(sql + b"; BEGIN" if leaves else sql)
             row = cursor.fetchone() if not is_script and cursor.description else None
             reply = succeeded(row[0] if row else None, bool(notices))
+            if leaves:
+                self._leave_early()
         except self.driver_error as error:
             sqlstate, diagnosis = getattr(error, "pgcode"), getattr(error, "diag")
             reply = failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
@@ -110,7 +136,9 @@ class Psycopg2Link(LibpqLink):
 
     async def give_back(self, is_clean: bool) -> None:
         conn = self.connection
-        if (self._has_tpc or self._is_seized) and not conn.closed and conn.status != self._names.STATUS_READY:
+        if self._has_left_early and not conn.closed:
+            conn.autocommit = self._had_autocommit
+        elif (self._has_tpc or self._is_seized) and not conn.closed and conn.status != self._names.STATUS_READY:
             # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
             if conn.get_transaction_status() == self._names.TRANSACTION_STATUS_IDLE:
                 self._cursor.execute("BEGIN")

@@ -6,7 +6,6 @@ driver wraps the public methods of its classes, as tracing libraries do. Other c
 
 import contextlib
 import functools
-import gc
 import inspect
 import re
 import sys
@@ -15,10 +14,12 @@ import weakref
 from typing import Any, ClassVar
 
 from .._gate import ENDING, Gate
+from .._libtx import libtx
 from .._runs import RUNS, find_open_blocks
 from .._runtime import Runtime, find_runtime, run_now
 from ..errors import UsageError
-from .link import unwrap
+from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_settings
+from .link import Link, unwrap
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 SERVER_STATUS_NO_BACKSLASH_ESCAPES = 512
@@ -28,6 +29,10 @@ SETTLE_SECONDS = 2
 SQL_ARGUMENTS = "query", "sql", "statement", "command"
 INDIRECT = re.compile(r"\b(CALL|EXECUTE)\b", re.I)
 PLAIN_READ = re.compile(r"\s*SELECT\b(?!.*(;\s*\S|set_config|pg_notify))", re.I | re.S)
+WRITING_SQL = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE)\b", re.I)
+LONE_SAVEPOINT = re.compile(r"SAVEPOINT [\w`]{1,80}")
+HEAD_LENGTH = 1000  # of a statement, with room for a leading comment
+UNKNOWN_ROWS = 2**64 - 1
 WRITING_TAG = re.compile(r"(INSERT 0|UPDATE|DELETE|MERGE) [1-9]")
 
 _sentries: dict[int, "Sentry"] = {}  # by the id() of the connection
@@ -51,7 +56,9 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         try:
             sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
             if name not in kind.reading_methods:
-                sentry.admit(find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
+                sentry.admit(sql := find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
+                if preface := sentry.announce(sql):
+                    self.query(preface)
             return sentry.note_result(self, name, method(self, *arguments, **options))
         except Exception as error:
             sentry.note_error(name, find_sql(arguments, options), error)
@@ -63,10 +70,12 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         if (sentry := kind.find(self)) is None:
             kind.note_unwatched(self, find_sql(arguments, options))
             return await method(self, *arguments, **options)
-        if name not in kind.reading_methods:
-            sentry.admit(find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
         sentry.running.add(ticket := object())
         try:
+            if name not in kind.reading_methods:
+                sentry.admit(sql := find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
+                if preface := sentry.announce(sql):
+                    await method(self, preface)
             return sentry.note_result(self, name, await method(self, *arguments, **options))
         except Exception as error:
             sentry.note_error(name, find_sql(arguments, options), error)
@@ -104,13 +113,14 @@ class Sentry:
     sql_methods: ClassVar[tuple[str, ...]]  # their first argument is SQL
     other_methods: ClassVar[tuple[str, ...]] = ()
     reading_methods: ClassVar[tuple[str, ...]] = ()  # They send nothing, so they always pass.
+    link: Link | None = None  # None unless libtx has the branch
 
     def __init__(self, gate: Gate, resource: str, connection: object, connection_class: type) -> None:
         self.gate = gate
         self.resource = resource
         self.connection = unwrap(connection, self.plain_method)
         self.running: set[object] = set()  # the calls under way
-        self.has_written = False  # PostgreSQL has reported changed rows
+        self.has_written = False  # The driver has reported changed rows, and libtx has not seen that.
         self.wrap_driver(connection_class)
 
     @classmethod
@@ -149,9 +159,13 @@ class Sentry:
         text = self._read(sql)
         self.gate.check(self.resource, text, self.is_postgresql, self._has_escapes() if "\\" in text else None)
 
+    def announce(self, sql: Any) -> bytes | None:
+        """The statement is about to be sent. Return one for query() that must precede it."""
+        return None
+
     def note_result(self, target: Any, method: str, result: Any) -> Any:
         """Return the result."""
-        if self.is_postgresql and not self.has_written and method.startswith("execute"):
+        if self.link and not (self.has_written or self.link.tx_conn.is_watched) and method[:7] == "execute":
             tag = result if isinstance(result, str) else getattr(target, "statusmessage", None)
             self.has_written = bool(WRITING_TAG.match(tag or ""))
         return result
@@ -175,8 +189,24 @@ class Sentry:
 class MariadbSentry(Sentry):
     is_postgresql = False
     plain_method = "thread_id"
-    sql_methods = ("query",)
+    sql_methods = "query", "send_query"
     reading_methods = ("next_result",)
+    _has_announced = False
+    _head = ""  # of the latest statement
+
+    def announce(self, sql: Any) -> bytes | None:
+        self._head = self._read(sql)[:HEAD_LENGTH]
+        if self._has_announced or self.link is None or LONE_SAVEPOINT.fullmatch(self._head):
+            return None
+        head = self._head.encode(errors="replace")
+        preface: bytes | None = libtx().tx_conn_announce(self.link.tx_conn.address, head)
+        self._has_announced = True
+        return preface
+
+    def note_result(self, target: Any, method: str, result: Any) -> Any:
+        if method == "query" and not self.has_written and WRITING_SQL.match(self._head):
+            self.has_written = 0 < target.affected_rows() < UNKNOWN_ROWS
+        return result
 
     def note_error(self, method: str, sql: Any, error: Exception) -> None:
         """The server refuses a procedure's ROLLBACK, but keeps the work. A deadlock leaves another state."""
@@ -194,16 +224,12 @@ class _PreparedSentry(Sentry):
     """Passes the calls of asyncpg's prepared statements to their connection's sentry."""
 
     sql_methods = ()
-    other_methods = "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "cursor"
+    other_methods = *FETCHING_METHODS, "cursor"
 
     @classmethod
     def find(cls, target: Any) -> Sentry | None:
-        """No public attribute leads from a statement to its connection, or from that to a pool's proxy."""
-        for each in gc.get_referents(target) if AsyncpgSentry.posted else ():
-            if isinstance(each, sys.modules["asyncpg"].Connection):
-                sentry = AsyncpgSentry.posted.get(each.get_settings())
-                return super().find(sentry.connection) if sentry and not sentry.is_released() else None
-        return None
+        sentry = AsyncpgSentry.posted.get(find_settings(target)) if AsyncpgSentry.posted else None
+        return super().find(sentry.connection) if sentry and not sentry.is_released() else None
 
     @classmethod
     def find_own_sql(cls, target: Any) -> Any:
@@ -215,8 +241,8 @@ class AsyncpgSentry(Sentry):
     _settings: object = None
 
     plain_method = "get_server_pid"
-    sql_methods = "execute", "executemany", "fetch", "fetchrow", "fetchval", "fetchmany", "cursor"
-    other_methods = "prepare", "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
+    sql_methods = "execute", *FETCHING_METHODS, "cursor"
+    other_methods = "prepare", *COPYING_METHODS
 
     @classmethod
     def wrap_driver(cls, connection_class: type) -> None:
@@ -280,10 +306,13 @@ class PsycopgSentry(Sentry):
 
     @classmethod
     def wrap_driver(cls, connection_class: type | None = None) -> None:
+        if connection_class and connection_class in _wrapped:
+            return
         for name in "Cursor", "AsyncCursor", "ServerCursor", "AsyncServerCursor":
             _wrap_class(cls, getattr(sys.modules.get("psycopg"), name, None))
         if connection_class:
             _watch_psycopg_blocks(sys.modules["psycopg"].Transaction, sys.modules["psycopg"].AsyncTransaction)
+            _wrapped.add(connection_class)
 
     @classmethod
     def find(cls, target: Any) -> Sentry | None:

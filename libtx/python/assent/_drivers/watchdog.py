@@ -10,8 +10,10 @@ from .._runtime import start_thread
 
 TICK_MS = 200
 SHUT_RDWR = 2
+F_DUPFD_CLOEXEC = 1030
 
 _libc = ctypes.CDLL(None)  # gevent patches Python's own functions
+_brief = ctypes.PyDLL(None, use_errno=True)  # keeps the interpreter's lock, unlike os.dup() and os.close()
 _log = logging.getLogger("assent")
 # By pid, because a forked child shares its parent's sockets.
 _deadlines: dict[int, dict[Callable[[], None], float]] = {}
@@ -53,14 +55,16 @@ class Watch:
             _libc.close(copy)
 
         # The driver closes its own if the connection breaks, and the number gets reused.
-        self.fd = copy = os.dup(fd)
+        self.fd = copy = _brief.fcntl(fd, F_DUPFD_CLOEXEC, 0)
+        if copy < 0:
+            raise OSError(number := ctypes.get_errno(), os.strerror(number))
         self._cancel = call_later(wait_ms, cut)
 
     def end(self) -> bool:
         """Return False if the time was over."""
         if not self._cancel():
             return False
-        os.close(self.fd)
+        _brief.close(self.fd)
         return True
 
 

@@ -1,0 +1,95 @@
+"""Follows asyncpg's connections between their transactions, which saves the link its own round trips."""
+
+import contextvars
+import functools
+import gc
+import sys
+import weakref
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+FETCHING_METHODS = "executemany", "fetch", "fetchrow", "fetchval", "fetchmany"
+COPYING_METHODS = "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
+
+
+class Session:
+    """Stands for a database session. The connection keeps it alive, as one of its termination listeners."""
+
+    last_link: "weakref.ref[Any] | None" = None
+    n_calls = 0  # under way
+    is_settled = False  # False: a statement may be running that is cancelled, a cursor's, or older than this
+
+    def __call__(self, connection: object) -> None:
+        pass
+
+
+# By the connection's settings: every proxy returns the same object, but that allows no weak reference.
+SESSIONS: "weakref.WeakValueDictionary[Any, Session]" = weakref.WeakValueDictionary()
+_MUTED: contextvars.ContextVar[tuple[Session, str] | None] = contextvars.ContextVar("muted", default=None)
+
+
+def find_session(connection: Any) -> Session:
+    if (session := SESSIONS.get(settings := connection.get_settings())) is None:
+        _count_calls()
+        session = SESSIONS[settings] = Session()
+        connection.add_termination_listener(session)
+    return session
+
+
+def find_settings(target: Any) -> object:
+    """Takes a connection or a prepared statement, which has no public attribute for its connection.
+
+    Returns None if that is closed.
+    """
+    connection_class = sys.modules["asyncpg"].Connection
+    for each in [target] if issubclass(type(target), connection_class) else gc.get_referents(target):
+        if issubclass(type(each), connection_class) and not each.is_closed():
+            return each.get_settings()
+    return None
+
+
+async def call_muted(session: Session, sql: str, method: Callable[[], Awaitable[None]]) -> None:
+    """Call a method of asyncpg's `Transaction`, but drop its statement if that reaches execute() as `sql`."""
+    token = _MUTED.set((session, sql))
+    try:
+        await method()
+    finally:
+        _MUTED.reset(token)
+
+
+def _count(method: Any) -> Any:
+    @functools.wraps(method)
+    async def call(self: Any, /, *arguments: Any, **options: Any) -> Any:
+        if (session := SESSIONS.get(find_settings(self))) is None:
+            return await method(self, *arguments, **options)
+        if (muted := _MUTED.get()) and muted == (session, *arguments):
+            return ""
+        session.n_calls += 1
+        try:
+            return await method(self, *arguments, **options)
+        except BaseException:
+            session.is_settled = False
+            raise
+        finally:
+            session.n_calls -= 1
+
+    return call
+
+
+def _unsettle(method: Any) -> Any:
+    @functools.wraps(method)
+    def call(self: Any, /, *arguments: Any, **options: Any) -> Any:
+        if session := SESSIONS.get(find_settings(self)):
+            session.is_settled = False
+        return method(self, *arguments, **options)
+
+    return call
+
+
+@functools.cache
+def _count_calls() -> None:
+    for owner in sys.modules["asyncpg"].Connection, sys.modules["asyncpg.prepared_stmt"].PreparedStatement:
+        owner.cursor = _unsettle(owner.cursor)
+        for name in "execute", "prepare", *FETCHING_METHODS, *COPYING_METHODS:
+            if hasattr(owner, name):
+                setattr(owner, name, _count(getattr(owner, name)))

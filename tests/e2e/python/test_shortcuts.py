@@ -1,0 +1,88 @@
+"""The ways in which the links save round trips, and what makes them take the long way."""
+
+import asyncio
+import contextlib
+import inspect
+
+import assent
+import asyncpg
+import MySQLdb
+import psycopg2
+import pytest
+from assent._drivers import AsyncpgLink, Psycopg2Link
+from banks import (BANK_B, BANK_M, MOVED, UNCHANGED, admin, assert_usable, balances, count_prepared, move, sql,
+                   wait_until)
+from scene import CREDIT, DEBIT, LOCK_OTHER, with_drivers
+from test_asyncpg import blocking_other
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+@pytest.mark.parametrize("way", ["plain", "autocommit", "with", "modes"])
+def test_psycopg2_leaves_its_transaction_with_the_vote(client, a, b, monkeypatch, way):
+    monkeypatch.setattr(Psycopg2Link, "can_be_driven", lambda _: False)
+    b.autocommit = way == "autocommit"
+    if way == "modes":
+        b.isolation_level = "SERIALIZABLE"
+    with b if way == "with" else contextlib.nullcontext(), client.transaction() as t:
+        move(t, a, b)
+    last = sql(admin(BANK_B), "SELECT query FROM pg_stat_activity WHERE pid = %s", b.info.backend_pid)
+    assert last.startswith("ROLLBACK" if way in ("with", "modes") else "COMMIT PREPARED")
+    assert (balances(), b.autocommit) == (MOVED, way == "autocommit")
+    b.autocommit = False
+    assert_usable(b)
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+def test_the_next_vote_does_not_wait_for_that_of_mysqlclient(client, b, meddler):
+    def release():
+        wait_until(lambda: count_prepared(BANK_B))
+        sql(admin(BANK_M), "UNLOCK TABLES")
+
+    with contextlib.closing(MySQLdb.connect(**BANK_M)) as m, client.transaction() as t:
+        for resource, conn, statement in ("bank_m", m, DEBIT), ("bank_b", b, CREDIT):
+            t.enlist(resource, conn)
+            sql(conn, statement)
+        sql(admin(BANK_M), "FLUSH TABLES WITH READ LOCK")
+        meddler.after_postgresqls_vote(release)
+    assert balances(banks=(BANK_M, BANK_B)) == MOVED
+
+
+@with_drivers("asyncpg")
+async def test_asyncpg_needs_no_probe_on_a_known_connection(s, monkeypatch):
+    async with s.transaction() as t:
+        await s.enlist(t)
+    monkeypatch.delattr(AsyncpgLink, "_probe")
+    await s.assert_moves()
+    last = sql(admin(s.bank), "SELECT query FROM pg_stat_activity WHERE pid = %s", s.conn.get_server_pid())
+    assert last.startswith("COMMIT PREPARED")
+
+
+@with_drivers("asyncpg")
+async def test_a_known_connection_of_asyncpg_is_busy(s):
+    async with s.transaction() as t:
+        await s.enlist(t)
+    async with blocking_other(s), s.transaction() as t:
+        statement = asyncio.create_task((await s.conn.prepare(LOCK_OTHER)).fetchval())
+        await s.await_lock_wait()
+        with pytest.raises(assent.UsageError, match="busy"):
+            await s.enlist(t)
+    assert await statement == 1000
+    with pytest.raises(assent.RolledBack, match="busy at the commit"):
+        async with blocking_other(s), s.transaction() as t:
+            await s.move(t)
+            statement = asyncio.create_task((await s.conn.cursor(LOCK_OTHER)).fetchrow())
+            await s.await_lock_wait()
+    await asyncio.gather(statement, return_exceptions=True)
+    assert s.balances() == UNCHANGED
+
+
+@with_drivers("asyncpg")
+async def test_a_class_that_hides_asyncpgs_begin(s):
+    class Connection(asyncpg.Connection):
+        execute = inspect.unwrap(asyncpg.Connection.execute)
+
+    conn = await s.connect(connection_class=Connection, command_timeout=120)
+    async with s.client.snapshot({"bank_a": conn}):
+        pass
+    await s.assert_moves(conn)
+    assert not conn.is_in_transaction()
