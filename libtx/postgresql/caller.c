@@ -101,9 +101,14 @@ static void caller_ask_session(struct txn_branch *b)
 
 static void caller_send_begin(struct txn_branch *b)
 {
+    const struct caller_link *l = b->link;
+    unsigned flags = b->exchange->flags;
     char sql[CONN_SQL_SIZE];
 
-    guard_begin_sql(((struct caller_link *)b->link)->gid, b->exchange->flags, !caller_can(b, TX_TAGS), sql);
+    if (l->stage == STAGE_SESSION && (flags & TXN_BEGUN) != 0)
+        flags &=
+            ~(unsigned)TXN_IDLE; /* that query ran in the driver's transaction, so the branch needs a new one */
+    guard_begin_sql(l->gid, flags, !caller_can(b, TX_TAGS), sql);
     caller_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 
@@ -268,12 +273,10 @@ static void caller_send_guarded(struct txn_branch *b, const char *prefix)
     }
 }
 
-/* A cached vote has its value in a later result. Callers of 0.3.0 may read only the first one, and know neither
- * TX_TAGS nor TXN_IDLE. */
+/* Without tags, each DEALLOCATE ALL would cause a miss. A staged vote needs the full guard. */
 static bool caller_may_cache(const struct txn_branch *b)
 {
-    return caller_can(b, TX_SCRIPT_VALUE) && !caller_is_staged(b) &&
-           (caller_can(b, TX_TAGS) || (b->exchange->flags & TXN_IDLE) != 0);
+    return caller_can(b, TX_SCRIPT_VALUE) && caller_can(b, TX_TAGS) && !caller_is_staged(b);
 }
 
 static void caller_send_command(struct txn_branch *b)

@@ -129,6 +129,23 @@ static void test_branches_begin_in_one_round_trip(void **state)
     assert_error(commit(t), TX_OK, "");
 }
 
+/* The first round also asks for the session. */
+static void test_short_begin_leaves_isolation_open(void **state)
+{
+    (void)state;
+    step_close(&conns[0]);
+    step_open_pg(&conns[0], kit_connect(&kit, 0), ALL_ABILITIES | TX_TAGS, true);
+    for (int round = 0; round < 2; round++) {
+        txn *t = start(0);
+
+        kit_exec(conns[0].pg, "BEGIN");
+        assert_error(txn_enlist(t, banks[0], conns[0].conn, TXN_BEGUN | TXN_IDLE, &e), TX_OK, "");
+        assert_done(t);
+        kit_exec(conns[0].pg, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+        assert_error(commit(t), TX_OK, "");
+    }
+}
+
 /* With blocking calls, one thread would wait for itself here. */
 static void test_lock_waits_on_one_thread(void **state)
 {
@@ -521,6 +538,7 @@ int main(int argc, char **argv)
         TEST(test_renewed_session_does_not_block),
         TEST(test_identity_and_decision_do_not_block),
         TEST(test_branches_begin_in_one_round_trip),
+        TEST(test_short_begin_leaves_isolation_open),
         TEST(test_lock_waits_on_one_thread),
         TEST(test_freed_while_waiting_for_a_lock),
         TEST(test_required_lock),
