@@ -170,6 +170,7 @@ static void maria_session_replied(struct maria_job *job, struct maria_conn *c, c
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
     c->role_checked_ms = rm_pool_now(c->base.pool);
+    c->is_before_stale = c->rm->dialect->has_coarse_counters;
     maria_session_note_server(c, reply);
     rm_conn_ready(&c->base);
 }
@@ -344,10 +345,9 @@ void rm_mariadb_conn_start(struct rm_conn *conn)
 static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)job;
-    c->before = (struct maria_counters){0};
+    c->before = (struct maria_counters){0}; /* a reset sets them to zero */
     c->is_before_stale = false;
-    if (rm_mariadb_failure(reply) != NULL ||
-        (!c->rm->dialect->has_coarse_counters && !rm_mariadb_counters(reply, 2, &c->before))) {
+    if (rm_mariadb_failure(reply) != NULL) {
         rm_conn_lost(&c->base, "the session cannot be cleaned");
         return;
     }
@@ -360,13 +360,13 @@ static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, con
 static void maria_conn_clean(struct maria_conn *c)
 {
     char use[272];
-    const char *const sql[] = {c->rm->dialect->restore_sql, use, MARIA_COUNTERS_SQL};
+    const char *const sql[] = {c->rm->dialect->restore_sql, use};
 
     snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
     rm_conn_enter(&c->base, RM_CONN_CLEANING);
     c->own.replied = maria_clean_replied;
     c->job = &c->own;
-    rm_mariadb_send_reset(c, sql, c->rm->dialect->has_coarse_counters ? 2 : 3);
+    rm_mariadb_send_reset(c, sql, 2);
 }
 
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean)

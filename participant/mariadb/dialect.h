@@ -28,8 +28,7 @@ enum maria_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY };
 struct maria_dialect {
     const struct mariadb_dialect *shared;
 
-    /* Reading a session's counters costs more than a typical statement, and the server's own temporary tables
-     * count as writes. A reset sets the counters to zero. */
+    /* The server's own temporary tables count as writes, so the agent's queries change the counters. */
     bool has_coarse_counters;
     bool lists_one_phase; /* XA RECOVER lists a branch during its XA COMMIT … ONE PHASE */
     bool has_returning;   /* INSERT … RETURNING exists */

@@ -564,9 +564,9 @@ static void maria_branch_executed(struct maria_branch *b, const struct maria_rep
         return;
     }
     if (n_own == 2) /* if counters are missing, the branch only looks like a writer */
-        (void)rm_mariadb_counters(reply, 0, &b->conn->before);
+        (void)rm_mariadb_counters(reply, 1, &b->conn->before);
     b->result = *last;
-    b->has_written = b->has_written || (b->rm->dialect->has_coarse_counters && last->affected > 0);
+    b->has_written = b->has_written || last->affected > 0;
     b->asks_warnings = last->error == 0 && maria_branch_zoned(b) != 0;
     if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
         b->phase = RM_BRANCH_CHECKING;
@@ -637,17 +637,17 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
     }
 }
 
+/* XA START comes first, so that its own counter shows every FLUSH STATUS that outdates `before`. */
 static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_branch *b = maria_branch_of(job);
     char sql[XA_XID_SQL_SIZE + 16];
-    const char *const own[] = {MARIA_COUNTERS_SQL, sql};
-    unsigned skip = c->is_before_stale ? 0 : 1;
+    const char *const own[] = {sql, MARIA_COUNTERS_SQL};
 
     b->conn = c;
     b->phase = RM_BRANCH_EXECUTING;
     snprintf(sql, sizeof sql, "XA START %s", b->xid);
-    rm_mariadb_send_statement(c, own + skip, 2 - skip, &b->common.statement);
+    rm_mariadb_send_statement(c, own, c->is_before_stale ? 2 : 1, &b->common.statement);
 }
 
 int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,

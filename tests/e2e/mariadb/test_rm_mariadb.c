@@ -188,6 +188,39 @@ static void test_values_with_offsets(void **state)
     }
 }
 
+static long long status_requests(void)
+{
+    MYSQL *my = session_new("root");
+    MYSQL_RES *rows;
+    long long n;
+
+    session_exec(my, "SHOW GLOBAL STATUS LIKE 'Com_show_status'");
+    rows = mysql_store_result(my);
+    n = atoll(mysql_fetch_row(rows)[1]);
+    mysql_free_result(rows);
+    mysql_close(my);
+    return n;
+}
+
+/* Only new connections and the first branch after the search for old receipts read the counters. */
+static void test_writers_do_not_read_the_counters(void **state)
+{
+    enum { BRANCHES = 40 };
+    long long before = status_requests();
+    char gid[GID_SIZE];
+
+    (void)state;
+    for (int i = 0; i < BRANCHES; i++) {
+        struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+
+        assert_int_equal(prepare(w, gid), RM_DONE);
+        ops->end(w);
+        assert_int_equal(finish(gid, true), RM_DONE);
+    }
+    assert_true(status_requests() - before < BRANCHES / 2);
+    world_sql(bank, "UPDATE accounts SET balance = balance - %d WHERE id = 1", BRANCHES);
+}
+
 static void test_procedures(void **state)
 {
     char gid[GID_SIZE];
@@ -723,6 +756,7 @@ int main(void)
         TEST(test_prepare_and_commit),
         TEST(test_prepare_and_roll_back),
         TEST(test_read_only),
+        TEST(test_writers_do_not_read_the_counters),
         TEST(test_locker_is_prepared),
         TEST(test_every_write_counts),
         TEST(test_failed_statement_poisons),

@@ -1,6 +1,7 @@
 /* test_rm_mysql: the agent's resource manager against a real MySQL server: what differs from MariaDB. The tests
  * in ../mariadb cover the rest. */
 #include "tests/lib/rm_mariadb_kit.h"
+#include "tests/lib/tcp_proxy.h"
 
 #define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 
@@ -167,6 +168,49 @@ static void test_writer_after_flush_status(void **state)
     assert_int_equal(balance(1), 100);
 }
 
+/* The counters of a used session are reset between the branch's first two requests. The branch then writes as
+ * many rows as they have shown. */
+static void test_flush_status_while_the_branch_begins(void **state)
+{
+    const struct rm_statement fill = {.text = "DO fill((SELECT n FROM shown WHERE id = CONNECTION_ID()))"};
+    struct tcp_proxy *proxy =
+        tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(bank)});
+    char gid[GID_SIZE], port[32];
+    struct rm_branch *w;
+
+    (void)state;
+    world_sql(bank, "CREATE TABLE filled (n int); CREATE TABLE shown (id int, n int);"
+                    " CREATE FUNCTION fill(n int) RETURNS int DETERMINISTIC BEGIN"
+                    " WHILE n > 0 DO INSERT INTO filled VALUES (n); SET n = n - 1; END WHILE; RETURN 0; END");
+    snprintf(port, sizeof port, "port=%u", tcp_proxy_port(proxy));
+    close_rm();
+    open_rm(port);
+    turn_until(&seen.up);
+    new_gid(gid);
+    for (int i = 0; i < 2 * CONNECTIONS; i++)
+        assert_int_equal(look(gid), RM_NOT_FOUND);
+    tcp_proxy_hold_at(proxy, 3);
+    w = ops->begin(rm, gid, work_lost, NULL);
+    seen.rows_came = false;
+    assert_int_equal(ops->exec(w, &fill, executed, NULL, NULL), TX_OK);
+    for (uint64_t end = world_now_ms() + TURNS_MS; !tcp_proxy_is_holding(proxy); uv_run(&loop, UV_RUN_NOWAIT))
+        assert_true(world_now_ms() < end);
+    world_sql(bank,
+              "INSERT INTO shown SELECT PROCESSLIST_ID, GREATEST(SUM(VARIABLE_VALUE), 1)"
+              " FROM performance_schema.status_by_thread JOIN performance_schema.threads USING (THREAD_ID)"
+              " WHERE VARIABLE_NAME IN ('Handler_write', 'Handler_update', 'Handler_delete') GROUP BY 1;"
+              " FLUSH STATUS");
+    tcp_proxy_hold_at(proxy, 0);
+    turn_until(&seen.rows_came);
+    assert_int_equal(prepare(w, gid), RM_DONE);
+    ops->end(w);
+    assert_int_equal(finish(gid, false), RM_DONE);
+    assert_int_equal(world_sql_number(bank, "SELECT COUNT(*) FROM filled"), 0);
+    close_rm();
+    tcp_proxy_free(proxy);
+    open_rm("");
+}
+
 /* The procedure commits its branch, and then waits for a lock while the counters are reset. */
 static void test_branch_ended_before_flush_status(void **state)
 {
@@ -197,38 +241,6 @@ static void test_branch_ended_before_flush_status(void **state)
     assert_int_equal(seen.code, TX_EHAZARD);
     assert_int_equal(balance(1), before + 1);
     ops->end(w);
-}
-
-static long long status_requests(void)
-{
-    MYSQL *my = session_new("root");
-    MYSQL_RES *rows;
-    long long n;
-
-    session_exec(my, "SHOW GLOBAL STATUS LIKE 'Com_show_status'");
-    rows = mysql_store_result(my);
-    n = atoll(mysql_fetch_row(rows)[1]);
-    mysql_free_result(rows);
-    mysql_close(my);
-    return n;
-}
-
-/* Only new connections and the first branch after the search for old receipts read the counters. */
-static void test_writers_do_not_read_the_counters(void **state)
-{
-    enum { BRANCHES = 40 };
-    long long before = status_requests();
-    char gid[GID_SIZE];
-
-    (void)state;
-    for (int i = 0; i < BRANCHES; i++) {
-        struct rm_branch *w = begin(gid, WRITE);
-
-        assert_int_equal(prepare(w, gid), RM_DONE);
-        ops->end(w);
-        assert_int_equal(finish(gid, true), RM_DONE);
-    }
-    assert_true(status_requests() - before < BRANCHES / 2);
 }
 
 /* MySQL converts a time with an offset to the session's time zone. */
@@ -323,7 +335,7 @@ int main(void)
         TEST(test_reader_after_the_agents_queries),
         TEST(test_writer_after_flush_status),
         TEST(test_branch_ended_before_flush_status),
-        TEST(test_writers_do_not_read_the_counters),
+        TEST(test_flush_status_while_the_branch_begins),
         TEST(test_time_with_an_offset),
         TEST(test_detach_off_is_refused),
         TEST(test_replica_is_refused),

@@ -81,7 +81,7 @@ static const struct kit_kind kit_pg = {"postgresql", "host=",      " port=5432 u
  * node. */
 static const char *kit_mariadb_facts = "agent|1000000|1|1|1|1|NULL";
 
-/* Answers the statements that set up or reset a session, from SET autocommit to SHOW SESSION STATUS. */
+/* Answers the statements that set up or reset a session, from SET autocommit to SHOW SESSION STATUS or USE. */
 static inline const char *kit_begin_mariadb(unsigned connection, const char *sql)
 {
     static const char *const answers[][2] = {
@@ -103,8 +103,8 @@ static inline const char *kit_begin_mariadb(unsigned connection, const char *sql
     if (strstr(sql, "replication_connection_configuration") != NULL ||
         strstr(sql, "CONCAT(@@read_only)") != NULL)
         return "(0|0)"; /* the server is no replica */
-    begins[connection] =
-        begun ? strncmp(sql, "SHOW SESSION STATUS", 19) != 0 : strncmp(sql, answers[0][0], 25) == 0;
+    begins[connection] = begun ? strncmp(sql, "SHOW SESSION STATUS", 19) != 0 && strncmp(sql, "USE ", 4) != 0
+                               : strncmp(sql, answers[0][0], 25) == 0;
     if (!begun && !begins[connection])
         return NULL;
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++)
