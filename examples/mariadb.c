@@ -62,7 +62,9 @@ static int transfer(tx_client *client, PGconn *a, MYSQL *b, long amount)
         printf("not committed: %s\n", e.msg);
         return rc;
     }
-    if ((rc = txn_enlist_pg(t, "bank_a", a, &e)) != 0 || (rc = txn_enlist_mariadb(t, "bank_b", b, &e)) != 0)
+    /* give() writes and checks its result. Saying so makes a connection's later branches cheaper. */
+    if ((rc = txn_enlist_pg(t, "bank_a", a, &e)) != 0 ||
+        (rc = txn_enlist_mariadb_with(t, "bank_b", b, TXN_CHECKS_ERRORS | TXN_WRITES, &e)) != 0)
         printf("not committed: %s\n", e.msg);
     else if ((rc = take(a, amount)) == 0 && (rc = give(b, amount)) == 0) {
         rc = txn_commit(t, TXN_COMPLETED, &e);

@@ -104,10 +104,11 @@ static int run_steps(txn *t, struct tx_error *e)
     }
 }
 
-/* The application's own statements. */
+/* The application's own statements. TX_RAISES_ERRORS promises that it checks each of them. */
 static bool move(long amount)
 {
     char sql[96];
+    const char *first;
     PGresult *result;
     bool ok;
 
@@ -120,7 +121,8 @@ static bool move(long amount)
         return false;
     }
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %ld WHERE id = 1", amount);
-    if (mysql_query(my, sql) != 0) {
+    first = tx_conn_announce(my_session, sql);
+    if ((first != NULL && mysql_query(my, first) != 0) || mysql_query(my, sql) != 0) {
         printf("not committed: bank_b: %s\n", mysql_error(my));
         return false;
     }
@@ -180,7 +182,8 @@ int main(int argc, char **argv)
     else if (!mysql_real_connect(my, argv[2], argv[4], argv[5], argv[6], (unsigned)atoi(argv[3]), NULL, 0))
         printf("%s\n", mysql_error(my));
     else if (tx_conn_new(&pg_session, TX_POSTGRESQL, 0, (uint64_t)PQbackendPID(pg), NULL, &e) != 0 ||
-             tx_conn_new(&my_session, TX_MYSQL, 0, mysql_thread_id(my), NULL, &e) != 0 ||
+             tx_conn_new(&my_session, TX_MYSQL, TX_RAISES_ERRORS | TX_ANNOUNCES, mysql_thread_id(my), NULL,
+                         &e) != 0 ||
              tx_client_new(&client, NULL, &e) != 0)
         printf("%s\n", e.msg);
     else

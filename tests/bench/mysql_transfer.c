@@ -143,8 +143,8 @@ bool teller_direct(struct teller *c)
     txn *t = NULL;
     bool ok = txn_begin(c->client, &t, &e) == TX_OK && debit(c, &p) &&
               txn_enlist_pg(t, "bank_a", c->pg, &e) == TX_OK &&
-              txn_enlist_mariadb(t, "bank_b", c->single, &e) == TX_OK && credit(c, c->single, "", &p) &&
-              txn_commit(t, TXN_COMPLETED, &e) == TX_OK;
+              txn_enlist_mariadb_with(t, "bank_b", c->single, TXN_CHECKS_ERRORS | TXN_WRITES, &e) == TX_OK &&
+              credit(c, c->single, "", &p) && txn_commit(t, TXN_COMPLETED, &e) == TX_OK;
 
     txn_free(t);
     return ok || (e.code != TX_OK && fail(c, "libtx", e.msg));
