@@ -64,6 +64,7 @@ $(UNITS): $(COUNTDOWN) $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/cou
 
 $(UNITS) $(E2ES) $(UPGRADES): $(B)/tests/lib/filter.o
 $(B)/tests/e2e/test_drivers: $(call obj,$(wildcard tests/e2e/drivers/*.c))
+$(B)/tests/e2e/test_remote_requests: $(B)/tests/e2e/drivers/requests.o
 
 # The recipe for the other programs that start whole systems. The archive must come last.
 define link_harness

@@ -48,7 +48,8 @@ struct tcp_proxy {
     struct pollfd ends[ENDS + 1]; /* i and i ^ 1 belong to one connection; -1 if free */
     uint64_t read_ms;             /* the time of the last step */
     bool is_callers_turn;
-    size_t received, sent; /* packets so far */
+    bool is_in_request[ENDS / 2]; /* the same for each connection */
+    size_t received, sent;        /* packets so far */
     struct packet queue[PACKETS];
 };
 
@@ -111,6 +112,7 @@ static void accept_caller(struct tcp_proxy *p)
         close(caller);
         return;
     }
+    p->is_in_request[i / 2] = false;
     p->ends[i].fd = caller;
     p->ends[i + 1].fd = open_socket();
     if (connect(p->ends[i + 1].fd, (const struct sockaddr *)&target, sizeof target) != 0)
@@ -142,7 +144,12 @@ static void receive(struct tcp_proxy *p, size_t end, size_t most)
         p->trigger_len = 0;
         p->is_broken = true;
     } else {
-        await_turn(p, end % 2 == 0);
+        bool is_from_caller = end % 2 == 0;
+
+        if (is_from_caller && p->options.watch != NULL)
+            p->options.watch(p->options.ctx, packet->bytes, (size_t)n, !p->is_in_request[end / 2]);
+        p->is_in_request[end / 2] = is_from_caller;
+        await_turn(p, is_from_caller);
         packet->len = (size_t)n;
         packet->to = p->ends[end ^ 1].fd;
         packet->due_ms = world_now_ms() + (p->options.delay_ms != NULL ? *p->options.delay_ms : 0);

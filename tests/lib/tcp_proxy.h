@@ -18,6 +18,10 @@ struct tcp_proxy_options {
      * tcp_proxy_free(). */
     const atomic_uint *delay_ms;
     bool has_second_address; /* listens on 127.0.0.2 instead */
+    /* Optional. Sees each read from a caller before the target does, on the proxy's thread. `begins_request` is
+     * false if the caller was also the last to send on this connection. */
+    void (*watch)(void *ctx, const char *bytes, size_t n, bool begins_request);
+    void *ctx;
 };
 
 /* Starts a proxy, or ends the program if it cannot. */

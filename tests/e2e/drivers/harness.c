@@ -76,7 +76,7 @@ static void open_bank(enum bank_id id, struct world_server *server, unsigned por
 
     b->resource = world_server_name(server);
     b->server = server;
-    b->proxy = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = port});
+    b->proxy = requests_open_proxy(&b->meter, server, port);
     open_observer(b);
 }
 

@@ -5,6 +5,7 @@
 #ifndef ASSENT_TESTS_DRIVERS_HARNESS_H
 #define ASSENT_TESTS_DRIVERS_HARNESS_H
 
+#include "tests/e2e/drivers/requests.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/step_kit.h"
 #include "tests/lib/tcp_proxy.h"
@@ -31,6 +32,7 @@ struct bank {
     struct world_server *server;
     struct tcp_proxy *proxy;   /* the adapter connects to this; the agent does not */
     struct step_conn observer; /* the harness's own connection, as superuser */
+    struct request_meter meter;
 };
 
 extern struct kit harness_kit;

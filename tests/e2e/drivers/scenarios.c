@@ -98,6 +98,26 @@ static void commit(struct scene *s)
     }
 }
 
+static void transfer(void *program)
+{
+    struct program *p = program;
+
+    program_send_begin(p, 2);
+    program_expect(p, OK);
+    for (int i = 0; i < 2; i++)
+        program_do(p, "sql %s UPDATE accounts SET balance = balance %c 1 WHERE id = 2", p->banks[i]->resource,
+                   i == 0 ? '-' : '+');
+    program_do(p, "commit");
+}
+
+static void requests(struct scene *s)
+{
+    struct program *p = start(s);
+
+    requests_assert(s->adapter, (struct request_meter *[]){&p->banks[0]->meter, &p->banks[1]->meter}, transfer,
+                    p);
+}
+
 static void write_and_read(struct program *p)
 {
     program_write(p, 1);
@@ -828,6 +848,7 @@ static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves 
 
 const struct scenario scenarios[] = {
     WITHOUT_DAEMONS(commit, NULL),
+    DIRECT(requests, NULL),
     WITHOUT_DAEMONS(commit_with_reader, NULL),
     WITHOUT_DAEMONS(rollback, NULL),
     WITHOUT_DAEMONS(ignored_failure, &raises_failures),

@@ -21,6 +21,7 @@ enum trait {
 
 /* What a scenario gets: two programs that are not started yet, with the same banks. */
 struct scene {
+    const char *adapter;
     unsigned traits;
     struct program programs[2];
 };

@@ -73,7 +73,7 @@ static void set_up_program(struct program *p, struct adapter *a, int i, const st
 static void run_pairing(void **state)
 {
     const struct pairing *pairing = *state;
-    struct scene scene = {.traits = pairing->adapter->traits};
+    struct scene scene = {.adapter = pairing->adapter->name, .traits = pairing->adapter->traits};
 
     for (int i = 0; i < 2; i++)
         set_up_program(&scene.programs[i], pairing->adapter, i, pairing->scenario);

@@ -63,8 +63,12 @@ class Adapter:
             raise Failure(TX_EIO, error)
 
     async def do_sql(self, resource, *words):
+        conn, statement = self.connections[resource], " ".join(words)
         try:
-            await self.driver.sql(self.connections[resource], " ".join(words))
+            if self.driver.name == "asyncpg" and words[0] == "UPDATE":  # Only execute() shows the command tag.
+                await conn.execute(statement)
+            else:
+                await self.driver.sql(conn, statement)
         except assent.RolledBack as refusal:
             raise Failure(TX_ESTATEMENT, refusal)
         except self.driver.errors as error:

@@ -1,0 +1,160 @@
+/* requests: see requests.h. */
+#include "tests/e2e/drivers/requests.h"
+
+#include <limits.h>
+#include <string.h>
+
+#include "libtx/postgresql/guard.h"
+#include "tests/lib/kit.h"
+
+/* What one database gets for one transfer on a known connection, including the application's one statement.
+ * A path is an adapter's name, or one of test_remote_requests. A higher number makes every commit slower.
+ *
+ * requests  round trips: all that the client sends before the server answers counts as one
+ * counters  those that read MariaDB's or MySQL's session counters
+ * evidence  those with a query for PostgreSQL's evidence as text, which the server must parse and plan
+ * chain     those with the long marker, which takes a transaction of its own
+ * earlier   those with the query for work from before the branch */
+static const struct price {
+    const char *path, *kind;
+    unsigned sent[SENT_COLUMNS];
+} prices[] = {
+    /* clang-format off */
+    /* path                kind     requests  counters  evidence     chain   earlier */
+    /* C */
+    {"enlist_pg",          "postgresql", { 4,        0,        0,        0,        0}},
+    {"steps_pg",           "postgresql", { 5,        0,        2,        1,        1}},
+    {"steps_pg_copy",      "postgresql", { 5,        0,        2,        1,        0}},
+    {"steps_pg_plain",     "postgresql", { 7,        0,        2,        1,        1}},
+    {"steps_pg_tags",      "postgresql", { 4,        0,        0,        0,        0}},
+    {"announcing_mariadb", "mariadb",    { 4,        0,        0,        0,        0}},
+    {"checking_mariadb",   "mariadb",    { 4,        0,        0,        0,        0}},
+    {"counting_mariadb",   "mariadb",    { 5,        3,        0,        0,        0}},
+    {"enlist_mariadb",     "mariadb",    { 5,        2,        0,        0,        0}},
+    {"steps_mariadb",      "mariadb",    { 5,        2,        0,        0,        0}},
+    {"announcing_mariadb", "mysql",      { 6,        0,        0,        0,        0}},
+    {"checking_mariadb",   "mysql",      { 6,        0,        0,        0,        0}},
+    {"counting_mariadb",   "mysql",      {10,        2,        0,        0,        0}},
+    {"enlist_mariadb",     "mysql",      {12,        4,        0,        0,        0}},
+    {"steps_mariadb",      "mysql",      {12,        4,        0,        0,        0}},
+    /* Agents */
+    {"remote",             "postgresql", { 3,        0,        0,        0,        0}},
+    {"remote_last",        "postgresql", { 2,        0,        0,        0,        0}},
+    {"remote",             "mariadb",    {10,        0,        0,        0,        0}},
+    {"remote_last",        "mariadb",    {10,        0,        0,        0,        0}},
+    {"remote",             "mysql",      {11,        0,        0,        0,        0}},
+    {"remote_last",        "mysql",      {11,        0,        0,        0,        0}},
+    {"remote",             "redis",      { 2,        0,        0,        0,        0}},
+    {"remote_last",        "redis",      { 2,        0,        0,        0,        0}},
+    /* Python */
+    {"asyncpg",            "postgresql", { 4,        0,        1,        1,        0}},
+    {"psycopg",            "postgresql", { 5,        0,        0,        1,        1}},
+    {"psycopg2",           "postgresql", { 7,        0,        0,        1,        1}},
+    {"psycopg2_threaded",  "postgresql", { 6,        0,        0,        1,        1}},
+    {"psycopg2_unwatched", "postgresql", { 8,        0,        1,        1,        1}},
+    {"psycopg_async",      "postgresql", { 5,        0,        0,        1,        1}},
+    {"psycopg_unwatched",  "postgresql", { 5,        0,        1,        1,        1}},
+    {"aiomysql",           "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysqlclient",        "mariadb",    { 4,        0,        0,        0,        0}},
+    {"pymysql",            "mariadb",    { 4,        0,        0,        0,        0}},
+    {"aiomysql",           "mysql",      { 6,        0,        0,        0,        0}},
+    {"mysqlclient",        "mysql",      { 6,        0,        0,        0,        0}},
+    {"pymysql",            "mysql",      { 6,        0,        0,        0,        0}},
+    /* Node */
+    {"pg",                 "postgresql", { 4,        0,        1,        1,        1}},
+    {"mysql2",             "mariadb",    { 4,        2,        0,        0,        0}},
+    {"mysql2",             "mysql",      { 9,        1,        0,        0,        0}},
+    /* Go */
+    {"pgx",                "postgresql", { 4,        0,        1,        1,        1}},
+    {"pgxpool",            "postgresql", { 4,        0,        1,        1,        1}},
+    {"pq",                 "postgresql", { 5,        0,        1,        1,        1}},
+    {"mysql",              "mariadb",    { 4,        2,        0,        0,        0}},
+    {"mysql",              "mysql",      { 9,        1,        0,        0,        0}},
+    /* clang-format on */
+};
+
+/* How to recognize the expensive statements. Some row expects each column, so an outdated text fails there. */
+static const struct {
+    enum request_column column;
+    const char *text;
+} signs[] = {
+    {SENT_COUNTERS, "SESSION_STATUS"}, {SENT_COUNTERS, "session_status"},
+    {SENT_COUNTERS, "SESSION STATUS"}, {SENT_EVIDENCE, "pg_current_wal_insert_lsn"},
+    {SENT_CHAIN, "COMMIT AND CHAIN"},  {SENT_EARLIER, GUARD_HAS_WORK},
+};
+
+enum { BATCH_TRANSFERS = 10, BATCHES_MIN = 3, BATCHES_MAX = 20 };
+
+static bool has_text(const char *bytes, size_t n, const char *text)
+{
+    return memmem(bytes, n, text, strlen(text)) != NULL;
+}
+
+/* An agent asks MariaDB and MySQL for their role up to ten times a second. On a slow machine, that would be
+ * once for each transfer. */
+static bool asks_for_role(const char *bytes, size_t n)
+{
+    return has_text(bytes, n, "SELECT FALSE, CONCAT(@@read_only)") ||
+           has_text(bytes, n, "SELECT COUNT(*) > 0, @@read_only");
+}
+
+static void count_bytes(void *meter, const char *bytes, size_t n, bool begins_request)
+{
+    struct request_meter *m = meter;
+
+    if (begins_request && !asks_for_role(bytes, n))
+        m->sent[SENT_REQUESTS]++;
+    for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
+        m->sent[signs[i].column] += has_text(bytes, n, signs[i].text);
+}
+
+struct tcp_proxy *requests_open_proxy(struct request_meter *m, const struct world_server *server, unsigned port)
+{
+    m->kind = world_server_kind(server);
+    return tcp_proxy_new(&(struct tcp_proxy_options){.target_port = port, .watch = count_bytes, .ctx = m});
+}
+
+/* Lowers `least` to the batch's average. It rounds, because an agent cleans a session after it has answered,
+ * which may fall into the next batch. */
+static void take_batch(struct request_meter *m, unsigned least[SENT_COLUMNS])
+{
+    for (int c = 0; c < SENT_COLUMNS; c++) {
+        unsigned each = (atomic_exchange(&m->sent[c], 0) + BATCH_TRANSFERS / 2) / BATCH_TRANSFERS;
+
+        if (each < least[c])
+            least[c] = each;
+    }
+}
+
+static bool is_listed(const char *path, const char *kind, const unsigned sent[SENT_COLUMNS])
+{
+    for (const struct price *p = prices; p < prices + sizeof prices / sizeof *prices; p++) {
+        if (strcmp(p->path, path) == 0 && strcmp(p->kind, kind) == 0)
+            return memcmp(p->sent, sent, sizeof p->sent) == 0;
+    }
+    return false;
+}
+
+/* A new connection, libtx's periodic refreshes and an agent's scans only add requests. So the cheapest batch
+ * shows the steady state. */
+void requests_assert(const char *path, struct request_meter *const meters[2], void (*transfer)(void *arg),
+                     void *arg)
+{
+    unsigned least[2][SENT_COLUMNS];
+
+    memset(least, UCHAR_MAX, sizeof least);
+    for (int batch = 1; batch <= BATCHES_MAX; batch++) {
+        for (int i = 0; i < BATCH_TRANSFERS; i++)
+            transfer(arg);
+        for (int i = 0; i < 2; i++)
+            take_batch(meters[i], least[i]);
+        if (batch >= BATCHES_MIN && is_listed(path, meters[0]->kind, least[0]) &&
+            is_listed(path, meters[1]->kind, least[1]))
+            return;
+    }
+    for (int i = 0; i < 2; i++)
+        print_error("measured: {\"%s\", \"%s\", {%u, %u, %u, %u, %u}},\n", path, meters[i]->kind,
+                    least[i][SENT_REQUESTS], least[i][SENT_COUNTERS], least[i][SENT_EVIDENCE],
+                    least[i][SENT_CHAIN], least[i][SENT_EARLIER]);
+    fail_msg("%s does not send what the table in " __FILE__ " says. If you intend that, change its row", path);
+}
