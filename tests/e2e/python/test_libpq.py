@@ -11,7 +11,10 @@ import assent.testing
 import psycopg
 import psycopg2
 import pytest
-from assent._drivers import find_link_class
+from assent._drivers import find_link_class, make_link
+from assent._drivers.link import Purpose, TxConn
+from assent._libtx import TX_MARIADB, TX_POSTGRESQL, call, libtx
+from assent._runtime import THREADS
 from banks import (BANK_A, BANK_B, MOVED, ROOT, UNCHANGED, admin, assert_usable, balances, count_prepared,
                    kill_session, move, python, sql, unseen_sql, wait_until)
 from scene import CREDIT, DEBIT
@@ -159,3 +162,18 @@ def test_a_doubtful_libpq_is_not_used(client, a, b, monkeypatch, caplog, file, v
     with caplog.at_level(logging.INFO, "assent"), client.transaction() as t:
         move(t, a, b)
     assert why in caplog.text and balances() == MOVED
+
+
+def test_libtx_checks_what_it_is_asked_to_watch(a):
+    def watch(conn, pgconn):
+        call(libtx().tx_conn_watch_libpq, conn.address, pgconn, file.encode(), version)
+
+    (pgconn, file, version), pid = make_link("a", a, Purpose.OWN, THREADS).find_libpq(), a.info.backend_pid
+    with pytest.raises(assent.Refused, match="another session"):
+        watch(TxConn(TX_POSTGRESQL, 0, pid + 1), pgconn)
+    watch(TxConn(TX_POSTGRESQL, 0, pid), pgconn)  # It is freed before the PGconn.
+    watch(watched := TxConn(TX_POSTGRESQL, 0, pid), pgconn)
+    for wrong in (watched, pgconn), (TxConn(TX_MARIADB, 0, pid), pgconn), (TxConn(TX_POSTGRESQL, 0, pid), None):
+        with pytest.raises(assent.UsageError):
+            watch(*wrong)
+    assert_usable(a)

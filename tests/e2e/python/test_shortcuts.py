@@ -29,7 +29,8 @@ def test_psycopg2_leaves_its_transaction_with_the_vote(client, a, b, monkeypatch
     assert last.startswith("ROLLBACK" if way in ("with", "modes") else "COMMIT PREPARED")
     assert (balances(), b.autocommit) == (MOVED, way == "autocommit")
     b.autocommit = False
-    assert_usable(b)
+    with b:
+        assert_usable(b)
 
 
 @pytest.mark.parametrize("driver", [psycopg2])

@@ -135,7 +135,7 @@ class PsycopgLink(LibpqLink):
             # This also stops a commit() that was looked up earlier. The name never reaches the server.
             self._has_tpc = True
             await self._await(conn.tpc_begin("assent"))
-            self.flags = TXN_BEGUN
+            self.flags = TXN_BEGUN | TXN_IDLE
         else:
             self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)

@@ -7,7 +7,7 @@ import threading
 import weakref
 from typing import Any
 
-from .._libtx import TX_SAW_STRAY, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._libtx import TX_SAW_STRAY, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply
 from .._runtime import Runtime
 from .._statements import ends_transaction
 from .libpq import LibpqLink
@@ -28,7 +28,7 @@ class Psycopg2Link(LibpqLink):
     _has_tpc = False
     _had_autocommit = False
     _is_seized = False
-    _may_leave_early = _has_left_early = False
+    _has_left_early = False
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
@@ -68,29 +68,25 @@ class Psycopg2Link(LibpqLink):
         self._had_autocommit = conn.autocommit
         if self._had_autocommit:
             conn.autocommit = False
-        self._may_leave_early = bool(self.tx_conn.is_watched and self._is_autocommit_plain())
         conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
         self._has_tpc = True
-        self.flags = TXN_BEGUN
+        self.flags = TXN_BEGUN | TXN_IDLE
         if self.purpose is Purpose.SNAPSHOT:
             self._cursor.execute("ROLLBACK")  # psycopg2 does not notice this
 
-    def _is_autocommit_plain(self) -> bool:
+    def _may_leave_early(self) -> bool:
         """With modes, a change of `autocommit` sends SQL. Inside `with conn:` it does not prevent BEGIN."""
-        conn = self.connection
-        if (type(conn), conn.isolation_level, conn.readonly, conn.deferrable) != (
-                self._names.connection, None, None, None):
-            return False
-        try:
-            with conn:  # sends nothing, and cannot be nested
-                return True
-        except self.driver_error:
-            return False
+        conn, is_outside = self.connection, False
+        if (self._has_tpc and self.tx_conn.is_watched and type(conn) is self._names.connection
+                and (conn.isolation_level, conn.readonly, conn.deferrable) == (None, None, None)):
+            with contextlib.suppress(self.driver_error), conn:  # psycopg2 refuses nesting, and this commit.
+                is_outside = True
+        return is_outside
 
     def _leave_early(self) -> None:
         """The vote has carried the BEGIN that give_back() would send. COMMIT PREPARED cannot do that."""
         try:
-            self._may_leave_early, self._has_left_early = False, True
+            self._has_tpc, self._has_left_early = False, True
             self.connection.tpc_rollback()
             self.connection.autocommit = True
         except self.driver_error:  # The vote stands.
@@ -106,7 +102,7 @@ class Psycopg2Link(LibpqLink):
         watch = Watch(conn.fileno(), wait_ms)
         try:
             conn.notices = notices
-            leaves = self._may_leave_early and b"PREPARE TRANSACTION" in sql
+            leaves = b"PREPARE TRANSACTION" in sql and self._may_leave_early()
             cursor.execute(sql + b"; BEGIN" if leaves else sql)
             row = cursor.fetchone() if not is_script and cursor.description else None
             reply = succeeded(row[0] if row else None, bool(notices))

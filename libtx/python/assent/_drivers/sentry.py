@@ -344,7 +344,7 @@ def _watch_psycopg2_refusals() -> None:
     """psycopg2 refuses commit() and rollback() in C. The only trace is an error that names no connection."""
     def note(error: Exception, /, *arguments: object, **options: object) -> None:
         initialize(error, *arguments, **options)
-        if arguments and arguments[0] in refusals:
+        if arguments and arguments[0] in refusals and ENDING.get() is None:
             for core in find_open_blocks():
                 if names := [each.resource for each in core.sentries if isinstance(each, Psycopg2Sentry)]:
                     core.gate.note_ending_method(names[0] if len(names) == 1 else None)

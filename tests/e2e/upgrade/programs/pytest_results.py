@@ -1,9 +1,10 @@
 """A plugin for a release's pytest. It applies `left-out`, and prints each test's result in one line."""
 
+import inspect
 import os
+import sys
 from typing import Any
 
-import pytest
 from lists import read_list
 
 failed: set[str] = set()
@@ -19,11 +20,11 @@ def pytest_collection_modifyitems(items: list[Any]) -> None:
     items[:] = [item for item in items if not any(entry.matches(name_of(item.nodeid)) for entry in left_out)]
 
 
-@pytest.fixture(autouse=True)
-def steps_for_meddlers(request: Any) -> None:
-    """A meddler acts between two calls of txn_step(), so the package must not use txn_drive()."""
-    if "meddler" in request.fixturenames:
-        request.getfixturevalue("monkeypatch").setattr("assent._steps.Steps._can_drive", lambda _: False)
+def pytest_collection_finish() -> None:
+    """A test's meddler replaces txn_step() with a method. txn_drive() would hide the steps from it."""
+    if module := sys.modules.get("assent._steps"):
+        can_drive = module.Steps._can_drive
+        module.Steps._can_drive = lambda steps: not inspect.ismethod(steps._step) and can_drive(steps)
 
 
 def pytest_runtest_logreport(report: Any) -> None:
