@@ -4,7 +4,8 @@
 
 #include "libtx/node/addon/addon.h"
 
-enum { NAME_SIZE = 256 }; /* above libtx's limits for names, so a name that was cut is still refused */
+enum { NAME_SIZE = 256 };       /* above libtx's limits for names, so a name that was cut is still refused */
+enum { ANNOUNCED_SIZE = 4096 }; /* room for the comments before a statement's first word */
 
 struct transaction {
     struct object object;
@@ -63,6 +64,22 @@ static napi_value conn_note_write(const struct call *c)
 {
     tx_conn_note_write(call_object(c, 0)->pointer);
     return NULL;
+}
+
+static napi_value conn_note_result(const struct call *c)
+{
+    char tag[NAME_SIZE];
+
+    tx_conn_note_result(call_object(c, 0)->pointer, call_text(c, 1, tag, sizeof tag), (int)call_number(c, 2));
+    return NULL;
+}
+
+static napi_value conn_announce(const struct call *c)
+{
+    char start[ANNOUNCED_SIZE];
+    const char *first = tx_conn_announce(call_object(c, 0)->pointer, call_text(c, 1, start, sizeof start));
+
+    return first != NULL ? addon_make_text(c->env, first) : NULL;
 }
 
 /* Remote statements */
@@ -291,8 +308,9 @@ static napi_value transaction_enlist(const struct call *c)
     struct transaction *t = call_transaction(c);
     const char *resource = call_text(c, 1, t->name, sizeof t->name);
     struct tx_error e;
+    int rc = txn_enlist(t->txn, resource, call_object(c, 2)->pointer, (unsigned)call_number(c, 3), &e);
 
-    return transaction_throw_if(t, txn_enlist(t->txn, resource, call_object(c, 2)->pointer, 0, &e), &e);
+    return transaction_throw_if(t, rc, &e);
 }
 
 static napi_value transaction_start_lock(const struct call *c)
@@ -379,6 +397,8 @@ static napi_value transaction_export(const struct call *c)
 const struct function transaction_functions[] = {
     {"newConn", conn_new},
     {"noteWrite", conn_note_write},
+    {"noteResult", conn_note_result},
+    {"announce", conn_announce},
     {"start", transaction_start},
     {"enlist", transaction_enlist},
     {"startExec", transaction_start_exec},

@@ -37,9 +37,11 @@ interface Addon {
   /** Requests carry `number`. */
   newConn(kind: number, abilities: number, backend: number, number: number): Handle<'conn'>;
   noteWrite(conn: Handle<'conn'>): void;
+  noteResult(conn: Handle<'conn'>, tag: string | undefined, status: number): void;
+  announce(conn: Handle<'conn'>, sql: string | undefined): string | undefined;
   /** The event loop calls `wake` when a waiting operation needs its next step. */
   start(client: Client, wake: () => void): Txn;
-  enlist(txn: Txn, resource: string, conn: Handle<'conn'>): void;
+  enlist(txn: Txn, resource: string, conn: Handle<'conn'>, flags: number): void;
   startExec(txn: Txn, resource: string, text: string, data: Buffer, typesAndLengths: Int32Array): void;
   /** `values` has one row after the other. A value that is not ASCII is a `Buffer`. */
   takeRows(txn: Txn): { columns: string[]; values: (string | Buffer | null)[]; affected: number };

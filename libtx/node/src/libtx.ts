@@ -34,7 +34,8 @@ const TEXTS = ['coordinators', 'applicationName', 'identity', 'keys'] as const;
 const TIMEOUTS = ['connectTimeoutMs', 'sessionTimeoutMs', 'transactionTimeoutMs', 'commitTimeoutMs'] as const;
 const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
 const TX_POSTGRESQL = 1, TX_MYSQL = 3;
-const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4;
+const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4, TX_TAGS = 8, TX_ANNOUNCES = 32, TX_ONE_SESSION = 64;
+const TXN_IDLE = 4;
 const TXN_COMPLETED = 0, TXN_DECISION_LOGGED = 1;
 const TX_RESULT_COMMITTED = 0, TX_RESULT_ROLLED_BACK = 1;
 const INTERRUPT_INTERVAL_MS = 20;
@@ -66,15 +67,22 @@ const forgottenClients = new FinalizationRegistry<Handle<'client'>>(client => vo
 const forgottenConns = new FinalizationRegistry<Handle<'conn'>>(conn => addon.free(conn));
 
 /** libtx remembers facts about a session for as long as the driver keeps its connection. */
-const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number }>();
+const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Pick<Link, 'onResult' | 'onFirstStatement'>>();
 let lastNumber = 0;
 
 function findConn(link: Link) {
   let conn = conns.get(link);
   if (!conn) {
-    const [kind, abilities] =
-      link.dialect === 'postgresql' ? [TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS] : [TX_MYSQL, TX_RAISES_ERRORS];
-    conn = { number: ++lastNumber, handle: addon.newConn(kind, abilities, link.backend, lastNumber) };
+    const [kind, abilities] = link.dialect === 'postgresql'
+      ? [TX_POSTGRESQL, TX_SCRIPT_VALUE | TX_WARNINGS | TX_TAGS]
+      : [TX_MYSQL, TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION];
+    const number = ++lastNumber, handle = addon.newConn(kind, abilities, link.backend, number);
+    conn = {
+      number,
+      handle,
+      onResult: (tag, status) => addon.noteResult(handle, tag, status?.charCodeAt(0) ?? 0),
+      onFirstStatement: sql => addon.announce(handle, sql),
+    };
     conns.set(link, conn);
     forgottenConns.register(link, conn.handle);
   }
@@ -189,11 +197,11 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   enlist(resource: string, link: Link): Promise<void> {
-    return this.#run(() => {
-      const conn = findConn(link);
-      addon.enlist(this.#txn, resource, conn.handle);
-      this.#links.set(conn.number, link);
-    });
+    const { number, handle, onResult, onFirstStatement } = findConn(link);
+    addon.enlist(this.#txn, resource, handle, link.isIdle ? TXN_IDLE : 0);
+    this.#links.set(number, link);
+    link.onResult = onResult;
+    return this.#run().then(() => void (link.onFirstStatement = onFirstStatement));
   }
 
   async execute(resource: string, text: string, values: Value[]): Promise<Result> {

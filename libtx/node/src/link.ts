@@ -47,8 +47,12 @@ export abstract class Link {
   isBroken = false;
   /** An unfit connection serves its transaction to the end. Then it is closed, because it would fail the next one too. */
   isUnfit = false;
-  /** The driver has shown changed rows since the branch's start, or its last return to a savepoint. */
+  /** MariaDB and MySQL: the driver has shown changed rows since the branch's start, or its last return to a savepoint. */
   hasWritten = false;
+  /** PostgreSQL: gets each command tag and transaction status that does not answer `run()`. */
+  onResult?: (tag: string | undefined, status?: string) => void;
+  /** MariaDB and MySQL: gets the next statement, unless `run()` comes first. It may return one to send before that. */
+  onFirstStatement?: (sql: string | undefined) => string | undefined;
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
@@ -66,6 +70,7 @@ export abstract class Link {
   /** Runs one request at a time. It calls `onReply` exactly once, perhaps before it returns. */
   run(sql: string, onReply: (reply: Reply) => void): void {
     this.#onReply = onReply;
+    this.onFirstStatement = undefined;
     if (this.isBroken) return this.#reply({ kind: LOST, text: 'the connection is closed' });
     try {
       this.send(sql, this.#reply);
@@ -79,6 +84,11 @@ export abstract class Link {
     this.#onReply = undefined;
     onReply?.(reply);
   };
+
+  /** Whether the driver shows that the session is in no transaction, and has no statement to run. */
+  get isIdle(): boolean {
+    return false;
+  }
 
   get awaitsReply(): boolean {
     return this.#onReply !== undefined;

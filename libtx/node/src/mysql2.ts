@@ -19,6 +19,8 @@ interface Connection extends EventEmitter, Record<'query' | 'escape' | 'escapeId
   config: { queryFormat?: unknown };
   _pool?: { config: { resetOnRelease?: boolean } };
   stream?: { destroy(): void };
+  /** Queues every command. One that prepares a statement has its text in `query`. */
+  addCommand(command: { sql?: string; query?: string }): unknown;
   promise(): Record<'query' | 'execute', (...args: unknown[]) => Promise<unknown>>;
   release(): void;
   destroy(): void;
@@ -63,6 +65,15 @@ class MysqlLink extends Link {
     this.#promised = connection.promise();
     this.#refusals = refuseMethods(this.#promised);
     connection.on('error', () => (this.isBroken = true));
+    // libtx would take a branch for empty if it missed a statement, so this also covers the driver's own connection object.
+    const addCommand = connection.addCommand.bind(connection);
+    connection.addCommand = command => {
+      const announce = this.onFirstStatement;
+      this.onFirstStatement = undefined;
+      const first = announce?.(command.sql ?? command.query);
+      if (first) sendPlain(connection, first, () => {});
+      return addCommand(command);
+    };
   }
 
   /** Without the tag, a cancel only closes the socket. */

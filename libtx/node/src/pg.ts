@@ -15,9 +15,11 @@ interface PgClient {
   port: number;
   processID: number;
   secretKey: number;
+  readyForQuery?: boolean;
+  pipeline?: boolean;
   connection: {
-    prependListener(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
-    prependListener(event: 'commandComplete', listener: (message: { text: string }) => void): void;
+    on(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
+    on(event: 'commandComplete', listener: (message: { text: string }) => void): void;
   };
   query(...args: unknown[]): unknown;
   escapeIdentifier(text: string): string;
@@ -28,7 +30,6 @@ interface PgClient {
 
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
-const WRITE_TAG = /^(INSERT 0|UPDATE|DELETE|MERGE) [1-9]/;
 const READ_ONLY_SQL_TRANSACTION = '25006';
 
 class PgLink extends Link {
@@ -37,6 +38,10 @@ class PgLink extends Link {
   readonly #refusals: object;
   #hasWarned = false;
   #guard?: Guard;
+  #status?: string;
+  /** A stray query may be ahead of our request. These tags are ours if its callback runs by the next `readyForQuery`. */
+  readonly #unclaimedTags: string[] = [];
+  #hasReplied = false;
 
   constructor(readonly client: PgClient) {
     super();
@@ -46,11 +51,25 @@ class PgLink extends Link {
     client.on('error', () => (this.isBroken = true));
     // The severity is translated. Lesser notices have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
-    client.connection.prependListener('readyForQuery', ({ status }) => status === 'I' && this.#guard?.noteEscape(this));
-    client.connection.prependListener('commandComplete', ({ text }) => {
-      if (text === 'COMMIT') this.#guard?.noteEscape(this);
-      if (this.#guard?.isOpen) this.hasWritten ||= WRITE_TAG.test(text);
+    client.connection.on('commandComplete', ({ text }) => (this.awaitsReply ? this.#unclaimedTags.push(text) : this.#report(text)));
+    client.connection.on('readyForQuery', ({ status }) => {
+      this.#status = status;
+      if (!this.#hasReplied) {
+        for (const tag of this.#unclaimedTags) this.#report(tag);
+        this.#report(undefined, status);
+      }
+      this.#unclaimedTags.length = 0;
+      this.#hasReplied = false;
     });
+  }
+
+  #report(tag: string | undefined, status?: string): void {
+    this.onResult?.(tag, status);
+    if (tag === 'COMMIT' || status === 'I') this.#guard?.noteEscape(this);
+  }
+
+  override get isIdle(): boolean {
+    return this.#status === 'I' && this.client.readyForQuery === true && !this.client.pipeline;
   }
 
   wrap(guard: Guard): object {
@@ -79,6 +98,7 @@ class PgLink extends Link {
     this.#hasWarned = false;
     this.client.query({ text, rowMode: 'array', types: AS_TEXT }, (error: ServerMessage | null, results: Rows | Rows[]) => {
       const warned = this.#hasWarned;
+      this.#hasReplied = true;
       if (error && this.classify(error) === 'read-only') this.isUnfit = true;
       if (error?.severity) return onReply({ kind: ERROR, text: error.message, sqlstate: error.code, warned });
       if (error) return onReply({ kind: LOST, text: error.message });

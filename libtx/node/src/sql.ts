@@ -110,6 +110,12 @@ export function isRead(text: string): boolean {
   });
 }
 
+/** Whether this text, as the first of a branch on MariaDB or MySQL, makes it a writer even if no row changes. */
+export function announcesWrite(text: string): boolean {
+  const [verb] = readTokens(text, 'mysql');
+  return ['insert', 'update', 'delete', 'replace'].includes(verb);
+}
+
 export function mayBeSeveral(text: string): boolean {
   return /;\s*\S/.test(text);
 }

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { isTemporary } from './causes';
 import { type AssentError, HazardError, HeuristicError, RolledBackError, StatementError, UsageError } from './errors';
 import { type Link, LOST, OK, type Reply } from './link';
+import { announcesWrite } from './sql';
 
 const READ_MARK = "SELECT current_setting('assent.testing', true)";
 const FROM_OWN_LOCKS = 'FROM pg_locks WHERE pid = pg_backend_pid()';
@@ -49,6 +50,9 @@ export class Branch {
   readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
   readonly #script: Script;
   #earlierWrites?: string;
+  #isWriter = false;
+  /** The program's first command tag that may have ended the transaction. */
+  #endTag?: string;
 
   constructor(readonly resource: string, readonly link: Link, readonly join: boolean) {
     this.#script = makeScript(link.dialect, join, this.#mark);
@@ -81,6 +85,10 @@ export class Branch {
     if (reply.warned) throw new UsageError(`${this.resource}: the connection is in a transaction already; end it, or pass join: true`);
     if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
     if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
+    this.link.onFirstStatement = sql => void (this.#isWriter = announcesWrite(sql ?? ''));
+    this.link.onResult = tag => {
+      if (tag === 'COMMIT' || tag === 'ROLLBACK') this.#endTag ??= tag;
+    };
   }
 
   /** A failure shows again in the next statement. Savepoints need no order, because their end frees no lock. */
@@ -89,7 +97,7 @@ export class Branch {
   }
 
   async vote(): Promise<void> {
-    this.isReader = !this.link.hasWritten && (await this.#readWrites()) === this.#earlierWrites;
+    this.isReader = !this.#isWriter && !this.link.hasWritten && (await this.#readWrites()) === this.#earlierWrites;
     const reply = await this.#run(this.#script.vote);
     if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
     if (this.link.dialect === 'postgresql' && !this.join && reply.text !== this.#mark) throw this.#blameEnd(RolledBackError);
@@ -105,7 +113,7 @@ export class Branch {
     let reply!: Reply;
     for (const sql of this.#script.rollBack) reply = await this.#send(sql); // XA END fails after the vote
     if (reply.kind !== OK) this.link.destroy(); // Then the server rolls back.
-    if (reply.text === `${this.#mark}_kept`) return this.#blameEnd(HeuristicError);
+    if (reply.text === `${this.#mark}_kept` || (this.#endTag === 'COMMIT' && !this.join)) return this.#blameEnd(HeuristicError);
     return lacksSavepoint(reply) ? this.#blameEnd(HazardError) : undefined;
   }
 }

@@ -91,7 +91,7 @@ for (const [kind, client] of Object.entries(clients)) {
     for (const [sql, isLost, error] of [
       [`${add(ID, 1)}; COMMIT`, false, HeuristicError],
       [`ROLLBACK; ${add(ID, 1)}`, false, HazardError],
-      [`${add(ID, 1)}; COMMIT AND CHAIN`, true, HazardError],
+      [`${add(ID, 1)}; COMMIT AND CHAIN`, true, HeuristicError],
     ]) {
       const work = async t => {
         const raw = await connectRaw(t, bankA);
@@ -146,6 +146,26 @@ for (const [kind, client] of Object.entries(clients)) {
     for (const sql of ['CREATE TABLE ending (n int)', 'TRUNCATE `call`', create]) await assertCommits(bankM, refused(sql));
     await bankM.admin.query(create);
     await assertRollsBack({ ...bankM, pool: bankM.admin }, refused('CALL decline()'));
+  });
+
+  test(`${kind}: a write on the driver's own object commits, also on a connection that libtx knows`, async () => {
+    for (const bank of [bankA, bankM]) {
+      const known = { ...bank, pool: bank.makePool({}, 1) };
+      for (let round = 0; round < 3; round++) await assertCommits(known);
+      await assertChange([bank, bankB], ID, [1, 1], () => client.transaction(async t => {
+        const raw = await connectRaw(t, known);
+        await (bank === bankM ? raw.promise().execute(add(ID, 1)) : raw.query(add(ID, 1)));
+        await (await t.connect(bank.resource, known.pool)).query('SELECT 1');
+        await (await t.connect('bank_b', bankB.pool)).query(add(ID, 1));
+      }));
+    }
+  });
+
+  test(`${kind}: work that a connection has queued before t.connect() never commits`, async () => {
+    const known = { ...bankA, pool: bankA.makePool({}, 1) };
+    await assertCommits(known);
+    known.pool.once('acquire', raw => void raw.query(`BEGIN; ${add(ID, 5)}`));
+    await assertChange([bankA], ID, [0], () => assert.rejects(run(known, add(ID, 1))));
   });
 
   test(`${kind}: RESET ALL does not end the transaction`, () =>
