@@ -25,9 +25,14 @@ export const CANCEL_TIMEOUT_MS = 5000;
  */
 export type Fault = 'timeout' | 'read-only' | 'refused end';
 
+/** By the connections' prototype. With one for each connection, V8 would see each wrapper as another class. */
+const knownRefusals = new WeakMap<object, object>();
+
 /** Returns a prototype that refuses each method of a driver's connection. The type of `t.connect()` promises them all. */
 export function refuseMethods(connection: object): object {
-  const refusals: Record<string, () => never> = {};
+  const kind = Object.getPrototypeOf(connection) as object, refusals: Record<string, () => never> = {};
+  if (knownRefusals.has(kind)) return knownRefusals.get(kind)!;
+  knownRefusals.set(kind, refusals);
   for (let owner = connection; owner !== Object.prototype && owner; owner = Object.getPrototypeOf(owner) as object) {
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
       if (typeof value !== 'function' || name in refusals || name.startsWith('_')) continue;

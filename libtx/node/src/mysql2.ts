@@ -82,8 +82,7 @@ class MysqlLink extends Link {
   }
 
   wrap(guard: Guard): object {
-    return {
-      __proto__: this.#refusals,
+    return Object.assign(Object.create(this.#refusals) as object, {
       query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#run('query', args)),
       execute: (...args: unknown[]) => guard.query('execute()', this, args, () => this.#run('execute', args)),
       escape: (...args: unknown[]) => this.connection.escape(...args),
@@ -95,7 +94,7 @@ class MysqlLink extends Link {
       rollback: () => refuseEnd(guard, 'rollback()'),
       release() {},
       async [Symbol.asyncDispose]() {},
-    };
+    });
   }
 
   async #run(method: 'query' | 'execute', args: unknown[]): Promise<unknown> {

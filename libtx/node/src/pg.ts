@@ -74,13 +74,12 @@ class PgLink extends Link {
 
   wrap(guard: Guard): object {
     this.#guard = guard;
-    return {
-      __proto__: this.#refusals,
+    return Object.assign(Object.create(this.#refusals) as object, {
       query: (...args: unknown[]) => guard.query('query()', this, args, () => this.client.query(...args) as Promise<unknown>),
       escapeIdentifier: (text: string) => this.client.escapeIdentifier(text),
       escapeLiteral: (text: string) => this.client.escapeLiteral(text),
       release() {},
-    };
+    });
   }
 
   readSql(query: unknown): string {
