@@ -57,7 +57,7 @@ func (t *Tx) finish(wantsCommit, isAbort bool) {
 	}
 	for _, b := range t.branches {
 		if (b.isTidy() || t.tidy(b)) && b.hasWritten {
-			t.txn.NoteWrite(b.resource)
+			t.txn.NoteWrite(b.link)
 		}
 	}
 	t.ending.deadlock = t.txn.Check()

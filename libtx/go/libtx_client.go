@@ -26,6 +26,13 @@ type libtxClient struct {
 	sessions sessionCache
 }
 
+// lend converts a text for a call that keeps no pointer to it.
+func lend(text string) *C.char {
+	data := make([]byte, len(text)+1)
+	copy(data, text)
+	return (*C.char)(unsafe.Pointer(&data[0]))
+}
+
 // An arena owns C memory. libtx keeps pointers after a call returns, which Go's memory does not allow.
 type arena struct {
 	blocks []unsafe.Pointer

@@ -28,12 +28,17 @@ type sessionCache struct {
 }
 
 func newSession(key any, facts seam.Session) (session, error) {
-	var abilities C.uint // never TX_WARNINGS, so the agent confirms a synchronous standby
+	// Never TX_WARNINGS, so the agent confirms a synchronous standby. Never TX_TAGS: pgx shows only the last tag of a
+	// call and none after an error, and database/sql shows none.
+	var abilities C.uint
 	if facts.HasScriptValue {
 		abilities |= C.TX_SCRIPT_VALUE
 	}
 	if facts.Kind == seam.MySQL { // Tx forbids the commit after an error, and knows which ones a savepoint has undone.
 		abilities |= C.TX_RAISES_ERRORS
+	}
+	if facts.IsPlain {
+		abilities |= C.TX_ANNOUNCES | C.TX_ONE_SESSION
 	}
 	var handle *C.tx_conn
 	var e C.struct_tx_error

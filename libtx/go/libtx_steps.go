@@ -14,7 +14,7 @@ import (
 // If the kernel refuses to watch a transaction's descriptor, the steps run this often.
 const blindInterval = 5 * time.Millisecond
 
-// A peer is an enlisted connection. Only the goroutine that runs the steps uses its fields.
+// A peer is an enlisted connection. Only the goroutine that runs the steps changes its fields.
 type peer struct {
 	resource string
 	session  session

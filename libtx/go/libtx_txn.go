@@ -22,7 +22,7 @@ type libtxTxn struct {
 	peers  []*peer
 	id     string // after the end
 
-	mu     sync.Mutex // separates Check from the other calls of libtx; never held during a wait
+	mu     sync.Mutex // separates the calls of libtx; never held during a wait
 	handle *C.txn     // nil after the end
 
 	request       C.struct_tx_request
@@ -105,10 +105,16 @@ func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) 
 	}
 	p := &peer{resource: resource, session: s, link: link}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	t.mu.Lock()
 	t.peers = append(t.peers, p)
+	t.mu.Unlock()
+	var flags C.uint
+	if link.WasIdle() {
+		flags = C.TXN_IDLE
+	}
 	var a arena
 	name := a.text(resource)
-	err := t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, 0, e) })
+	err := t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, flags, e) })
 	if errors.Is(err, ErrStatement) && !p.isClosed { // It would fail again, for example if it was left in a transaction.
 		link.Discard()
 	}
@@ -190,23 +196,39 @@ func (t *libtxTxn) CommitLast(resource string) error {
 	return t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_commit_last(t.handle, name, e) })
 }
 
-func (t *libtxTxn) NoteWrite(resource string) {
+// withPeer does nothing if the link is given up, or the transaction is over.
+func (t *libtxTxn) withPeer(link seam.Link, use func(*peer)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.peers {
-		if p.resource == resource {
-			C.tx_conn_note_write(p.session.handle)
+		if t.handle != nil && p.link == link && !p.isClosed {
+			use(p)
 		}
 	}
 }
 
-func (t *libtxTxn) Abandon(link seam.Link) {
-	for _, p := range t.peers {
-		if p.link == link {
-			p.isClosed = true
-			p.cancel()
-		}
+func (t *libtxTxn) NoteWrite(link seam.Link) {
+	t.withPeer(link, func(p *peer) { C.tx_conn_note_write(p.session.handle) })
+}
+
+func (t *libtxTxn) NoteTag(link seam.Link, tag string) {
+	t.withPeer(link, func(p *peer) { C.tx_conn_note_result(p.session.handle, lend(tag), 0) })
+}
+
+func (t *libtxTxn) Announce(link seam.Link, text string) (first string) {
+	const limit = 4096 // room for the comments before the first word
+	if len(text) > limit {
+		text = text[:limit]
 	}
+	t.withPeer(link, func(p *peer) { first = C.GoString(C.tx_conn_announce(p.session.handle, lend(text))) })
+	return first
+}
+
+func (t *libtxTxn) Abandon(link seam.Link) {
+	t.withPeer(link, func(p *peer) {
+		p.isClosed = true
+		p.cancel()
+	})
 }
 
 func (t *libtxTxn) ID() string {

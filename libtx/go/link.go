@@ -21,6 +21,7 @@ type sqlLink struct {
 	pgxConn  any            // nil unless the driver is pgx
 	pgConn   pgxlink.PgConn // likewise
 	isPQ     bool
+	isMySQL  bool // the driver is go-sql-driver
 	isSoiled bool // it must not return to the pool
 
 	mu         sync.Mutex
@@ -39,6 +40,7 @@ func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
 		}
 		if kind := reflect.TypeOf(raw); kind.Kind() == reflect.Pointer {
 			l.key, l.isPQ = raw, kind.Elem().PkgPath() == "github.com/lib/pq"
+			l.isMySQL = kind.Elem().PkgPath() == "github.com/go-sql-driver/mysql"
 			if l.pgxConn, l.pgConn = findPgConn(raw); l.pgConn != nil {
 				l.key = l.pgConn
 			}
@@ -52,12 +54,30 @@ func (l *sqlLink) Resolve(text string) string { return pgxlink.Resolve(l.pgxConn
 func (l *sqlLink) IsIdle() bool               { return l.pgConn != nil && pgxlink.IsIdle(l.pgConn) }
 func (l *sqlLink) Discard()                   { l.isSoiled = true }
 
+func (l *sqlLink) WasIdle() bool { return l.IsIdle() || l.isPQ && l.readPQ("txnStatus") == 'I' }
+
+// readPQ returns a number that lib/pq keeps private, or 0 if this version has none of the fields. libtx then asks the
+// server. The connection must be unused, because another goroutine writes the fields during a COPY.
+func (l *sqlLink) readPQ(names ...string) uint32 {
+	for _, name := range names {
+		if field := reflect.ValueOf(l.key).Elem().FieldByName(name); field.CanInt() {
+			return uint32(field.Int())
+		} else if field.CanUint() {
+			return uint32(field.Uint())
+		}
+	}
+	return 0
+}
+
 func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 	if l.pgConn != nil {
 		return pgxlink.Describe(l.pgConn), nil
 	}
 	if l.isPQ {
-		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true}, nil
+		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(l.readPQ("pid", "processID"))}, nil
+	}
+	if l.isMySQL {
+		return seam.Session{Kind: seam.MySQL, IsPlain: true}, nil
 	}
 	reply := l.Run(ctx, "SELECT version()", false)
 	if strings.HasPrefix(reply.Value.String, "PostgreSQL") {
@@ -180,6 +200,8 @@ func (l *sqlLink) Release(mustClose bool) {
 	_ = l.conn.Close()
 }
 
+var connMethod, pgConnMethod = &pgxlink.Method{Name: "Conn"}, &pgxlink.Method{Name: "PgConn"}
+
 // findPgConn returns nil unless the driver is pgx. Through database/sql, pgx would prepare and cache each of libtx's
 // queries, and could not return a script's value. Reflection reaches its public methods without an import.
 func findPgConn(raw any) (any, pgxlink.PgConn) {
@@ -188,6 +210,6 @@ func findPgConn(raw any) (any, pgxlink.PgConn) {
 		path != "github.com/jackc/pgx/v5/stdlib" {
 		return nil, nil
 	}
-	conn := value.MethodByName("Conn").Call(nil)[0]
-	return conn.Interface(), conn.MethodByName("PgConn").Call(nil)[0].Interface().(pgxlink.PgConn)
+	conn := connMethod.Call(value)[0]
+	return conn.Interface(), pgConnMethod.Call(conn)[0].Interface().(pgxlink.PgConn)
 }

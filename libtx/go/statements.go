@@ -25,6 +25,20 @@ func (g *gate) NoteRows(text string, n int64) {
 	g.hasWritten = g.hasWritten || n > 0 && sqltext.IsWrite(text, g.kind == seam.MySQL)
 }
 
+func (g *gate) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
+
+// announce precedes each statement. With the first one, libtx checks its guess of whether the branch will write.
+func (g *gate) announce(ctx context.Context, texts []string) error {
+	if g.kind != seam.MySQL || g.hasAnnounced {
+		return nil
+	}
+	g.hasAnnounced = true
+	if first := g.tx.txn.Announce(g.link, texts[0]); first != "" {
+		return g.link.Run(ctx, first, true).Err
+	}
+	return nil
+}
+
 // exec runs an ExecContext of database/sql.
 func (g *gate) exec(ctx context.Context, text string, call func(context.Context) (sql.Result, error)) (sql.Result, error) {
 	var result sql.Result
@@ -46,6 +60,9 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
 	return s.gate.Open(ctx, func(ctx context.Context) (func() error, error) {
 		effects, err := s.scan(ctx)
+		if err == nil {
+			err = s.gate.announce(ctx, s.texts)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -35,7 +35,7 @@ func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.P
 func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
 	return pgxlink.Do(ctx, c.branch.Gate.For(sql), func(ctx context.Context) (pgconn.CommandTag, error) {
 		tag, err := c.branch.Conn.Exec(ctx, sql, args...)
-		c.branch.Gate.NoteRows(sql, tag.RowsAffected())
+		c.branch.Gate.NoteTag(tag.String())
 		return tag, err
 	})
 }

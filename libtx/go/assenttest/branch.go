@@ -89,13 +89,13 @@ func (b *branch) checkMark() error {
 }
 
 // vote finds what would make the commit fail, while no other branch has committed yet.
-func (b *branch) vote() error {
+func (b *branch) vote(isWriter bool) error {
 	if err := b.checkMark(); err != nil {
 		return err
 	}
 	if writes, err := b.readWrites(context.Background()); err != nil {
 		return err
-	} else if writes == b.writes {
+	} else if writes == b.writes && !isWriter {
 		b.turn = readers
 	}
 	return b.run(context.Background(), "SET CONSTRAINTS ALL IMMEDIATE", "XA END '"+b.mark+"'")

@@ -7,9 +7,11 @@ import (
 	"regexp"
 	"sort"
 	"strings"
+	"sync"
 
 	"assent"
 	"assent/internal/seam"
+	"assent/internal/sqltext"
 )
 
 const maxBranches = 64
@@ -28,11 +30,13 @@ type txn struct {
 	commands []Command
 	owners   []*owner // its own, then those of required locks
 	exports  int
+	writers  sync.Map // has the links whose first statement is a write
 }
 
-func (t *txn) ID() string       { return t.id }
-func (t *txn) NoteWrite(string) {}
-func (t *txn) Check() error     { return nil }
+func (t *txn) ID() string                { return t.id }
+func (t *txn) NoteWrite(seam.Link)       {}
+func (t *txn) NoteTag(seam.Link, string) {}
+func (t *txn) Check() error              { return nil }
 
 func (t *txn) addResource(resource string, isRemote bool) error {
 	wasRemote, isKnown := t.isRemote[resource]
@@ -75,6 +79,13 @@ func (t *txn) CommitLast(resource string) error {
 		}
 	}
 	return nil
+}
+
+func (t *txn) Announce(link seam.Link, text string) string {
+	if sqltext.AnnouncesWrite(text) {
+		t.writers.Store(link, nil)
+	}
+	return ""
 }
 
 func (t *txn) Abandon(link seam.Link) {
@@ -151,7 +162,8 @@ func (t *txn) end(outcome assent.Outcome, err error) error {
 // commit leaves the rollback of the remaining branches to its caller.
 func (t *txn) commit() (assent.Outcome, error) {
 	for _, b := range t.branches {
-		if err := b.vote(); err != nil {
+		_, isWriter := t.writers.Load(b.link)
+		if err := b.vote(isWriter); err != nil {
 			return assent.Aborted, t.blame(assent.ErrRolledBack, b, "rolled back", err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"reflect"
+	"sync"
 	"time"
 
 	"assent/internal/seam"
@@ -28,11 +29,30 @@ func Describe(conn PgConn) seam.Session {
 // IsIdle implements seam.Link.IsIdle.
 func IsIdle(conn PgConn) bool { return conn.TxStatus() == 'I' }
 
+// A Method remembers its function for each type of receiver, because finding it takes longer than calling it.
+type Method struct {
+	Name      string
+	functions sync.Map
+}
+
+// Call takes the receiver first.
+func (m *Method) Call(args ...reflect.Value) []reflect.Value {
+	function, ok := m.functions.Load(args[0].Type())
+	if !ok {
+		method, _ := args[0].Type().MethodByName(m.Name)
+		function, _ = m.functions.LoadOrStore(args[0].Type(), method.Func)
+	}
+	return function.(reflect.Value).Call(args)
+}
+
+var exec, readAll = &Method{Name: "Exec"}, &Method{Name: "ReadAll"}
+
 // Run executes text with the simple protocol, and returns its first value. The result's types differ between the
 // versions, so reflection calls the public methods.
 func Run(ctx context.Context, conn PgConn, text string) (sql.NullString, error) {
-	args := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(text)}
-	out := reflect.ValueOf(conn).MethodByName("Exec").Call(args)[0].MethodByName("ReadAll").Call(nil)
+	// As a value of the interface's own type, ctx needs no check of its methods.
+	reader := exec.Call(reflect.ValueOf(conn), reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(text))[0]
+	out := readAll.Call(reader)
 	if err, _ := out[1].Interface().(error); err != nil {
 		return sql.NullString{}, err
 	}
@@ -86,6 +106,7 @@ func (l *link[C]) Key() any                                       { return l.pgC
 func (l *link[C]) Describe(context.Context) (seam.Session, error) { return Describe(l.pgConn), nil }
 func (l *link[C]) Resolve(text string) string                     { return Resolve(l.Conn, text) }
 func (l *link[C]) IsIdle() bool                                   { return IsIdle(l.pgConn) }
+func (l *link[C]) WasIdle() bool                                  { return IsIdle(l.pgConn) }
 func (l *link[C]) Discard()                                       { l.isSoiled = true }
 func (l *link[C]) Tidy() error                                    { return nil }
 

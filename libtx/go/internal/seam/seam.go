@@ -36,6 +36,9 @@ type Gate interface {
 	// NoteRows says that a statement has changed or returned n rows. Call it inside the gate. A known write saves a
 	// request at the commit.
 	NoteRows(text string, n int64)
+
+	// NoteTag replaces NoteRows if the driver shows the call's last command tag.
+	NoteTag(tag string)
 }
 
 // A Passage leads calls through a gate.
@@ -69,6 +72,7 @@ const (
 type Session struct {
 	Kind           Kind
 	HasScriptValue bool
+	IsPlain        bool // MariaDB and MySQL: the driver adds no statement, and never changes its session
 	Backend        uint64
 }
 
@@ -94,6 +98,9 @@ type Link interface {
 
 	// IsIdle reports whether the driver knows that the session is in no transaction.
 	IsIdle() bool
+
+	// WasIdle reports whether the driver knows that the pool's session was in no transaction. Call it before the begin.
+	WasIdle() bool
 
 	// Discard makes Release close the connection.
 	Discard()
@@ -126,7 +133,7 @@ type Backend interface {
 	Close()
 }
 
-// A Txn is a backend's transaction. Check may be called at any time, the others one at a time.
+// A Txn is a backend's transaction. Check, Announce and NoteTag may be called at any time, the others one at a time.
 type Txn interface {
 	// Enlist takes over the link, even if it fails: the transaction must release it.
 	Enlist(ctx context.Context, resource string, link Link) (Kind, error)
@@ -137,7 +144,13 @@ type Txn interface {
 	CommitLast(resource string) error
 
 	// NoteWrite is tx_conn_note_write().
-	NoteWrite(resource string)
+	NoteWrite(link Link)
+
+	// NoteTag is tx_conn_note_result().
+	NoteTag(link Link, tag string)
+
+	// Announce is tx_conn_announce(). It returns "" for NULL.
+	Announce(link Link, text string) string
 
 	// Abandon makes the rollback treat an enlisted link as lost. The caller must release it.
 	Abandon(link Link)

@@ -126,6 +126,13 @@ func IsWrite(text string, isMySQL bool) bool {
 	return isOnly(text, isMySQL, "INSERT", "UPDATE", "DELETE", "MERGE")
 }
 
+// AnnouncesWrite reports whether the text, as the first of a branch on MariaDB or MySQL, makes it a writer even if no
+// row changes.
+func AnnouncesWrite(text string) bool {
+	l := lexer{rest: text, isMySQL: true}
+	return l.accept("INSERT", "UPDATE", "DELETE", "REPLACE")
+}
+
 // harmless has the functions, keywords and signs that may precede a parenthesis in a read.
 var harmless = strings.Fields(`count sum min max avg coalesce select distinct from join on using where having by
 	and or not in exists any all between like case when then else union ( , = < > + - * / % |`)

@@ -240,15 +240,18 @@ func TestNoStatementStaysPrepared(t *testing.T) {
 		is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error { return second(conn.PrepareContext(ctx, debit)) }), nil)
 	}
 	var n int
-	is(t, s.bank.db.QueryRow("SELECT count(*) FROM pg_prepared_statements").Scan(&n), nil)
+	is(t, s.bank.db.QueryRow("SELECT count(*) FROM pg_prepared_statements WHERE name !~ '^assent_'").Scan(&n), nil)
 	equal(t, n, 1) // this query
 }
 
+// With lib/pq, this fails if the binding cannot read the session's pid.
 func TestIsolationLevel(t *testing.T) {
-	s := newScene(t, "pgx")
-	is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
-		return second(s.bank.conn(tx).ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"))
-	}), nil)
+	for _, name := range []string{"pgx", "pq"} {
+		s := newScene(t, name)
+		is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
+			return second(s.bank.conn(tx).ExecContext(ctx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"))
+		}), nil)
+	}
 }
 
 // A recycler gives each use of one real connection a new identity, and counts the identities that are collected.
