@@ -61,15 +61,15 @@ static const struct price {
     {"mysqlclient",        "mysql",      { 6,        0,        0,        0,        0}},
     {"pymysql",            "mysql",      { 6,        0,        0,        0,        0}},
     /* Node */
-    {"pg",                 "postgresql", { 4,        0,        1,        1,        1}},
-    {"mysql2",             "mariadb",    { 4,        2,        0,        0,        0}},
-    {"mysql2",             "mysql",      { 9,        1,        0,        0,        0}},
+    {"pg",                 "postgresql", { 4,        0,        0,        0,        0}},
+    {"mysql2",             "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql2",             "mysql",      { 6,        0,        0,        0,        0}},
     /* Go */
-    {"pgx",                "postgresql", { 4,        0,        1,        1,        1}},
-    {"pgxpool",            "postgresql", { 4,        0,        1,        1,        1}},
-    {"pq",                 "postgresql", { 5,        0,        1,        1,        1}},
-    {"mysql",              "mariadb",    { 4,        2,        0,        0,        0}},
-    {"mysql",              "mysql",      { 9,        1,        0,        0,        0}},
+    {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
+    {"pgxpool",            "postgresql", { 4,        0,        1,        1,        0}},
+    {"pq",                 "postgresql", { 4,        0,        1,        1,        0}},
+    {"mysql",              "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql",              "mysql",      { 6,        0,        0,        0,        0}},
     /* clang-format on */
 };
 
