@@ -12,7 +12,9 @@
 
 #define TMP_NAME "segment.tmp"
 
-enum { FILL_BYTES = 256 * 1024 };
+/* Linux caches a file in folios as large as the writes that made it, and each later write and sync visits all
+ * blocks of its folio. So large writes here would make every decision more expensive. */
+enum { FILL_BYTES = 16 * 1024 };
 
 static void name_of(char out[WAL_DIR_NAME_SIZE], uint64_t sequence)
 {
