@@ -8,12 +8,15 @@
 #include "participant/redis/link.h"
 #include "participant/redis/sentinel.h"
 
+enum { DIGEST_REQUEST_LIMIT = 4096 }; /* bytes; a request by digest stays in memory until its reply */
+
 struct redis_request {
     STAILQ_ENTRY(redis_request) next;
     enum redis_need need;
-    uint64_t queued_ms; /* only for redis_await_up() */
-    struct buf bytes;   /* empty once they are sent, and for redis_await_up() */
-    redisReply *reply;  /* NULL until it has come */
+    bool needs_text;          /* its script must not go by digest */
+    uint64_t queued_ms;       /* only for redis_await_up() */
+    struct redis_words words; /* empty once they are sent, unless by digest; and for redis_await_up() */
+    redisReply *reply;        /* NULL until it has come */
     redis_reply_cb done;
     void *arg;
 };
@@ -96,7 +99,7 @@ static void redis_answer_first(struct redis_requests *queue, const redisReply *r
     struct redis_request *r = STAILQ_FIRST(queue);
 
     STAILQ_REMOVE_HEAD(queue, next);
-    buf_release(&r->bytes);
+    buf_release(&r->words.bytes);
     r->done(r->arg, reply, error);
     freeReplyObject(r->reply);
     free(r);
@@ -115,12 +118,60 @@ void redis_deliver_held(struct redis_rm *rm)
         redis_deliver_first(&rm->held);
 }
 
+/* Counts the request as sent, and returns its command. `digest` may be NULL. */
+static struct buf redis_issue(struct redis_rm *rm, struct redis_request *r, const char *digest)
+{
+    struct redis_words head = {0};
+    struct buf command;
+
+    STAILQ_INSERT_TAIL(&rm->sent, r, next);
+    if (r->words.script == NULL)
+        return redis_pack(&r->words, NULL);
+    redis_put_text(&head, digest != NULL ? "EVALSHA" : "EVAL");
+    redis_put_text(&head, digest != NULL ? digest : r->words.script);
+    command = redis_pack(&head, &r->words);
+    if (digest == NULL)
+        buf_release(&r->words.bytes);
+    return command;
+}
+
+static void redis_write(struct redis_rm *rm, struct redis_request *r)
+{
+    struct buf command = redis_issue(rm, r, NULL);
+
+    redis_link_send(rm->link, &command);
+}
+
+/* If the server has refused the first request's digest, sends the script's text and returns true. That request
+ * has had no effect, so it waits like a new one: the server may have become unfit meanwhile. */
+static bool redis_repeat_with_text(struct redis_rm *rm, const redisReply *reply)
+{
+    struct redis_request *r = STAILQ_FIRST(&rm->sent);
+
+    if (r->words.bytes.len == 0 || reply->type != REDIS_REPLY_ERROR)
+        return false;
+    if (strncmp(reply->str, "NOSCRIPT ", 9) != 0) {
+        if (strcasestr(reply->str, "'evalsha'") == NULL) /* the ACL forbids the command, or it was renamed */
+            return false;
+        rm->lacks_evalsha = true;
+    }
+    r->needs_text = true;
+    STAILQ_REMOVE_HEAD(&rm->sent, next);
+    STAILQ_INSERT_TAIL(&rm->waiting, r, next);
+    redis_resume((struct rm *)rm);
+    return true;
+}
+
 static void redis_replied(void *arg, redisReply *reply)
 {
     struct redis_rm *rm = arg;
     struct redis_request *r = STAILQ_FIRST(&rm->sent);
     bool is_first = STAILQ_EMPTY(&rm->held);
 
+    if (redis_repeat_with_text(rm, reply)) {
+        freeReplyObject(reply);
+        return;
+    }
     r->reply = reply;
     /* An error promises nothing, so it waits only to keep the order. */
     if (rm->sentinels == NULL || r->need == REDIS_CHECKING || (is_first && reply->type == REDIS_REPLY_ERROR)) {
@@ -131,12 +182,6 @@ static void redis_replied(void *arg, redisReply *reply)
     STAILQ_INSERT_TAIL(&rm->held, r, next);
     if (is_first)
         redis_replicas_await(rm);
-}
-
-static void redis_write(struct redis_rm *rm, struct redis_request *r)
-{
-    STAILQ_INSERT_TAIL(&rm->sent, r, next);
-    redis_link_send(rm->link, &r->bytes);
 }
 
 static void redis_serve_gate(struct redis_rm *rm)
@@ -167,10 +212,15 @@ static void redis_serve(uv_timer_t *timer)
         if (rm->state == REDIS_UNFIT && r->need == REDIS_FIT_SERVER) {
             redis_answer_first(&rm->waiting, NULL, rm->error);
         } else {
+            struct buf command;
+
             STAILQ_REMOVE_HEAD(&rm->waiting, next);
-            redis_write(rm, r);
+            command = redis_issue(rm, r, r->needs_text ? NULL : redis_find_digest(rm, r->words.script));
+            redis_link_queue(rm->link, &command);
         }
     }
+    if (rm->link != NULL)
+        redis_link_flush(rm->link);
 }
 
 static void redis_serve_soon(struct redis_rm *rm)
@@ -189,7 +239,15 @@ void redis_send(struct redis_rm *rm, enum redis_need need, struct redis_words *h
 {
     struct redis_request *r = memory_require(1, sizeof *r, "a request to Redis");
 
-    *r = (struct redis_request){.need = need, .bytes = redis_pack(head, tail), .done = done, .arg = arg};
+    *r = (struct redis_request){.need = need, .words = *head, .done = done, .arg = arg};
+    *head = (struct redis_words){0};
+    if (tail != NULL) {
+        buf_put_bytes(&r->words.bytes, tail->bytes.data, tail->bytes.len);
+        r->words.n += tail->n;
+    }
+    if (r->words.bytes.failed)
+        memory_exhausted("a request to Redis");
+    r->needs_text = r->words.bytes.len > DIGEST_REQUEST_LIMIT;
     if (need == REDIS_CHECKING || need == REDIS_CHECKING_WRITE) {
         redis_write(rm, r);
         return;
@@ -298,6 +356,8 @@ static void redis_connect(struct redis_rm *rm)
     }
     rm->link = redis_link_open(rm, &rm->address, &owner, rm);
     rm->state = REDIS_CONNECTING;
+    memset(rm->cached, 0, sizeof rm->cached);
+    rm->lacks_evalsha = false;
     redis_check_fitness(rm);
 }
 

@@ -53,6 +53,7 @@ typedef void (*redis_reply_cb)(void *arg, const redisReply *reply, const char *e
 struct redis_words {
     struct buf bytes;
     size_t n;
+    const char *script; /* if not NULL, the words lack EVAL and this text at their start */
 };
 
 STAILQ_HEAD(redis_requests, redis_request);
@@ -79,6 +80,12 @@ struct redis_replicas {
     uint64_t missed_offset; /* a replica that was given up counts again once it is past this */
 };
 
+/* A script that this connection has sent, so that the server probably has it in its cache. */
+struct redis_cached {
+    const char *script; /* NULL: the entry is free */
+    char digest[41];
+};
+
 struct redis_rm {
     struct rm_options options; /* without `settings` */
     char name[NAME_LIMIT + 1];
@@ -92,6 +99,8 @@ struct redis_rm {
     struct redis_link *link;       /* NULL while disconnected */
     struct redis_address address;
     struct redis_requests waiting, sent;
+    struct redis_cached cached[2];
+    bool lacks_evalsha;                /* the user's ACL has forbidden it on this connection */
     struct redis_requests held;        /* answered, but the replicas have not confirmed that yet */
     struct redis_sentinels *sentinels; /* NULL if the resource has none */
     struct redis_replicas replicas;
@@ -120,8 +129,8 @@ static inline struct redis_rm *redis_rm_of(struct rm *rm)
 
 /* Requests: connection.c
  *
- * Each request gets one callback, never from inside the call. Requests are answered in order. Without a
- * connection they wait for one attempt to connect. */
+ * Each request gets one callback, never from inside the call. Requests are answered in order, except
+ * for a script that the server's cache has lost. Without a connection they wait for one attempt to connect. */
 
 void redis_put(struct redis_words *w, const void *word, size_t size);
 void redis_put_text(struct redis_words *w, const char *word);
@@ -194,6 +203,8 @@ extern const char redis_check_lua[], redis_prepare_lua[], redis_finish_lua[], re
 
 /* Returns the words that run a script on this resource's keys. The caller adds the arguments. */
 struct redis_words redis_script(const struct redis_rm *rm, const char *script);
+/* Returns the digest for EVALSHA, or NULL. In that case the caller must send the script's text now. */
+const char *redis_find_digest(struct redis_rm *rm, const char *script);
 /* Runs a script with arguments that end with NULL. */
 void redis_run(struct redis_rm *rm, enum redis_need need, const char *script, const char *const *arguments,
                redis_reply_cb done, void *arg);

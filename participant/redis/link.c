@@ -232,7 +232,7 @@ static void link_polled(uv_poll_t *poll, int status, int events)
         link_fail(link, rc != TX_OK ? e.msg : "the socket has failed");
 }
 
-void redis_link_send(struct redis_link *link, struct buf *command)
+void redis_link_queue(struct redis_link *link, struct buf *command)
 {
     struct link_chunk *last = link->unsent != NULL ? link->chunks->prev : NULL;
 
@@ -251,6 +251,21 @@ void redis_link_send(struct redis_link *link, struct buf *command)
         link->unsent = last;
     if (link->n_unanswered++ == 0 && link->socket != NULL)
         link_restart_timeout(link);
+}
+
+/* After an error the link waits to write again, and link_polled() then reports the failure. */
+void redis_link_flush(struct redis_link *link)
+{
+    const struct link_socket *s = link->socket;
+    struct tx_error e;
+
+    if (s != NULL && !s->is_shaking_hands && (s->events & UV_WRITABLE) == 0)
+        (void)link_write(link, &e);
+}
+
+void redis_link_send(struct redis_link *link, struct buf *command)
+{
+    redis_link_queue(link, command);
     if (link->socket != NULL)
         link_watch(link->socket, true);
 }

@@ -13,6 +13,6 @@
     "+zremrangebyscore +hmset +hsetnx +hincrby +hincrbyfloat +setnx +setex +psetex +mset +append +incr +decr " \
     "+incrby +decrby +incrbyfloat +expire +pexpire +expireat +pexpireat +persist +unlink +publish"
 
-#define REDIS_RIGHTS "~* &* +select +wait +config|get " REDIS_SCRIPT_RIGHTS " " REDIS_BRANCH_RIGHTS
+#define REDIS_RIGHTS "~* &* +evalsha +select +wait +config|get " REDIS_SCRIPT_RIGHTS " " REDIS_BRANCH_RIGHTS
 
 #endif

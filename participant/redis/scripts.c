@@ -1,9 +1,11 @@
 /* scripts: sends the Lua scripts; see driver.h.
  *
- * Each request carries its script's whole text. So nothing depends on the server's script cache, which a
- * restart, a failover or SCRIPT FLUSH empties. */
+ * The scripts of every commit go by digest. Nothing depends on the server's script cache, which a restart, a
+ * failover or SCRIPT FLUSH empties: the connection then repeats the request with the text. */
+#include <gnutls/crypto.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "participant/redis/driver.h"
 
@@ -30,17 +32,31 @@ REDIS_SCRIPT("diagnose", "no-cluster,no-writes");
 struct redis_words redis_script(const struct redis_rm *rm, const char *script)
 {
     static const char *const keys[] = {"meta", "prepared", "commands", "receipts", "expiry"};
-    struct redis_words w = {0};
+    struct redis_words w = {.script = script};
     char key[NAME_LIMIT + 32];
 
-    redis_put_text(&w, "EVAL");
-    redis_put_text(&w, script);
     redis_put_number(&w, sizeof keys / sizeof *keys);
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
         snprintf(key, sizeof key, REDIS_KEY_PREFIX "%s:%s", rm->name, keys[i]);
         redis_put_text(&w, key);
     }
     return w;
+}
+
+const char *redis_find_digest(struct redis_rm *rm, const char *script)
+{
+    struct redis_cached *c = &rm->cached[script == redis_finish_lua];
+    unsigned char sha1[sizeof c->digest / 2];
+
+    if (rm->lacks_evalsha || (script != redis_prepare_lua && script != redis_finish_lua))
+        return NULL;
+    if (c->script != NULL)
+        return c->digest;
+    if (gnutls_hash_fast(GNUTLS_DIG_SHA1, script, strlen(script), sha1) == 0) {
+        sodium_bin2hex(c->digest, sizeof c->digest, sha1, sizeof sha1);
+        c->script = script;
+    }
+    return NULL;
 }
 
 void redis_run(struct redis_rm *rm, enum redis_need need, const char *script, const char *const *arguments,

@@ -65,6 +65,32 @@ static void test_a_socket_a_database_and_a_password_file(void **state)
     await_down(&jobs, "refuses db=99");
 }
 
+static void count_in_branch(unsigned n)
+{
+    prepare(gid(n), "INCR n");
+    assert_int_equal(commit(&jobs, gid(n)), RM_DONE);
+    assert_int_equal(world_redis_number(server, "GET n"), n);
+}
+
+static void test_scripts_go_by_digest_if_the_server_allows_it(void **state)
+{
+    (void)state;
+    world_redis_do(server, "ACL SETUSER digests on >secret " ACL_RULES " +evalsha");
+    reopen(server, "user=digests password=secret");
+    count_in_branch(1);
+    world_redis_do(server, "CONFIG RESETSTAT");
+    count_in_branch(2);
+    assert_true(world_redis_says(server, "INFO commandstats", "cmdstat_evalsha:calls=2,"));
+    world_redis_do(server, "SCRIPT FLUSH");
+    count_in_branch(3);
+    count_in_branch(4);
+    assert_true(world_redis_says(server, "INFO errorstats", "NOSCRIPT:count=2"));
+    world_redis_do(server, "ACL SETUSER digests -evalsha");
+    count_in_branch(5);
+    count_in_branch(6);
+    assert_true(world_redis_says(server, "INFO errorstats", "NOPERM:count=1"));
+}
+
 static void test_the_acl_decides_the_vote_and_delays_the_commit(void **state)
 {
     (void)state;
@@ -383,6 +409,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_wrong_settings_get_a_remedy_without_the_password),
         TEST(test_a_socket_a_database_and_a_password_file),
+        TEST(test_scripts_go_by_digest_if_the_server_allows_it),
         TEST(test_the_acl_decides_the_vote_and_delays_the_commit),
         TEST(test_a_server_that_becomes_unfit_is_refused_until_it_is_fit),
         TEST(test_the_operator_vouches_only_for_hidden_settings),
