@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/client/own_pid.h"
 #include "libtx/libtx.h"
 
 enum {
@@ -100,7 +101,7 @@ static int client_open(unsigned version, bool is_lazy, tx_client **out, const st
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
     c->library = &this_library;
-    c->process = getpid();
+    c->process = own_pid();
     c->knows_deadlock = version >= 2;
     pthread_mutex_init(&c->mutex, NULL);
     rc = client_configure(c, options != NULL ? options : &defaults, error);
@@ -145,7 +146,7 @@ int client_check_process(const struct tx_client *client, struct tx_error *e)
         return err_set(
             e, TX_EINVAL,
             "the client belongs to another copy of the library; link with only one of libtx and libtx-core");
-    if (client->process == getpid())
+    if (client->process == own_pid())
         return TX_OK;
     return err_set(
         e, TX_EINVAL,

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "libtx/client/reader.h"
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/util/thread.h"
 
@@ -42,19 +43,30 @@ void poller_stop(struct rpcs *cs)
     cs->background = NULL;
 }
 
-struct waiter *poller_take_waiter(struct rpcs *cs)
+/* The caller must hold the mutex. */
+static struct waiter *poller_find_waiter(struct rpcs *cs)
 {
-    struct waiter *w;
-    bool is_running;
+    struct waiter *w = cs->n_external == 0 ? reader_get(cs) : NULL;
 
-    rpcs_lock(cs);
-    is_running = poller_start(cs);
+    if (w != NULL)
+        return w;
+    reader_recall(cs);
     w = TAILQ_FIRST(&cs->idle_external);
     if (w != NULL)
         TAILQ_REMOVE(&cs->idle_external, w, link);
-    rpcs_unlock(cs);
-    if (w == NULL && is_running && (w = waiter_new(cs)) != NULL)
+    else if ((w = waiter_new(cs)) != NULL)
         w->is_external = true;
+    return w;
+}
+
+struct waiter *poller_take_waiter(struct rpcs *cs)
+{
+    struct waiter *w;
+
+    rpcs_lock(cs);
+    w = poller_start(cs) ? poller_find_waiter(cs) : NULL;
+    cs->n_external += w != NULL;
+    rpcs_unlock(cs);
     return w;
 }
 
@@ -65,13 +77,15 @@ void poller_give_waiter(struct waiter *w)
     poller_resume(w);
     rpcs_lock(cs);
     (void)commit_delay_remove(&w->committer);
-    TAILQ_INSERT_HEAD(&cs->idle_external, w, link);
+    cs->n_external--;
+    if (!w->is_reader)
+        TAILQ_INSERT_HEAD(&cs->idle_external, w, link);
     rpcs_unlock(cs);
 }
 
 int poller_fd(const struct waiter *w)
 {
-    return w->fd;
+    return w->is_reader ? w->rpcs->reader_fd : w->fd;
 }
 
 bool poller_park(struct waiter *w)
@@ -80,8 +94,26 @@ bool poller_park(struct waiter *w)
 
     rpcs_lock(w->rpcs);
     is_parked = w->asleep = !w->woken;
+    if (is_parked && w->is_reader)
+        reader_watch(w->rpcs, clock_now_ms());
     rpcs_unlock(w->rpcs);
     return is_parked;
+}
+
+/* Takes the reader's messages. The thread repairs a broken connection. The caller must hold the mutex. */
+static void poller_read(struct rpcs *cs)
+{
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        struct rpc_server *server = cs->servers[i];
+
+        if (!reader_unwatch(cs, server))
+            continue;
+        rpcs_receive(cs, server, clock_now_ms());
+        if (!channel_connected(&server->channel) || !server->known.seen.open) {
+            reader_recall(cs);
+            waiter_poll_again(cs);
+        }
+    }
 }
 
 void poller_resume(struct waiter *w)
@@ -91,7 +123,10 @@ void poller_resume(struct waiter *w)
 
     rpcs_lock(w->rpcs);
     is_readable = w->to_wake;
-    w->asleep = w->to_wake = w->woken = false;
+    w->asleep = false;
+    if (w->is_reader)
+        poller_read(w->rpcs);
+    w->to_wake = w->woken = false;
     rpcs_unlock(w->rpcs);
     if (is_readable && read(w->fd, &count, sizeof count) < 0)
         assert(errno == EAGAIN); /* the caller has read it */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "libtx/client/poller.h"
+#include "libtx/client/reader.h"
 
 int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e)
 {
@@ -43,6 +44,7 @@ void rpcs_free(struct rpcs *cs)
         channel_close(&cs->servers[i]->channel);
         free(cs->servers[i]);
     }
+    reader_free(cs);
     waiters_free(&cs->idle);
     waiters_free(&cs->idle_external);
     buf_release(&cs->batch);

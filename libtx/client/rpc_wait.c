@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/client/reader.h"
 #include "libtx/client/rpc_internal.h"
 
 /* The descriptors of one poll(): the waiter's own, the caller's, and all channels if this thread polls for all.
@@ -14,12 +15,19 @@ struct poll_set {
     size_t n_own, n;
 };
 
-static void watch_channels(struct poll_set *watch, const struct rpcs *cs)
+/* Returns how long poll() may sleep until a loan (reader.h) ends, at most `ms`. */
+static int watch_channels(struct poll_set *watch, const struct rpcs *cs, uint64_t now, int ms)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
-        watch->servers[i] = cs->servers[i];
-        watch->fds[watch->n++] = (struct pollfd){cs->servers[i]->fd, POLLIN, 0};
+        struct rpc_server *server = cs->servers[i];
+
+        server->is_left_out = cs->poller == cs->background && now < server->lent_until_ms;
+        if (server->is_left_out && server->lent_until_ms - now < (uint64_t)ms)
+            ms = (int)(server->lent_until_ms - now);
+        watch->servers[i] = server;
+        watch->fds[watch->n++] = (struct pollfd){server->is_left_out ? -1 : server->fd, POLLIN, 0};
     }
+    return ms;
 }
 
 static void watch_receive(struct poll_set *watch, struct rpcs *cs)
@@ -67,12 +75,15 @@ static bool wait_once(struct rpcs *cs, struct waiter *w, struct poll_set *watch,
 
     watch->n = watch->n_own;
     if (polls) {
+        uint64_t now;
+
         rpcs_redial(cs);
-        keep_ms = rpcs_keep(cs, clock_now_ms(), left_ms);
-        ms = w->woken ? 0 : keep_ms;
+        now = clock_now_ms();
+        keep_ms = rpcs_keep(cs, now, left_ms);
         cs->poller = w;
-        watch_channels(watch, cs);
+        ms = watch_channels(watch, cs, now, w->woken ? 0 : keep_ms);
     } else {
+        reader_recall(cs);
         TAILQ_INSERT_TAIL(&cs->asleep, w, link);
     }
     w->asleep = true;

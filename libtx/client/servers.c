@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/client/reader.h"
 #include "libtx/client/servers_internal.h"
 
 enum {
@@ -316,6 +317,7 @@ void rpcs_redial(struct rpcs *cs)
 
         if (!server->redial)
             continue;
+        reader_forget(cs, server);
         channel_close(&server->channel);
         server->redial = server_dial(cs, server, NULL) != TX_OK;
         server->unheard_ms = 0;
@@ -383,6 +385,7 @@ void rpcs_sweep(struct rpcs *cs)
         if (!server_is_unwanted(server))
             continue;
         cs->n_forgotten -= server->kind == SERVER_FORGOTTEN;
+        reader_forget(cs, server);
         channel_close(&server->channel);
         free(server);
         memmove(&cs->servers[i], &cs->servers[i + 1], (--cs->n_servers - i) * sizeof server);

@@ -64,6 +64,10 @@ struct rpc_server {
     uint64_t probed_ms;  /* when the last probe was due */
     struct rpc_slots requests, chunks;
     struct rpc_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
+    /* See reader.h. */
+    enum { READING_UNLISTED, READING_LISTED, READING_WATCHED } reading; /* its entry in rpcs.reader_fd */
+    uint64_t lent_until_ms;
+    bool is_left_out; /* of the present poll(), because of a loan */
 };
 
 struct waiter {
@@ -72,6 +76,7 @@ struct waiter {
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
     bool is_external;           /* its caller sleeps in an event loop of its own (poller.h) */
+    bool is_reader;             /* it is rpcs.reader */
     bool to_wake;               /* the thread has been notified since it went to sleep */
     struct committer committer; /* lets other threads wait for this one's decision request (commit_delay.h) */
     TAILQ_ENTRY(waiter) link;   /* in rpcs.idle, or in rpcs.asleep unless this thread is polling */
@@ -94,6 +99,9 @@ struct rpcs {
     struct waiter *background; /* of the thread that polls for external waiters; NULL: not started */
     pthread_t background_thread;
     _Atomic bool is_closing; /* that thread must end */
+    size_t n_external;       /* external waiters in use */
+    struct waiter *reader;   /* see reader.h; NULL: not made yet */
+    int reader_fd;
     struct committers committers;
     int to_wake[WAKE_LIMIT]; /* eventfds of sleeping threads; rpcs_unlock() writes to them */
     size_t n_to_wake;

@@ -6,17 +6,20 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <unistd.h>
 
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_wrap.h"
 
-enum { EVENTS = 4096, SLEEPERS = 64 };
+enum { EVENTS = 4096, SLEEPERS = 64, WATCHED = 16 };
 
 static struct {
     bool used;
     uint64_t count;
     struct proc *proc;
+    int watched[WATCHED]; /* if it stands for an epoll instance */
+    size_t n_watched;
 } events[EVENTS];
 
 static struct sleeper {
@@ -72,6 +75,7 @@ int __wrap_eventfd(unsigned count, int flags)
             continue;
         events[i].used = true;
         events[i].count = count;
+        events[i].n_watched = 0;
         events[i].proc = sim_self();
         return SIM_FD + SIM_FD_EVENT + i;
     }
@@ -79,11 +83,48 @@ int __wrap_eventfd(unsigned count, int flags)
     return -1;
 }
 
-bool event_readable(int fd)
+__typeof__(epoll_create1) __wrap_epoll_create1;
+__typeof__(epoll_ctl) __wrap_epoll_ctl;
+
+int __wrap_epoll_create1(int flags)
+{
+    return __wrap_eventfd(0, flags);
+}
+
+int __wrap_epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event)
+{
+    int i = event_of(epoll);
+    size_t n = 0;
+
+    assert(i >= 0);
+    for (size_t k = 0; k < events[i].n_watched; k++) {
+        if (events[i].watched[k] != fd)
+            events[i].watched[n++] = events[i].watched[k];
+    }
+    if (n == WATCHED)
+        return -1;
+    if (operation != EPOLL_CTL_DEL && event->events != 0)
+        events[i].watched[n++] = fd;
+    events[i].n_watched = n;
+    return 0;
+}
+
+static bool event_is_signalled(int fd)
 {
     int i = event_of(fd);
 
     return i >= 0 && events[i].count > 0;
+}
+
+bool event_readable(int fd)
+{
+    int i = event_of(fd);
+
+    for (size_t k = 0; i >= 0 && k < events[i].n_watched; k++) {
+        if (net_readable(events[i].watched[k]) || event_is_signalled(events[i].watched[k]))
+            return true;
+    }
+    return event_is_signalled(fd);
 }
 
 ssize_t __wrap_read(int fd, void *data, size_t len)
