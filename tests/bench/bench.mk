@@ -27,6 +27,12 @@ $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
 $(B)/tests/bench/bench_mysql: $(call obj,tests/bench/mysql_transfer.c $(patsubst %,libtx/txbench/bench_%.c,cpu journal peer table))
 $(B)/tests/bench/bench_redis: $(call obj,$(patsubst %,libtx/txbench/bench_%.c,cpu table))
 
+# All paths, by way of the benchmarks below
+
+bench-paths: ## every language and driver against its own baseline, as a table and a plot
+	@tests/tools/install-deps plot >&2
+	@MAKE='$(MAKE)' $(PYTHON) -B tests/bench/paths/main.py $(BENCH_ARGS)
+
 # Measurements with txbench
 
 txbench = $(call released,bench/run_txbench)
@@ -37,10 +43,6 @@ bench-peers: deps ## the same beside Bitronix, a transaction manager that Debian
 	@tests/tools/install-deps peers
 	@$(txbench) --modes=floor,plain,journal,direct,step,remote,logged,parallel,peer --clients=1,2,4,8,16,32 \
 	  --peer=tests/bench/peers/bitronix --peer_name=bitronix $(BENCH_ARGS)
-RESULTS ?= tests/bench/bench.json
-bench-plot: ## draws docs/bench.svg from RESULTS, the output of NAME=peers BENCH_ARGS=--json=true
-	@tests/tools/install-deps plot
-	@tests/bench/plot $(RESULTS) docs/bench.svg
 bench-branches: deps ## how a commit's latency grows with the number of branches
 	@$(txbench) --on-databases 16 --modes=floor,direct --clients=1 --branches=2,4,8,16 --latency=commit $(BENCH_ARGS)
 bench-profile: deps ## the steps, messages and forced writes of one transaction

@@ -65,3 +65,14 @@ def test_the_benchmark_runs():
     rows = json.loads(output.splitlines()[-1])
     assert [row["assent_cpu_ms"] > 0 and row["by_hand_cpu_ms"] > 0 for row in rows] == [True] * 6
     assert sum(row["tasks_to_threads"] is not None for row in rows) == 2
+
+
+@pytest.mark.debian_only
+def test_the_manuals_figures_are_the_measured_ones(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "tests/bench/paths")
+    from report import PATHS, Report
+
+    report = Report(PATHS, json.loads((ROOT / "tests/bench/bench.json").read_text()))
+    assert report.tabulate_summary() in (ROOT / "README.md").read_text()
+    for table in report.tabulate_paths(), report.tabulate_delays():
+        assert table in (ROOT / "docs/speed.md").read_text()
