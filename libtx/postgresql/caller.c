@@ -276,7 +276,9 @@ static void caller_send_guarded(struct txn_branch *b, const char *prefix)
 /* Without tags, each DEALLOCATE ALL would cause a miss. A staged vote needs the full guard. */
 static bool caller_may_cache(const struct txn_branch *b)
 {
-    return caller_can(b, TX_SCRIPT_VALUE) && caller_can(b, TX_TAGS) && !caller_is_staged(b);
+    bool has_tags = caller_can(b, TX_TAGS) || caller_memory(b)->has_noted_tag;
+
+    return caller_can(b, TX_SCRIPT_VALUE) && has_tags && !caller_is_staged(b);
 }
 
 static void caller_send_command(struct txn_branch *b)

@@ -13,6 +13,7 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
     m = (struct caller_memory *)conn->memory;
     is_complete = (conn->abilities & TX_TAGS) != 0;
     if (tag != NULL) {
+        m->has_noted_tag = true;
         vote_cache_note_tag(&m->vote_cache, tag);
         if (pg_tag_writes(tag))
             tx_conn_note_write(conn);

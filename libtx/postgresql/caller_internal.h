@@ -29,6 +29,7 @@ struct caller_memory {
     struct pg_session session;
     struct pg_system system;
     int version;
+    bool has_noted_tag;
     struct vote_cache vote_cache;
     struct pg_track track; /* of the present branch, from tx_conn_note_result() */
 };

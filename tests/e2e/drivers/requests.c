@@ -66,7 +66,7 @@ static const struct price {
     {"mysql2",             "mysql",      { 6,        0,        0,        0,        0}},
     /* Go */
     {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
-    {"pgxpool",            "postgresql", { 4,        0,        1,        1,        0}},
+    {"pgxpool",            "postgresql", { 4,        0,        0,        1,        0}},
     {"pq",                 "postgresql", { 4,        0,        1,        1,        0}},
     {"mysql",              "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysql",              "mysql",      { 6,        0,        0,        0,        0}},

@@ -240,7 +240,7 @@ func TestNoStatementStaysPrepared(t *testing.T) {
 		is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error { return second(conn.PrepareContext(ctx, debit)) }), nil)
 	}
 	var n int
-	is(t, s.bank.db.QueryRow("SELECT count(*) FROM pg_prepared_statements WHERE name !~ '^assent_'").Scan(&n), nil)
+	is(t, s.bank.db.QueryRow("SELECT count(*) FROM pg_prepared_statements").Scan(&n), nil)
 	equal(t, n, 1) // this query
 }
 
