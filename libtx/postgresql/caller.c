@@ -105,9 +105,9 @@ static void caller_send_begin(struct txn_branch *b)
     unsigned flags = b->exchange->flags;
     char sql[CONN_SQL_SIZE];
 
+    /* The session's query has fixed the isolation level of the driver's transaction, so begin a new one. */
     if (l->stage == STAGE_SESSION && (flags & TXN_BEGUN) != 0)
-        flags &=
-            ~(unsigned)TXN_IDLE; /* that query ran in the driver's transaction, so the branch needs a new one */
+        flags &= ~(unsigned)TXN_IDLE;
     guard_begin_sql(l->gid, flags, !caller_can(b, TX_TAGS), sql);
     caller_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }

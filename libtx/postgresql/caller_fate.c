@@ -75,7 +75,7 @@ void caller_explain_loss(struct txn_branch *b)
 {
     const struct caller_link *l = b->link;
 
-    if (l->found != FOUND_FAILED) /* a failed transaction is a block, and caller_roll_back() has judged whose */
+    if (l->found != FOUND_FAILED) /* otherwise caller_roll_back() has consulted them, with a known status */
         caller_consult_tags(b, BLOCK_UNKNOWN);
     if (l->found == FOUND_LEFT)
         caller_explain_fate(b, caller_fate_by_tags(b));

@@ -107,6 +107,9 @@ void pg_track_command(struct pg_track *t, const char *tag)
     t->savepoint = t->savepoint || track_is(tag, "SAVEPOINT");
     t->uses_savepoints = t->uses_savepoints || track_is(tag, "SAVEPOINT");
     t->stays_in_block = t->stays_in_block && !track_is(tag, "ROLLBACK");
+    t->saved_again = t->saved_again || (track_is(tag, "SAVEPOINT") && t->fate == PG_DOUBTFUL);
+    if (track_is(tag, "RELEASE") && !t->saved_again) /* the branch's savepoint has survived the ROLLBACK */
+        pg_track_confirm(t);
     if (track_is(tag, "SAVEPOINT") || track_is(tag, "RELEASE")) /* both fail outside of a block */
         pg_track_status(t, BLOCK_OPEN);
 }
@@ -137,13 +140,14 @@ void pg_track_confirm(struct pg_track *t)
     if (t->fate != PG_DOUBTFUL)
         return;
     t->fate = PG_HELD;
-    t->ran_after_doubt = t->begun_again = t->left_chain = false;
+    t->ran_after_doubt = t->begun_again = t->saved_again = t->left_chain = false;
 }
 
 void pg_track_lost(struct pg_track *t)
 {
     if (!pg_track_has_ended(t))
         t->fate = PG_ROLLED_BACK;
+    t->was_closed = true;
     track_forget(t);
 }
 
@@ -153,8 +157,8 @@ enum pg_fate pg_track_fate(const struct pg_track *t, enum pg_block status)
         return t->fate;
     if (status == BLOCK_NONE) /* without a ROLLBACK or an error, libtx must have missed a result */
         return t->fate == PG_DOUBTFUL || t->failed ? PG_ROLLED_BACK : PG_UNKNOWN;
-    if (status == BLOCK_UNKNOWN) /* the loss undoes everything, unless a command has committed by itself */
-        return t->ran_after_doubt || t->begun_again ? PG_ROLLED_BACK : PG_HELD;
+    if (status == BLOCK_UNKNOWN) /* the loss undoes everything, unless a ROLLBACK may have ended the block */
+        return t->fate == PG_DOUBTFUL && (!t->stays_in_block || t->begun_again) ? PG_ROLLED_BACK : PG_HELD;
     if (status == BLOCK_FAILED)
         return t->fate == PG_DOUBTFUL && t->begun_again ? PG_ROLLED_BACK : PG_HELD;
     return t->failed ? PG_DOUBTFUL : t->fate;
@@ -173,5 +177,7 @@ enum pg_fate pg_track_overrun(const struct pg_track *t, enum pg_fate fate, enum 
 {
     if ((status == BLOCK_OPEN || status == BLOCK_FAILED) && !t->left_chain)
         return fate; /* it was ROLLBACK AND CHAIN, and the later commands are still uncommitted */
+    if (fate == PG_ROLLED_BACK && status == BLOCK_UNKNOWN && !t->was_closed)
+        return PG_OVERRUN; /* the statement that discovered the loss may have committed */
     return fate == PG_ROLLED_BACK && (t->ran_after_end || t->ran_after_doubt) ? PG_OVERRUN : fate;
 }

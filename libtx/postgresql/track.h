@@ -24,12 +24,13 @@ struct pg_track {
     bool notified;  /* NOTIFY was sent; it writes only at the commit */
 
     bool uses_savepoints; /* the connection has set a savepoint at any time */
-    /* A command may have committed since the transaction was rolled back; or since the ROLLBACK that led to
-     * PG_DOUBTFUL, if that has ended it. */
-    bool ran_after_end, ran_after_doubt;
-    bool left_chain;     /* a BEGIN, COMMIT or PREPARE TRANSACTION has followed either */
-    bool stays_in_block; /* the connection was still in a transaction block after the last ROLLBACK */
-    bool begun_again;    /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
+    bool was_closed;      /* or reset, by the application */
+    bool ran_after_end;   /* a command may have committed since the transaction was rolled back */
+    bool ran_after_doubt; /* a command may have committed if the doubtful ROLLBACK has ended the transaction */
+    bool left_chain;      /* a BEGIN, COMMIT or PREPARE TRANSACTION has followed a ROLLBACK */
+    bool stays_in_block;  /* the connection was still in a transaction block after the last ROLLBACK */
+    bool begun_again;     /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
+    bool saved_again;     /* a SAVEPOINT followed that ROLLBACK */
     bool unmarked; /* the transaction may lack PG_MARKER: it got none, or lost it by RESET ALL, or by ROLLBACK
                       to a savepoint from before it was enlisted */
     bool failed;   /* a statement failed; `sqlstate` and `text` have its error */

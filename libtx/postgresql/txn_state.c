@@ -7,6 +7,16 @@
 
 #include "libtx/postgresql/query.h"
 
+/* Only the status distinguishes ROLLBACK TO from ROLLBACK once the connection is lost. It usually arrives with
+ * the last result, and PQisBusy() parses it. In a pipeline it would be stale. */
+static void watch_status(struct pg_watch *w)
+{
+    if (w->branch == NULL || w->track.fate != PG_DOUBTFUL || PQpipelineStatus(w->conn) != PQ_PIPELINE_OFF)
+        return;
+    if (!PQisBusy(w->conn) && PQtransactionStatus(w->conn) == PQTRANS_INTRANS)
+        pg_track_status(&w->track, BLOCK_OPEN);
+}
+
 static void watch_tag(struct pg_watch *w, const char *tag)
 {
     vote_cache_note_tag(&w->vote_cache, tag);
@@ -22,6 +32,7 @@ static void watch_result(struct pg_watch *w, const PGresult *res)
     case PGRES_COMMAND_OK:
     case PGRES_TUPLES_OK:
         watch_tag(w, PQcmdStatus((PGresult *)(uintptr_t)res));
+        watch_status(w);
         break;
     case PGRES_FATAL_ERROR:
         sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL if the error comes from libpq itself */

@@ -389,6 +389,30 @@ static void lost_after_own_rollback(struct scene *s)
     }
 }
 
+/* The later write commits by itself, but its answer never arrives. */
+static void unanswered_after_own_rollback(struct scene *s)
+{
+    struct program *p = start(s);
+    struct bank *b = p->banks[0];
+
+    for (int round = 0; round < 2; round++) {
+        program_write(p, 2);
+        if (round == 0)
+            execute(p, "SAVEPOINT s", OK);
+        if (!attempt(p, "ROLLBACK")) {
+            end(p, "commit", ROLLED_BACK);
+            continue;
+        }
+        tcp_proxy_hold_at(b->proxy, 2);
+        program_send(p, "sql %s INSERT INTO marks VALUES ('%s_later')", b->resource, p->mark);
+        if (program_await_hold(p, b))
+            tcp_proxy_cut(b->proxy);
+        program_expect(p, FAILED);
+        end(p, "commit", HAZARD);
+        program_connect(p, b);
+    }
+}
+
 static void lost_after_savepoint(struct scene *s)
 {
     struct program *p = start(s);
@@ -397,7 +421,6 @@ static void lost_after_savepoint(struct scene *s)
     program_write(p, 2);
     execute(p, "SAVEPOINT s", OK);
     execute(p, "ROLLBACK TO SAVEPOINT s", OK);
-    execute(p, "RELEASE SAVEPOINT s", OK);
     write_extra_mark(p, later);
     tcp_proxy_cut(p->banks[0]->proxy);
     execute(p, "SELECT 1", FAILED);
@@ -864,6 +887,7 @@ const struct scenario scenarios[] = {
     WITHOUT_DAEMONS(reader_rolls_back, NULL),
     WITHOUT_DAEMONS(lost_after_own_commit, &cannot_know),
     WITHOUT_DAEMONS(lost_after_own_rollback, &cannot_know),
+    WITHOUT_DAEMONS(unanswered_after_own_rollback, &cannot_know),
     WITHOUT_DAEMONS(lost_after_savepoint, NULL),
     DIRECT(session_is_cleaned, &caches_no_vote),
     WITHOUT_DAEMONS(reader_keeps_its_lock, NULL),
