@@ -17,6 +17,9 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
         vote_cache_note_tag(&m->vote_cache, tag);
         if (pg_tag_writes(tag))
             tx_conn_note_write(conn);
+        /* The block has outlasted the last ROLLBACK, so this commits work of the transaction. */
+        if (pg_tag_commits(tag) && m->track.stays_in_block && !m->track.begun_again)
+            pg_track_confirm(&m->track);
         if (is_complete || pg_tag_commits(tag))
             pg_track_command(&m->track, tag);
     }

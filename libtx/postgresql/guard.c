@@ -20,14 +20,17 @@
 #define WAS_RESET \
     "pg_catalog.query_to_xml('" FIND_TOKEN "', false, true, '')::pg_catalog.text OPERATOR(pg_catalog.<>) ''"
 
-/* A cancel request can hit the guard before it has checked anything. */
+/* A cancel request can hit the guard before it has checked anything. And the return to the savepoint of
+ * vote_cache.h, which precedes the guard, fails outside of the branch. */
 enum guard_finding guard_read_error(const char *sqlstate)
 {
     if (strcmp(sqlstate, GUARD_SQLSTATE) == 0)
         return FOUND_LEFT;
     if (strcmp(sqlstate, "25P02") == 0)
         return FOUND_FAILED;
-    return strcmp(sqlstate, "57014") == 0 ? FOUND_NOTHING : FOUND_HELD;
+    if (strcmp(sqlstate, "57014") == 0 || strcmp(sqlstate, "25P01") == 0 || strcmp(sqlstate, "3B001") == 0)
+        return FOUND_NOTHING;
+    return FOUND_HELD;
 }
 
 /* AND CHAIN keeps a pooler from changing the session. SAVEPOINT fails outside of a transaction block. */

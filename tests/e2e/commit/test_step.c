@@ -129,12 +129,60 @@ static void test_branches_begin_in_one_round_trip(void **state)
     assert_error(commit(t), TX_OK, "");
 }
 
+static void reconnect_with_tags(void)
+{
+    step_close(&conns[0]);
+    step_open_pg(&conns[0], kit_connect(&kit, 0), ALL_ABILITIES | TX_TAGS, true);
+}
+
+static void work(const char *sql)
+{
+    struct step_reply result;
+
+    step_work(&conns[0], sql, &result);
+    assert_int_equal(result.reply.kind, TX_REPLY_OK);
+}
+
+static void test_tags_show_a_commit_after_a_savepoint(void **state)
+{
+    txn *t;
+
+    (void)state;
+    reconnect_with_tags();
+    t = begin(1);
+    work("SAVEPOINT s; ROLLBACK TO s");
+    work("COMMIT");
+    assert_error(commit(t), TX_EHEURISTIC, "COMMIT was sent");
+}
+
+static void test_stray_rollback_before_a_repeated_vote(void **state)
+{
+    struct tx_request r;
+    txn *t;
+
+    (void)state;
+    reconnect_with_tags();
+    work("SELECT 1");
+    transfer("learns");
+    transfer("prepares");
+    t = begin(2);
+    move("misses");
+    work("DO 'BEGIN EXECUTE ''DEALLOCATE ALL''; END'");
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK, "");
+    while (txn_step(t, &r) != TX_DONE) {
+        if (r.action == TX_SCRIPT && strstr(r.sql, "ROLLBACK TO") != NULL)
+            work("ROLLBACK");
+        step_serve(t, &r);
+    }
+    assert_int_equal(r.result.code, TX_EHAZARD);
+    txn_free(t);
+}
+
 /* The first round also asks for the session. */
 static void test_short_begin_leaves_isolation_open(void **state)
 {
     (void)state;
-    step_close(&conns[0]);
-    step_open_pg(&conns[0], kit_connect(&kit, 0), ALL_ABILITIES | TX_TAGS, true);
+    reconnect_with_tags();
     for (int round = 0; round < 2; round++) {
         txn *t = start(0);
 
@@ -539,6 +587,8 @@ int main(int argc, char **argv)
         TEST(test_identity_and_decision_do_not_block),
         TEST(test_branches_begin_in_one_round_trip),
         TEST(test_short_begin_leaves_isolation_open),
+        TEST(test_tags_show_a_commit_after_a_savepoint),
+        TEST(test_stray_rollback_before_a_repeated_vote),
         TEST(test_lock_waits_on_one_thread),
         TEST(test_freed_while_waiting_for_a_lock),
         TEST(test_required_lock),
