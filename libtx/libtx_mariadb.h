@@ -33,7 +33,7 @@ extern "C" {
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
  * and the branch continues. A refused ROLLBACK forbids the commit. SAVEPOINT and ROLLBACK TO are allowed,
  * but the server counts a return to a savepoint from before the first write like a failed statement;
- * TXN_CHECKS_ERRORS allows both.
+ * with TXN_CHECKS_ERRORS, neither that nor a refused ROLLBACK forbids the commit.
  * mysql_reset_connection(), mysql_change_user() and a reconnect (a connection pool may do these) end the
  * branch: the server rolls it back, and the whole transaction is rolled back with it. But what the application
  * writes on the connection afterwards is, or may be, committed. In this case txn_commit() and txn_rollback()

@@ -100,6 +100,14 @@ static bool mariadb_has_reconnected(const struct mariadb_link *l)
     return mysql_thread_id(l->conn) != l->greeted_thread;
 }
 
+/* Returns whether the last statement certainly was a write. SELECT INTO reports affected rows too, but neither
+ * a summary nor a new id. */
+static bool mariadb_shows_write(const MYSQL *conn)
+{
+    return conn->field_count == 0 && (long long)conn->affected_rows > 0 &&
+           (conn->info != NULL || conn->insert_id != 0);
+}
+
 /* Checks that the connection is usable and has not reconnected. Also saves the application's last error, which
  * may explain why the server refuses the branch. */
 static bool mariadb_ready(struct txn_branch *b)
@@ -111,7 +119,7 @@ static bool mariadb_ready(struct txn_branch *b)
                  mysql_error(l->conn));
     if (!mariadb_can_send(b))
         return false;
-    b->wrote = l->branch.is_writer || (l->conn->field_count == 0 && (long long)l->conn->affected_rows > 0);
+    b->wrote = l->branch.is_writer || mariadb_shows_write(l->conn);
     return !mariadb_has_reconnected(l) ||
            branch_refuse(b, "the connection has reconnected since it was enlisted");
 }

@@ -14,7 +14,8 @@
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
 
-/* A wrong guess costs a reader a receipt. So after any other branch, this many must begin with a write. */
+/* A wrong guess costs a reader a receipt. So once a branch has begun without a write, libtx expects no writer
+ * until this many in a row have begun with one. */
 enum { WRITERS_IN_A_ROW = 2 };
 /* Some pools reset a session after each use. So if a short begin has failed, this many branches do not try. */
 enum { FULL_BEGINS = 8 };
@@ -26,7 +27,7 @@ struct mariadb_caller {
     struct job_target target; /* constant once the branch has begun */
     struct agent_job job;
     bool is_ending;           /* the commit or rollback has reached the branch */
-    unsigned writers_missing; /* for the memory, if this branch begins with a write */
+    unsigned writers_missing; /* the memory's next value, if this branch begins with a write */
 };
 
 /* The memory of a tx_conn. */

@@ -102,17 +102,17 @@ static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, siz
                         (unsigned long long)f->begun.undone, MARIADB_FAILED);
 }
 
-/* Ends the work of a branch that is known to write. If its receipt came first, that shows whether a failed load
- * has undone the transaction. */
+/* Ends the work of a branch that is known to write. A receipt that came first must still exist: a failed load
+ * may have undone the transaction, even if the checks are on again by now. */
 static int mariadb_sql_end_writer(const struct mariadb_facts *f, char *to, size_t size)
 {
     int n;
 
     if (f->has_receipt)
         return snprintf(to, size,
-                        "IF NOT " HAS_CHECKS " THEN " WHILE_IN_THIS_BRANCH
+                        WHILE_IN_THIS_BRANCH
                         "IF (SELECT COUNT(*) FROM assent.receipt WHERE gid = %s) = 0 THEN " FAIL(
-                            "failed") "END IF; END IF; XA END %s; ",
+                            "failed") "END IF; XA END %s; ",
                         f->xid, f->xid, f->key, MARIADB_FAILED, f->xid);
     n = mariadb_sql_check_branch(f, to, size);
     n += mariadb_sql_receipt(f, to + n, size - (size_t)n);

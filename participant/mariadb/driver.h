@@ -53,7 +53,7 @@ enum {
     MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     MARIA_ROLE_MS = 100,           /* how long a connection trusts that its server is no replica */
     MARIA_PRUNE_BATCH = 500,
-    MARIA_COUNTERS = 5, /* number of rows of MARIA_COUNTERS_SQL */
+    MARIA_COUNTERS = 6, /* number of rows of MARIA_COUNTERS_SQL */
     MARIA_TRACES = 5,   /* number of statements in rm_mariadb_traces_sql() */
     MARIA_TRACES_SQL_SIZE = 768,
     MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
@@ -145,6 +145,7 @@ struct maria_bind {
 /* A session's status counters since its start or last reset. */
 struct maria_counters {
     uint64_t writes;    /* rows inserted, updated or deleted */
+    uint64_t rollbacks; /* ROLLBACK statements, also refused ones */
     uint64_t xa_ends;   /* XA END statements; a branch cannot end without one */
     uint64_t xa_starts; /* XA START statements; 0 in a branch if FLUSH STATUS has reset the counters */
 };
@@ -222,7 +223,7 @@ void rm_mariadb_io_release(struct maria_conn *c);
  * to those is prepared like any other. */
 #define MARIA_COUNTERS_SQL                       \
     "SHOW SESSION STATUS WHERE Variable_name IN" \
-    " ('Com_xa_end', 'Com_xa_start', 'Handler_delete', 'Handler_update', 'Handler_write')"
+    " ('Com_rollback', 'Com_xa_end', 'Com_xa_start', 'Handler_delete', 'Handler_update', 'Handler_write')"
 bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
 
 /* Questions that take one round trip: connection.c */

@@ -566,7 +566,8 @@ static void maria_branch_executed(struct maria_branch *b, const struct maria_rep
     if (n_own == 2) /* if counters are missing, the branch only looks like a writer */
         (void)rm_mariadb_counters(reply, 1, &b->conn->before);
     b->result = *last;
-    b->has_written = b->has_written || last->affected > 0;
+    if (last->affected > 0 && mariadb_statement_is_write(b->common.statement.text))
+        b->has_written = true; /* SELECT INTO reports affected rows too, also through CALL */
     b->asks_warnings = last->error == 0 && maria_branch_zoned(b) != 0;
     if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
         b->phase = RM_BRANCH_CHECKING;
@@ -633,6 +634,11 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
         b->common.cause = WIRE_CAUSE_CONFLICT;
         maria_branch_gone(b, TX_EROLLBACK, VICTIM_TEXT);
     } else {
+        if (b->result.error == 0 && now.rollbacks > b->conn->before.rollbacks) {
+            b->result.error = MARIADB_RMFAIL;
+            strcpy(b->result.text,
+                   "the server refused a procedure's ROLLBACK, and a handler hid that; use a savepoint");
+        }
         maria_branch_statement_over(b);
     }
 }

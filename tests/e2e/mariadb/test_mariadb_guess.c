@@ -145,7 +145,7 @@ static void test_reader_stays_a_reader(void **state)
 {
     /* The last two hide MySQL's proof that its counters are intact, so every branch is a writer there. */
     static const char *const settings[] = {"DO 0", "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,TRADITIONAL'",
-        "SET sql_select_limit = 0", "SET character_set_results = utf16"};
+                                           "SET sql_select_limit = 0", "SET character_set_results = utf16"};
 
     (void)state;
     for (int i = 0; i < (world_is_mysql() ? 4 : 8); i++) {
@@ -266,6 +266,39 @@ static void test_program_that_checks_its_errors(void **state)
     }
 }
 
+/* MariaDB undoes the whole transaction with its receipt, and MySQL only the statement. */
+static void test_no_commit_without_the_receipt(void **state)
+{
+    long long before = evidence_texts();
+    txn *t;
+
+    (void)state;
+    world_sql(kit.bank[1], "CREATE TABLE loaded (n int PRIMARY KEY)");
+    t = begin();
+    work(WRITE);
+    work("SET unique_checks = 0, foreign_key_checks = 0");
+    assert_int_not_equal(mysql_query(my, "INSERT INTO loaded VALUES (1), (1)"), 0);
+    work("SET unique_checks = 1, foreign_key_checks = 1");
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), world_is_mysql() ? TX_OK : TX_EROLLBACK);
+    txn_free(t);
+    assert_rows(world_is_mysql());
+    assert_int_equal(evidence_texts(), before + world_is_mysql());
+}
+
+/* The server reports an affected row for it. */
+static void test_select_into_is_no_write(void **state)
+{
+    txn *t = kit_begin(client);
+
+    (void)state;
+    assert_int_equal(txn_enlist_pg(t, "bank_a", pg, &e), TX_OK);
+    enlist(t, "bank_b", my);
+    kit_exec(pg, "UPDATE accounts SET balance = balance WHERE id = 1; NOTIFY news");
+    query(my, READ " INTO @balance");
+    assert_committed(t);
+}
+
 #define GUESS_TEST(f) cmocka_unit_test_setup_teardown(f, open_guess, close_guess)
 
 int main(int argc, char **argv)
@@ -276,6 +309,7 @@ int main(int argc, char **argv)
         GUESS_TEST(test_hidden_writer_is_prepared),      GUESS_TEST(test_write_without_rows_always_counts),
         GUESS_TEST(test_unannounced_write_is_not_lost),  GUESS_TEST(test_new_session_between_branches),
         GUESS_TEST(test_program_that_checks_its_errors), GUESS_TEST(test_read_only_refuses_the_receipt),
+        GUESS_TEST(test_no_commit_without_the_receipt),  TEST(test_select_into_is_no_write),
     };
 
     kit_main(argc, argv);

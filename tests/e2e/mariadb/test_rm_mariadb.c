@@ -239,6 +239,21 @@ static void test_procedures(void **state)
     assert_int_equal(balance(1), 100);
 }
 
+static void test_handler_hides_a_refused_rollback(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w;
+
+    (void)state;
+    world_sql(bank, "CREATE PROCEDURE decline() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;"
+                    " UPDATE accounts SET balance = 0 WHERE id = 1; ROLLBACK; END");
+    w = begin(gid, "SELECT 1");
+    assert_int_equal(exec(w, "CALL decline()"), TX_ESTATEMENT);
+    assert_int_equal(prepare(w, gid), RM_REFUSED);
+    ops->end(w);
+    assert_int_equal(balance(1), 100);
+}
+
 /* Neither the application nor a procedure that it calls can end the branch. */
 static void test_statements_that_end_it(void **state)
 {
@@ -395,10 +410,11 @@ static void test_read_only(void **state)
 {
     static const char *const reads[] = {"SELECT * FROM accounts",
                                         "UPDATE accounts SET balance = 0 WHERE id = -1",
+                                        "SELECT balance INTO @b FROM accounts WHERE id = 1",
                                         "SELECT id, COUNT(*) FROM accounts GROUP BY balance, id ORDER BY 2",
                                         "SELECT * FROM information_schema.tables"};
     /* MySQL counts the rows of its own temporary tables as writes. */
-    size_t n = world_is_mysql() ? 2 : sizeof reads / sizeof *reads;
+    size_t n = world_is_mysql() ? 3 : sizeof reads / sizeof *reads;
     long long receipts = world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt");
     char gid[GID_SIZE];
     struct rm_branch *w;
@@ -749,6 +765,7 @@ int main(void)
         TEST(test_values_in_expressions),
         TEST(test_values_with_offsets),
         TEST(test_procedures),
+        TEST(test_handler_hides_a_refused_rollback),
         TEST(test_statements_that_end_it),
         TEST(test_statement_that_ends_it_by_another),
         TEST(test_abandon_finds_it_ended),
