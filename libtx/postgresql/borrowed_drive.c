@@ -32,7 +32,7 @@ static void drive_notice(void *default_receiver, const void *notice)
 
         if (severity == NULL || strcmp(severity, "WARNING") == 0)
             tx_conn_note_warning(x->conn);
-        if (strncmp(x->sql, "ROLLBACK", strlen("ROLLBACK")) == 0)
+        if (strncmp(x->sql, "ROLLBACK", strlen("ROLLBACK")) == 0 && strstr(x->sql, "PREPARE") == NULL)
             return; /* after a failed PREPARE, it warns of a missing transaction */
     }
     ((libpq_receiver *)default_receiver)(NULL, notice);
@@ -85,7 +85,7 @@ static bool drive_can_send(const struct libpq *pq, void *pgconn)
  * fits into the socket's empty buffer. */
 static bool drive_send(struct txn *t, const struct tx_request *r)
 {
-    struct borrowed *w = borrowed_of(r->conn);
+    struct borrowed *w = (struct borrowed *)r->conn->watch;
     struct exchange *x = r->conn->branch->exchange;
     void *pgconn = w != NULL ? w->pgconn : NULL;
     int left;
@@ -136,7 +136,7 @@ static bool drive_is_spoiled(const struct borrowed *w)
 /* Returns true when the reply is whole. */
 static bool drive_receive(struct exchange *x)
 {
-    struct borrowed *w = borrowed_of(x->conn);
+    struct borrowed *w = (struct borrowed *)x->conn->watch;
     const struct libpq *pq = &w->pq;
     void *pgconn = w->pgconn, *result;
 

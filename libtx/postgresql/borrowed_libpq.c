@@ -3,32 +3,29 @@
 
 #include <dlfcn.h>
 #include <stddef.h>
-#include <string.h>
 
 #include "libtx/shared/util/err.h"
 
-#define LIBPQ_SYMBOL(type, name, ...) {"PQ" #name, offsetof(struct libpq, name)},
-
-static const struct {
-    const char *name;
-    size_t offset;
-} libpq_symbols[] = {LIBPQ_FUNCTIONS(LIBPQ_SYMBOL)};
-
 /* A name in the program's global scope, as from LD_PRELOAD, may hide that of the module's own dependency. */
+static void *libpq_find(void *module, void *program, const char *name, struct tx_error *e)
+{
+    void *own = dlsym(module, name), *global = dlsym(program, name);
+
+    if (own == NULL)
+        err_set(e, TX_EREFUSED, "it has no %s()", name);
+    else if (global != NULL && global != own)
+        err_set(e, TX_EREFUSED, "another library may hide its %s()", name);
+    return own;
+}
+
+#define LIBPQ_FIND(type, name, ...) pq->name = (type(*)(__VA_ARGS__))libpq_find(module, program, "PQ" #name, e);
+
 static int libpq_look_up(struct libpq *pq, void *module, void *program, struct tx_error *e)
 {
-    for (size_t i = 0; i < sizeof libpq_symbols / sizeof *libpq_symbols; i++) {
-        const char *name = libpq_symbols[i].name;
-        void *own = dlsym(module, name), *global = dlsym(program, name);
-
-        if (own == NULL)
-            return err_set(e, TX_EREFUSED, "it has no %s()", name);
-        if (global != NULL && global != own)
-            return err_set(e, TX_EREFUSED, "another library may hide its %s()", name);
-        memcpy((char *)pq + libpq_symbols[i].offset, &own, sizeof own);
-    }
+    e->code = TX_OK;
+    LIBPQ_FUNCTIONS(LIBPQ_FIND)
     pq->pipelineStatus = (int (*)(const void *))dlsym(module, "PQpipelineStatus");
-    return TX_OK;
+    return pq->libVersion != NULL ? e->code : TX_EREFUSED;
 }
 
 int libpq_borrow(struct libpq *pq, const char *module, int version, struct tx_error *e)

@@ -137,7 +137,7 @@ static int borrowed_event(int id, void *info, void *arg)
 
 static void borrowed_notify(struct tx_conn *conn, enum conn_event event)
 {
-    struct borrowed *w = borrowed_of(conn);
+    struct borrowed *w = (struct borrowed *)conn->watch;
 
     pthread_mutex_lock(&w->mutex);
     w->conn = event != CONN_DETACHED ? conn : NULL;

@@ -57,6 +57,18 @@ async def test_nothing_follows_an_ignored_rollback(s, package, is_sql):
     await s.assert_moves()
 
 
+@both_clients
+@with_drivers("psycopg", "psycopg_async", "psycopg2", *MARIADB)
+async def test_the_block_commits_after_an_ignored_commit(s, package):
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    async with s.transaction() as t:
+        await s.move(t)
+        with pytest.raises((assent.UsageError, psycopg2.ProgrammingError)):
+            await done(s.conn.commit())
+    assert s.balances() == MOVED
+
+
 def test_an_older_cursor_and_composed_sql(client, driver, a, b):
     cursor = a.cursor() if driver is psycopg else a.cursor(cursor_factory=psycopg2.extras.RealDictCursor)
     factory = a.cursor_factory

@@ -5,6 +5,7 @@ import contextlib
 import logging
 import signal
 import threading
+from unittest import mock
 
 import assent
 import assent.testing
@@ -94,14 +95,16 @@ def holding_the_vote_of_b(action):
     sql(admin(BANK_B), "SELECT pg_advisory_lock(1)")
     with concurrent.futures.ThreadPoolExecutor(1) as threads:
         acted = threads.submit(act)
-        yield
+        # That thread leaves psycopg2's connections alone, so they may be driven.
+        with mock.patch("threading.enumerate", return_value=[threading.current_thread()]):
+            yield
     acted.result()
 
 
 def move_through_the_gate(t, a, b):
-    """In turn, bank_b would vote first. As a framework's connections, even psycopg2's are driven."""
-    t._enlist_managed("bank_b", b)
-    t._enlist_managed("bank_a", a)
+    """In turn, bank_b would vote first."""
+    t.enlist("bank_b", b)
+    t.enlist("bank_a", a)
     sql(b, f"{CREDIT}; INSERT INTO gate VALUES (1)")
     sql(a, DEBIT)
 
@@ -133,9 +136,22 @@ def test_a_signal_handler_runs_while_libtx_waits(client, a, b, handle, outcome, 
 
 @pytest.mark.parametrize("driver", [psycopg])
 def test_another_thread_closes_the_connection_while_libtx_waits(client, a, b):
-    with holding_the_vote_of_b(lambda: b.close()), pytest.raises(assent.RolledBack), client.transaction() as t:
+    with holding_the_vote_of_b(b.close), pytest.raises(assent.RolledBack), client.transaction() as t:
         move_through_the_gate(t, a, b)
     assert balances() == UNCHANGED
+
+
+def test_a_connection_that_another_thread_could_close_unguarded_is_not_driven():
+    python("-c", """if True:
+        import assent, psycopg2, threading
+        from banks import *
+        threading.Thread(target=threading.Event().wait, daemon=True).start()
+        for driver in psycopg, psycopg2:
+            close = (conn := driver.connect(BANK_A)).close
+            with assent.Client() as client, client.transaction() as t:
+                t._core._steps._drive = "must not be called"
+                t._enlist_managed("bank_a", conn)
+        """, cwd=ROOT / "tests/e2e/python")
 
 
 def test_both_drivers_in_one_transaction_of_a_lone_thread():

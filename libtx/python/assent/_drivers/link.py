@@ -4,6 +4,8 @@ import abc
 import ctypes
 import enum
 import functools
+import gc
+import types
 import weakref
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, ClassVar, NoReturn
@@ -156,3 +158,9 @@ class Link(abc.ABC):
 def unwrap(connection: Any, method: str) -> Any:
     """Return the connection behind a transparent proxy. `method` is one that a proxy has no reason to wrap."""
     return getattr(getattr(connection, method), "__self__", connection)
+
+
+def find_bound(function: object) -> "weakref.WeakSet[object]":
+    """Return the objects whose method the program has saved, so that it bypasses a wrapper. Scans the heap."""
+    referrers = gc.get_referrers(function)
+    return weakref.WeakSet(each.__self__ for each in referrers if isinstance(each, types.MethodType))

@@ -1,6 +1,7 @@
 """PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. PyMySQL blocks, so its branches take turns."""
 
 import contextlib
+import functools
 import select
 import sys
 from collections.abc import Iterator
@@ -9,7 +10,7 @@ from typing import Any, ClassVar, NoReturn
 from .._libtx import TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
-from .sentry import MariadbSentry, note_own_end
+from .sentry import MariadbSentry, note_refusal
 from .coroutine_link import CoroutineLink
 from .watchdog import Watch, shut_down
 
@@ -35,7 +36,7 @@ class MariadbLink(Link):
             self.refuse("the connection is closed")
         if "MariaDB" in conn.get_server_info():  # from the greeting, in which a proxy may name any server
             self.kind = TX_MARIADB
-        if "query" in vars(conn):  # The program's replacement may bypass the sentry.
+        if "query" in vars(conn) or conn in MariadbSentry.bypassing:
             self.abilities &= ~TX_ANNOUNCES
         self._thread_id = conn.thread_id()
         self.find_tx_conn(conn, self._thread_id)
@@ -54,7 +55,7 @@ class MariadbLink(Link):
         ping = self.connection.ping
         self._replace("ping", lambda reconnect=False: ping(False))  # A new session would be outside the block.
         for name in "begin", "commit", "rollback":
-            self._replace(name, self._forbid)
+            self._replace(name, functools.partial(self._forbid, name))
 
     def _replace(self, name: str, method: object) -> None:
         self._replaced[name] = vars(self.connection).get(name)
@@ -66,10 +67,10 @@ class MariadbLink(Link):
             if (method := self._replaced.pop(name)) is not None:
                 setattr(self.connection, name, method)
 
-    def _forbid(self) -> NoReturn:
+    def _forbid(self, name: str) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:
             self.refuse("the connection's begin(), commit() and rollback() cannot be used during a snapshot")
-        note_own_end(self.connection)
+        note_refusal(self.connection, name)
         self.refuse("the connection's begin(), commit() and rollback() cannot be used during a two-phase "
                     "transaction. Leave the block to commit, or raise an exception to roll back")
 

@@ -1,9 +1,11 @@
 """psycopg 3. Requests go through its public `pgconn`, which does not block, so branches work in parallel."""
 
 import contextlib
+import functools
 import select
 import sys
 import time
+from collections.abc import Container
 from typing import Any, NoReturn
 
 from .._gate import POOL_REMEDY, REMEDY
@@ -11,8 +13,8 @@ from .._libtx import TX_SAW_STRAY, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_
 from .._runs import is_older_than_run, note_adoption
 from .._runtime import Runtime
 from .libpq import LibpqLink
-from .link import Purpose, failed, lost, succeeded, unwrap
-from .sentry import PsycopgSentry, note_own_end
+from .link import Purpose, failed, find_bound, lost, succeeded, unwrap
+from .sentry import PsycopgSentry, note_refusal
 from .watchdog import shut_down
 
 # From libpq-fe.h
@@ -28,6 +30,23 @@ ENDING_METHODS = "commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollbac
 NOTHING_TO_LOSE = ("SELECT 1 WHERE pg_catalog.current_setting('transaction_isolation') = 'read committed' AND "
                    "NOT EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND "
                    "locktype <> 'virtualxid' AND mode <> 'AccessShareLock')")
+
+_lent: dict[int, "PsycopgLink"] = {}  # by the id() of the connection
+
+
+@functools.cache
+def _guard_close() -> Container[object]:
+    """psycopg's close() takes no lock, so another thread could free the PGconn under libtx.
+
+    Return the connections for which the guard comes too late.
+    """
+    def close(self: object) -> None:
+        with link.driving if (link := _lent.get(id(self))) else contextlib.nullcontext():
+            original(self)
+
+    original = (owner := sys.modules["psycopg"].Connection).close
+    owner.close = functools.update_wrapper(close, original)
+    return find_bound(original)
 
 
 class _Passage:
@@ -100,12 +119,7 @@ class PsycopgLink(LibpqLink):
         return self._pgconn.pgconn_ptr, file, pq.version()
 
     def can_be_driven(self) -> bool:
-        return not self._is_shared and vars(self.connection).get("close") == self._close_in_turn
-
-    def _close_in_turn(self) -> None:
-        """psycopg's close() takes no lock, so another thread could free the PGconn under libtx."""
-        with self.driving:
-            type(self.connection).close(self.connection)
+        return not self._is_shared and self.connection not in _guard_close()
 
     async def _await(self, result: Any) -> None:
         """Finish a call of one of the connection's methods."""
@@ -140,9 +154,8 @@ class PsycopgLink(LibpqLink):
             self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)
         self._is_guarded = True
-        vars(conn).update(dict.fromkeys(ENDING_METHODS, self._forbid))
-        if not self.is_async:
-            vars(conn).setdefault("close", self._close_in_turn)
+        vars(conn).update({name: functools.partial(self._forbid, name) for name in ENDING_METHODS})
+        _lent[id(conn)] = self
 
     async def _has_only_read(self) -> bool:
         """Only the server knows whether a SELECT has written or locked something."""
@@ -164,10 +177,10 @@ class PsycopgLink(LibpqLink):
                 self.refuse("the connection is inside its own transaction(), which would commit it alone. "
                             "Enlist it first")
 
-    def _forbid(self, xid: object = None) -> NoReturn:
+    def _forbid(self, name: str, xid: object = None) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:
             self.refuse("the connection's commit() and rollback() cannot be used during a snapshot")
-        note_own_end(self.connection)
+        note_refusal(self.connection, name)
         self.refuse("the connection's commit() and rollback() cannot be used during a two-phase transaction. "
                     f"{REMEDY}. {POOL_REMEDY}")
 
@@ -250,8 +263,7 @@ class PsycopgLink(LibpqLink):
             if self._is_guarded:
                 for name in ENDING_METHODS:
                     vars(conn).pop(name, None)
-                if vars(conn).get("close") == self._close_in_turn:
-                    del conn.close
+                _lent.pop(id(conn), None)
                 self._is_guarded = False
                 conn.remove_notice_handler(self._note)
             self.has_strays |= bool(self.tx_conn.take_events() & TX_SAW_STRAY)

@@ -54,12 +54,9 @@ class Psycopg2Link(LibpqLink):
         return self.connection.pgconn_ptr, str(sys.modules[version.__module__].__file__), version()
 
     def can_be_driven(self) -> bool:
-        """Threads may share a connection. Its lock is private, and nothing else stops an older cursor.
-
-        Django and SQLAlchemy give each thread its own connection.
-        """
-        return self._is_seized and self._names.get_wait_callback() is None and (
-            self.purpose is Purpose.MANAGED or [threading.current_thread()] == threading.enumerate())
+        """The connection's lock is private, and nothing else stops another thread's older cursor or close()."""
+        return (self._is_seized and self._names.get_wait_callback() is None
+                and [threading.current_thread()] == threading.enumerate())
 
     async def begin(self) -> None:
         conn = self.connection
@@ -114,7 +111,8 @@ class Psycopg2Link(LibpqLink):
         finally:
             conn.notices = kept
             is_in_time = watch.end()
-        if not sql.startswith(b"ROLLBACK"):  # After a failed PREPARE, that warns of a missing transaction.
+        # After a failed PREPARE, ROLLBACK warns of a missing transaction.
+        if not sql.startswith(b"ROLLBACK") or b"PREPARE" in sql:
             for notice in notices:
                 kept.append(notice)
         return reply if is_in_time else lost(f"no answer within {wait_ms} ms")

@@ -19,7 +19,7 @@ from .._runs import RUNS, find_open_blocks
 from .._runtime import Runtime, find_runtime, run_now
 from ..errors import UsageError
 from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_settings
-from .link import Link, unwrap
+from .link import Link, find_bound, unwrap
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 SERVER_STATUS_NO_BACKSLASH_ESCAPES = 512
@@ -99,9 +99,9 @@ def _wrap_class(kind: type["Sentry"], owner: Any) -> None:
     _wrapped.add(owner)  # last, because a second wrapper is harmless and a missing one is not
 
 
-def note_own_end(connection: object) -> None:
-    """The program has called a method such as rollback(), and may ignore the refusal."""
-    if sentry := _sentries.get(id(connection)):
+def note_refusal(connection: object, method: str) -> None:
+    """The program may ignore the refusal. After commit() that is harmless: it wants to keep the work."""
+    if method.endswith("rollback") and (sentry := _sentries.get(id(connection))):
         sentry.gate.note_ending_method(sentry.resource)
 
 
@@ -193,6 +193,13 @@ class MariadbSentry(Sentry):
     reading_methods = ("next_result",)
     _has_announced = False
     _head = ""  # of the latest statement
+    bypassing: ClassVar[weakref.WeakSet[object]] = weakref.WeakSet()  # The program has their unwrapped query().
+
+    @classmethod
+    def wrap_driver(cls, connection_class: Any) -> None:
+        if connection_class not in _wrapped:
+            cls.bypassing.update(find_bound(connection_class.query))
+            super().wrap_driver(connection_class)
 
     def announce(self, sql: Any) -> bytes | None:
         self._head = self._read(sql)[:HEAD_LENGTH]
@@ -341,15 +348,14 @@ def _make_psycopg2_cursor() -> type:
 
 @functools.cache
 def _watch_psycopg2_refusals() -> None:
-    """psycopg2 refuses commit() and rollback() in C. The only trace is an error that names no connection."""
+    """psycopg2 refuses rollback() in C. The only trace is an error that names no connection."""
     def note(error: Exception, /, *arguments: object, **options: object) -> None:
         initialize(error, *arguments, **options)
-        if arguments and arguments[0] in refusals and ENDING.get() is None:
+        if arguments[:1] == ("rollback cannot be used during a two-phase transaction",):
             for core in find_open_blocks():
                 if names := [each.resource for each in core.sentries if isinstance(each, Psycopg2Sentry)]:
                     core.gate.note_ending_method(names[0] if len(names) == 1 else None)
 
-    refusals = [f"{name} cannot be used during a two-phase transaction" for name in ("commit", "rollback")]
     error_class = sys.modules["psycopg2"].ProgrammingError
     initialize, error_class.__init__ = error_class.__init__, note
 

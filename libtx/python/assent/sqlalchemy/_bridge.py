@@ -121,7 +121,8 @@ class Bridge:
         """SQLAlchemy's own calls follow an event, which has ended the transaction."""
         gate = self.transaction._core.gate
         if self.transaction.is_open and not gate.is_ending:
-            gate.note_ending_method(resource)
+            if name == "rollback":
+                gate.note_ending_method(resource)
             raise UsageError(f"{resource}: {_NO_END}")
         getattr(dbapi_connection, name)()
 

@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 from .._causes import blame, read_codes
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
-from .._drivers.sentry import note_own_end
+from .._drivers.sentry import note_refusal
 from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TX_SAW_COMMIT, TXN_ADOPT, TXN_BEGUN
 from .._runtime import IDLE_WAIT_MS, Runtime
 from ..errors import Error, Hazard, Heuristic, RolledBack, StatementError, UsageError
@@ -250,8 +250,8 @@ class SavepointBranch(Branch):
     def _is_lost(self, cause: Exception) -> bool:
         return not any(read_codes(cause))
 
-    def _forbid(self) -> NoReturn:
-        note_own_end(self._connection)
+    def _forbid(self, name: str) -> NoReturn:
+        note_refusal(self._connection, name)
         raise UsageError(f"{self.resource}: the connection's commit() and rollback() cannot be used inside the "
                          "block. Leave the block to commit, or raise an exception to roll back")
 
@@ -274,7 +274,8 @@ class SavepointBranch(Branch):
             await self._run("SET TRANSACTION READ ONLY")
         with contextlib.suppress(AttributeError):  # The methods of a class in C cannot be replaced.
             if hasattr(self._connection, "commit"):
-                self._connection.commit = self._connection.rollback = self._forbid
+                self._connection.commit = lambda: self._forbid("commit")
+                self._connection.rollback = lambda: self._forbid("rollback")
                 self._is_guarded = True
 
     async def vote(self) -> None:
