@@ -9,7 +9,10 @@ const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|r
 const HEAD_TOKENS = 5;
 /** The functions, keywords and signs that may precede a parenthesis in a read. */
 const HARMLESS = new Set(`count sum min max avg coalesce select distinct from join on using where having by and or not in exists
-  any all between like case when then else union ( , = < > + - * / % |`.split(/\s+/));
+  any all between like case when then else union ( , = < > + - * / % |
+  as over filter values row array cast extract numeric decimal char varchar nullif greatest least abs
+  round floor ceil now date date_trunc to_char lower upper length trim substring concat string_agg
+  array_agg json_agg row_number rank`.split(/\s+/));
 
 /** The groups are: text to skip, the start of a comment, and the start of a quotation. MySQL executes `/*!` comments. */
 const TOKEN = {
@@ -97,12 +100,14 @@ export function mayHideEnd(text: string): boolean {
   return text.includes("\\'") && findControls(text.replace(/\\['\\]/g, '__'), 'postgresql').some(({ kind }) => kind === 'end');
 }
 
-/** Whether the text is one SELECT that writes nothing. A remote resource's dialect is unknown, so both must agree. */
+/** Whether the text is one query that writes nothing. A remote resource's dialect is unknown, so both must agree. */
 export function isRead(text: string): boolean {
   return (['postgresql', 'mysql'] as const).every(dialect => {
-    let previous = '', mayOpen = false;
+    let first = '', previous = '', mayOpen = false;
     for (const token of readTokens(text, dialect)) {
-      if ((!previous && token !== 'select') || previous === ';' || token === 'into' || (token === '(' && !mayOpen)) return false;
+      first ||= token;
+      if (first === 'with' ? token === 'update' || token === 'delete' : first !== 'select' && first !== 'show') return false;
+      if (previous === ';' || token === 'into' || (token === '(' && !mayOpen)) return false;
       mayOpen = previous !== '.' && HARMLESS.has(token);
       previous = token;
     }

@@ -13,8 +13,12 @@ _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
 # MariaDB's compound statements: how they start, and the words after which an inner statement can start.
 _COMPOUNDS = {"BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}
 _OPENERS = {"ATOMIC", "BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", "SQLEXCEPTION"}
-_HARMLESS_CALLS = set("COUNT SUM MIN MAX AVG COALESCE SELECT DISTINCT FROM JOIN ON USING WHERE HAVING BY AND "
-                      "OR NOT IN EXISTS ANY ALL BETWEEN LIKE CASE WHEN THEN ELSE UNION".split())
+_HARMLESS_CALLS = set("""
+    COUNT SUM MIN MAX AVG COALESCE SELECT DISTINCT FROM JOIN ON USING WHERE HAVING BY AND OR NOT IN EXISTS
+    ANY ALL BETWEEN LIKE CASE WHEN THEN ELSE UNION AS OVER FILTER VALUES ROW ARRAY CAST EXTRACT NUMERIC
+    DECIMAL CHAR VARCHAR NULLIF GREATEST LEAST ABS ROUND FLOOR CEIL NOW DATE DATE_TRUNC TO_CHAR LOWER UPPER
+    LENGTH TRIM SUBSTRING CONCAT STRING_AGG ARRAY_AGG JSON_AGG ROW_NUMBER RANK
+""".split())
 _OPERATORS = set("(,+-*/%<>=|&^~![")
 
 
@@ -128,7 +132,9 @@ def find_savepoint_commands(text: str, is_postgresql: bool,
 
 
 def _is_read(statements: list[list[str]]) -> bool:
-    if len(statements) != 1 or (words := statements[0])[0] != "SELECT" or "INTO" in words:
+    if len(statements) != 1 or (words := statements[0])[0] not in ("SELECT", "WITH", "SHOW") or "INTO" in words:
+        return False
+    if words[0] == "WITH" and ("UPDATE" in words or "DELETE" in words):
         return False
     return all(word in _OPERATORS or (word in _HARMLESS_CALLS and before != ".")
                for before, word, after in zip(words, words[1:], words[2:]) if after == "(")

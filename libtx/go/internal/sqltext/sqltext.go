@@ -135,20 +135,24 @@ func AnnouncesWrite(text string) bool {
 
 // harmless has the functions, keywords and signs that may precede a parenthesis in a read.
 var harmless = strings.Fields(`count sum min max avg coalesce select distinct from join on using where having by
-	and or not in exists any all between like case when then else union ( , = < > + - * / % |`)
+	and or not in exists any all between like case when then else union ( , = < > + - * / % |
+	as over filter values row array cast extract numeric decimal char varchar nullif greatest least abs
+	round floor ceil now date date_trunc to_char lower upper length trim substring concat string_agg
+	array_agg json_agg row_number rank`)
 
-// IsRead reports whether the text is one SELECT that writes nothing, by the rules of every database.
+// IsRead reports whether the text is one query that writes nothing, by the rules of every database.
 func IsRead(text string) bool {
 	return lexer{rest: text}.isRead() && lexer{rest: text, isMySQL: true}.isRead()
 }
 
 func (l lexer) isRead() bool {
-	if !l.accept("SELECT") {
+	hasWith := l.accept("WITH")
+	if !hasWith && !l.accept("SELECT", "SHOW") {
 		return false
 	}
 	previous, mayOpen := "", true
 	for token := l.next(); token != ""; previous, token = token, l.next() {
-		if previous == ";" || isOneOf(token, "INTO") || token == "(" && !mayOpen {
+		if previous == ";" || isOneOf(token, "INTO") || hasWith && isOneOf(token, "UPDATE", "DELETE") || token == "(" && !mayOpen {
 			return false
 		}
 		mayOpen = previous != "." && isOneOf(token, harmless...)
