@@ -19,7 +19,7 @@ struct tx_cause cause_of_decision(const struct wire_decided *decided);
 /* Returns the cause of the leader's TX_ENOTFOUND for WIRE_LOCATE. `text` counts only if no reason is stated. */
 struct tx_cause cause_of_missing_agent(const struct wire_cause *stated, const char *text);
 
-/* The next two read sentences, because programs before 0.4.0 send nothing else. */
+/* The next two read sentences, for programs before 0.4.0 and for services that state no cause. */
 
 /* Returns the cause of an agent's answer with this code and text. `text` may be NULL. */
 struct tx_cause cause_of_agent(int code, const char *text);

@@ -21,17 +21,18 @@ static void job_ask(struct service_rm *rm, enum service_op op, const char *branc
     service_queue(rm, op, branch, arg, done)->answer_cb = cb;
 }
 
-/* A program states a cause with its callback's result, or with a database's code at the start of its reason. */
+/* A program states a cause with its callback's result, or with a database's code at the start of its reason.
+ * Otherwise the client reads the reason, because a service written for 0.3.0 may rely on that for retries. */
 static struct wire_cause job_cause(const struct service_job *job)
 {
-    struct wire_cause cause = WIRE_CAUSE_REFUSED;
+    struct wire_cause cause = {0};
 
     if (job->answer == TX_EUNREACHABLE || job->answer == TX_ETIMEOUT || job->answer == TX_EBUSY)
         cause = WIRE_CAUSE_UNAVAILABLE;
     else if (job->answer == TX_EDEADLOCK || job->answer == TX_ELOCKED)
         cause = WIRE_CAUSE_CONFLICT;
-    if (job->answer != TX_OK)
-        (void)wire_cause_read_code(&cause, job->text);
+    if (job->answer != TX_OK && wire_cause_read_code(&cause, job->text) && cause.reason == WIRE_REASON_UNSTATED)
+        cause.reason = WIRE_REASON_REFUSED;
     return cause;
 }
 
