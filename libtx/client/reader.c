@@ -48,7 +48,8 @@ void reader_watch(struct rpcs *cs, uint64_t now)
             return;
         }
         server->reading = READING_WATCHED;
-        if (!server->is_left_out && now < server->lent_until_ms) /* a single request is not worth the wake-up */
+        /* The thread must wake up to leave the connection out. That pays only if the caller waits often. */
+        if (!server->is_left_out && now < server->lent_until_ms)
             waiter_poll_again(cs);
         server->lent_until_ms = now + LOAN_MS;
     }

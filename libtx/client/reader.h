@@ -1,9 +1,9 @@
-/* reader: lets a step-wise caller read its own answers while it is the client's only one. That saves the way
- * through the polling thread (poller.h).
+/* reader: lets a step-wise caller read its own answers while it is the client's only one. That saves a
+ * hand-over from the polling thread (poller.h).
  *
  * This caller's descriptor is an epoll instance. It contains the waiter's eventfd and, while the caller is
- * parked, the connections that owe an answer. The polling thread lends it these connections: it leaves them out
- * of its poll(). A loan ends as soon as anybody else waits, and otherwise after a short time. So a caller that
+ * parked, the connections with open requests. The polling thread leaves these out of its poll(); that is called
+ * a loan. A loan ends as soon as anybody else waits, and otherwise after a short time. So a caller that
  * stops stepping delays nobody. It is harmless if both watch a connection, because they read under the mutex.
  *
  * The caller of these functions must hold the mutex.
@@ -17,7 +17,7 @@
 struct waiter *reader_get(struct rpcs *cs);
 void reader_free(struct rpcs *cs);
 
-/* Makes the reader's descriptor watch the connections that owe an answer, unless others wait too. */
+/* Makes the reader's descriptor watch the connections with open requests, unless others wait too. */
 void reader_watch(struct rpcs *cs, uint64_t now);
 /* Undoes that for one connection. Returns false if it was not watched. */
 bool reader_unwatch(struct rpcs *cs, struct rpc_server *server);
