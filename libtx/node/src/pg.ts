@@ -55,6 +55,7 @@ class PgLink extends Link {
     client.connection.on('readyForQuery', ({ status }) => {
       this.#status = status;
       if (!this.#hasReplied) {
+        this.#hasWarned = false;
         for (const tag of this.#unclaimedTags) this.#report(tag);
         this.#report(undefined, status);
       }

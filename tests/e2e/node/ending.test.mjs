@@ -41,6 +41,13 @@ for (const [kind, client] of Object.entries(clients)) {
   const assertRollsBack = (bank, ...steps) =>
     assertChange([bank, bankB], ID, [0, 0], () => assert.rejects(run(bank, add(ID, 1), ...steps), ROLLED_BACK));
 
+  test(`${kind}, pg: a pool's listener may clean the session without waiting`, async () => {
+    for (const sql of ['ROLLBACK', 'BEGIN; COMMIT', 'DISCARD ALL']) {
+      const pool = bankA.makePool({}, 1).on('acquire', raw => void raw.query(sql));
+      for (let i = 0; i < 3; i++) await assertCommits({ ...bankA, pool });
+    }
+  });
+
   for (const bank of [bankA, bankM]) {
     test(`${kind}, ${bank.driver}: after an attempt to end the transaction, every call fails`, async () => {
       const goOn = async (t, connection, b) => {
@@ -72,7 +79,7 @@ for (const [kind, client] of Object.entries(clients)) {
 
     test(`${bank.driver}: ROLLBACK TO may go back past a remote read`, async () => {
       await assertCommits(bank, 'SAVEPOINT s', remote('SELECT count(*) FROM accounts'), 'ROLLBACK TO s');
-      await assertRollsBack(bank, 'SAVEPOINT s', remote('SELECT abs(1)'), 'ROLLBACK TO s');
+      await assertRollsBack(bank, 'SAVEPOINT s', remote('SELECT sqrt(1)'), 'ROLLBACK TO s');
     });
 
     test(`${bank.driver}: ROLLBACK TO may go back past a write that a remote savepoint undoes`, () =>

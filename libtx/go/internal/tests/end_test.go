@@ -209,7 +209,7 @@ func TestUndoneSavepointKeepsNoRemoteCall(t *testing.T) {
 
 func TestUndoneSavepointAllowsRemoteRead(t *testing.T) {
 	s := newScene(t, "pq")
-	for text, want := range map[string]error{"SELECT count(*) FROM accounts": nil, "SELECT abs(1)": assent.ErrRolledBack} {
+	for text, want := range map[string]error{"SELECT count(*) FROM accounts": nil, "SELECT sqrt(1)": assent.ErrRolledBack} {
 		is(t, s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
 			must(conn.ExecContext(ctx, "SAVEPOINT s"))
 			must(tx.Exec(ctx, "bank_m", text))
