@@ -43,15 +43,19 @@ func (p *poller) dispatch(uintptr) (isDone bool) {
 		n, err := syscall.EpollWait(p.fd, events[:], 0)
 		p.mu.Lock()
 		for i := 0; i < n; i++ {
-			select {
-			case p.wakeups[events[i].Fd] <- struct{}{}:
-			default:
-			}
+			wake(p.wakeups[events[i].Fd])
 		}
 		p.mu.Unlock()
 		if n < len(events) && err != syscall.EINTR {
 			return false
 		}
+	}
+}
+
+func wake(wakeup chan<- struct{}) {
+	select {
+	case wakeup <- struct{}{}:
+	default:
 	}
 }
 

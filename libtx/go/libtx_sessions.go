@@ -4,6 +4,8 @@ package assent
 import "C"
 
 import (
+	"crypto/tls"
+	"net"
 	"sync"
 
 	"assent/internal/seam"
@@ -18,7 +20,8 @@ type session struct {
 	key    any
 	handle *C.tx_conn
 	kind   seam.Kind
-	tag    string // see kill.go; "" if it has none
+	socket net.Conn // closing it ends a request at once; may be nil
+	tag    string   // see kill.go; "" if it has none
 }
 
 // sessionCache holds the sessions that are in no transaction.
@@ -45,7 +48,18 @@ func newSession(key any, facts seam.Session) (session, error) {
 	if C.tx_conn_new(&handle, C.enum_tx_kind(facts.Kind), abilities, C.uint64_t(facts.Backend), nil, &e) != 0 {
 		return session{}, convertError(&e)
 	}
-	return session{key: key, handle: handle, kind: facts.Kind}, nil
+	return session{key: key, handle: handle, kind: facts.Kind, socket: findSocket(facts.Conn)}, nil
+}
+
+// findSocket returns nil for a tunnel or another type of the program's own, whose Close may wait or leave a Read waiting.
+func findSocket(conn net.Conn) net.Conn {
+	switch c := conn.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return c
+	case *tls.Conn:
+		return findSocket(c.NetConn())
+	}
+	return nil
 }
 
 func (s session) free() { C.tx_conn_free(s.handle) }

@@ -11,27 +11,33 @@ import (
 	"assent/internal/seam"
 )
 
-// If the kernel refuses to watch a transaction's descriptor, the steps run this often.
-const blindInterval = 5 * time.Millisecond
+// The steps run this often while nothing watches the transaction's descriptor: its goroutine is executing a request, or
+// the kernel has refused. They also do during a rollback's grace.
+const blindInterval = 10 * time.Millisecond
 
-// A peer is an enlisted connection. Only the goroutine that runs the steps changes its fields.
+// A peer is an enlisted connection. During an operation its fields need the transaction's mu.
 type peer struct {
 	resource string
 	session  session
 	link     seam.Link
-	ctx      context.Context // ends when the connection is given up, never with the program's context
-	cancel   context.CancelFunc
-	running  sync.WaitGroup // the request in Link.Run
-	request  C.uint64_t     // its id
-	isBusy   bool           // libtx has not got that request's reply
+	ctx      context.Context    // for Link.Run; never ends with the program's context
+	cancel   context.CancelFunc // nil if the session has a socket
+	running  sync.WaitGroup     // the request in Link.Run
+	request  C.uint64_t         // its id
+	text     string
+	isScript bool
+	isBusy   bool // libtx has not got that request's reply
 	isClosed bool
 	err      error // the driver's first error in this operation
 }
 
-type answer struct {
-	peer  *peer
-	id    C.uint64_t
-	reply seam.Reply
+// newPeer avoids a context that can end, because a driver watches that with another goroutine during each request.
+func newPeer(resource string, s session, link seam.Link) *peer {
+	p := &peer{resource: resource, session: s, link: link, ctx: context.Background()}
+	if s.socket == nil {
+		p.ctx, p.cancel = context.WithCancel(p.ctx)
+	}
+	return p
 }
 
 // close does not wait, because a driver may be stuck on a dead network.
@@ -40,11 +46,20 @@ func (p *peer) close() {
 		return
 	}
 	p.isClosed = true
-	p.cancel()
+	if p.cancel != nil {
+		p.cancel()
+	} else if p.isBusy {
+		_ = p.session.socket.Close()
+	}
 	go func() {
 		p.running.Wait()
 		p.link.Release(true)
 	}()
+}
+
+func (p *peer) execute() seam.Reply {
+	defer p.running.Done()
+	return p.link.Run(p.ctx, p.text, p.isScript)
 }
 
 // run starts an operation, and runs its steps to the end. It then frees the arguments, which may be nil.
@@ -63,22 +78,48 @@ func (t *libtxTxn) run(ctx context.Context, arguments *arena, start func(*C.stru
 	for _, p := range t.peers {
 		p.err = nil
 	}
-	for cancelled := ctx.Done(); ; {
+	for t.ctx, t.isDone = ctx, false; !t.isDone; {
+		if p := t.step(); p != nil {
+			if reply := t.executeHere(p); !p.isClosed {
+				t.reply(p, reply)
+			}
+		} else if !t.isDone {
+			t.wait()
+		}
+	}
+	return t.takeResult(ctx)
+}
+
+// step runs the steps until libtx waits or is done. It may return one peer, whose request the transaction's goroutine
+// must execute. That peer has a socket, so giving it up always frees the goroutine.
+func (t *libtxTxn) step() (kept *peer) {
+	for {
 		switch C.txn_step(t.handle, &t.request) {
 		case C.TX_QUERY, C.TX_SCRIPT:
-			t.send(t.findPeer())
+			p := t.findPeer()
+			if p.request = t.request.id; p.isClosed {
+				t.reply(p, seam.Reply{Err: context.DeadlineExceeded})
+				continue
+			}
+			p.isBusy, p.text, p.isScript = true, C.GoString(t.request.sql), t.request.action == C.TX_SCRIPT
+			p.running.Add(1)
+			if kept == nil && !t.isExecuting && p.session.socket != nil {
+				kept = p
+			} else {
+				go t.executeAside(p)
+			}
 		case C.TX_CLOSE:
 			t.findPeer().close()
 		case C.TX_WAIT:
-			if t.wait(cancelled) {
-				cancelled = nil
-				C.txn_interrupt(t.handle)
-				if t.isRollingBack {
-					t.grace = time.After(rollbackGrace)
+			return kept
+		case C.TX_DONE:
+			t.isDone = true
+			for _, p := range t.peers {
+				if p.isBusy {
+					p.close()
 				}
 			}
-		case C.TX_DONE:
-			return t.takeResult(ctx)
+			return kept
 		}
 	}
 }
@@ -92,32 +133,55 @@ func (t *libtxTxn) findPeer() *peer {
 	panic("assent: libtx has named a connection that is not enlisted")
 }
 
-func (t *libtxTxn) send(p *peer) {
-	id, text, isScript := t.request.id, C.GoString(t.request.sql), t.request.action == C.TX_SCRIPT
+// executeHere saves two hand-overs between goroutines. It releases mu. Meanwhile executeAside and tick run the steps,
+// so that a silent server holds up neither the other branches nor a timeout.
+func (t *libtxTxn) executeHere(p *peer) seam.Reply {
+	if t.ticker == nil {
+		t.ticker = time.AfterFunc(blindInterval, t.tick)
+	}
+	t.isExecuting = true
+	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		t.isExecuting = false
+	}()
+	return p.execute()
+}
+
+func (t *libtxTxn) executeAside(p *peer) {
+	reply := p.execute()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if p.isClosed {
-		t.reply(answer{p, id, seam.Reply{Err: context.DeadlineExceeded}})
 		return
 	}
-	p.isBusy, p.request = true, id
-	p.running.Add(1)
-	go func() {
-		reply := p.link.Run(p.ctx, text, isScript)
-		p.running.Done()
-		select {
-		case t.answers <- answer{p, id, reply}:
-		case <-p.ctx.Done():
-		}
-	}()
+	if t.reply(p, reply); t.isExecuting {
+		t.step()
+	} else {
+		wake(t.wakeup)
+	}
+}
+
+func (t *libtxTxn) tick() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.isExecuting || t.isDone {
+		t.ticker = nil
+		return
+	}
+	t.checkLimits()
+	t.step()
+	t.ticker.Reset(blindInterval)
 }
 
 // wait returns when another step is due. It releases mu meanwhile.
-func (t *libtxTxn) wait(cancelled <-chan struct{}) (isCancelled bool) {
+func (t *libtxTxn) wait() {
 	limit := time.Duration(t.request.wait_ms) * time.Millisecond
 	if !t.isWatched {
 		t.isWatched = t.client.poller.watch(int(C.txn_fd(t.handle)), t.wakeup) == nil
-		if !t.isWatched && limit > blindInterval {
-			limit = blindInterval
-		}
+	}
+	if (!t.isWatched || !t.graceEnd.IsZero()) && limit > blindInterval {
+		limit = blindInterval
 	}
 	if t.timer == nil {
 		t.timer = time.NewTimer(limit)
@@ -125,59 +189,60 @@ func (t *libtxTxn) wait(cancelled <-chan struct{}) (isCancelled bool) {
 		t.timer.Reset(limit) // A stale tick only causes an early step, which is harmless.
 	}
 	defer t.timer.Stop()
-	var a answer
-	isGraceOver := false
+	cancelled := t.ctx.Done()
 	t.mu.Unlock()
 	select {
-	case a = <-t.answers:
 	case <-t.wakeup:
 	case <-t.timer.C:
-	case <-t.grace:
-		isGraceOver = true
 	case <-cancelled:
-		isCancelled = true
 	}
 	t.mu.Lock()
-	if a.peer != nil && !a.peer.isClosed {
-		t.reply(a)
-	}
-	if isGraceOver {
-		t.giveUpBusyPeers()
-	}
-	return isCancelled
+	t.checkLimits()
 }
 
-func (t *libtxTxn) giveUpBusyPeers() {
+// checkLimits interrupts the operation if its context has ended, and ends a rollback's grace.
+func (t *libtxTxn) checkLimits() {
+	if t.ctx.Err() != nil {
+		t.ctx = context.Background()
+		C.txn_interrupt(t.handle)
+		if t.isRollingBack {
+			t.graceEnd = time.Now().Add(rollbackGrace)
+		}
+	}
+	if t.graceEnd.IsZero() || time.Now().Before(t.graceEnd) {
+		return
+	}
+	t.graceEnd = time.Time{}
 	for _, p := range t.peers {
 		if p.isBusy && !p.isClosed {
-			t.reply(answer{p, p.request, seam.Reply{Err: context.DeadlineExceeded}})
 			p.close()
+			t.reply(p, seam.Reply{Err: context.DeadlineExceeded})
 		}
 	}
 }
 
-func (t *libtxTxn) reply(a answer) {
+func (t *libtxTxn) reply(p *peer, answer seam.Reply) {
 	var texts arena
 	defer texts.free()
 	reply := C.struct_tx_reply{kind: C.TX_REPLY_LOST}
-	if a.reply.Err == nil {
+	if answer.Err == nil {
 		reply.kind = C.TX_REPLY_OK
-		if a.reply.Value.Valid {
-			reply.text = texts.bytes(a.reply.Value.String)
+		if answer.Value.Valid {
+			reply.text = texts.bytes(answer.Value.String)
 		}
-	} else if found, ok := findServerError(a.reply.Err); ok {
+	} else if found, ok := findServerError(answer.Err); ok {
 		reply = C.struct_tx_reply{kind: C.TX_REPLY_ERROR, text: texts.bytes(found.message),
 			sqlstate: texts.option(found.sqlstate), number: C.uint(found.number)}
 	} else {
-		reply.text = texts.bytes(a.reply.Err.Error())
+		reply.text = texts.bytes(answer.Err.Error())
 	}
-	if isReadOnly(a.reply.Err) {
-		a.peer.link.Discard()
+	if isReadOnly(answer.Err) {
+		p.link.Discard()
 	}
-	if a.peer.isBusy = false; a.peer.err == nil {
-		a.peer.err = a.reply.Err
+	if p.isBusy = false; p.err == nil {
+		p.err = answer.Err
 	}
-	C.txn_reply(t.handle, a.id, &reply, nil) // If it fails, the operation's result says so.
+	C.txn_reply(t.handle, p.request, &reply, nil) // If it fails, the operation's result says so.
 }
 
 func (t *libtxTxn) takeResult(ctx context.Context) error {

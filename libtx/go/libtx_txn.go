@@ -26,17 +26,19 @@ type libtxTxn struct {
 	handle *C.txn     // nil after the end
 
 	request       C.struct_tx_request
-	answers       chan answer
+	ctx           context.Context // the operation's, until it has interrupted the operation
+	isDone        bool            // the operation's result is in request
+	isExecuting   bool            // the transaction's goroutine is in executeHere
+	ticker        *time.Timer     // nil unless a tick is due
 	wakeup        chan struct{}
 	timer         *time.Timer
 	isWatched     bool
-	grace         <-chan time.Time // a rollback gives up its busy connections then
+	graceEnd      time.Time // a rollback gives up its busy connections then
 	isRollingBack bool
 }
 
 func (c *libtxClient) Begin(ctx context.Context, name string) (seam.Txn, error) {
-	t := &libtxTxn{client: c, owner: C.uint64_t(lastOwner.Add(1)), answers: make(chan answer, 2),
-		wakeup: make(chan struct{}, 1)}
+	t := &libtxTxn{client: c, owner: C.uint64_t(lastOwner.Add(1)), wakeup: make(chan struct{}, 1)}
 	var handle *C.txn
 	var e C.struct_tx_error
 	if C.start_as(t.owner, c.handle, &handle, &e) != 0 {
@@ -103,8 +105,7 @@ func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) 
 			s.tag = l.tagSession(ctx)
 		}
 	}
-	p := &peer{resource: resource, session: s, link: link}
-	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p := newPeer(resource, s, link)
 	t.mu.Lock()
 	t.peers = append(t.peers, p)
 	t.mu.Unlock()
@@ -225,10 +226,7 @@ func (t *libtxTxn) Announce(link seam.Link, text string) (first string) {
 }
 
 func (t *libtxTxn) Abandon(link seam.Link) {
-	t.withPeer(link, func(p *peer) {
-		p.isClosed = true
-		p.cancel()
-	})
+	t.withPeer(link, func(p *peer) { p.isClosed = true })
 }
 
 func (t *libtxTxn) ID() string {
@@ -276,7 +274,7 @@ func (t *libtxTxn) Rollback(ctx context.Context) error {
 // end runs a commit or rollback, and frees the transaction.
 func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int) error {
 	hasStarted := false
-	defer func() { t.free(hasStarted) }()
+	defer func() { t.free(hasStarted && t.isDone) }()
 	err := t.run(ctx, nil, func(e *C.struct_tx_error) C.int {
 		code := start(e)
 		hasStarted = code == 0
@@ -284,7 +282,7 @@ func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int
 	})
 	if e, ok := err.(*Error); ok && e.SQLState == "" && e.Number == 0 { // The fault may be the server's identity or role.
 		for _, p := range t.peers {
-			if p.resource == e.Resource && !p.isClosed && !p.isBusy {
+			if p.resource == e.Resource && !p.isClosed {
 				p.link.Discard()
 			}
 		}
@@ -301,13 +299,19 @@ func (t *libtxTxn) free(isOver bool) {
 	t.mu.Lock()
 	C.txn_free(t.handle)
 	t.handle = nil
+	if t.ticker != nil {
+		t.ticker.Stop()
+	}
+	for _, p := range t.peers {
+		if !isOver {
+			p.close()
+		}
+	}
 	t.mu.Unlock()
 	for _, p := range t.peers {
-		if !isOver || p.isClosed || p.isBusy {
-			p.close()
+		if p.isClosed {
 			p.session.free()
 		} else {
-			p.cancel()
 			t.client.sessions.put(p.session)
 			p.link.Release(false)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"net"
 	"reflect"
 	"strings"
 	"sync"
@@ -69,6 +70,16 @@ func (l *sqlLink) readPQ(names ...string) uint32 {
 	return 0
 }
 
+// readMySQLConn returns the connection that go-sql-driver keeps private, or nil if this version has no such field.
+func (l *sqlLink) readMySQLConn() net.Conn {
+	field := reflect.ValueOf(l.key).Elem().FieldByName("netConn")
+	if !field.IsValid() {
+		return nil
+	}
+	conn, _ := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(net.Conn)
+	return conn
+}
+
 func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 	if l.pgConn != nil {
 		return pgxlink.Describe(l.pgConn), nil
@@ -77,7 +88,7 @@ func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(l.readPQ("pid", "processID"))}, nil
 	}
 	if l.isMySQL {
-		return seam.Session{Kind: seam.MySQL, IsPlain: true}, nil
+		return seam.Session{Kind: seam.MySQL, IsPlain: true, Conn: l.readMySQLConn()}, nil
 	}
 	reply := l.Run(ctx, "SELECT version()", false)
 	if strings.HasPrefix(reply.Value.String, "PostgreSQL") {

@@ -4,6 +4,7 @@ package pgxlink
 import (
 	"context"
 	"database/sql"
+	"net"
 	"reflect"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ const closeTimeout = 5 * time.Second
 
 // PgConn is a *pgconn.PgConn.
 type PgConn interface {
+	Conn() net.Conn
 	PID() uint32
 	TxStatus() byte
 	Close(context.Context) error
@@ -23,7 +25,7 @@ type PgConn interface {
 // Describe describes a session whose requests go through Run. Warnings are visible only to a handler that the program
 // sets before it connects, so the agent confirms a synchronous standby.
 func Describe(conn PgConn) seam.Session {
-	return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(conn.PID())}
+	return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(conn.PID()), Conn: conn.Conn()}
 }
 
 // IsIdle implements seam.Link.IsIdle.

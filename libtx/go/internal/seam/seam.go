@@ -5,6 +5,7 @@ package seam
 import (
 	"context"
 	"database/sql"
+	"net"
 	"time"
 )
 
@@ -74,6 +75,7 @@ type Session struct {
 	HasScriptValue bool
 	IsPlain        bool // MariaDB and MySQL: the driver adds no statement, and never changes its session
 	Backend        uint64
+	Conn           net.Conn // the driver's, if closing it does all that cancelling Run's context does
 }
 
 // A Reply answers Link.Run. Err is the driver's error, unchanged.
