@@ -102,9 +102,9 @@ func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 func (l *sqlLink) Run(ctx context.Context, text string, isScript bool) (reply seam.Reply) {
 	switch {
 	case l.pgConn != nil:
-		reply.Err = l.conn.Raw(func(any) (err error) {
-			reply.Value, err = pgxlink.Run(ctx, l.pgConn, text)
-			return err
+		reply.Err = l.conn.Raw(func(any) error {
+			reply = pgxlink.Run(ctx, l.pgConn, text)
+			return reply.Err
 		})
 	case isScript && !l.isPQ:
 		_, reply.Err = l.conn.ExecContext(ctx, text)

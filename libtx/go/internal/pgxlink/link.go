@@ -47,24 +47,55 @@ func (m *Method) Call(args ...reflect.Value) []reflect.Value {
 	return function.(reflect.Value).Call(args)
 }
 
-var exec, readAll = &Method{Name: "Exec"}, &Method{Name: "ReadAll"}
+// Result is a *pgconn.ResultReader.
+type Result interface {
+	NextRow() bool
+	Values() [][]byte
+}
 
-// Run executes text with the simple protocol, and returns its first value. The result's types differ between the
-// versions, so reflection calls the public methods.
-func Run(ctx context.Context, conn PgConn, text string) (sql.NullString, error) {
-	// As a value of the interface's own type, ctx needs no check of its methods.
-	reader := exec.Call(reflect.ValueOf(conn), reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(text))[0]
-	out := readAll.Call(reader)
-	if err, _ := out[1].Interface().(error); err != nil {
-		return sql.NullString{}, err
-	}
-	for i := 0; i < out[0].Len(); i++ {
-		rows := out[0].Index(i).Elem().FieldByName("Rows").Interface().([][][]byte)
-		if len(rows) > 0 && len(rows[0]) > 0 {
-			return sql.NullString{String: string(rows[0][0]), Valid: rows[0][0] != nil}, nil
+// Results is a *pgconn.MultiResultReader.
+type Results[R Result] interface {
+	resultList
+	ResultReader() R
+}
+
+type resultList interface {
+	NextResult() bool
+	Close() error
+}
+
+// ReadValue reads all results, and returns their first value.
+func ReadValue[R Result](results Results[R]) seam.Reply {
+	var value sql.NullString
+	for results.NextResult() {
+		if r := results.ResultReader(); r.NextRow() {
+			if row := r.Values(); len(row) > 0 {
+				value = sql.NullString{String: string(row[0]), Valid: row[0] != nil}
+				break
+			}
+			for r.NextRow() { // rows without columns
+			}
 		}
 	}
-	return sql.NullString{}, nil
+	if err := results.Close(); err != nil {
+		return seam.Reply{Err: err}
+	}
+	return seam.Reply{Value: value}
+}
+
+var exec, resultReader = &Method{Name: "Exec"}, &Method{Name: "ResultReader"}
+
+type reflectedResults struct{ resultList }
+
+func (r reflectedResults) ResultReader() Result {
+	return resultReader.Call(reflect.ValueOf(r.resultList))[0].Interface().(Result)
+}
+
+// Run executes text with the simple protocol, for a caller that does not import pgx. Reflection calls the public methods.
+func Run(ctx context.Context, conn PgConn, text string) seam.Reply {
+	// As a value of the interface's own type, ctx needs no check of its methods.
+	reader := exec.Call(reflect.ValueOf(conn), reflect.ValueOf(&ctx).Elem(), reflect.ValueOf(text))[0]
+	return ReadValue[Result](reflectedResults{reader.Interface().(resultList)})
 }
 
 // Pooled is a *pgxpool.Conn, and C a *pgx.Conn.
@@ -82,21 +113,23 @@ type Branch[C any] struct {
 type link[C any] struct {
 	Branch[C]
 	pgConn   PgConn
+	run      func(context.Context, C, string) seam.Reply
 	release  func()
 	isSoiled bool
 }
 
-// Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource.
+// Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource. run is Run
+// without reflection.
 func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Context, tx any, resource string,
 	pool interface {
 		Acquire(context.Context) (P, error)
-	}) (Branch[C], error) {
+	}, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
 	l, err := seam.Enlist(ctx, tx, resource, pool, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
 		pooled, err := pool.Acquire(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return &link[C]{Branch[C]{pooled.Conn(), gate}, pooled.Conn().PgConn(), pooled.Release, false}, nil
+		return &link[C]{Branch[C]{pooled.Conn(), gate}, pooled.Conn().PgConn(), run, pooled.Release, false}, nil
 	})
 	if err != nil {
 		return Branch[C]{}, err
@@ -113,8 +146,7 @@ func (l *link[C]) Discard()                                       { l.isSoiled =
 func (l *link[C]) Tidy() error                                    { return nil }
 
 func (l *link[C]) Run(ctx context.Context, text string, _ bool) seam.Reply {
-	value, err := Run(ctx, l.pgConn, text)
-	return seam.Reply{Value: value, Err: err}
+	return l.run(ctx, l.Conn, text)
 }
 
 // Release relies on the pool to drop a closed connection.
