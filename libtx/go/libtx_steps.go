@@ -136,9 +136,7 @@ func (t *libtxTxn) findPeer() *peer {
 // executeHere saves two hand-overs between goroutines. It releases mu. Meanwhile executeAside and tick run the steps,
 // so that a silent server holds up neither the other branches nor a timeout.
 func (t *libtxTxn) executeHere(p *peer) seam.Reply {
-	if t.ticker == nil {
-		t.ticker = time.AfterFunc(blindInterval, t.tick)
-	}
+	t.tickWithin(blindInterval)
 	t.isExecuting = true
 	t.mu.Unlock()
 	defer func() {
@@ -162,16 +160,28 @@ func (t *libtxTxn) executeAside(p *peer) {
 	}
 }
 
+// tickWithin keeps an earlier tick. An early step is harmless, and setting a timer can wake another thread.
+func (t *libtxTxn) tickWithin(limit time.Duration) {
+	switch at := time.Now().Add(limit); {
+	case t.timer == nil:
+		t.nextTick, t.timer = at, time.AfterFunc(limit, t.tick)
+	case t.nextTick.IsZero() || at.Before(t.nextTick):
+		t.nextTick = at
+		t.timer.Reset(limit)
+	}
+}
+
 func (t *libtxTxn) tick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.isExecuting || t.isDone {
-		t.ticker = nil
-		return
+	t.nextTick = time.Time{}
+	if t.isExecuting && !t.isDone {
+		t.checkLimits()
+		t.step()
+		t.tickWithin(blindInterval)
+	} else {
+		wake(t.wakeup)
 	}
-	t.checkLimits()
-	t.step()
-	t.ticker.Reset(blindInterval)
 }
 
 // wait returns when another step is due. It releases mu meanwhile.
@@ -183,17 +193,11 @@ func (t *libtxTxn) wait() {
 	if (!t.isWatched || !t.graceEnd.IsZero()) && limit > blindInterval {
 		limit = blindInterval
 	}
-	if t.timer == nil {
-		t.timer = time.NewTimer(limit)
-	} else {
-		t.timer.Reset(limit) // A stale tick only causes an early step, which is harmless.
-	}
-	defer t.timer.Stop()
+	t.tickWithin(limit)
 	cancelled := t.ctx.Done()
 	t.mu.Unlock()
 	select {
 	case <-t.wakeup:
-	case <-t.timer.C:
 	case <-cancelled:
 	}
 	t.mu.Lock()

@@ -29,9 +29,9 @@ type libtxTxn struct {
 	ctx           context.Context // the operation's, until it has interrupted the operation
 	isDone        bool            // the operation's result is in request
 	isExecuting   bool            // the transaction's goroutine is in executeHere
-	ticker        *time.Timer     // nil unless a tick is due
 	wakeup        chan struct{}
 	timer         *time.Timer
+	nextTick      time.Time // zero if the timer has fired
 	isWatched     bool
 	graceEnd      time.Time // a rollback gives up its busy connections then
 	isRollingBack bool
@@ -299,8 +299,8 @@ func (t *libtxTxn) free(isOver bool) {
 	t.mu.Lock()
 	C.txn_free(t.handle)
 	t.handle = nil
-	if t.ticker != nil {
-		t.ticker.Stop()
+	if t.timer != nil {
+		t.timer.Stop()
 	}
 	for _, p := range t.peers {
 		if !isOver {
