@@ -121,8 +121,9 @@ static bool move(long amount)
         return false;
     }
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %ld WHERE id = 1", amount);
-    first = tx_conn_announce(my_session, sql);
-    if ((first != NULL && mysql_query(my, first) != 0) || mysql_query(my, sql) != 0) {
+    while ((first = tx_conn_announce(my_session, sql)) != NULL && mysql_query(my, first) == 0)
+        mysql_free_result(mysql_store_result(my));
+    if (first != NULL || mysql_query(my, sql) != 0) {
         printf("not committed: bank_b: %s\n", mysql_error(my));
         return false;
     }

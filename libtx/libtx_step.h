@@ -42,7 +42,7 @@ enum tx_ability {
     /* PostgreSQL, in place of TX_SCRIPT_VALUE: if a TX_SCRIPT begins with "COPY (", the reply has its output.
      */
     TX_COPY_VALUE = 16,
-    /* MariaDB and MySQL, with TX_RAISES_ERRORS: tx_conn_announce() precedes each branch's first statement. */
+    /* MariaDB and MySQL, with TX_RAISES_ERRORS: tx_conn_announce() precedes each statement. */
     TX_ANNOUNCES = 32,
     /* MariaDB: the driver never reconnects or resets the session during an operation. That saves checks. */
     TX_ONE_SESSION = 64,
@@ -92,12 +92,13 @@ TX_API TX_MUST_USE int txn_enlist(txn *t, const char *resource, tx_conn *conn, u
  * nothing if the connection is not enlisted. */
 TX_API void tx_conn_note_write(tx_conn *conn);
 
-/* With TX_ANNOUNCES, call this before the application's first statement in a branch; the branch counts as empty
- * until then. `sql` is the statement or its beginning, or NULL if it is unknown. An INSERT, UPDATE, DELETE or
- * REPLACE makes the branch a writer, even if it changes no row. That saves most of the server's work.
+/* For MariaDB and MySQL with TX_RAISES_ERRORS: call this before each of the application's statements in a
+ * branch. `sql` is the whole text, or NULL if it is unknown. The vote then notices a ROLLBACK that a procedure
+ * hides. With TX_ANNOUNCES the branch counts as empty until the first call. An INSERT, UPDATE, DELETE or
+ * REPLACE in that call makes it a writer, even if no row changes. That saves most of the server's work.
  *
- * Returns NULL, or a statement to execute first, which needs no reply. It is valid until the commit or rollback
- * starts. Later calls return NULL. It may run during txn_start_exec(), a lock's steps or another enlist. */
+ * Returns NULL, or a statement that is valid until the next call, commit or rollback. Execute that first,
+ * discard its result, and call again. It may run during txn_start_exec(), a lock's steps or another enlist. */
 TX_API TX_MUST_USE const char *tx_conn_announce(tx_conn *conn, const char *sql);
 
 /* PostgreSQL: reports a result of one of the application's statements, not of the library's requests. `tag` is

@@ -10,16 +10,15 @@ import (
 
 // A gate implements seam.Gate for a connection, or for the transaction's own calls.
 type gate struct {
-	tx           *Tx
-	resource     string
-	link         seam.Link // nil for the transaction's own gate
-	kind         seam.Kind
-	front        *Conn         // nil unless the link is of database/sql
-	turn         chan struct{} // full while a goroutine is inside
-	stream       *stream       // the open result; needs the turn
-	hasWritten   bool          // known from a statement's result; needs the turn
-	hasAnnounced bool          // the branch's first statement; needs the turn
-	hasPanicked  bool          // a call has not returned; needs the turn
+	tx          *Tx
+	resource    string
+	link        seam.Link // nil for the transaction's own gate
+	kind        seam.Kind
+	front       *Conn         // nil unless the link is of database/sql
+	turn        chan struct{} // full while a goroutine is inside
+	stream      *stream       // the open result; needs the turn
+	hasWritten  bool          // known from a statement's result; needs the turn
+	hasPanicked bool          // a call has not returned; needs the turn
 
 	mu       sync.Mutex
 	calls    int                // inside, or waiting for the turn

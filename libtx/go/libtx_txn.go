@@ -217,10 +217,6 @@ func (t *libtxTxn) NoteTag(link seam.Link, tag string) {
 }
 
 func (t *libtxTxn) Announce(link seam.Link, text string) (first string) {
-	const limit = 4096 // room for the comments before the first word
-	if len(text) > limit {
-		text = text[:limit]
-	}
 	t.withPeer(link, func(p *peer) { first = C.GoString(C.tx_conn_announce(p.session.handle, lend(text))) })
 	return first
 }

@@ -27,16 +27,20 @@ func (g *gate) NoteRows(text string, n int64) {
 
 func (g *gate) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 
-// announce precedes each statement. With the first one, libtx checks its guess of whether the branch will write.
+// announce precedes each statement. libtx may need the session's counters from before it.
 func (g *gate) announce(ctx context.Context, texts []string) error {
-	if g.kind != seam.MySQL || g.hasAnnounced {
+	if g.kind != seam.MySQL {
 		return nil
 	}
-	g.hasAnnounced = true
-	if first := g.tx.txn.Announce(g.link, texts[0]); first != "" {
-		return g.link.Run(ctx, first, true).Err
+	for {
+		first := g.tx.txn.Announce(g.link, texts[0])
+		if first == "" {
+			return nil
+		}
+		if err := g.link.Run(ctx, first, true).Err; err != nil {
+			return err
+		}
 	}
-	return nil
 }
 
 // exec runs an ExecContext of database/sql.

@@ -119,6 +119,8 @@ static bool mariadb_ready(struct txn_branch *b)
                  mysql_error(l->conn));
     if (!mariadb_can_send(b))
         return false;
+    l->branch.facts.has_sent_no_xa =
+        l->branch.is_writer && (l->conn->server_status & SERVER_STATUS_IN_TRANS) != 0;
     b->wrote = l->branch.is_writer || mariadb_shows_write(l->conn);
     return !mariadb_has_reconnected(l) ||
            branch_refuse(b, "the connection has reconnected since it was enlisted");

@@ -57,13 +57,15 @@ enum mariadb_sql mariadb_begin_start(struct txn_branch *b, const struct mariadb_
 
 enum mariadb_sql mariadb_begin_continue(enum mariadb_sql sent, const struct mariadb_reply *r)
 {
+    bool is_same = strcmp(r->column[ASKED_SAME_SESSION], "1") == 0;
+
     if (mariadb_is_lost(r->error) || r->error == MARIADB_NO_VALUE)
         return SQL_NONE;
     switch (sent) {
     case SQL_BEGIN_WRITER:
-        return r->error == 0 ? SQL_NONE : SQL_LEARN;
+        return r->error == 0 && (!r->rows || is_same) ? SQL_NONE : SQL_LEARN;
     case SQL_BEGIN_KNOWN:
-        return r->error == 0 && strcmp(r->column[ASKED_SAME_SESSION], "1") == 0 ? SQL_NONE : SQL_LEARN;
+        return r->error == 0 && is_same ? SQL_NONE : SQL_LEARN;
     case SQL_LEARN:
         return r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL ? SQL_BEGIN : SQL_NONE;
     default:
@@ -95,7 +97,7 @@ int mariadb_begin_finish(struct txn_branch *b, enum mariadb_sql sent, const stru
     if (r->error != 0)
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
     if (sent == SQL_BEGIN_WRITER) {
-        m->facts.has_receipt = true;
+        m->facts.is_uncounted = true;
         return TX_OK;
     }
     m->facts.begun = mariadb_sql_read_counts(r);

@@ -34,7 +34,7 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
     const struct mariadb_branch *m = b->link;
     const struct mariadb_counts now = mariadb_sql_read_counts(r), none = {0};
     bool is_same = strcmp(r->column[ASKED_SAME_SESSION], "1") == 0;
-    bool can_compare = !is_same || !m->facts.has_receipt;
+    bool can_compare = !is_same || !m->facts.is_uncounted;
     const struct mariadb_counts begun = is_same ? m->facts.begun : none;
     bool open = strcmp(r->column[ASKED_IN_TRANSACTION], "0") != 0;
 
@@ -58,7 +58,7 @@ static enum mariadb_sql mariadb_start_ask(struct mariadb_branch *m)
     /* If the session is gone already, a writer must find out now: a one-phase commit would be in doubt. */
     if (m->is_writer)
         return SQL_ASK_SESSION;
-    if (!m->facts.has_receipt)
+    if (!m->facts.is_uncounted)
         return SQL_ASK;
     m->question = QUESTION_START;
     return m->has_statement ? SQL_RECALL_WRITES : SQL_ASK;
@@ -70,7 +70,7 @@ static enum mariadb_sql mariadb_start_prepare(struct txn_branch *b)
 
     if (m->is_writer)
         return SQL_PREPARE;
-    if (m->facts.has_receipt) {
+    if (m->facts.is_uncounted) {
         b->answer = ANSWER_READ_ONLY; /* so OP_ASK follows */
         return SQL_NONE;
     }
@@ -87,11 +87,15 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     m->is_checking = (op == OP_HOLD ? m->facts.for_any_driver : op == OP_PREPARE && !m->is_writer) &&
                      !m->facts.dialect->has_compounds;
     m->asking = op == OP_ROLLBACK && m->has_reconnected;
+    if (m->must_compare && (op == OP_ASK || op == OP_PREPARE)) {
+        m->question = QUESTION_ROLLBACKS;
+        return SQL_COMPARE_ROLLBACKS;
+    }
     switch (op) {
     case OP_ASK:
         return mariadb_start_ask(m);
     case OP_COMMIT_READ_ONLY: /* MySQL's usual rollback would lose a write that nobody has announced */
-        return m->facts.has_receipt && !m->has_statement ? SQL_END_AND_COMMIT : SQL_END_READ_ONLY;
+        return m->facts.is_uncounted && !m->has_statement ? SQL_END_AND_COMMIT : SQL_END_READ_ONLY;
     case OP_HOLD:
         return m->is_checking ? SQL_CHECK : SQL_HOLD;
     case OP_RELEASE:
@@ -175,10 +179,14 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
             r->error = MARIADB_ENDED;
         return;
     }
-    if (!m->facts.in_branch && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
+    if (!m->facts.in_branch &&
+        (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL || r->error == MARIADB_NULL_KEY))
         r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
     if (b->op == OP_PREPARE && m->is_checking && r->error != MARIADB_UNDONE)
         return; /* SQL_ASK also works outside the branch */
+    if (!m->facts.dialect->has_compounds && m->facts.has_sent_no_xa && !r->is_midway && r->error != 0 &&
+        r->error != MARIADB_UNDONE)
+        return; /* the receipt came first, and may have failed in another session */
     m->facts.in_branch = m->facts.in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
 }
 
@@ -229,11 +237,34 @@ static enum mariadb_sql mariadb_continue_ask(struct mariadb_branch *m, const str
     return SQL_NONE;
 }
 
+/* Takes the reply to SQL_COMPARE_ROLLBACKS, and starts the operation itself if nothing forbids the commit. */
+static enum mariadb_sql mariadb_continue_compare(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+    enum mariadb_sql next;
+
+    if (r->error == 0)
+        r->error = mariadb_find_obstacle(&m->facts, r);
+    else if (mariadb_is_rolled_back(r->error))
+        r->error = MARIADB_UNDONE;
+    if (r->error == 0 && strcmp(r->column[0], "0") != 0)
+        r->error = MARIADB_HID_ROLLBACK;
+    if (r->error != 0)
+        return SQL_NONE;
+    m->must_compare = false;
+    next = mariadb_branch_start(b, b->op);
+    if (next == SQL_NONE)
+        r->error = MARIADB_READ_ONLY; /* see mariadb_start_prepare() */
+    return next;
+}
+
 enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
     enum mariadb_sql next;
 
+    if (m->question == QUESTION_ROLLBACKS)
+        return mariadb_continue_compare(b, r);
     if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD || b->op == OP_PREPARE || b->op == OP_COMMIT)
         mariadb_take_vote(b, r);
     if (m->tries == 0)
@@ -320,7 +351,7 @@ static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r
 
 void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 {
-    bool is_own = r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_STRAYED;
+    bool is_own = r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_HID_ROLLBACK;
 
     mariadb_explain(&b->cause, b->resource, b->op, r);
     b->detail = cause_of_database("", is_own ? 0 : r->error);
@@ -356,10 +387,11 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
 
 void mariadb_branch_abandon(struct txn_branch *b, struct mariadb_reply *r)
 {
+    const struct mariadb_branch *m = b->link;
     /* A vote's own result is only its first half: see mariadb_test_conditions(). */
     bool is_half = r->rows && (b->op == OP_PREPARE || b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD);
 
-    if (mariadb_is_lost(r->error) || is_half) {
+    if (mariadb_is_lost(r->error) || is_half || m->question == QUESTION_ROLLBACKS) {
         r->error = MARIADB_LATE;
         strcpy(r->text, "no answer in time"); /* the commit appends the timeout's value */
     }

@@ -2,8 +2,8 @@
  * outcome. It does no I/O; a driver executes the statements.
  *
  * A statement here is one text of sql.h, which may take several requests. A branch writes its receipt
- * (db/mariadb.h) last, or first if it is expected to write. Everybody can see the receipt if and only if the
- * branch is committed.
+ * (db/mariadb.h) last: its time counts as that of the prepare, and after it MySQL with GTIDs refuses writes to
+ * other engines. Everybody can see the receipt if and only if the branch is committed.
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
  *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
@@ -12,6 +12,8 @@
  * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
+ * - A handler can hide from the caller that the server has refused a ROLLBACK. So SQL_STORE_ROLLBACKS precedes
+ *   the first statement that may run stored code, and SQL_COMPARE_ROLLBACKS precedes the vote.
  * - Unless the dialect detaches, the session that prepared a branch must finish it. If that fails, libtx ends
  *   the session, because the agent can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
@@ -23,11 +25,12 @@
 
 #include "libtx/mariadb/sql.h"
 
-/* What the statement in flight asks for during OP_ASK. */
+/* What the statement in flight asks for during OP_ASK, or before OP_PREPARE. */
 enum mariadb_question {
-    QUESTION_START,  /* the counters before the application's first statement */
-    QUESTION_COUNTS, /* the counters now */
-    QUESTION_FLUSH,  /* whether somebody has reset them */
+    QUESTION_START,     /* the counters before the application's first statement */
+    QUESTION_COUNTS,    /* the counters now */
+    QUESTION_ROLLBACKS, /* whether stored code has tried a ROLLBACK */
+    QUESTION_FLUSH,     /* whether somebody has reset them */
 };
 
 /* It must be the first member of a driver's link, and starts zeroed. */
@@ -42,7 +45,8 @@ struct mariadb_branch {
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
     bool is_writer; /* no counters are needed any more. OP_ASK sets it; a driver may with facts.allows_undo */
-    bool has_statement;                 /* the application has announced a statement */
+    bool has_statement; /* the application has announced a statement */
+    bool must_compare;  /* SQL_STORE_ROLLBACKS was handed out, and SQL_COMPARE_ROLLBACKS has not passed */
     char last_error[MARIADB_TEXT_SIZE]; /* of the application's last call before the commit; "": none */
 };
 

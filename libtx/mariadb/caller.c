@@ -14,8 +14,8 @@
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
 
-/* A wrong guess costs a reader a receipt. So once a branch has begun without a write, libtx expects no writer
- * until this many in a row have begun with one. */
+/* A wrong guess costs a reader two requests. So once a branch has begun without a write, libtx expects no
+ * writer until this many in a row have begun with one. */
 enum { WRITERS_IN_A_ROW = 2 };
 /* Some pools reset a session after each use. So if a short begin has failed, this many branches do not try. */
 enum { FULL_BEGINS = 8 };
@@ -248,23 +248,38 @@ static enum mariadb_sql mariadb_caller_take_undo(struct txn_branch *b, const str
 }
 
 /* The text alone makes a writer, also in a branch that has its counters. So no result depends on the guess. */
+static enum mariadb_sql mariadb_caller_take_first(const struct txn_branch *b, const char *sql)
+{
+    struct mariadb_caller *l = b->link;
+
+    l->branch.has_statement = l->branch.facts.has_sent_no_xa = true;
+    l->branch.is_writer = sql != NULL && mariadb_statement_is_write(sql);
+    if (l->branch.is_writer)
+        mariadb_caller_memory(b)->writers_missing = l->writers_missing;
+    return l->branch.is_writer || !l->branch.facts.is_uncounted ? SQL_NONE : SQL_STORE_WRITES;
+}
+
 const char *tx_conn_announce(tx_conn *conn, const char *sql)
 {
+    enum mariadb_sql first = SQL_NONE;
     struct mariadb_caller *l;
 
     if (conn == NULL || conn->kind->driver != mariadb_conn_kind.driver || conn->branch == NULL ||
-        conn->snapshot != NULL || !mariadb_caller_announces(conn))
+        conn->snapshot != NULL || (conn->abilities & TX_RAISES_ERRORS) == 0)
         return NULL;
     l = conn->branch->link;
-    if (l->owner == NULL || l->branch.has_statement || l->is_ending)
+    if (l->owner == NULL || l->is_ending || l->branch.must_compare)
         return NULL;
-    l->branch.has_statement = true;
-    l->branch.is_writer = sql != NULL && mariadb_statement_is_write(sql);
-    if (l->branch.is_writer)
-        mariadb_caller_memory(conn->branch)->writers_missing = l->writers_missing;
-    if (l->branch.is_writer || !l->branch.facts.has_receipt)
+    if (!l->branch.has_statement && mariadb_caller_announces(conn))
+        first = mariadb_caller_take_first(conn->branch, sql);
+    if (first == SQL_NONE && (sql == NULL || mariadb_statement_may_hide_rollback(sql))) {
+        l->branch.must_compare = true;
+        l->branch.facts.has_sent_no_xa = false;
+        first = SQL_STORE_ROLLBACKS;
+    }
+    if (first == SQL_NONE)
         return NULL;
-    mariadb_sql_write(&l->branch.facts, SQL_STORE_WRITES, l->call.script.sql);
+    mariadb_sql_write(&l->branch.facts, first, l->call.script.sql);
     return l->call.script.sql;
 }
 

@@ -72,6 +72,8 @@ static const char *mariadb_own_text(unsigned error)
                "it; " MARIADB_XA_REMEDY;
     case MARIADB_STRAYED:
         return "the connection was used during the commit; wait for all statements before you commit";
+    case MARIADB_HID_ROLLBACK:
+        return "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint";
     case MARIADB_OTHER_SESSION:
         return "the connection was reset, or has reconnected";
     default:

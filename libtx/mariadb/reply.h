@@ -21,6 +21,7 @@ enum {
     MARIADB_NOT_IDLE = 30007,      /* the session is in a transaction, so no branch can begin */
     MARIADB_NO_VALUE = 30008,      /* the caller's reply does not have the statement's value */
     MARIADB_STRAYED = 30009,       /* a branch that had only read has written since */
+    MARIADB_HID_ROLLBACK = 30010,  /* the server has refused a ROLLBACK in stored code */
 };
 
 /* An option of the server forbids the statement. For libtx's own statements, that option is read_only. */

@@ -62,11 +62,14 @@ bool mariadb_sql_split_value(const struct mariadb_dialect *d, enum mariadb_sql w
                                  [SQL_LEARN] = BEGUN_COLUMNS,
                                  [SQL_BEGIN_KNOWN] = ASKED_COLUMNS,
                                  [SQL_RECALL_WRITES] = ASKED_COLUMNS,
+                                 [SQL_COMPARE_ROLLBACKS] = ASKED_COLUMNS,
                                  [SQL_ASK] = ASKED_COLUMNS,
                                  [SQL_ASK_SESSION] = ASKED_COLUMNS,
                                  [SQL_CHECK] = ASKED_COLUMNS,
                                  [SQL_LOCATE] = LOCATED_COLUMNS};
-    int columns = which == SQL_END_READ_ONLY && !d->has_compounds ? ASKED_COLUMNS : widths[which];
+    int columns = (which == SQL_END_READ_ONLY || which == SQL_BEGIN_WRITER) && !d->has_compounds
+                      ? ASKED_COLUMNS
+                      : widths[which];
     int first_text = which == SQL_VERSION || which == SQL_LOCATE ? 0 : BEGUN_LOCATION;
 
     if (which == SQL_CONFIRM_COUNTERS) {

@@ -18,12 +18,14 @@ enum mariadb_sql {
     SQL_BEGIN,   /* returns enum begun_column */
     SQL_LEARN,   /* the same, in a branch that has just begun */
     /* These two send XA START, and check that the session is the known one and still has fit settings. */
-    SQL_BEGIN_KNOWN,   /* returns enum asked_column */
-    SQL_BEGIN_WRITER,  /* writes the receipt */
-    SQL_STORE_WRITES,  /* keeps the session's count of writes in a variable */
-    SQL_RECALL_WRITES, /* returns it as enum asked_column; 0 if it is missing, which shows a writer */
-    SQL_ASK,           /* returns enum asked_column */
-    SQL_ASK_SESSION,   /* the same, with 0 for the counters */
+    SQL_BEGIN_KNOWN,       /* returns enum asked_column */
+    SQL_BEGIN_WRITER,      /* reads no counters. Without compound statements it returns enum asked_column */
+    SQL_STORE_WRITES,      /* keeps the session's count of writes in a variable */
+    SQL_RECALL_WRITES,     /* returns it as enum asked_column; 0 if it is missing, which shows a writer */
+    SQL_STORE_ROLLBACKS,   /* keeps the session's count of ROLLBACK statements in a variable */
+    SQL_COMPARE_ROLLBACKS, /* returns enum asked_column; the first is 0 if that count has not changed */
+    SQL_ASK,               /* returns enum asked_column */
+    SQL_ASK_SESSION,       /* the same, with 0 for the counters */
     /* Only if the dialect flushes all counters. Returns a row unless they were reset since SQL_BEGIN. */
     SQL_CONFIRM_COUNTERS,
     /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without
@@ -92,10 +94,11 @@ struct mariadb_facts {
      * time. So a result is a single text for mariadb_sql_split_value(). A statement that could harm or mislead
      * in another session fails there: a compound one with MARIADB_OTHER_SESSION. */
     bool for_any_driver;
-    bool may_reconnect; /* for_any_driver, without TX_ONE_SESSION */
-    bool allows_undo;   /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
-    bool in_branch;     /* during the commit, a statement has shown that the session is in the branch */
-    bool has_receipt;   /* SQL_BEGIN_WRITER has succeeded, so `begun` is unknown until OP_ASK */
+    bool may_reconnect;  /* for_any_driver, without TX_ONE_SESSION */
+    bool allows_undo;    /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
+    bool in_branch;      /* during the commit, a statement has shown that the session is in the branch */
+    bool is_uncounted;   /* SQL_BEGIN_WRITER has succeeded, so `begun` is unknown until OP_ASK */
+    bool has_sent_no_xa; /* by the driver's knowledge, the application has not left the branch with XA */
     char xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     struct mariadb_session_facts session;
     struct mariadb_counts begun; /* the session's counters when the branch began */

@@ -10,6 +10,15 @@
 /* Without this, InnoDB loads an empty table without an undo log. */
 #define HAS_CHECKS "(@@unique_checks OR @@foreign_key_checks)"
 
+#define ROLLBACKS "SUM(IF(VARIABLE_NAME = 'COM_ROLLBACK', VARIABLE_VALUE, 0))"
+
+/* SQL_STORE_ROLLBACKS also keeps UNDONE from before the checks were turned off, for a branch without counters.
+ */
+#define STORED_UNDONE "@assent_undone"
+#define STORE_ROLLBACKS                                                              \
+    "SELECT " ROLLBACKS ", IF(" HAS_CHECKS ", " UNDONE ", 0) INTO " STORED_ROLLBACKS \
+    ", " STORED_UNDONE COUNTERS " LIMIT 1"
+
 /* It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
 #define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin")
 
@@ -53,12 +62,13 @@ static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char
 static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer, char *to, size_t size)
 {
     int n = snprintf(to, size,
-                     "XA START %s; IF NOT (" IS_KNOWN " AND " IS_DURABLE "%s) THEN " FAIL("changed") "END IF; ",
+                     "XA START %s; IF NOT (" IS_KNOWN " AND " IS_DURABLE "%s) THEN " FAIL("changed") "END IF",
                      f->xid, f->session.marker, f->session.thread, is_writer ? " AND " HAS_CHECKS : "",
                      MARIADB_OTHER_SESSION);
 
     if (is_writer)
-        return n + mariadb_sql_receipt(f, to + n, size - (size_t)n);
+        return n;
+    n += snprintf(to + n, size - (size_t)n, "; ");
     return n + snprintf(to + n, size - (size_t)n, SELECT_FOR(f, COUNTS ", 1, 1", COUNTERS));
 }
 
@@ -93,28 +103,23 @@ static int mariadb_sql_end_reader(const struct mariadb_facts *f, bool commits, c
 static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, size_t size)
 {
     int n = snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid);
+    char undone[32] = "IFNULL(" STORED_UNDONE ", 0)";
 
     if (!f->allows_undo)
         return n;
+    if (!f->is_uncounted)
+        snprintf(undone, sizeof undone, "%llu", (unsigned long long)f->begun.undone);
     return n + snprintf(to + n, size - (size_t)n,
                         "IF NOT " HAS_CHECKS " THEN IF (SELECT " UNDONE COUNTERS
-                        ") <> %llu THEN " FAIL("failed") "END IF; END IF; ",
-                        (unsigned long long)f->begun.undone, MARIADB_FAILED);
+                        ") <> %s THEN " FAIL("failed") "END IF; END IF; ",
+                        undone, MARIADB_FAILED);
 }
 
-/* Ends the work of a branch that is known to write. A receipt that came first must still exist: a failed load
- * may have undone the transaction, even if the checks are on again by now. */
+/* Ends the work of a branch that is known to write. */
 static int mariadb_sql_end_writer(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n;
+    int n = mariadb_sql_check_branch(f, to, size);
 
-    if (f->has_receipt)
-        return snprintf(to, size,
-                        WHILE_IN_THIS_BRANCH
-                        "IF (SELECT COUNT(*) FROM assent.receipt WHERE gid = %s) = 0 THEN " FAIL(
-                            "failed") "END IF; XA END %s; ",
-                        f->xid, f->xid, f->key, MARIADB_FAILED, f->xid);
-    n = mariadb_sql_check_branch(f, to, size);
     n += mariadb_sql_receipt(f, to + n, size - (size_t)n);
     return n + snprintf(to + n, size - (size_t)n, "; XA END %s; ", f->xid);
 }
@@ -212,6 +217,10 @@ void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql 
         snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, ASKED_SESSION, ""), f->session.marker);
     else if (which == SQL_RECALL_WRITES)
         snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, RECALLED, ""), f->key);
+    else if (which == SQL_STORE_ROLLBACKS)
+        strcpy(sql, STORE_ROLLBACKS);
+    else if (which == SQL_COMPARE_ROLLBACKS)
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(COMPARED(ROLLBACKS), COUNTERS), f->session.marker);
     else if (which == SQL_LOCATE)
         strcpy(sql, SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@in_transaction"), ""));
     else if (has_one_part && !f->may_reconnect)

@@ -19,8 +19,9 @@
 /* MySQL's table of counters lacks Com_rollback. Only SHOW has it, and copies it into a variable for the next
  * query. */
 #define ROLLBACKS "@assent_rollbacks"
-#define COPY_ROLLBACKS \
-    "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', " ROLLBACKS " := Value + 0, 0) < 0; "
+#define COPY_ROLLBACKS_TO(variable) \
+    "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', " variable " := Value + 0, 0) < 0"
+#define LATEST_ROLLBACKS "@assent_rollbacks_now" /* not a part of the counts */
 #define PLUS_ROLLBACKS " + IFNULL(" ROLLBACKS ", 0)"
 #define ALL_COUNTS "SUM(VARIABLE_VALUE)" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS
 
@@ -36,7 +37,7 @@
 /* A caller that sees the application's errors also sees its ROLLBACK, and saves these requests. */
 static const char *plain_copy_rollbacks(const struct mariadb_facts *f)
 {
-    return f->allows_undo ? "" : COPY_ROLLBACKS;
+    return f->allows_undo ? "" : COPY_ROLLBACKS_TO(ROLLBACKS) "; ";
 }
 
 static void plain_learn(const struct mariadb_facts *f, bool has_begun, char *to, size_t size)
@@ -61,18 +62,12 @@ static void plain_begin_known(const struct mariadb_facts *f, char *to, size_t si
              f->session.marker, f->session.thread, f->dialect->detaches_sql, f->dialect->session_status);
 }
 
-/* The receipt's key is null unless all is well. With binlog_format = STATEMENT a replica computes it again, in
- * what seems to be the same session. The stamp keeps the replica's own settings out of that. */
 static void plain_begin_writer(const struct mariadb_facts *f, char *to, size_t size)
 {
-    char key[2 * XA_KEY_SQL_SIZE + 384];
+    int n = snprintf(to, size, "XA START %s; ", f->xid);
 
-    snprintf(key, sizeof key,
-             "IF(" IS_KNOWN " AND (" IS_DURABLE " AND %s OR " MARIADB_STAMP " <> %llu), %s, NULL)",
-             f->session.marker, f->session.thread, f->dialect->detaches_sql,
-             (unsigned long long)f->session.stamp, f->key);
-    snprintf(to, size, "XA START %s; " XA_RECEIPT_INSERT_FORMAT, f->xid,
-             XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key));
+    snprintf(to + n, size - (size_t)n, SELECT_FOR(f, "0, 0, " IS_KNOWN " AND " IS_DURABLE " AND %s, 1", ""),
+             f->session.marker, f->session.thread, f->dialect->detaches_sql);
 }
 
 static void plain_ask(const struct mariadb_facts *f, char *to, size_t size)
@@ -86,15 +81,13 @@ static size_t plain_check_branch(const struct mariadb_facts *f, char *to, size_t
 }
 
 /* Outside the branch the receipt would be autocommitted, and would prove a commit that never happened. So in
- * another session its key is null, and the INSERT fails with MARIADB_NULL_KEY. */
+ * another session its key is null, and the INSERT fails with MARIADB_NULL_KEY. The same session can leave the
+ * branch only with XA. */
 static size_t plain_end_with_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
     char key[2 * XA_KEY_SQL_SIZE + 96];
-    size_t n;
+    size_t n = f->has_sent_no_xa ? 0 : plain_check_branch(f, to, size);
 
-    if (f->has_receipt)
-        return (size_t)snprintf(to, size, "XA END %s; ", f->xid);
-    n = plain_check_branch(f, to, size);
     snprintf(key, sizeof key, "IF(" IS_KNOWN ", %s, NULL)", f->session.marker, f->session.thread, f->key);
     return n + (size_t)snprintf(to + n, size - n, XA_RECEIPT_INSERT_FORMAT "; XA END %s; ",
                                 XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key), f->xid);
@@ -134,6 +127,15 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
         break;
     case SQL_RECALL_WRITES:
         snprintf(sql, size, SELECT_FOR(f, RECALLED, ""), f->key);
+        break;
+    case SQL_STORE_ROLLBACKS:
+        snprintf(sql, size, COPY_ROLLBACKS_TO(STORED_ROLLBACKS));
+        break;
+    case SQL_COMPARE_ROLLBACKS:
+        snprintf(sql, size,
+                 COPY_ROLLBACKS_TO(LATEST_ROLLBACKS) "; " SELECT_ONE_VALUE(
+                     COMPARED("IFNULL(" LATEST_ROLLBACKS ", 0)"), ""),
+                 f->session.marker);
         break;
     case SQL_ASK_SESSION:
         snprintf(sql, size, SELECT_FOR(f, ASKED_SESSION, ""), f->session.marker);

@@ -186,9 +186,9 @@ void step_work(struct step_conn *c, const char *sql, struct step_reply *out)
 {
     static const char letters[PQTRANS_UNKNOWN + 1] = {
         [PQTRANS_IDLE] = 'I', [PQTRANS_INTRANS] = 'T', [PQTRANS_INERROR] = 'E'};
-    const char *first = tx_conn_announce(c->conn, sql);
+    const char *first;
 
-    if (first != NULL)
+    while ((first = tx_conn_announce(c->conn, sql)) != NULL)
         step_execute(c, TX_QUERY, first, out);
     if (c->pg == NULL || (c->abilities & (TX_TAGS | TX_COPY_VALUE)) == 0) {
         step_execute(c, TX_QUERY, sql, out);

@@ -9,6 +9,7 @@ import (
 
 var (
 	errEnded     = errors.New("the program has ended the connection's own transaction; leave COMMIT and ROLLBACK to Transact")
+	errHidden    = errors.New("the server refused a procedure's ROLLBACK, and kept the work; use a savepoint")
 	errCommitted = errors.New("the program has committed the connection's own transaction; leave that to Transact")
 )
 
@@ -20,6 +21,7 @@ type branch struct {
 	mark         string // names the transaction, and disappears with it
 	isPostgreSQL bool
 	writes       string // the result of readWrites at the begin
+	rollbacks    string // and that of readRollbacks
 	turn         turn
 }
 
@@ -52,6 +54,9 @@ func (b *branch) begin(ctx context.Context) error {
 	// The session's value outlasts the local one only after a COMMIT. The lock outlasts a RESET ALL.
 	err = b.run(ctx, "BEGIN; "+refuseWork+"; COMMIT AND CHAIN; SET assent.testing = '"+b.mark+" committed';"+
 		" SET LOCAL assent.testing = '"+b.mark+"'; LOCK pg_transform IN ACCESS SHARE MODE", "XA START '"+b.mark+"'")
+	if err == nil {
+		b.rollbacks, err = b.readRollbacks(ctx)
+	}
 	if err == nil && !b.isPostgreSQL {
 		b.writes, err = b.readWrites(ctx)
 	}
@@ -66,6 +71,19 @@ func (b *branch) readWrites(ctx context.Context) (string, error) {
 		queries = []string{"SELECT @assent_writes := 0", "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Handler_write'," +
 			" 'Handler_update', 'Handler_delete'), @assent_writes := @assent_writes + Value, 0) < 0", "SELECT @assent_writes"}
 	}
+	return b.readLast(ctx, queries...)
+}
+
+// readRollbacks returns a text that changes when MariaDB or MySQL refuses a ROLLBACK.
+func (b *branch) readRollbacks(ctx context.Context) (string, error) {
+	if b.isPostgreSQL {
+		return "", nil
+	}
+	return b.readLast(ctx, "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0",
+		"SELECT @assent_tried")
+}
+
+func (b *branch) readLast(ctx context.Context, queries ...string) (string, error) {
 	var reply seam.Reply
 	for i := 0; i < len(queries) && reply.Err == nil; i++ {
 		reply = b.link.Run(ctx, queries[i], false)
@@ -97,6 +115,11 @@ func (b *branch) vote(isWriter bool) error {
 		return err
 	} else if writes == b.writes && !isWriter {
 		b.turn = readers
+	}
+	if rollbacks, err := b.readRollbacks(context.Background()); err != nil {
+		return err
+	} else if rollbacks != b.rollbacks {
+		return errHidden
 	}
 	return b.run(context.Background(), "SET CONSTRAINTS ALL IMMEDIATE", "XA END '"+b.mark+"'")
 }

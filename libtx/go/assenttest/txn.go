@@ -30,7 +30,7 @@ type txn struct {
 	commands []Command
 	owners   []*owner // its own, then those of required locks
 	exports  int
-	writers  sync.Map // has the links whose first statement is a write
+	writers  sync.Map // whether each link's first statement is a write
 }
 
 func (t *txn) ID() string                { return t.id }
@@ -82,9 +82,7 @@ func (t *txn) CommitLast(resource string) error {
 }
 
 func (t *txn) Announce(link seam.Link, text string) string {
-	if sqltext.AnnouncesWrite(text) {
-		t.writers.Store(link, nil)
-	}
+	t.writers.LoadOrStore(link, sqltext.AnnouncesWrite(text))
 	return ""
 }
 
@@ -162,7 +160,8 @@ func (t *txn) end(outcome assent.Outcome, err error) error {
 // commit leaves the rollback of the remaining branches to its caller.
 func (t *txn) commit() (assent.Outcome, error) {
 	for _, b := range t.branches {
-		_, isWriter := t.writers.Load(b.link)
+		first, _ := t.writers.Load(b.link)
+		isWriter, _ := first.(bool)
 		if err := b.vote(isWriter); err != nil {
 			return assent.Aborted, t.blame(assent.ErrRolledBack, b, "rolled back", err)
 		}

@@ -4,8 +4,7 @@
 
 #include "libtx/node/addon/addon.h"
 
-enum { NAME_SIZE = 256 };       /* above libtx's limits for names, so a name that was cut is still refused */
-enum { ANNOUNCED_SIZE = 4096 }; /* room for the comments before a statement's first word */
+enum { NAME_SIZE = 256 }; /* above libtx's limits for names, so a name that was cut is still refused */
 
 struct transaction {
     struct object object;
@@ -76,9 +75,10 @@ static napi_value conn_note_result(const struct call *c)
 
 static napi_value conn_announce(const struct call *c)
 {
-    char start[ANNOUNCED_SIZE];
-    const char *first = tx_conn_announce(call_object(c, 0)->pointer, call_text(c, 1, start, sizeof start));
+    char *sql = call_copy_text(c, 1);
+    const char *first = tx_conn_announce(call_object(c, 0)->pointer, sql);
 
+    free(sql);
     return first != NULL ? addon_make_text(c->env, first) : NULL;
 }
 

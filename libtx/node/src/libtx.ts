@@ -67,7 +67,7 @@ const forgottenClients = new FinalizationRegistry<Handle<'client'>>(client => vo
 const forgottenConns = new FinalizationRegistry<Handle<'conn'>>(conn => addon.free(conn));
 
 /** libtx remembers facts about a session for as long as the driver keeps its connection. */
-const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Pick<Link, 'onResult' | 'onFirstStatement'>>();
+const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Pick<Link, 'onResult' | 'onStatement'>>();
 let lastNumber = 0;
 
 function findConn(link: Link) {
@@ -81,7 +81,7 @@ function findConn(link: Link) {
       number,
       handle,
       onResult: (tag, status) => addon.noteResult(handle, tag, status?.charCodeAt(0) ?? 0),
-      onFirstStatement: sql => addon.announce(handle, sql),
+      onStatement: sql => addon.announce(handle, sql),
     };
     conns.set(link, conn);
     forgottenConns.register(link, conn.handle);
@@ -197,11 +197,11 @@ class LibtxTransaction implements BackendTransaction {
   }
 
   enlist(resource: string, link: Link): Promise<void> {
-    const { number, handle, onResult, onFirstStatement } = findConn(link);
+    const { number, handle, onResult, onStatement } = findConn(link);
     addon.enlist(this.#txn, resource, handle, link.isIdle ? TXN_IDLE : 0);
     this.#links.set(number, link);
     link.onResult = onResult;
-    return this.#run().then(() => void (link.onFirstStatement = onFirstStatement));
+    return this.#run().then(() => void (link.onStatement = onStatement));
   }
 
   async execute(resource: string, text: string, values: Value[]): Promise<Result> {

@@ -56,8 +56,8 @@ export abstract class Link {
   hasWritten = false;
   /** PostgreSQL: gets each command tag and transaction status that does not answer `run()`. */
   onResult?: (tag: string | undefined, status?: string) => void;
-  /** MariaDB and MySQL: gets the next statement, unless `run()` comes first. It may return one to send before that. */
-  onFirstStatement?: (sql: string | undefined) => string | undefined;
+  /** MariaDB and MySQL: gets each statement until `run()`. If it returns one, send that first, and ask again. */
+  onStatement?: (sql: string | undefined) => string | undefined;
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
@@ -75,7 +75,7 @@ export abstract class Link {
   /** Runs one request at a time. It calls `onReply` exactly once, perhaps before it returns. */
   run(sql: string, onReply: (reply: Reply) => void): void {
     this.#onReply = onReply;
-    this.onFirstStatement = undefined;
+    this.onStatement = undefined;
     if (this.isBroken) return this.#reply({ kind: LOST, text: 'the connection is closed' });
     try {
       this.send(sql, this.#reply);

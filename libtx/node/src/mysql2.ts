@@ -68,10 +68,8 @@ class MysqlLink extends Link {
     // libtx would take a branch for empty if it missed a statement, so this also covers the driver's own connection object.
     const addCommand = connection.addCommand.bind(connection);
     connection.addCommand = command => {
-      const announce = this.onFirstStatement;
-      this.onFirstStatement = undefined;
-      const first = announce?.(command.sql ?? command.query);
-      if (first) sendPlain(connection, first, () => {});
+      const sql = command.sql ?? command.query;
+      for (let first; (first = this.onStatement?.(sql));) sendPlain(connection, first, () => {});
       return addCommand(command);
     };
   }

@@ -17,6 +17,10 @@ const READ_WRITES = {
     'SELECT @assent_writes',
   ],
 };
+const READ_ROLLBACKS = [
+  "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0",
+  'SELECT @assent_tried',
+];
 const NO_SAVEPOINT = ['25P01', '3B001', 1305];
 
 /** `vote` finds what would make the commit fail, while no other branch has committed yet. */
@@ -50,7 +54,8 @@ export class Branch {
   readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
   readonly #script: Script;
   #earlierWrites?: string;
-  #isWriter = false;
+  #earlierRollbacks?: string;
+  #isWriter?: boolean;
   /** The program's first command tag that may have ended the transaction. */
   #endTag?: string;
 
@@ -84,8 +89,9 @@ export class Branch {
     }
     if (reply.warned) throw new UsageError(`${this.resource}: the connection is in a transaction already; end it, or pass join: true`);
     if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
+    this.#earlierRollbacks = await this.#readRollbacks();
     if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
-    this.link.onFirstStatement = sql => void (this.#isWriter = announcesWrite(sql ?? ''));
+    this.link.onStatement = sql => void (this.#isWriter ??= announcesWrite(sql ?? ''));
     this.link.onResult = tag => {
       if (tag === 'COMMIT' || tag === 'ROLLBACK') this.#endTag ??= tag;
     };
@@ -96,10 +102,18 @@ export class Branch {
     return this.join ? undefined : (await this.#run(READ_WRITES[this.link.dialect])).text;
   }
 
+  async #readRollbacks(): Promise<string | undefined> {
+    return this.join || this.link.dialect !== 'mysql' ? undefined : (await this.#run(READ_ROLLBACKS)).text;
+  }
+
   async vote(): Promise<void> {
     this.isReader = !this.#isWriter && !this.link.hasWritten && (await this.#readWrites()) === this.#earlierWrites;
+    const rollbacks = await this.#readRollbacks();
     const reply = await this.#run(this.#script.vote);
     if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
+    if (rollbacks !== this.#earlierRollbacks) {
+      throw this.#blame(RolledBackError, { kind: OK, text: "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint" });
+    }
     if (this.link.dialect === 'postgresql' && !this.join && reply.text !== this.#mark) throw this.#blameEnd(RolledBackError);
   }
 

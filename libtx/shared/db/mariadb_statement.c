@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 #include <string.h>
+#include <strings.h>
 
 /* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. Set `nests` for an
  * executable comment, which can contain other comments. */
@@ -118,6 +119,34 @@ bool mariadb_statement_executes_others(const char *sql)
     static const char *const plain[] = {"SELECT", "WITH", "SAVEPOINT", NULL};
 
     return !mariadb_statement_is_write(sql) && !maria_statement_begins_with(sql, plain);
+}
+
+/* Also looks into quotations, because the session's sql_mode decides where they end. `words` ends with NULL. */
+static bool maria_statement_mentions(const char *s, const char *const *words)
+{
+    while (*s != '\0') {
+        size_t n = 0;
+
+        while (isalpha((unsigned char)s[n]) || s[n] == '_')
+            n++;
+        for (const char *const *word = words; n > 0 && *word != NULL; word++) {
+            if (strncasecmp(s, *word, n) == 0 && (*word)[n] == '\0')
+                return true;
+        }
+        s += n > 0 ? n : 1;
+    }
+    return false;
+}
+
+bool mariadb_statement_may_hide_rollback(const char *sql)
+{
+    static const char *const simple[] = {"SET", "RELEASE", "ROLLBACK", "SHOW", "GET", "DO", NULL};
+    static const char *const signs[] = {
+        "CALL", "EXECUTE", "HANDLER", "XA", "UNIQUE_CHECKS", "FOREIGN_KEY_CHECKS", NULL};
+
+    if (!mariadb_statement_executes_others(sql))
+        return maria_statement_mentions(sql + strcspn(sql, ";"), signs);
+    return !maria_statement_begins_with(sql, simple) || maria_statement_mentions(sql, signs);
 }
 
 /* The server's version decides which comments are executed. So the statement is checked both with and without

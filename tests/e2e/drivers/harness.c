@@ -321,25 +321,20 @@ static void begin_and_write(struct program *p, int n_branches)
     }
 }
 
-static long long count_receipts(struct bank *b)
-{
-    bank_ask(b, "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
-    return bank_ask(b, "SELECT count(*) FROM assent.receipt");
-}
-
 void program_write(struct program *p, int n_branches)
 {
     bool is_fast = p->is_warm && p->skips_counters;
-    long long receipts;
+    atomic_uint *counters = &p->banks[0]->meter.sent[SENT_COUNTERS];
+    unsigned before;
 
     for (int i = 0; p->is_warm && i < 2; i++) {
         begin_and_write(p, 2);
         program_do(p, "commit");
     }
-    receipts = is_fast ? count_receipts(p->banks[0]) : 0;
+    before = *counters;
     begin_and_write(p, n_branches);
-    if (is_fast && count_receipts(p->banks[0]) <= receipts)
-        fail_msg("%s: the branch has not begun with its receipt; see TX_ANNOUNCES", p->mark);
+    if (is_fast && *counters != before)
+        fail_msg("%s: the branch has read the counters; see TX_ANNOUNCES", p->mark);
 }
 
 static bool has_nothing_prepared(void *bank)

@@ -66,7 +66,7 @@ struct program {
     int n_branches;                /* of the current transaction: the first one or two of `banks` */
     char mark[MARK_SIZE];          /* of the current transaction */
     char command[WORLD_LINE_SIZE]; /* the last one */
-    bool skips_counters;           /* MariaDB: a writer on a known connection begins with its receipt */
+    bool skips_counters;           /* MariaDB: a writer on a known connection reads none */
     bool is_warm; /* program_write() first commits twice, so that libtx takes the shortcuts for a known
                      connection */
     bool has_answered;

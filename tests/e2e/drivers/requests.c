@@ -32,8 +32,8 @@ static const struct price {
     {"counting_mariadb",   "mariadb",    { 5,        3,        0,        0,        0}},
     {"enlist_mariadb",     "mariadb",    { 5,        2,        0,        0,        0}},
     {"steps_mariadb",      "mariadb",    { 5,        2,        0,        0,        0}},
-    {"announcing_mariadb", "mysql",      { 6,        0,        0,        0,        0}},
-    {"checking_mariadb",   "mysql",      { 6,        0,        0,        0,        0}},
+    {"announcing_mariadb", "mysql",      { 7,        0,        0,        0,        0}},
+    {"checking_mariadb",   "mysql",      { 7,        0,        0,        0,        0}},
     {"counting_mariadb",   "mysql",      {10,        2,        0,        0,        0}},
     {"enlist_mariadb",     "mysql",      {12,        4,        0,        0,        0}},
     {"steps_mariadb",      "mysql",      {12,        4,        0,        0,        0}},
@@ -57,19 +57,19 @@ static const struct price {
     {"aiomysql",           "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysqlclient",        "mariadb",    { 4,        0,        0,        0,        0}},
     {"pymysql",            "mariadb",    { 4,        0,        0,        0,        0}},
-    {"aiomysql",           "mysql",      { 6,        0,        0,        0,        0}},
-    {"mysqlclient",        "mysql",      { 6,        0,        0,        0,        0}},
-    {"pymysql",            "mysql",      { 6,        0,        0,        0,        0}},
+    {"aiomysql",           "mysql",      { 7,        0,        0,        0,        0}},
+    {"mysqlclient",        "mysql",      { 7,        0,        0,        0,        0}},
+    {"pymysql",            "mysql",      { 7,        0,        0,        0,        0}},
     /* Node */
     {"pg",                 "postgresql", { 4,        0,        0,        0,        0}},
     {"mysql2",             "mariadb",    { 4,        0,        0,        0,        0}},
-    {"mysql2",             "mysql",      { 6,        0,        0,        0,        0}},
+    {"mysql2",             "mysql",      { 7,        0,        0,        0,        0}},
     /* Go */
     {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
     {"pgxpool",            "postgresql", { 4,        0,        0,        1,        0}},
     {"pq",                 "postgresql", { 4,        0,        1,        1,        0}},
     {"mysql",              "mariadb",    { 4,        0,        0,        0,        0}},
-    {"mysql",              "mysql",      { 6,        0,        0,        0,        0}},
+    {"mysql",              "mysql",      { 7,        0,        0,        0,        0}},
     /* clang-format on */
 };
 
@@ -104,6 +104,8 @@ static void count_bytes(void *meter, const char *bytes, size_t n, bool begins_re
 
     if (begins_request && !asks_for_role(bytes, n))
         m->sent[SENT_REQUESTS]++;
+    if (has_text(bytes, n, "IFNULL(@assent_undone"))
+        return; /* this vote reads the counters only while unique_checks is off */
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
         m->sent[signs[i].column] += has_text(bytes, n, signs[i].text);
 }

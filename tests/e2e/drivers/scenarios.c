@@ -460,6 +460,34 @@ static void refused_commit_and_rollback(struct scene *s)
     assert_commits(p);
 }
 
+/* The procedure's handler hides that the server has refused its ROLLBACK. */
+static void hidden_rollback(struct scene *s)
+{
+    struct program *p = start(s);
+
+    bank_ask(p->banks[0], "CREATE PROCEDURE IF NOT EXISTS settle(declines boolean) BEGIN"
+                          " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; IF declines THEN ROLLBACK; END IF; END");
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        execute(p, "CALL settle(true)", OK);
+        execute(p, "CALL settle(false)", OK);
+        end(p, "commit", ROLLED_BACK);
+        program_write(p, n);
+        execute(p, "CALL settle(false)", OK);
+        end(p, "commit", OK);
+    }
+    for (int declines = 1; declines >= 0; declines--) { /* as the first statement */
+        program_send_begin(p, 2);
+        program_expect(p, OK);
+        execute(p, declines ? "CALL settle(true)" : "CALL settle(false)", OK);
+        for (int i = 0; i < 2; i++) {
+            program_send_mark(p, p->banks[i], p->mark);
+            program_expect(p, OK);
+        }
+        end(p, "commit", declines ? ROLLED_BACK : OK);
+    }
+}
+
 /* Executes `sql` before the first request of a commit, then before the second one, and so on. */
 static void stray_at_each_request(struct program *p, int n_branches, const char *sql, unsigned results)
 {
@@ -842,6 +870,8 @@ static const struct exclusion raises_failures = {TRAIT_RAISES_ERRORS,
 static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no deferred constraints"};
 static const struct exclusion refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT and BEGIN in a branch"};
 static const struct exclusion allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT in a branch"};
+static const struct exclusion hides_nothing = {TRAIT_POSTGRESQL | TRAIT_VOUCHES,
+   "only MariaDB keeps the work, and TXN_CHECKS_ERRORS leaves that to the program"};
 static const struct exclusion cannot_know = {TRAIT_BLIND, "only the caller of the steps has seen the COMMIT"};
 static const struct exclusion caches_no_vote = {TRAIT_MARIADB, "libtx prepares no statement there"};
 static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the connection to itself"};
@@ -883,6 +913,7 @@ const struct scenario scenarios[] = {
     WITHOUT_DAEMONS(application_rolls_back, NULL),
     WITHOUT_DAEMONS(application_begins_again, &refuses_end),
     WITHOUT_DAEMONS(refused_commit_and_rollback, &allows_end),
+    WITHOUT_DAEMONS(hidden_rollback, &hides_nothing),
     WITHOUT_DAEMONS(writes_after_own_rollback, NULL),
     WITHOUT_DAEMONS(reader_rolls_back, NULL),
     WITHOUT_DAEMONS(lost_after_own_commit, &cannot_know),
@@ -914,6 +945,7 @@ const struct scenario scenarios[] = {
     WARM(application_rolls_back, NULL),
     WARM(application_begins_again, &refuses_end),
     WARM(refused_commit_and_rollback, &allows_end),
+    WARM(hidden_rollback, &hides_nothing),
     WARM(reader_rolls_back, NULL),
     WARM(savepoint, NULL),
     WARM(writes_after_own_rollback, NULL),

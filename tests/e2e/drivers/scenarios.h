@@ -17,6 +17,7 @@ enum trait {
     TRAIT_STRICT = 256,        /* it forbids the commit after an error, unless a savepoint has undone that */
     TRAIT_NOTES = 4096,        /* like TRAIT_BLIND, but it calls tx_conn_note_result() */
     TRAIT_COUNTS = 16384,      /* it has TX_RAISES_ERRORS, but not TX_ANNOUNCES */
+    TRAIT_VOUCHES = 32768, /* it has TXN_CHECKS_ERRORS */
 };
 
 /* What a scenario gets: two programs that are not started yet, with the same banks. */

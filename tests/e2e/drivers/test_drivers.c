@@ -35,7 +35,7 @@ static struct adapter c_adapters[] = {
     C_ADAPTER("counting_mariadb",
               TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_STEPS | TRAIT_BLIND | TRAIT_COUNTS),
     C_ADAPTER("announcing_mariadb", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_STEPS | TRAIT_BLIND),
-    C_ADAPTER("checking_mariadb", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_HANDLES),
+    C_ADAPTER("checking_mariadb", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_HANDLES | TRAIT_VOUCHES),
 };
 
 static struct pairing {

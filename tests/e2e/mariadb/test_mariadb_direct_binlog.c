@@ -6,7 +6,7 @@ enum { ROUNDS = 4 };
 
 static int open_binlog_group(void **state)
 {
-    static const char *const settings[] = {"log-bin=binlog", "sync-binlog=1", NULL};
+    static const char *const settings[] = {"log-bin=binlog", "sync-binlog=1", "loose-enforce-gtid-consistency=ON", NULL};
     struct kit_options options = {.mariadb = true, .settings = settings};
 
     (void)state;
@@ -62,6 +62,20 @@ static void test_flushes_at_commit_only_mariadb(void **state)
     restart_bank();
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
     assert_nothing_prepared();
+}
+
+/* MySQL would refuse this write after one to InnoDB, such as the receipt. Later rounds know the session. */
+static void test_first_write_to_another_engine(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "CREATE TABLE visits (n int) ENGINE = MyISAM");
+    for (int i = 0; i < ROUNDS; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_equal(txn_enlist_mariadb_with(t, "bank_b", my, TXN_CHECKS_ERRORS | TXN_WRITES, NULL), TX_OK);
+        query(my, "INSERT INTO visits VALUES (1)");
+        assert_committed(t);
+    }
 }
 
 struct waiting {
@@ -185,6 +199,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_dies_after_the_answer),
+        TEST(test_first_write_to_another_engine),
         TEST(test_flushes_at_commit_only_mariadb),
         TEST(test_dies_between_prepare_and_commit_only_mariadb),
         TEST(test_dies_before_the_answer),

@@ -124,7 +124,7 @@ static void test_writer_reads_no_counters(void **state)
     (void)state;
     assert_writes();
     assert_int_equal(n_counts, 0);
-    assert_int_equal(n_requests, world_is_mysql() ? 5 : 3);
+    assert_int_equal(n_requests, world_is_mysql() ? 6 : 3);
 }
 
 static void test_later_writer_reads_them_once(void **state)
@@ -155,7 +155,7 @@ static void test_reader_stays_a_reader(void **state)
     }
 }
 
-static void test_read_only_refuses_the_receipt(void **state)
+static void test_read_only_needs_no_receipt(void **state)
 {
     txn *t;
 
@@ -171,7 +171,7 @@ static void test_read_only_refuses_the_receipt(void **state)
     world_sql(kit.bank[1], "SET GLOBAL read_only = 0");
 }
 
-static void test_receipt_takes_no_snapshot(void **state)
+static void test_begin_takes_no_snapshot(void **state)
 {
     txn *t = begin();
 
@@ -259,14 +259,14 @@ static void test_program_that_checks_its_errors(void **state)
         query(my, WRITE);
         assert_int_not_equal(mysql_query(my, WRITE), 0);
         query(my, "ROLLBACK TO SAVEPOINT first");
-        assert_int_equal(work("SELECT COUNT(*) FROM assent.receipt"), before + (i == 1));
+        assert_int_equal(work("SELECT COUNT(*) FROM assent.receipt"), before);
         query(my, WRITE);
         assert_committed(t);
         assert_rows(1);
     }
 }
 
-/* MariaDB undoes the whole transaction with its receipt, and MySQL only the statement. */
+/* MariaDB undoes the whole transaction, which libtx misses once the checks are on again. */
 static void test_no_commit_without_the_receipt(void **state)
 {
     long long before = evidence_texts();
@@ -279,11 +279,8 @@ static void test_no_commit_without_the_receipt(void **state)
     work("SET unique_checks = 0, foreign_key_checks = 0");
     assert_int_not_equal(mysql_query(my, "INSERT INTO loaded VALUES (1), (1)"), 0);
     work("SET unique_checks = 1, foreign_key_checks = 1");
-    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    assert_int_equal(step_run(t, &e), world_is_mysql() ? TX_OK : TX_EROLLBACK);
-    txn_free(t);
-    assert_rows(world_is_mysql());
-    assert_int_equal(evidence_texts(), before + world_is_mysql());
+    assert_commits(t, world_is_mysql());
+    assert_int_equal(evidence_texts(), before + 1);
 }
 
 /* The server reports an affected row for it. */
@@ -299,17 +296,77 @@ static void test_select_into_is_no_write(void **state)
     assert_committed(t);
 }
 
+/* Recovery and the alerts take the receipt's time for that of the prepare. */
+static void test_age_counts_from_the_vote(void **state)
+{
+    txn *t = begin();
+    long long worked_ms;
+
+    (void)state;
+    work(WRITE);
+    work("DO SLEEP(0.01)");
+    worked_ms = work("SELECT UNIX_TIMESTAMP(NOW(3)) * 1000");
+    assert_commits(t, 1);
+    assert_true(work("SELECT UNIX_TIMESTAMP(MAX(at)) * 1000 FROM assent.receipt") >= worked_ms);
+}
+
+/* An earlier rollback in the session must not look like a failed load. */
+static void test_load_without_checks_commits(void **state)
+{
+    txn *t;
+
+    (void)state;
+    query(my, "BEGIN");
+    query(my, WRITE);
+    query(my, "ROLLBACK");
+    t = begin();
+    work(WRITE);
+    work("SET unique_checks = 0, foreign_key_checks = 0");
+    assert_commits(t, 1);
+}
+
+static void test_only_stored_code_is_watched(void **state)
+{
+    static const char *const plain[] = {"INSERT INTO t VALUES ('call; recall')",
+                                        "SHOW WARNINGS",
+                                        "SET @n = ROW_COUNT()",
+                                        "ROLLBACK TO s",
+                                        "RELEASE SAVEPOINT s",
+                                        "SELECT 1; SELECT 2"};
+    static const char *const watched[] = {"/* a */ call p",
+                                          "SELECT 1;CALL p",
+                                          "DO 1; /*!50000CALL p */",
+                                          "EXECUTE s",
+                                          "BEGIN NOT ATOMIC",
+                                          "SET STATEMENT sql_mode = '' FOR CALL p",
+                                          NULL};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof watched / sizeof *watched; i++) {
+        txn *t = begin();
+
+        work(WRITE);
+        for (size_t j = 0; j < sizeof plain / sizeof *plain; j++)
+            assert_null(tx_conn_announce(conn.conn, plain[j]));
+        assert_non_null(tx_conn_announce(conn.conn, watched[i]));
+        assert_null(tx_conn_announce(conn.conn, watched[i]));
+        assert_commits(t, 1);
+    }
+}
+
 #define GUESS_TEST(f) cmocka_unit_test_setup_teardown(f, open_guess, close_guess)
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         GUESS_TEST(test_writer_reads_no_counters),       GUESS_TEST(test_later_writer_reads_them_once),
-        GUESS_TEST(test_reader_stays_a_reader),          GUESS_TEST(test_receipt_takes_no_snapshot),
+        GUESS_TEST(test_reader_stays_a_reader),          GUESS_TEST(test_begin_takes_no_snapshot),
         GUESS_TEST(test_hidden_writer_is_prepared),      GUESS_TEST(test_write_without_rows_always_counts),
         GUESS_TEST(test_unannounced_write_is_not_lost),  GUESS_TEST(test_new_session_between_branches),
-        GUESS_TEST(test_program_that_checks_its_errors), GUESS_TEST(test_read_only_refuses_the_receipt),
+        GUESS_TEST(test_program_that_checks_its_errors), GUESS_TEST(test_read_only_needs_no_receipt),
         GUESS_TEST(test_no_commit_without_the_receipt),  TEST(test_select_into_is_no_write),
+        GUESS_TEST(test_age_counts_from_the_vote),       GUESS_TEST(test_load_without_checks_commits),
+        GUESS_TEST(test_only_stored_code_is_watched),
     };
 
     kit_main(argc, argv);

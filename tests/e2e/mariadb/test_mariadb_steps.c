@@ -149,7 +149,7 @@ static bool await_query(txn *t, struct tx_request *r)
 /* The number of the request that commits a single branch. */
 static int commit_request(void)
 {
-    return world_dialect()->has_compounds ? 1 : is_fast ? 2 : 6;
+    return world_dialect()->has_compounds ? 1 : is_fast ? 3 : 6;
 }
 
 /* Ends the transaction. Before statement number `at`, the session changes. With `repeats`, the old session has
@@ -239,6 +239,7 @@ static void test_ended_by_hand(void **state)
                 {"ROLLBACK", "", TX_EHAZARD, 0},
                 {"COMMIT", " ONE PHASE", is_fast ? TX_EHAZARD : result_of_own_commit(), 1}};
     char xid[XA_XID_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE];
+    struct step_reply reply;
     struct txid id;
 
     (void)state;
@@ -249,10 +250,10 @@ static void test_ended_by_hand(void **state)
         xa_xid_format(&id, 1, xid);
         /* A scan takes a prepared branch without a receipt for an old one, and its agent would roll it back. */
         xa_xid_receipt(world_dialect(), &id, 1, sql);
-        if (!is_fast)
-            query(my, sql);
-        snprintf(sql, sizeof sql, "XA END %s", xid);
         query(my, sql);
+        snprintf(sql, sizeof sql, "XA END %s", xid);
+        step_work(&conn, sql, &reply);
+        assert_int_equal(reply.reply.kind, TX_REPLY_OK);
         if (ends[i].verb != NULL) {
             snprintf(sql, sizeof sql, "XA %s %s%s", ends[i].verb, xid, ends[i].suffix);
             query(my, sql);

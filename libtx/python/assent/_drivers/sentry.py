@@ -57,8 +57,10 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
             sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
             if name not in kind.reading_methods:
                 sentry.admit(sql := find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
-                if preface := sentry.announce(sql):
+                while preface := sentry.announce(sql):
                     self.query(preface)
+                    if hasattr(self, "store_result"):  # mysqlclient
+                        self.store_result()
             return sentry.note_result(self, name, method(self, *arguments, **options))
         except Exception as error:
             sentry.note_error(name, find_sql(arguments, options), error)
@@ -74,7 +76,7 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         try:
             if name not in kind.reading_methods:
                 sentry.admit(sql := find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
-                if preface := sentry.announce(sql):
+                while preface := sentry.announce(sql):
                     await method(self, preface)
             return sentry.note_result(self, name, await method(self, *arguments, **options))
         except Exception as error:
@@ -160,7 +162,7 @@ class Sentry:
         self.gate.check(self.resource, text, self.is_postgresql, self._has_escapes() if "\\" in text else None)
 
     def announce(self, sql: Any) -> bytes | None:
-        """The statement is about to be sent. Return one for query() that must precede it."""
+        """The statement is about to be sent. Return one for query() that must precede it, then ask again."""
         return None
 
     def note_result(self, target: Any, method: str, result: Any) -> Any:
@@ -191,7 +193,6 @@ class MariadbSentry(Sentry):
     plain_method = "thread_id"
     sql_methods = "query", "send_query"
     reading_methods = ("next_result",)
-    _has_announced = False
     _head = ""  # of the latest statement
     bypassing: ClassVar[weakref.WeakSet[object]] = weakref.WeakSet()  # The program has their unwrapped query().
 
@@ -202,12 +203,11 @@ class MariadbSentry(Sentry):
             super().wrap_driver(connection_class)
 
     def announce(self, sql: Any) -> bytes | None:
-        self._head = self._read(sql)[:HEAD_LENGTH]
-        if self._has_announced or self.link is None or LONE_SAVEPOINT.fullmatch(self._head):
+        self._head = (text := self._read(sql))[:HEAD_LENGTH]
+        if self.link is None or LONE_SAVEPOINT.fullmatch(self._head):
             return None
-        head = self._head.encode(errors="replace")
-        preface: bytes | None = libtx().tx_conn_announce(self.link.tx_conn.address, head)
-        self._has_announced = True
+        whole = text.encode(errors="replace").replace(b"\0", b" ")
+        preface: bytes | None = libtx().tx_conn_announce(self.link.tx_conn.address, whole)
         return preface
 
     def note_result(self, target: Any, method: str, result: Any) -> Any:

@@ -22,6 +22,9 @@ READ_MARK = "SELECT current_setting('assent.testing', true)"
 FIND_WRITE = "SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock'"
 COUNT_WRITES = ("SELECT SUM(variable_value) FROM {}.session_status "
                 "WHERE variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')")
+COPY_ROLLBACKS = ("SHOW SESSION STATUS "  # MySQL's table lacks this counter
+                  "WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0")
+HIDDEN_ROLLBACK = "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint"
 
 
 class Failed(Exception):
@@ -142,6 +145,10 @@ class LinkBranch(Branch):
         schema = "information_schema" if self._is_mariadb else "performance_schema"
         return await self._run(COUNT_WRITES.format(schema))
 
+    async def _count_rollbacks(self) -> bytes | None:
+        await self._run(COPY_ROLLBACKS)
+        return await self._run("SELECT @assent_tried")
+
     async def begin(self) -> None:
         self.link.tx_conn.resource = self.resource
         self.link.watch()
@@ -159,6 +166,7 @@ class LinkBranch(Branch):
             await self._run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
         elif self._is_xa:  # so that the server refuses what it refuses in a real branch, such as DDL
             await self._run(f"XA START '{self._mark}'")
+            self._rollbacks = await self._count_rollbacks()
             self._writes = await self._count_writes()
         else:
             if not self.link.flags & (TXN_ADOPT | TXN_BEGUN):
@@ -172,6 +180,8 @@ class LinkBranch(Branch):
     async def vote(self) -> None:
         if self._is_xa:
             self.has_written = await self._count_writes() != self._writes
+            if await self._count_rollbacks() != self._rollbacks:
+                raise Failed(self.resource, HIDDEN_ROLLBACK)
             await self._run(f"XA END '{self._mark}'")
         elif await self._run(READ_MARK) != self._mark.encode():
             raise Ended(self.resource)
