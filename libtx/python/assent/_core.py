@@ -21,6 +21,7 @@ from ._redis.scope import Scope
 from ._rows import Parameter, Rows, make_statement
 from ._runs import note_begin, note_exception
 from ._runtime import Runtime
+from ._suspects import Suspects
 from .errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, UsageError
 
 if TYPE_CHECKING:
@@ -57,6 +58,7 @@ class Core(abc.ABC):
         self.order = CommitOrder()
         self.scope = Scope()
         self.sentries: list[Sentry] = []
+        self.suspects = Suspects()
         self._expiry = Expiry(runtime, timeout_ms)
         self._name = name
         self._pid: int | None = None  # None until it begins
@@ -374,7 +376,7 @@ class Core(abc.ABC):
             if sentry:
                 self.sentries.append(sentry)
                 if self.is_real:
-                    sentry.link = self._list_links()[-1]
+                    sentry.link, sentry.suspects = self._list_links()[-1], self.suspects
                 sentry.post()
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],

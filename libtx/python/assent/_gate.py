@@ -3,7 +3,7 @@
 import contextvars
 
 from ._savepoints import Savepoints
-from ._statements import ends_transaction, is_ordinary
+from ._statements import ends_transaction, is_ordinary, only_begins
 from .errors import RolledBack
 
 REMEDY = "Leave the block to commit, or raise an exception to roll back"
@@ -39,10 +39,10 @@ class Gate:
             raise error
 
     def check(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None) -> None:
-        """Raise `RolledBack` if the statement must not be sent."""
+        """Raise `RolledBack` if the statement must not be sent. The sentry refuses MariaDB's BEGIN."""
         if self._reason is None and is_ordinary(sql):
             return
-        if ends_transaction(sql, is_postgresql, has_escapes):
+        if ends_transaction(sql, is_postgresql, has_escapes) and (is_postgresql or not only_begins(sql)):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
         self.check_open()
         self.savepoints.note_local(resource, sql, is_postgresql, has_escapes)

@@ -82,11 +82,14 @@ def _ends_on_postgresql(statements: Iterator[list[str]]) -> bool:
     return False
 
 
+def _begins(words: list[str]) -> bool:
+    return words in (["BEGIN"], ["BEGIN", "WORK"]) or words[:2] == ["START", "TRANSACTION"]
+
+
 def _ends_on_mariadb(statements: Iterator[list[str]]) -> bool:
     is_compound = False
     for words in filter(None, statements):
-        if (_commits_or_rolls_back(words) or words in (["BEGIN"], ["BEGIN", "WORK"])
-                or words[:2] == ["START", "TRANSACTION"] or (words[0] == "XA" and words[1:2] != ["RECOVER"])):
+        if _commits_or_rolls_back(words) or _begins(words) or (words[0] == "XA" and words[1:2] != ["RECOVER"]):
             return True
         is_compound |= words[0] in _COMPOUNDS
         # Before the END of a CASE expression, the word is a column's name.
@@ -111,6 +114,14 @@ def ends_transaction(text: str, is_postgresql: bool, has_escapes: bool | None = 
         return False
     token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
     return (_ends_on_postgresql if is_postgresql else _ends_on_mariadb)(_split(text, token))
+
+
+def only_begins(text: str) -> bool:
+    """True for MariaDB's BEGIN without other statements. A program loses nothing if that is refused."""
+    if not _may_have(_KEYWORD, text):
+        return False
+    statements = filter(None, _split(text, _compile_token(False, True)))
+    return _begins(next(statements, [])) and not any(statements)
 
 
 def find_savepoint_commands(text: str, is_postgresql: bool,

@@ -141,6 +141,9 @@ class LibtxCore(Core):
         exception.sqlstate = cause.sqlstate.decode(errors="replace") or None
         exception.number = cause.number or None
         exception.retryable = bool(cause.is_temporary)
+        for link in self._steps.links:
+            if link.resource == exception.resource:
+                self.suspects.note_error(link, exception)
         if isinstance(exception, InDoubt) and exception.transaction_id:
             exception.add_note("Do not run it again before client.outcome(error.transaction_id) has answered")
         return exception

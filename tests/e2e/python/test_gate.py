@@ -69,6 +69,23 @@ async def test_the_block_commits_after_an_ignored_commit(s, package):
     assert s.balances() == MOVED
 
 
+@both_clients
+@with_drivers(*MARIADB)
+async def test_the_block_commits_after_an_ignored_begin(s, package):
+    if package is assent.testing:
+        s.client = s.driver.make_client(package)
+    async with s.transaction() as t:
+        await s.move(t)
+        for statement in "BEGIN", "/* nested */ begin work;", "START TRANSACTION READ WRITE":
+            with pytest.raises(s.conn.OperationalError, match="1399"):
+                await s.sql(statement)
+    assert s.balances() == MOVED
+    with pytest.raises(assent.RolledBack, match="tried to end"):
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.sql("BEGIN; ROLLBACK")
+
+
 def test_an_older_cursor_and_composed_sql(client, driver, a, b):
     cursor = a.cursor() if driver is psycopg else a.cursor(cursor_factory=psycopg2.extras.RealDictCursor)
     factory = a.cursor_factory

@@ -166,6 +166,25 @@ def test_both_drivers_in_one_transaction_of_a_lone_thread():
     assert balances() == MOVED
 
 
+def test_the_timers_thread_does_not_keep_psycopg2_from_being_driven():
+    python("-c", """if True:
+        import assent, assent.django, django_site, psycopg2, pytest
+        from assent._drivers import Psycopg2Link
+        from banks import *
+        from unittest import mock
+        with assent.Client(transaction_timeout_ms=200) as client, pytest.raises(assent.Error):
+            with client.transaction() as t:
+                t.enlist("bank_a", conn := psycopg2.connect(BANK_A))
+                wait_until(lambda: not sql(conn, "SELECT 1"))
+        with assent.Client() as client, contextlib.ExitStack() as patches, client.transaction() as t:
+            move(t, psycopg2.connect(BANK_A), psycopg2.connect(BANK_B))
+            patches.enter_context(mock.patch.object(Psycopg2Link, "send", None))
+        with assent.django.atomic(*django_site.ALL):
+            django_site.add_everywhere(1)
+            Psycopg2Link.send = None""", cwd=ROOT / "tests/e2e/python", TEST_DJANGO_ON_PSYCOPG2="1")
+    assert balances() == [991, 1011]
+
+
 @pytest.mark.parametrize("file, version, why", [
     ("missing.so", None, "not loaded"), ("libc.so.6", None, "has no PQ"), (None, 1, "version")])
 def test_a_doubtful_libpq_is_not_used(client, a, b, monkeypatch, caplog, file, version, why):

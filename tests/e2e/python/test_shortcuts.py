@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import inspect
+from unittest import mock
 
 import assent
 import asyncpg
@@ -10,8 +11,10 @@ import MySQLdb
 import psycopg2
 import pytest
 from assent._drivers import AsyncpgLink, Psycopg2Link
+from assent._libtx import libtx
 from banks import (BANK_B, BANK_M, MOVED, UNCHANGED, admin, assert_usable, balances, count_prepared, move, sql,
                    wait_until)
+from engines import open_banks, transfer
 from scene import CREDIT, DEBIT, LOCK_OTHER, with_drivers
 from test_asyncpg import blocking_other
 
@@ -87,3 +90,30 @@ async def test_a_class_that_hides_asyncpgs_begin(s):
         pass
     await s.assert_moves(conn)
     assert not conn.is_in_transaction()
+
+
+@pytest.fixture
+def note_write():
+    with mock.patch.object(libtx(), "tx_conn_note_write", wraps=libtx().tx_conn_note_write) as spy:
+        yield spy
+
+
+@pytest.mark.parametrize("method", ["fetch", "fetchrow", "fetchval"])
+@with_drivers("asyncpg")
+async def test_asyncpgs_returned_rows_show_a_write(s, note_write, method):
+    cases = {f"{DEBIT} RETURNING 0": 1, f"{DEBIT} AND false RETURNING 0": 0, LOCK_OTHER: 0}
+    for statement, writes in cases.items():
+        prepared = await s.conn.prepare(statement)
+        for target, arguments in (s.conn, [statement]), (prepared, []):
+            note_write.reset_mock()
+            async with s.transaction() as t:
+                await s.enlist(t)
+                await getattr(target, method)(*arguments)
+            assert note_write.call_count == writes
+
+
+def test_sqlalchemys_asyncpg_dialect_shows_its_writes(client, note_write):
+    with open_banks("postgresql+asyncpg", client) as banks:
+        banks.run(transfer)
+        banks.run(lambda session: banks.execute(session, f"{CREDIT} AND false"))
+    assert note_write.call_count == 2

@@ -13,10 +13,13 @@ import time
 import weakref
 from typing import Any, ClassVar
 
+from .._causes import read_codes
 from .._gate import ENDING, Gate
 from .._libtx import libtx
 from .._runs import RUNS, find_open_blocks
 from .._runtime import Runtime, find_runtime, run_now
+from .._statements import only_begins
+from .._suspects import Suspects
 from ..errors import UsageError
 from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_settings
 from .link import Link, find_bound, unwrap
@@ -55,13 +58,14 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
         ticket = object()
         try:
             sentry.running.add(ticket)  # first, because the block's end sets its flag before it reads this
+            sql = find_sql(arguments, options) if takes_sql else kind.find_own_sql(self)
             if name not in kind.reading_methods:
-                sentry.admit(sql := find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
+                sentry.admit(sql)
                 while preface := sentry.announce(sql):
                     self.query(preface)
                     if hasattr(self, "store_result"):  # mysqlclient
                         self.store_result()
-            return sentry.note_result(self, name, method(self, *arguments, **options))
+            return sentry.note_result(self, name, sql, method(self, *arguments, **options))
         except Exception as error:
             sentry.note_error(name, find_sql(arguments, options), error)
             raise
@@ -74,11 +78,12 @@ def _wrap(kind: type["Sentry"], owner: Any, name: str, takes_sql: bool) -> None:
             return await method(self, *arguments, **options)
         sentry.running.add(ticket := object())
         try:
+            sql = find_sql(arguments, options) if takes_sql else kind.find_own_sql(self)
             if name not in kind.reading_methods:
-                sentry.admit(sql := find_sql(arguments, options) if takes_sql else kind.find_own_sql(self))
+                sentry.admit(sql)
                 while preface := sentry.announce(sql):
                     await method(self, preface)
-            return sentry.note_result(self, name, await method(self, *arguments, **options))
+            return sentry.note_result(self, name, sql, await method(self, *arguments, **options))
         except Exception as error:
             sentry.note_error(name, find_sql(arguments, options), error)
             raise
@@ -116,6 +121,7 @@ class Sentry:
     other_methods: ClassVar[tuple[str, ...]] = ()
     reading_methods: ClassVar[tuple[str, ...]] = ()  # They send nothing, so they always pass.
     link: Link | None = None  # None unless libtx has the branch
+    suspects: Suspects  # set with `link`
 
     def __init__(self, gate: Gate, resource: str, connection: object, connection_class: type) -> None:
         self.gate = gate
@@ -165,7 +171,7 @@ class Sentry:
         """The statement is about to be sent. Return one for query() that must precede it, then ask again."""
         return None
 
-    def note_result(self, target: Any, method: str, result: Any) -> Any:
+    def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
         """Return the result."""
         if self.link and not (self.has_written or self.link.tx_conn.is_watched) and method[:7] == "execute":
             tag = result if isinstance(result, str) else getattr(target, "statusmessage", None)
@@ -174,6 +180,8 @@ class Sentry:
 
     def note_error(self, method: str, sql: Any, error: Exception) -> None:
         """The call has failed."""
+        if self.link:
+            self.suspects.note_codes(self.link, *read_codes(error))
 
     def _read(self, sql: Any) -> str:
         if isinstance(sql, str):
@@ -203,20 +211,25 @@ class MariadbSentry(Sentry):
             super().wrap_driver(connection_class)
 
     def announce(self, sql: Any) -> bytes | None:
-        self._head = (text := self._read(sql))[:HEAD_LENGTH]
+        """BEGIN gets the error that it would get in a branch. Under `assent.testing`, it could commit."""
+        if only_begins(text := self._read(sql)):
+            raise self.connection.OperationalError(
+                ER_XAER_RMFAIL, f"XAER_RMFAIL: {self.resource} is in a transaction already. Use a savepoint")
+        self._head = text[:HEAD_LENGTH]
         if self.link is None or LONE_SAVEPOINT.fullmatch(self._head):
             return None
         whole = text.encode(errors="replace").replace(b"\0", b" ")
         preface: bytes | None = libtx().tx_conn_announce(self.link.tx_conn.address, whole)
         return preface
 
-    def note_result(self, target: Any, method: str, result: Any) -> Any:
+    def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
         if method == "query" and not self.has_written and WRITING_SQL.match(self._head):
             self.has_written = 0 < target.affected_rows() < UNKNOWN_ROWS
         return result
 
     def note_error(self, method: str, sql: Any, error: Exception) -> None:
         """The server refuses a procedure's ROLLBACK, but keeps the work. A deadlock leaves another state."""
+        super().note_error(method, sql, error)
         if (error.args[:1] == (ER_XAER_RMFAIL,) and "ACTIVE" in str(error)
                 and (method in self.reading_methods or INDIRECT.search(self._read(sql)))):
             self.gate.note_own_end(self.resource, "a procedure or a prepared statement")
@@ -266,6 +279,16 @@ class AsyncpgSentry(Sentry):
         if self.posted.get(self._settings) is self:
             del self.posted[self._settings]
         super().withdraw()
+
+    def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
+        """Of the fetches, only a prepared statement's shows its tag. But a write returns only changed rows."""
+        if self.has_written or method not in ("fetch", "fetchrow", "fetchval"):
+            return super().note_result(target, method, sql, result)
+        if tag := hasattr(target, "get_statusmsg") and target.get_statusmsg():
+            self.has_written = bool(WRITING_TAG.match(tag))
+        elif result if method == "fetch" else result is not None:
+            self.has_written = bool(WRITING_SQL.match(sql))
+        return result
 
     def is_released(self) -> bool:
         try:

@@ -316,6 +316,12 @@ class Database:
             self._hooks.close()
             if not self.is_active:
                 self._stop_waiting()
+        self._drop_if_unfit()
+
+    def _drop_if_unfit(self) -> None:
+        suspects = self._owner._core.suspects
+        if self.resource in suspects and suspects.close_if_unfit(self.resource, self.wrapper.connection):
+            self.wrapper.close()
 
     def _drop_if_broken(self) -> None:
         """psycopg 3 sends nothing for Django's commit, so Django cannot notice that the server has hung up."""

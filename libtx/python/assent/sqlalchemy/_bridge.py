@@ -239,11 +239,14 @@ class Bridge:
             try:
                 self.finish(self.transaction._end(commit))
             finally:
-                for connection in self.branches.values() if self.is_real else ():
+                for resource, connection in self.branches.items() if self.is_real else ():
                     settle(connection)
+                    if resource in suspects and not (connection.closed or connection.invalidated):
+                        suspects.close_if_unfit(resource, connection.connection.dbapi_connection)
                 if not self.transaction.is_committed:
                     self.invalidate_lost()
 
+        suspects = self.transaction._core.suspects
         self.protect(work)
 
     def invalidate_lost(self) -> None:
