@@ -1,5 +1,6 @@
 /* test_leader_resolve_staged: how a staged transaction is decided without its client: from agents' reports, by
  * a new leader, or by an operator. */
+#include "coordinator/leader/decision_facts.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
 /* Decisions from agents' reports */
@@ -77,7 +78,7 @@ static void test_one_never_will_be(void **state)
     pull = kit_report(k, 1, 2, REPORT_REFUSED);
     kit_turn(k);
     expect_record(k, VERDICT_ABORT, ORIGIN_INSPECTION);
-    assert_string_equal(record_of(k)->reason,
+    assert_string_equal(decision_facts_skip(record_of(k)->reason),
                         "branch 2 on bank_b is not prepared, and can no longer be prepared: disk full");
     assert_int_equal(record_of(k)->n_branches, 1);
     kit_expect_work(k, pull, TASK_ROLLBACK, 1);
