@@ -252,7 +252,7 @@ static enum mariadb_sql mariadb_caller_take_first(const struct txn_branch *b, co
 {
     struct mariadb_caller *l = b->link;
 
-    l->branch.has_statement = l->branch.facts.has_sent_no_xa = true;
+    l->branch.has_statement = true;
     l->branch.is_writer = sql != NULL && mariadb_statement_is_write(sql);
     if (l->branch.is_writer)
         mariadb_caller_memory(b)->writers_missing = l->writers_missing;
@@ -274,7 +274,6 @@ const char *tx_conn_announce(tx_conn *conn, const char *sql)
         first = mariadb_caller_take_first(conn->branch, sql);
     if (first == SQL_NONE && (sql == NULL || mariadb_statement_may_hide_rollback(sql))) {
         l->branch.must_compare = true;
-        l->branch.facts.has_sent_no_xa = false;
         first = SQL_STORE_ROLLBACKS;
     }
     if (first == SQL_NONE)

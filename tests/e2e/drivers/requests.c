@@ -32,7 +32,7 @@ static const struct price {
     {"counting_mariadb",   "mariadb",    { 5,        3,        0,        0,        0}},
     {"enlist_mariadb",     "mariadb",    { 5,        2,        0,        0,        0}},
     {"steps_mariadb",      "mariadb",    { 5,        2,        0,        0,        0}},
-    {"announcing_mariadb", "mysql",      { 7,        0,        0,        0,        0}},
+    {"announcing_mariadb", "mysql",      { 9,        0,        0,        0,        0}},
     {"checking_mariadb",   "mysql",      { 7,        0,        0,        0,        0}},
     {"counting_mariadb",   "mysql",      {10,        2,        0,        0,        0}},
     {"enlist_mariadb",     "mysql",      {12,        4,        0,        0,        0}},
@@ -57,19 +57,19 @@ static const struct price {
     {"aiomysql",           "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysqlclient",        "mariadb",    { 4,        0,        0,        0,        0}},
     {"pymysql",            "mariadb",    { 4,        0,        0,        0,        0}},
-    {"aiomysql",           "mysql",      { 7,        0,        0,        0,        0}},
-    {"mysqlclient",        "mysql",      { 7,        0,        0,        0,        0}},
-    {"pymysql",            "mysql",      { 7,        0,        0,        0,        0}},
+    {"aiomysql",           "mysql",      { 9,        0,        0,        0,        0}},
+    {"mysqlclient",        "mysql",      { 9,        0,        0,        0,        0}},
+    {"pymysql",            "mysql",      { 9,        0,        0,        0,        0}},
     /* Node */
     {"pg",                 "postgresql", { 4,        0,        0,        0,        0}},
     {"mysql2",             "mariadb",    { 4,        0,        0,        0,        0}},
-    {"mysql2",             "mysql",      { 7,        0,        0,        0,        0}},
+    {"mysql2",             "mysql",      { 9,        0,        0,        0,        0}},
     /* Go */
     {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
     {"pgxpool",            "postgresql", { 4,        0,        0,        1,        0}},
     {"pq",                 "postgresql", { 4,        0,        1,        1,        0}},
     {"mysql",              "mariadb",    { 4,        0,        0,        0,        0}},
-    {"mysql",              "mysql",      { 7,        0,        0,        0,        0}},
+    {"mysql",              "mysql",      { 9,        0,        0,        0,        0}},
     /* clang-format on */
 };
 
