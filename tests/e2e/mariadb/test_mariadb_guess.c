@@ -124,7 +124,7 @@ static void test_writer_reads_no_counters(void **state)
     (void)state;
     assert_writes();
     assert_int_equal(n_counts, 0);
-    assert_int_equal(n_requests, world_is_mysql() ? 6 : 3);
+    assert_int_equal(n_requests, world_is_mysql() ? 8 : 3);
 }
 
 static void test_later_writer_reads_them_once(void **state)

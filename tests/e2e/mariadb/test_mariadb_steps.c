@@ -149,7 +149,7 @@ static bool await_query(txn *t, struct tx_request *r)
 /* The number of the request that commits a single branch. */
 static int commit_request(void)
 {
-    return world_dialect()->has_compounds ? 1 : is_fast ? 3 : 6;
+    return world_dialect()->has_compounds ? 1 : is_fast ? 5 : 6;
 }
 
 /* Ends the transaction. Before statement number `at`, the session changes. With `repeats`, the old session has
