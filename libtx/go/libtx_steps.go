@@ -204,7 +204,8 @@ func (t *libtxTxn) wait() {
 	t.checkLimits()
 }
 
-// checkLimits interrupts the operation if its context has ended, and ends a rollback's grace.
+// checkLimits interrupts the operation if its context has ended. An interrupted rollback may go on for
+// rollbackGrace. After that, checkLimits closes the connections that have not answered.
 func (t *libtxTxn) checkLimits() {
 	if t.ctx.Err() != nil {
 		t.ctx = context.Background()

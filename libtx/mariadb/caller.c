@@ -247,7 +247,8 @@ static enum mariadb_sql mariadb_caller_take_undo(struct txn_branch *b, const str
     return SQL_NONE;
 }
 
-/* The text alone makes a writer, also in a branch that has its counters. So no result depends on the guess. */
+/* A branch whose first statement is a write counts as a writer, whether or not its begin read the counters.
+ * So the result does not depend on what libtx expected. */
 static enum mariadb_sql mariadb_caller_take_first(const struct txn_branch *b, const char *sql)
 {
     struct mariadb_caller *l = b->link;

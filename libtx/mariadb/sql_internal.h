@@ -39,8 +39,8 @@
 #define STORED_FOR "@assent_writes_for"
 #define RECALLED "CAST(IF(" STORED_FOR " <=> %s, " STORED ", 0) AS UNSIGNED), 0, 1, 1"
 
-/* The variable of SQL_STORE_ROLLBACKS, and the columns of SQL_COMPARE_ROLLBACKS, which take the marker. A
- * missing or older value can only forbid a commit. */
+/* SQL_STORE_ROLLBACKS sets this variable, and SQL_COMPARE_ROLLBACKS selects these columns. %s is the session's
+ * marker. A missing or older value can only forbid a commit. */
 #define STORED_ROLLBACKS "@assent_rollbacks_before"
 #define COMPARED(rollbacks) rollbacks " <> IFNULL(" STORED_ROLLBACKS ", 0), 0, " MARKER " <=> %s, 1"
 

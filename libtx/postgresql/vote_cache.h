@@ -2,7 +2,8 @@
  * the server parses and plans it only once. Pure.
  *
  * A pool or a function can deallocate the statement unseen, and that must not cost the transaction. So the
- * statement runs in a savepoint. If it misses, the driver returns there and sends the full text.
+ * statement runs in a savepoint. It "misses" if it no longer exists, or if its guard fails. libtx then rolls
+ * back to the savepoint, and sends the full query.
  */
 #ifndef ASSENT_LIBTX_POSTGRESQL_VOTE_CACHE_H
 #define ASSENT_LIBTX_POSTGRESQL_VOTE_CACHE_H

@@ -643,7 +643,8 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
     }
 }
 
-/* XA START comes first, so that its own counter shows every FLUSH STATUS that outdates `before`. */
+/* XA START comes first, and then the counters are read. A later FLUSH STATUS also resets Com_xa_start to 0,
+ * which shows that the values in `before` are no longer valid. */
 static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_branch *b = maria_branch_of(job);

@@ -49,7 +49,7 @@ interface Call {
 export class Guard {
   readonly history = new History();
   #escaped?: Link;
-  /** Has an entry for each query that may hide the end of the transaction, until the server answers it. */
+  /** The connection of each unanswered query in which a backslash may hide a COMMIT or ROLLBACK. */
   readonly #suspects: Link[] = [];
   #state: 'open' | 'closed' | 'cancelled' = 'open';
   readonly #origin = findOrigin();

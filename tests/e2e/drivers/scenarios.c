@@ -427,7 +427,8 @@ static void lost_after_savepoint(struct scene *s)
     end(p, "commit", ROLLED_BACK);
 }
 
-/* From its third vote on, a connection relies on a prepared statement and on the marker. */
+/* After two commits, libtx votes with a prepared statement. The commit must succeed even if the application
+ * has deallocated that statement, or has reset the marker. */
 static void session_is_cleaned(struct scene *s)
 {
     static const char *const cleaners[] = {"DEALLOCATE ALL", "DO 'BEGIN EXECUTE ''DEALLOCATE ALL''; END'",
@@ -465,8 +466,9 @@ static void hidden_rollback(struct scene *s)
 {
     struct program *p = start(s);
 
-    bank_ask(p->banks[0], "CREATE PROCEDURE IF NOT EXISTS settle(declines boolean) BEGIN"
-                          " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; IF declines THEN ROLLBACK; END IF; END");
+    bank_ask(p->banks[0],
+             "CREATE PROCEDURE IF NOT EXISTS settle(declines boolean) BEGIN"
+             " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; IF declines THEN ROLLBACK; END IF; END");
     for (int n = 2; n > 0; n--) {
         program_write(p, n);
         execute(p, "CALL settle(true)", OK);
@@ -870,8 +872,9 @@ static const struct exclusion raises_failures = {TRAIT_RAISES_ERRORS,
 static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no deferred constraints"};
 static const struct exclusion refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT and BEGIN in a branch"};
 static const struct exclusion allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT in a branch"};
-static const struct exclusion hides_nothing = {TRAIT_POSTGRESQL | TRAIT_VOUCHES,
-   "only MariaDB keeps the work, and TXN_CHECKS_ERRORS leaves that to the program"};
+static const struct exclusion hides_nothing = {
+    TRAIT_POSTGRESQL | TRAIT_VOUCHES,
+    "only MariaDB keeps the work, and TXN_CHECKS_ERRORS leaves that to the program"};
 static const struct exclusion cannot_know = {TRAIT_BLIND, "only the caller of the steps has seen the COMMIT"};
 static const struct exclusion caches_no_vote = {TRAIT_MARIADB, "libtx prepares no statement there"};
 static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the connection to itself"};

@@ -143,7 +143,7 @@ static void test_later_writer_reads_them_once(void **state)
 
 static void test_reader_stays_a_reader(void **state)
 {
-    /* The last two hide MySQL's proof that its counters are intact, so every branch is a writer there. */
+    /* With the last two settings, libtx cannot verify MySQL's counters, so it takes a reader for a writer. */
     static const char *const settings[] = {"DO 0", "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,TRADITIONAL'",
                                            "SET sql_select_limit = 0", "SET character_set_results = utf16"};
 

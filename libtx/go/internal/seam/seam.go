@@ -38,7 +38,7 @@ type Gate interface {
 	// request at the commit.
 	NoteRows(text string, n int64)
 
-	// NoteTag replaces NoteRows if the driver shows the call's last command tag.
+	// NoteTag reports a call's last command tag. If the driver shows that tag, call this instead of NoteRows.
 	NoteTag(tag string)
 }
 
