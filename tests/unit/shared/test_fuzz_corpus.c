@@ -4,6 +4,7 @@
  * A failure prints the mutation's number. ASSENT_FUZZ="target number" runs only that mutation. */
 #include <dirent.h>
 #include <signal.h>
+#include <sodium.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,18 +77,37 @@ static int by_name(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* Locates the corpus relative to this program, which is in build/V/tests/unit. */
-static void add_corpus(const char *target)
+/* Adds the inputs of a target's packed corpus, which has one on each line. A new target has no corpus yet. */
+static void add_packed(const char *corpus, const char *target)
+{
+    static uint8_t data[LIMIT];
+    char path[512], *line = NULL;
+    size_t capacity = 0, len;
+    FILE *f;
+
+    snprintf(path, sizeof path, "%s/%s.base64", corpus, target);
+    f = fopen(path, "r");
+    if (f == NULL)
+        return;
+    for (unsigned number = 1; getline(&line, &capacity, f) > 0; number++) {
+        if (sodium_base642bin(data, sizeof data, line, strlen(line), "\n", &len, NULL,
+                              sodium_base64_VARIANT_ORIGINAL) != 0)
+            fail_msg("%s:%u is not base64", path, number);
+        add_input(NULL, data, len);
+        snprintf(at.names[at.n - 1], sizeof at.names[0], "%s.base64:%u", target, number);
+    }
+    free(line);
+    fclose(f);
+}
+
+/* Adds the inputs that once exposed a bug. Each is a file in the target's directory, if it has one. */
+static void add_found(const char *corpus, const char *target)
 {
     struct dirent **entries;
-    char directory[384], self[256];
-    ssize_t len = readlink("/proc/self/exe", self, sizeof self - 1);
+    char directory[512];
     int n;
 
-    assert_true(len > 0);
-    self[len] = '\0';
-    *strrchr(self, '/') = '\0';
-    snprintf(directory, sizeof directory, "%s/../../../../tests/fuzz/corpus/%s", self, target);
+    snprintf(directory, sizeof directory, "%s/%s", corpus, target);
     n = scandir(directory, &entries, NULL, by_name);
     for (int i = 0; i < n; i++) {
         if (entries[i]->d_name[0] != '.')
@@ -96,6 +116,21 @@ static void add_corpus(const char *target)
     }
     if (n >= 0)
         free(entries);
+}
+
+/* Locates the corpus relative to this program, which is in build/V/tests/unit. */
+static void add_corpus(const char *target)
+{
+    char corpus[384], self[256];
+    ssize_t len = readlink("/proc/self/exe", self, sizeof self - 1);
+
+    assert_true(len > 0);
+    self[len] = '\0';
+    *strrchr(self, '/') = '\0';
+    snprintf(corpus, sizeof corpus, "%s/../../../../tests/fuzz/corpus", self);
+    assert_int_equal(access(corpus, R_OK), 0);
+    add_packed(corpus, target);
+    add_found(corpus, target);
 }
 
 static void run_exact(const struct buf *b)
