@@ -15,7 +15,7 @@ enum { USUAL_PORT = 3306 };
 
 int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_error *e)
 {
-    struct maria_settings m;
+    struct rm_mariadb_settings m;
     int rc = setup_copy_pairs(d, text, e);
 
     if (rc != TX_OK)
@@ -112,7 +112,7 @@ static const char has_usual_port[] = FAIL_IF(
     "the server at " MARIADB_SOCKET " does not listen on localhost:3306. Add --admin USER to log in over TCP");
 
 /* Makes the client connect as the agent does, and as securely. */
-static void pass_connection(struct client_options *c, const struct maria_settings *m)
+static void pass_connection(struct client_options *c, const struct rm_mariadb_settings *m)
 {
     bool verifies = m->ssl_verify && m->ssl_ca != NULL;
 
@@ -138,8 +138,8 @@ static void pass_connection(struct client_options *c, const struct maria_setting
     }
 }
 
-static int run_client(const struct setup *s, const char *kind, const struct maria_settings *m, FILE *script,
-                      struct tx_error *e)
+static int run_client(const struct setup *s, const char *kind, const struct rm_mariadb_settings *m,
+                      FILE *script, struct tx_error *e)
 {
     struct client_options c = {.argv = {NULL, "--no-defaults", "-N", "--comments", "--connect-timeout=30"},
                                .n = 5};
@@ -178,7 +178,7 @@ static int run_client(const struct setup *s, const char *kind, const struct mari
 
 int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
 {
-    struct maria_settings m;
+    struct rm_mariadb_settings m;
     int rc = rm_mariadb_settings_parse(&m, d->resolved, e);
 
     if (rc == TX_OK)

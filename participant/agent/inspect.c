@@ -395,7 +395,7 @@ static void lineage_done(void *arg, const struct rm_lineage_answer *answer, cons
     /* The position comes last. So if memory runs out, an answer with a position is complete. */
     if (o != NULL && cJSON_AddStringToObject(o, "lacks", answer->lacks) != NULL &&
         cJSON_AddBoolToObject(o, "successor", answer->is_successor) != NULL &&
-        cJSON_AddBoolToObject(o, "lacks_witness", answer->lacks_witness) != NULL)
+        cJSON_AddBoolToObject(o, "lacks_witness", answer->lacks_reference) != NULL)
         cJSON_AddStringToObject(o, "position", answer->position);
     rm_report_send(o, error, inspect_done, arg);
 }

@@ -13,19 +13,19 @@
 #include "participant/rm/report.h"
 
 enum check_statement {
-    MARIA_CHECK_IN_SERVER,
-    MARIA_CHECK_IN_START,
-    MARIA_CHECK_IN_RECEIPT,
-    MARIA_CHECK_IN_END,
-    MARIA_CHECK_IN_PREPARE,
-    MARIA_CHECK_IN_ROLLBACK,
-    MARIA_CHECK_IN_PAST, /* changes the session's clock, as an application may */
-    MARIA_CHECK_IN_CLOCK,
+    CHECK_IN_SERVER,
+    CHECK_IN_START,
+    CHECK_IN_RECEIPT,
+    CHECK_IN_END,
+    CHECK_IN_PREPARE,
+    CHECK_IN_ROLLBACK,
+    CHECK_IN_PAST, /* changes the session's clock, as an application may */
+    CHECK_IN_CLOCK,
     CHECK_STATEMENTS
 };
 
-struct maria_check {
-    struct maria_job job; /* must be first, because it is cast to this struct */
+struct check {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
     struct rm *rm;
     rm_json_cb done;
     void *arg;
@@ -33,7 +33,7 @@ struct maria_check {
     char gid[GID_SIZE];
 };
 
-static void check_end(struct maria_check *t)
+static void check_end(struct check *t)
 {
     rm_report_send(t->answer, "out of memory", t->done, t->arg);
     free(t);
@@ -74,14 +74,14 @@ void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIM
 
     if (is_login && strstr(remedy, "sql/setup-") == NULL)
         snprintf(out, TEXT_LIMIT + 1, "%s. If the user does not exist yet, %s", remedy,
-                 maria_rm_of(rm)->dialect->receipt_remedy);
+                 rm_mariadb_of(rm)->dialect->receipt_remedy);
     else
         snprintf(out, TEXT_LIMIT + 1, "%s", remedy);
 }
 
-static void check_dropped(struct rm_job *job, int code, const char *text)
+static void check_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_check *t = (struct maria_check *)job;
+    struct check *t = (struct check *)op;
     char remedy[TEXT_LIMIT + 1];
 
     (void)code;
@@ -91,20 +91,20 @@ static void check_dropped(struct rm_job *job, int code, const char *text)
 }
 
 /* Sends every statement, even if earlier ones fail, so that nothing is left open. */
-static void check_start(struct maria_job *job, struct maria_conn *c)
+static void check_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_check *t = (struct maria_check *)job;
+    struct check *t = (struct check *)op;
     char insert[XA_RECEIPT_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE + sizeof XA_WHILE_IN_BRANCH + 32];
     char xa[CHECK_STATEMENTS][XA_XID_SQL_SIZE + 16], xid[XA_XID_SQL_SIZE];
-    static const char *const commands[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_START] = "START",
-                                                           [MARIA_CHECK_IN_END] = "END",
-                                                           [MARIA_CHECK_IN_PREPARE] = "PREPARE",
-                                                           [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
+    static const char *const commands[CHECK_STATEMENTS] = {[CHECK_IN_START] = "START",
+                                                           [CHECK_IN_END] = "END",
+                                                           [CHECK_IN_PREPARE] = "PREPARE",
+                                                           [CHECK_IN_ROLLBACK] = "ROLLBACK"};
     char server[512];
-    const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] = server,
-                                         [MARIA_CHECK_IN_RECEIPT] = receipt,
-                                         [MARIA_CHECK_IN_PAST] = "SET timestamp = 1",
-                                         [MARIA_CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
+    const char *sql[CHECK_STATEMENTS] = {[CHECK_IN_SERVER] = server,
+                                         [CHECK_IN_RECEIPT] = receipt,
+                                         [CHECK_IN_PAST] = "SET timestamp = 1",
+                                         [CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
     struct txid id;
     unsigned branch;
 
@@ -119,7 +119,7 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
     /* Without the guard, a receipt remains if XA START fails. It is harmless, because no transaction has this
      * id. */
     if (!c->rm->dialect->shared->has_compounds)
-        sql[MARIA_CHECK_IN_RECEIPT] = insert;
+        sql[CHECK_IN_RECEIPT] = insert;
     rm_mariadb_xid(t->gid, xid);
     for (int i = 0; i < CHECK_STATEMENTS; i++) {
         if (commands[i] == NULL)
@@ -130,32 +130,32 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, sql, CHECK_STATEMENTS, true);
 }
 
-static void check_server(struct maria_check *t, const struct maria_rm *rm, const struct maria_reply *reply)
+static void check_server(struct check *t, const struct rm_mariadb *rm, const struct rm_mariadb_reply *reply)
 {
     char text[256];
 
     snprintf(text, sizeof text, "%s %.60s, database %.60s, as %.100s", rm->dialect->shared->name,
-             rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 0), rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 1),
-             rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 2));
+             rm_mariadb_text(reply, CHECK_IN_SERVER, 0), rm_mariadb_text(reply, CHECK_IN_SERVER, 1),
+             rm_mariadb_text(reply, CHECK_IN_SERVER, 2));
     rm_report_check(t->answer, "connection", text, NULL);
-    if (rm_mariadb_is_true(reply, MARIA_CHECK_IN_SERVER, 3))
+    if (rm_mariadb_is_true(reply, CHECK_IN_SERVER, 3))
         rm_report_check(t->answer, "forced log", "prepared branches are forced to the disk", NULL);
     else
         rm_report_check(t->answer, "forced log", "prepared branches can be lost in a crash",
                         "SET GLOBAL innodb_flush_log_at_trx_commit = 1, sync_binlog = 1, and in the server's "
                         "configuration");
     /* The check passes, because commits work without the privilege. */
-    snprintf(text, sizeof text, MARIA_CANCEL_TEXT "; for that, %s", rm->dialect->cancel_remedy);
-    if (strcmp(rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 4), "0") == 0)
+    snprintf(text, sizeof text, RM_MARIADB_CANCEL_TEXT "; for that, %s", rm->dialect->cancel_remedy);
+    if (strcmp(rm_mariadb_text(reply, CHECK_IN_SERVER, 4), "0") == 0)
         rm_report_check(t->answer, "deadlocks", text, NULL);
 }
 
 /* Finds the first statement in `of` that failed, and writes why to `text`. False: none has failed. */
-static bool find_failure(const struct maria_reply *reply, const enum check_statement *of, size_t n,
+static bool find_failure(const struct rm_mariadb_reply *reply, const enum check_statement *of, size_t n,
                          char text[TEXT_LIMIT + 1])
 {
     for (size_t i = 0; i < n; i++) {
-        const struct maria_result *r = (unsigned)of[i] < reply->n ? &reply->results[of[i]] : NULL;
+        const struct rm_mariadb_result *r = (unsigned)of[i] < reply->n ? &reply->results[of[i]] : NULL;
 
         if (r != NULL && r->error == 0)
             continue;
@@ -167,20 +167,20 @@ static bool find_failure(const struct maria_reply *reply, const enum check_state
 
 /* Checks that applications cannot backdate a receipt with SET timestamp. A backdated receipt is deleted too
  * early, and with it the evidence of a commit. */
-static void check_clock(struct maria_check *t, const struct maria_reply *reply)
+static void check_clock(struct check *t, const struct rm_mariadb_reply *reply)
 {
-    if (rm_mariadb_is_true(reply, MARIA_CHECK_IN_CLOCK, 0))
+    if (rm_mariadb_is_true(reply, CHECK_IN_CLOCK, 0))
         rm_report_check(t->answer, "receipts", "can be written", NULL);
     else
         rm_report_check(t->answer, "receipts", "an application can falsify their age with SET timestamp",
                         "take sysdate-is-now out of the server's options, and restart it");
 }
 
-static void check_branch(struct maria_check *t, const struct maria_rm *rm, const struct maria_reply *reply)
+static void check_branch(struct check *t, const struct rm_mariadb *rm, const struct rm_mariadb_reply *reply)
 {
-    static const enum check_statement receipt[] = {MARIA_CHECK_IN_RECEIPT},
-                                      branch[] = {MARIA_CHECK_IN_START, MARIA_CHECK_IN_END,
-                                                  MARIA_CHECK_IN_PREPARE, MARIA_CHECK_IN_ROLLBACK};
+    static const enum check_statement receipt[] = {CHECK_IN_RECEIPT},
+                                      branch[] = {CHECK_IN_START, CHECK_IN_END, CHECK_IN_PREPARE,
+                                                  CHECK_IN_ROLLBACK};
     char text[TEXT_LIMIT + 1], remedy[128];
 
     snprintf(remedy, sizeof remedy, "%s for the user that the settings name", rm->dialect->receipt_remedy);
@@ -195,20 +195,21 @@ static void check_branch(struct maria_check *t, const struct maria_rm *rm, const
         rm_report_check(t->answer, "prepare and roll back", "done with an empty branch", NULL);
 }
 
-static void check_finish(struct maria_check *t, struct maria_conn *c)
+static void check_finish(struct check *t, struct rm_mariadb_conn *c)
 {
     rm_mariadb_conn_release(c, false); /* the session needs a reset, because its counters show writes */
     check_end(t);
 }
 
-static void check_requirements(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void check_requirements(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                               const struct rm_mariadb_reply *reply)
 {
-    const struct maria_views *views = rm_mariadb_views(c->rm);
-    struct maria_check *t = (struct maria_check *)job;
+    const struct rm_mariadb_views *views = rm_mariadb_views_of(c->rm);
+    struct check *t = (struct check *)op;
     char text[TEXT_LIMIT + 1];
 
     for (unsigned i = 0; i < views->n_requirements; i++) {
-        const struct maria_requirement *r = &views->requirements[i];
+        const struct rm_mariadb_requirement *r = &views->requirements[i];
 
         if (rm_mariadb_requirement_is_met(reply, i))
             continue;
@@ -219,29 +220,30 @@ static void check_requirements(struct maria_job *job, struct maria_conn *c, cons
     check_finish(t, c);
 }
 
-static void check_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void check_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                          const struct rm_mariadb_reply *reply)
 {
-    struct maria_check *t = (struct maria_check *)job;
+    struct check *t = (struct check *)op;
 
     check_server(t, c->rm, reply);
     check_branch(t, c->rm, reply);
-    job->replied = check_requirements;
+    op->replied = check_requirements;
     if (!rm_mariadb_requirements_send(c))
         check_finish(t, c);
 }
 
 void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    struct maria_check *t = memory_require(1, sizeof *t, "a test");
+    struct check *t = memory_require(1, sizeof *t, "a test");
 
     t->rm = rm;
     t->done = done;
     t->arg = arg;
     t->answer = cJSON_CreateObject();
     snprintf(t->gid, sizeof t->gid, "%s", gid);
-    t->job.base.first = true;
-    t->job.start = check_start;
-    t->job.replied = check_replied;
-    t->job.base.dropped = check_dropped;
-    rm_pool_submit(&maria_rm_of(rm)->pool, &t->job.base);
+    t->op.base.first = true;
+    t->op.start = check_start;
+    t->op.replied = check_replied;
+    t->op.base.dropped = check_dropped;
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &t->op.base);
 }

@@ -30,7 +30,7 @@
  * it can only allow that session time to end. */
 #define LONG_PAUSE_SQL "DO SLEEP(1)"
 
-enum maria_commit_prepared_phase {
+enum commit_prepared_phase {
     PHASE_PARKED,   /* finishes the branch on the connection that prepared it */
     PHASE_DETACHED, /* finishes a branch that belongs to no session */
     PHASE_BEFORE,   /* reads the receipt before XA COMMIT or XA ROLLBACK */
@@ -41,10 +41,10 @@ enum maria_commit_prepared_phase {
     PHASE_FIND,     /* only checks whether the branch is prepared */
 };
 
-struct maria_commit_prepared {
-    struct maria_job job;    /* must be first, because it is cast to this struct */
-    struct maria_conn *conn; /* NULL until the pool starts the job */
-    enum maria_commit_prepared_phase phase;
+struct commit_prepared {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb_conn *conn;   /* NULL until the pool starts the operation */
+    enum commit_prepared_phase phase;
     bool commit, tried, is_staged;
     bool receipt;    /* the branch had a receipt before XA COMMIT or XA ROLLBACK */
     unsigned error;  /* the error code of XA COMMIT or XA ROLLBACK; 0: success */
@@ -56,14 +56,14 @@ struct maria_commit_prepared {
     char evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
-static struct maria_commit_prepared *commit_prepared_of(struct maria_job *job)
+static struct commit_prepared *commit_prepared_of(struct rm_mariadb_operation *op)
 {
-    return (struct maria_commit_prepared *)job;
+    return (struct commit_prepared *)op;
 }
 
 /* Releases the connection, reports the outcome and frees `p`. A connection that was parked needs a reset,
  * because the branch's statements ran in it. */
-static void commit_prepared_end(struct maria_commit_prepared *p, enum rm_outcome outcome, const char *text)
+static void commit_prepared_end(struct commit_prepared *p, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}};
 
@@ -75,9 +75,9 @@ static void commit_prepared_end(struct maria_commit_prepared *p, enum rm_outcome
     free(p);
 }
 
-static void commit_prepared_dropped(struct rm_job *job, int code, const char *text)
+static void commit_prepared_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_commit_prepared *p = (struct maria_commit_prepared *)job;
+    struct commit_prepared *p = (struct commit_prepared *)op;
 
     (void)code;
     p->conn = NULL;
@@ -86,8 +86,8 @@ static void commit_prepared_dropped(struct rm_job *job, int code, const char *te
 
 /* Sending requests */
 
-static void commit_prepared_send_command(struct maria_commit_prepared *p,
-                                         enum maria_commit_prepared_phase phase, const char *pause)
+static void commit_prepared_send_command(struct commit_prepared *p, enum commit_prepared_phase phase,
+                                         const char *pause)
 {
     char sql[XA_XID_SQL_SIZE + 16];
     const char *const batch[] = {pause, sql};
@@ -103,17 +103,17 @@ static void commit_prepared_send_command(struct maria_commit_prepared *p,
 
 /* Queries the branch's receipt. XA RECOVER lists every prepared branch and can be slow, so it is added only if
  * the receipt alone gave no answer. */
-static void commit_prepared_send_traces(struct maria_commit_prepared *p, enum maria_commit_prepared_phase phase)
+static void commit_prepared_send_traces(struct commit_prepared *p, enum commit_prepared_phase phase)
 {
     unsigned skip = phase == PHASE_RECOVER ? 0 : 1;
-    struct maria_traces_sql q;
+    struct rm_mariadb_traces_sql q;
 
     p->phase = phase;
-    rm_mariadb_traces_sql(p->conn, &q, p->key);
-    rm_mariadb_send(p->conn, q.sql + skip, MARIA_TRACES - skip, false);
+    rm_mariadb_traces_build(p->conn, &q, p->key);
+    rm_mariadb_send(p->conn, q.sql + skip, RM_MARIADB_TRACES - skip, false);
 }
 
-static void commit_prepared_send_kill(struct maria_commit_prepared *p, uint64_t thread)
+static void commit_prepared_send_kill(struct commit_prepared *p, uint64_t thread)
 {
     char sql[64];
     const char *const batch[] = {sql};
@@ -127,10 +127,10 @@ static void commit_prepared_send_kill(struct maria_commit_prepared *p, uint64_t 
 /* First asks whether the branch's session still exists, and then whether the branch is prepared. In this order,
  * "no" to both is final. After a restart or a failover, the session counts as gone, because a new session may
  * have the same id. */
-static void commit_prepared_ask_prepared(struct maria_commit_prepared *p)
+static void commit_prepared_ask_prepared(struct commit_prepared *p)
 {
-    struct maria_traces_sql q;
-    const char *batch[1 + MARIA_TRACES];
+    struct rm_mariadb_traces_sql q;
+    const char *batch[1 + RM_MARIADB_TRACES];
     char sql[160];
 
     if (p->conn->stamp != p->stamp)
@@ -139,15 +139,15 @@ static void commit_prepared_ask_prepared(struct maria_commit_prepared *p)
              "SELECT ID FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64
              " AND USER = SUBSTRING_INDEX(USER(), '@', 1)",
              p->thread);
-    rm_mariadb_traces_sql(p->conn, &q, p->key);
+    rm_mariadb_traces_build(p->conn, &q, p->key);
     batch[0] = sql;
     memcpy(batch + 1, q.sql, sizeof q.sql);
-    rm_mariadb_send(p->conn, batch, 1 + MARIA_TRACES, false);
+    rm_mariadb_send(p->conn, batch, 1 + RM_MARIADB_TRACES, false);
 }
 
-static void commit_prepared_start(struct maria_job *job, struct maria_conn *c)
+static void commit_prepared_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_commit_prepared *p = commit_prepared_of(job);
+    struct commit_prepared *p = commit_prepared_of(op);
 
     p->conn = c;
     switch (p->phase) {
@@ -168,9 +168,9 @@ static void commit_prepared_start(struct maria_job *job, struct maria_conn *c)
 /* Handles the reply to XA COMMIT or XA ROLLBACK in the session that prepared the branch. If the error says that
  * the branch is missing or rolled back, the outcome is reported as unknown. After any other error the branch
  * stays prepared in that session. */
-static void commit_prepared_own_done(struct maria_commit_prepared *p, const struct maria_reply *reply)
+static void commit_prepared_own_done(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
-    const struct maria_result *failed = rm_mariadb_failure(reply);
+    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
     struct rm_answer a = {RM_FAILED, p->text, NULL, {0}};
 
     if (failed == NULL) {
@@ -188,13 +188,13 @@ static void commit_prepared_own_done(struct maria_commit_prepared *p, const stru
     free(p);
 }
 
-static void commit_prepared_not_read(struct maria_commit_prepared *p, const struct maria_reply *reply)
+static void commit_prepared_not_read(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
     rm_mariadb_error_text(rm_mariadb_failure(reply), p->text, sizeof p->text);
     commit_prepared_end(p, RM_FAILED, p->text);
 }
 
-static void commit_prepared_is_committed(struct maria_commit_prepared *p)
+static void commit_prepared_is_committed(struct commit_prepared *p)
 {
     if (p->commit)
         commit_prepared_end(p, RM_DONE, NULL);
@@ -202,7 +202,7 @@ static void commit_prepared_is_committed(struct maria_commit_prepared *p)
         commit_prepared_end(p, RM_HEURISTIC_COMMIT, "somebody committed it by hand (its receipt is there)");
 }
 
-static void commit_prepared_is_connected(struct maria_commit_prepared *p, uint64_t thread)
+static void commit_prepared_is_connected(struct commit_prepared *p, uint64_t thread)
 {
     snprintf(p->text, sizeof p->text,
              "its session, thread %" PRIu64
@@ -212,11 +212,11 @@ static void commit_prepared_is_connected(struct maria_commit_prepared *p, uint64
     commit_prepared_end(p, RM_UNKNOWN, p->text);
 }
 
-static void commit_prepared_seen(struct maria_commit_prepared *p, const struct maria_reply *reply)
+static void commit_prepared_seen(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
-    struct maria_traces v;
+    struct rm_mariadb_traces v;
 
-    if (!rm_mariadb_traces(p->conn, reply, MARIA_TRACES - 2, NULL, &v)) {
+    if (!rm_mariadb_traces_read(p->conn, reply, RM_MARIADB_TRACES - 2, NULL, &v)) {
         commit_prepared_not_read(p, reply);
         return;
     }
@@ -228,21 +228,21 @@ static void commit_prepared_seen(struct maria_commit_prepared *p, const struct m
     } else if (v.connected) {
         commit_prepared_is_connected(p, v.thread);
     } else if (v.written) {
-        commit_prepared_send_command(p, PHASE_COMMAND, MARIA_PAUSE_SQL);
+        commit_prepared_send_command(p, PHASE_COMMAND, RM_MARIADB_PAUSE_SQL);
     } else {
         commit_prepared_send_traces(p, PHASE_RECOVER);
     }
 }
 
-static void commit_prepared_killed(struct maria_commit_prepared *p)
+static void commit_prepared_killed(struct commit_prepared *p)
 {
     snprintf(p->text, sizeof p->text, "the agent's former session, thread %" PRIu64 ", was killed", p->thread);
     commit_prepared_end(p, RM_UNKNOWN, p->text);
 }
 
-static void commit_prepared_tried(struct maria_commit_prepared *p, const struct maria_reply *reply)
+static void commit_prepared_tried(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
-    const struct maria_result *failed = rm_mariadb_failure(reply);
+    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
 
     p->error = failed == NULL ? 0 : failed->error;
     if (failed != NULL)
@@ -253,13 +253,13 @@ static void commit_prepared_tried(struct maria_commit_prepared *p, const struct 
         commit_prepared_send_traces(p, PHASE_AFTER);
 }
 
-/* Ends the job if the receipt shows a commit, or confirms the rollback. Otherwise reads the receipt again,
- * together with XA RECOVER. */
-static void commit_prepared_checked(struct maria_commit_prepared *p, const struct maria_reply *reply)
+/* Ends the operation if the receipt shows a commit, or confirms the rollback. Otherwise reads the receipt
+ * again, together with XA RECOVER. */
+static void commit_prepared_checked(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
-    struct maria_traces v;
+    struct rm_mariadb_traces v;
 
-    if (!rm_mariadb_traces(p->conn, reply, MARIA_TRACES - 2, NULL, &v))
+    if (!rm_mariadb_traces_read(p->conn, reply, RM_MARIADB_TRACES - 2, NULL, &v))
         commit_prepared_end(p, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         commit_prepared_is_committed(p);
@@ -270,22 +270,23 @@ static void commit_prepared_checked(struct maria_commit_prepared *p, const struc
 }
 
 /* Chooses the next step for a branch that XA RECOVER still lists as prepared. */
-static void commit_prepared_is_listed(struct maria_commit_prepared *p, const struct maria_traces *v)
+static void commit_prepared_is_listed(struct commit_prepared *p, const struct rm_mariadb_traces *v)
 {
     if (!v->written && p->commit)
         commit_prepared_end(
             p, RM_FAILED,
             "it is prepared without a receipt, so nothing would prove its commit; XA COMMIT it by hand");
     else if (!p->tried)
-        commit_prepared_send_command(p, PHASE_COMMAND, v->written ? MARIA_PAUSE_SQL : LONG_PAUSE_SQL);
+        commit_prepared_send_command(p, PHASE_COMMAND, v->written ? RM_MARIADB_PAUSE_SQL : LONG_PAUSE_SQL);
     else if (p->error != 0 && p->error != MARIADB_NOTA)
         commit_prepared_end(p, RM_FAILED, p->text);
     else
         commit_prepared_end(p, RM_UNKNOWN, "the session that prepared it is still disconnecting");
 }
 
-/* Ends the job for a branch that still exists although it could not be finished, on a server that detaches. */
-static void commit_prepared_is_busy(struct maria_commit_prepared *p, const struct maria_traces *v)
+/* Ends the operation for a branch that still exists although it could not be finished, on a server that
+ * detaches. */
+static void commit_prepared_is_busy(struct commit_prepared *p, const struct rm_mariadb_traces *v)
 {
     if (v->listed && p->error != MARIADB_NOTA)
         commit_prepared_end(p, RM_FAILED, p->text);
@@ -297,11 +298,11 @@ static void commit_prepared_is_busy(struct maria_commit_prepared *p, const struc
         commit_prepared_end(p, RM_UNKNOWN, "its session is still preparing it, or rolling it back");
 }
 
-static void commit_prepared_verified(struct maria_commit_prepared *p, const struct maria_reply *reply)
+static void commit_prepared_verified(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
-    struct maria_traces v;
+    struct rm_mariadb_traces v;
 
-    if (!rm_mariadb_traces(p->conn, reply, MARIA_TRACES - 1, p->gid, &v))
+    if (!rm_mariadb_traces_read(p->conn, reply, RM_MARIADB_TRACES - 1, p->gid, &v))
         commit_prepared_end(p, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         commit_prepared_is_committed(p);
@@ -322,11 +323,11 @@ static void commit_prepared_verified(struct maria_commit_prepared *p, const stru
         commit_prepared_end(p, p->tried && p->error == 0 ? RM_DONE : RM_NOT_FOUND, NULL);
 }
 
-static void commit_prepared_take_prepared(struct maria_commit_prepared *p, const struct maria_reply *reply)
+static void commit_prepared_take_prepared(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
-    struct maria_traces v;
+    struct rm_mariadb_traces v;
 
-    if (!rm_mariadb_traces(p->conn, reply, MARIA_TRACES, p->gid, &v)) {
+    if (!rm_mariadb_traces_read(p->conn, reply, RM_MARIADB_TRACES, p->gid, &v)) {
         commit_prepared_end(p, RM_UNKNOWN, "cannot be looked up");
     } else if (v.listed) {
         if (v.thread != 0)
@@ -345,10 +346,10 @@ static void commit_prepared_take_prepared(struct maria_commit_prepared *p, const
     }
 }
 
-static void commit_prepared_replied(struct maria_job *job, struct maria_conn *c,
-                                    const struct maria_reply *reply)
+static void commit_prepared_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                                    const struct rm_mariadb_reply *reply)
 {
-    struct maria_commit_prepared *p = commit_prepared_of(job);
+    struct commit_prepared *p = commit_prepared_of(op);
 
     (void)c;
     switch (p->phase) {
@@ -377,59 +378,59 @@ static void commit_prepared_replied(struct maria_job *job, struct maria_conn *c,
     }
 }
 
-/* Starting a job */
+/* Starting an operation */
 
-/* Allocates a job, and aborts the agent if memory runs out. That is safe: prepared branches stay prepared, and
- * the agent discovers them after its restart. */
-static struct maria_commit_prepared *commit_prepared_new(enum maria_commit_prepared_phase phase,
-                                                         const char *gid, rm_answer_cb done, void *arg)
+/* Allocates an operation, and aborts the agent if memory runs out. That is safe: prepared branches stay
+ * prepared, and the agent discovers them after its restart. */
+static struct commit_prepared *commit_prepared_new(enum commit_prepared_phase phase, const char *gid,
+                                                   rm_answer_cb done, void *arg)
 {
-    struct maria_commit_prepared *p = memory_require(1, sizeof *p, "a request to finish a branch");
+    struct commit_prepared *p = memory_require(1, sizeof *p, "a request to finish a branch");
 
     p->phase = phase;
     p->done = done;
     p->arg = arg;
-    p->job.start = commit_prepared_start;
-    p->job.replied = commit_prepared_replied;
-    p->job.base.dropped = commit_prepared_dropped;
+    p->op.start = commit_prepared_start;
+    p->op.replied = commit_prepared_replied;
+    p->op.base.dropped = commit_prepared_dropped;
     snprintf(p->gid, sizeof p->gid, "%s", gid);
     rm_mariadb_xid(gid, p->xid);
     rm_mariadb_key(gid, p->key);
     return p;
 }
 
-static void commit_prepared_submit(struct maria_rm *rm, const struct rm_prepared *what, bool commit,
+static void commit_prepared_submit(struct rm_mariadb *rm, const struct rm_prepared *what, bool commit,
                                    rm_answer_cb done, void *arg)
 {
-    struct maria_commit_prepared *p = commit_prepared_new(PHASE_PARKED, what->gid, done, arg);
+    struct commit_prepared *p = commit_prepared_new(PHASE_PARKED, what->gid, done, arg);
 
     p->commit = commit;
-    p->job.base.first = what->awaited;
+    p->op.base.first = what->awaited;
     if (what->evidence != NULL)
         snprintf(p->evidence, sizeof p->evidence, "%s", what->evidence);
-    if (rm_mariadb_conn_unpark(rm, p->gid, &p->job))
+    if (rm_mariadb_conn_unpark(rm, p->gid, &p->op))
         return;
     p->phase = rm->dialect->shared->detaches ? PHASE_DETACHED : PHASE_BEFORE;
-    rm_pool_submit(&rm->pool, &p->job.base);
+    rm_pool_submit(&rm->pool, &p->op.base);
 }
 
 void rm_mariadb_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    commit_prepared_submit(maria_rm_of(rm), what, true, done, arg);
+    commit_prepared_submit(rm_mariadb_of(rm), what, true, done, arg);
 }
 
 void rm_mariadb_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    commit_prepared_submit(maria_rm_of(rm), what, false, done, arg);
+    commit_prepared_submit(rm_mariadb_of(rm), what, false, done, arg);
 }
 
 void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done,
                               void *arg)
 {
-    struct maria_commit_prepared *p = commit_prepared_new(PHASE_FIND, request->gid, done, arg);
+    struct commit_prepared *p = commit_prepared_new(PHASE_FIND, request->gid, done, arg);
 
     p->is_staged = request->backend != NULL;
     if (request->rm_branch != NULL)
         p->thread = rm_mariadb_branch_thread(request->rm_branch, &p->stamp);
-    rm_pool_submit(&maria_rm_of(rm)->pool, &p->job.base);
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &p->op.base);
 }

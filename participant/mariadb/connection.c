@@ -40,16 +40,16 @@ enum session_statement {
     SESSION_STATEMENTS
 };
 
-_Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
+_Static_assert(SESSION_STATEMENTS <= (int)RM_MARIADB_RESULTS, "sent at once");
 
 struct session_check {
     const char *sql, *remedy;
 };
 
-static struct session_check maria_session_check(const struct maria_dialect *d, enum session_statement i)
+static struct session_check session_verify(const struct rm_mariadb_dialect *d, enum session_statement i)
 {
     const struct session_check checks[SESSION_STATEMENTS] = {
-        [SESSION_IN_SETTINGS] = {MARIA_SESSION_SQL, "the agent's session settings are refused"},
+        [SESSION_IN_SETTINGS] = {RM_MARIADB_SESSION_SQL, "the agent's session settings are refused"},
         [SESSION_IN_FACTS] = {d->facts_sql, "the server's settings cannot be read"},
         [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
         [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", d->receipt_remedy},
@@ -59,7 +59,7 @@ static struct session_check maria_session_check(const struct maria_dialect *d, e
         [SESSION_IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", d->receipt_remedy},
         [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1", d->process_remedy},
         [SESSION_IN_RECOVER] = {"XA RECOVER", d->recover_remedy},
-        [SESSION_IN_WRITES] = {MARIA_COUNTERS_SQL, "the session's counters cannot be read"},
+        [SESSION_IN_WRITES] = {RM_MARIADB_COUNTERS_SQL, "the session's counters cannot be read"},
         [SESSION_IN_ROLE] = {d->role_sql, d->receipt_remedy},
     };
 
@@ -67,7 +67,7 @@ static struct session_check maria_session_check(const struct maria_dialect *d, e
 }
 
 /* Returns true if the server's greeting rules it out, and writes the reason to `out`. */
-static bool maria_greeting_refusal(struct maria_conn *c, char out[TEXT_LIMIT + 1])
+static bool greeting_refusal(struct rm_mariadb_conn *c, char out[TEXT_LIMIT + 1])
 {
     const struct mariadb_dialect *wanted = c->rm->dialect->shared,
                                  *found = mariadb_connection(c->my) ? &dialect_mariadb : &dialect_mysql;
@@ -89,16 +89,16 @@ static bool maria_greeting_refusal(struct maria_conn *c, char out[TEXT_LIMIT + 1
  *
  * A replica lists its source's prepared branches. MySQL lets any session finish them there, even with
  * super_read_only. The source's branch would stay prepared, and replication would stop when that one ends. */
-static const char *maria_role_refusal(const struct maria_reply *reply, unsigned i)
+static const char *role_refusal(const struct rm_mariadb_reply *reply, unsigned i)
 {
     if (rm_mariadb_is_true(reply, i, ROLE_HAS_SOURCE))
         return "the server is a replica: point the resource at its source. To promote it instead, let it apply "
                "its relay log, then run STOP REPLICA and RESET REPLICA ALL";
-    return rm_mariadb_is_true(reply, i, ROLE_IS_READ_ONLY) ? MARIA_READ_ONLY_TEXT : NULL;
+    return rm_mariadb_is_true(reply, i, ROLE_IS_READ_ONLY) ? RM_MARIADB_READ_ONLY_TEXT : NULL;
 }
 
 /* Returns why the server's role or mode rules it out, or NULL. */
-static const char *maria_mode_refusal(const struct maria_reply *reply)
+static const char *mode_refusal(const struct rm_mariadb_reply *reply)
 {
     if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_GALERA))
         return "the server is a node of a Galera cluster (wsrep_on), which has no XA: no branch can be "
@@ -109,23 +109,23 @@ static const char *maria_mode_refusal(const struct maria_reply *reply)
                "branch's locks; set group_replication_single_primary_mode to ON";
     if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_DOES_NOT_DETACH))
         return "xa_detach_on_prepare is OFF: XA COMMIT can answer OK without committing; set it to ON";
-    return maria_role_refusal(reply, SESSION_IN_ROLE);
+    return role_refusal(reply, SESSION_IN_ROLE);
 }
 
 /* Returns true if the agent cannot use this server, and writes the reason to `out`. */
-static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply *reply,
-                                  char out[TEXT_LIMIT + 1])
+static bool session_refusal(struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                            char out[TEXT_LIMIT + 1])
 {
-    const struct maria_result *failed = rm_mariadb_failure(reply);
-    const char *mode = maria_mode_refusal(reply);
+    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
+    const char *mode = mode_refusal(reply);
 
-    if (maria_greeting_refusal(c, out))
+    if (greeting_refusal(c, out))
         return true;
     if (mode != NULL)
         snprintf(out, TEXT_LIMIT + 1, "%s", mode);
     else if (failed != NULL)
-        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)",
-                 maria_session_check(c->rm->dialect, reply->n - 1).remedy, failed->error, failed->text);
+        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_verify(c->rm->dialect, reply->n - 1).remedy,
+                 failed->error, failed->text);
     else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_LOG))
         snprintf(out, TEXT_LIMIT + 1,
                  "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
@@ -135,12 +135,12 @@ static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply
                  "the binary log is on and sync_binlog is %s: prepared branches can be lost; set it to "
                  "1" MARIADB_BINLOG_VERSION_TEXT,
                  rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_SYNC_SETTING));
-    else if (!rm_mariadb_counters(reply, SESSION_IN_WRITES, &c->before))
+    else if (!rm_mariadb_counters_read(reply, SESSION_IN_WRITES, &c->before))
         snprintf(out, TEXT_LIMIT + 1, "the session's counters are missing");
     return out[0] != '\0';
 }
 
-static void maria_session_note_server(struct maria_conn *c, const struct maria_reply *reply)
+static void session_note_server(struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply)
 {
     const char *location[MARIADB_LOCATION_COLUMNS];
     char identity[MARIADB_IDENTITY_SIZE] = "", run[MARIADB_IDENTITY_SIZE + 24];
@@ -149,18 +149,19 @@ static void maria_session_note_server(struct maria_conn *c, const struct maria_r
         location[k] = rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_LOCATION + k);
     if (location[0] != NULL)
         identity_format_mariadb(location, identity);
-    snprintf(c->server, sizeof c->server, "%.*s", MARIA_SERVER_SIZE - 1, identity);
+    snprintf(c->server, sizeof c->server, "%.*s", RM_MARIADB_SERVER_SIZE - 1, identity);
     snprintf(run, sizeof run, "%" PRIu64 " %s", c->stamp, identity);
     /* Branches belong to the whole server, so the database matters only for statements. */
     c->base.server = server_id_make(run, c->rm->pool.options.only_finishes ? NULL : c->rm->settings.dbname);
 }
 
-static void maria_session_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                            const struct rm_mariadb_reply *reply)
 {
     char refusal[TEXT_LIMIT + 1];
 
-    (void)job;
-    if (maria_session_refusal(c, reply, refusal)) {
+    (void)op;
+    if (session_refusal(c, reply, refusal)) {
         rm_conn_lost(&c->base, refusal);
         return;
     }
@@ -171,17 +172,17 @@ static void maria_session_replied(struct maria_job *job, struct maria_conn *c, c
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
     c->role_checked_ms = rm_pool_now(c->base.pool);
     c->is_before_stale = c->rm->dialect->has_coarse_counters;
-    maria_session_note_server(c, reply);
+    session_note_server(c, reply);
     rm_conn_ready(&c->base);
 }
 
-bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n)
+bool rm_mariadb_counters_read(const struct rm_mariadb_reply *reply, unsigned i, struct rm_mariadb_counters *n)
 {
     MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
     MYSQL_ROW row;
     unsigned counters = 0;
 
-    *n = (struct maria_counters){0};
+    *n = (struct rm_mariadb_counters){0};
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
         uint64_t *counter = strcmp(row[0], "Com_xa_end") == 0     ? &n->xa_ends
                             : strcmp(row[0], "Com_xa_start") == 0 ? &n->xa_starts
@@ -191,24 +192,24 @@ bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct mar
         *counter += strtoull(row[1], NULL, 10);
         counters++;
     }
-    return counters == MARIA_COUNTERS;
+    return counters == RM_MARIADB_COUNTERS;
 }
 
 /* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
-static void maria_session_begin(struct maria_conn *c)
+static void session_begin(struct rm_mariadb_conn *c)
 {
     const char *sql[SESSION_STATEMENTS];
 
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
-        sql[i] = maria_session_check(c->rm->dialect, i).sql;
-    c->own.replied = maria_session_replied;
+        sql[i] = session_verify(c->rm->dialect, i).sql;
+    c->own.replied = session_replied;
     rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
 }
 
 /* Connecting and disconnecting */
 
 /* Makes sure that the agent notices a silently dead server within half a minute. */
-static void maria_conn_keep_alive(const struct maria_conn *c)
+static void conn_keep_alive(const struct rm_mariadb_conn *c)
 {
     static const struct {
         int level, name, value;
@@ -220,15 +221,16 @@ static void maria_conn_keep_alive(const struct maria_conn *c)
         setsockopt(c->base.fd, options[i].level, options[i].name, &options[i].value, sizeof options[i].value);
 }
 
-static void maria_connect_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void connect_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                            const struct rm_mariadb_reply *reply)
 {
-    (void)job;
+    (void)op;
     (void)reply;
-    maria_conn_keep_alive(c);
-    maria_session_begin(c);
+    conn_keep_alive(c);
+    session_begin(c);
 }
 
-static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
+static void conn_options(MYSQL *my, const struct rm_mariadb_settings *s)
 {
     my_bool no = 0;
 
@@ -245,9 +247,9 @@ static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
     rm_mariadb_tls_apply(my, s);
 }
 
-static void maria_conn_connect_to(struct maria_conn *c, const char *host)
+static void conn_connect_to(struct rm_mariadb_conn *c, const char *host)
 {
-    const struct maria_settings *s = &c->rm->settings;
+    const struct rm_mariadb_settings *s = &c->rm->settings;
     struct tx_error e;
 
     c->my = mysql_init(NULL);
@@ -258,62 +260,63 @@ static void maria_conn_connect_to(struct maria_conn *c, const char *host)
         rm_conn_break(&c->base);
         return;
     }
-    maria_conn_options(c->my, s);
+    conn_options(c->my, s);
     rm_mariadb_io_connect(c, host);
 }
 
 /* Connects after the DNS look-up, to a different address at each attempt. If the certificate must be verified,
  * the client library gets the host name instead, and repeats the look-up that has just succeeded. */
-static void maria_conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
+static void conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
 {
-    struct maria_conn *c = (struct maria_conn *)conn;
+    struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
-    maria_conn_connect_to(
-        c, rm_mariadb_tls_verifies(&c->rm->settings) ? a->host : a->numeric[conn->pool->failures % a->n]);
+    conn_connect_to(c, rm_mariadb_tls_verifies(&c->rm->settings) ? a->host
+                                                                 : a->numeric[conn->pool->failures % a->n]);
 }
 
 void rm_mariadb_conn_connect(struct rm_conn *conn)
 {
-    struct maria_conn *c = (struct maria_conn *)conn;
+    struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
-    c->rm = (struct maria_rm *)conn->pool;
-    c->own.replied = maria_connect_replied;
-    c->job = &c->own;
-    if (!rm_resolve(conn, c->rm->settings.host, maria_conn_resolved))
-        maria_conn_connect_to(c, c->rm->settings.host);
+    c->rm = (struct rm_mariadb *)conn->pool;
+    c->own.replied = connect_replied;
+    c->op = &c->own;
+    if (!rm_resolve(conn, c->rm->settings.host, conn_resolved))
+        conn_connect_to(c, c->rm->settings.host);
 }
 
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 {
-    struct maria_conn *c = (struct maria_conn *)conn;
+    struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
     if (c->why[0] != '\0')
         memcpy(why, c->why, sizeof c->why);
     rm_mariadb_io_release(c);
 }
 
-/* Starting a job */
+/* Starting an operation */
 
-static void maria_conn_start_job(struct maria_conn *c)
+static void conn_start_operation(struct rm_mariadb_conn *c)
 {
-    c->job = (struct maria_job *)c->base.job;
-    c->job->start(c->job, c);
+    c->op = (struct rm_mariadb_operation *)c->base.op;
+    c->op->start(c->op, c);
 }
 
-static void maria_role_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void role_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                         const struct rm_mariadb_reply *reply)
 {
-    const char *refusal = maria_role_refusal(reply, 0);
+    const char *refusal = role_refusal(reply, 0);
     char why[TEXT_LIMIT + 1];
 
-    (void)job;
+    (void)op;
     c->role_checked_ms = rm_pool_now(c->base.pool);
     if (!rm_mariadb_all_done(reply, 1)) {
         rm_conn_lost(&c->base, "the server's role cannot be read");
     } else if (refusal != NULL) {
         snprintf(why, sizeof why, "connection lost: %s", refusal); /* see RM_REPLACED_TEXT */
         rm_pool_reset(c->base.pool, why);
-    } else if (c->base.job != NULL) {
-        maria_conn_start_job(c);
+    } else if (c->base.op != NULL) {
+        conn_start_operation(c);
     } else {
         c->is_before_stale = c->rm->dialect->has_coarse_counters;
         rm_conn_enter(&c->base, RM_CONN_IDLE);
@@ -322,31 +325,33 @@ static void maria_role_replied(struct maria_job *job, struct maria_conn *c, cons
 
 void rm_mariadb_conn_probe(struct rm_conn *conn)
 {
-    struct maria_conn *c = (struct maria_conn *)conn;
+    struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
-    c->own.replied = maria_role_replied;
-    c->job = &c->own;
+    c->own.replied = role_replied;
+    c->op = &c->own;
     rm_mariadb_send(c, &c->rm->dialect->role_sql, 1, false);
 }
 
-/* A switchover makes the server a replica while its connections stay open. So the short jobs, which find and
- * finish branches, ask for its role again. Under load, MARIA_ROLE_MS saves most of them that round trip. */
+/* A switchover makes the server a replica while its connections stay open. So the short operations, which find
+ * and finish branches, ask for its role again. Under load, RM_MARIADB_ROLE_MS saves most of them that round
+ * trip. */
 void rm_mariadb_conn_start(struct rm_conn *conn)
 {
-    struct maria_conn *c = (struct maria_conn *)conn;
+    struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;
 
-    if (conn->job->is_long_running || rm_pool_now(conn->pool) < c->role_checked_ms + MARIA_ROLE_MS)
-        maria_conn_start_job(c);
+    if (conn->op->is_long_running || rm_pool_now(conn->pool) < c->role_checked_ms + RM_MARIADB_ROLE_MS)
+        conn_start_operation(c);
     else
         rm_mariadb_conn_probe(conn);
 }
 
 /* Releasing and parking a connection, and cancelling its statement */
 
-static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void clean_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                          const struct rm_mariadb_reply *reply)
 {
-    (void)job;
-    c->before = (struct maria_counters){0}; /* a reset sets them to zero */
+    (void)op;
+    c->before = (struct rm_mariadb_counters){0}; /* a reset sets them to zero */
     c->is_before_stale = false;
     if (rm_mariadb_failure(reply) != NULL) {
         rm_conn_lost(&c->base, "the session cannot be cleaned");
@@ -358,25 +363,25 @@ static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, con
 /* Resets the session, so that one application's variables, temporary tables, locks and current database do not
  * reach the next. If the settings name no database, nothing can undo a USE, so the connection is closed
  * instead. */
-static void maria_conn_clean(struct maria_conn *c)
+static void conn_clean(struct rm_mariadb_conn *c)
 {
     char use[272];
     const char *const sql[] = {c->rm->dialect->restore_sql, use};
 
     snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
     rm_conn_enter(&c->base, RM_CONN_CLEANING);
-    c->own.replied = maria_clean_replied;
-    c->job = &c->own;
+    c->own.replied = clean_replied;
+    c->op = &c->own;
     rm_mariadb_send_reset(c, sql, 2);
 }
 
-void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
+void rm_mariadb_conn_release(struct rm_mariadb_conn *c, bool clean)
 {
     c->is_before_stale = c->rm->dialect->has_coarse_counters;
     rm_mariadb_conn_release_counted(c, clean);
 }
 
-void rm_mariadb_conn_release_counted(struct maria_conn *c, bool clean)
+void rm_mariadb_conn_release_counted(struct rm_mariadb_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
     c->base.broken = c->base.broken || c->cancelled || rm_mariadb_result_limit_has_large_buffer(c) ||
@@ -384,90 +389,91 @@ void rm_mariadb_conn_release_counted(struct maria_conn *c, bool clean)
     if (clean || c->base.broken)
         rm_conn_enter(&c->base, RM_CONN_IDLE);
     else
-        maria_conn_clean(c);
+        conn_clean(c);
 }
 
-void rm_mariadb_conn_park(struct maria_conn *c, const char *gid)
+void rm_mariadb_conn_park(struct rm_mariadb_conn *c, const char *gid)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
     snprintf(c->gid, sizeof c->gid, "%s", gid);
     rm_conn_enter(&c->base, RM_CONN_PARKED);
 }
 
-bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job)
+bool rm_mariadb_conn_unpark(struct rm_mariadb *rm, const char *gid, struct rm_mariadb_operation *op)
 {
     for (struct rm_conn *c = rm->pool.conns; c != NULL; c = c->next) {
-        if (c->state == RM_CONN_PARKED && !c->broken && strcmp(((struct maria_conn *)c)->gid, gid) == 0) {
-            rm_conn_start(c, &job->base);
+        if (c->state == RM_CONN_PARKED && !c->broken && strcmp(((struct rm_mariadb_conn *)c)->gid, gid) == 0) {
+            rm_conn_start(c, &op->base);
             return true;
         }
     }
     return false;
 }
 
-struct maria_cancel {
-    struct maria_job job; /* must be first, because it is cast to this struct */
+struct cancel {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
     uint64_t thread, stamp;
 };
 
-static void maria_cancel_start(struct maria_job *job, struct maria_conn *c)
+static void cancel_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    const struct maria_cancel *k = (struct maria_cancel *)job;
+    const struct cancel *k = (struct cancel *)op;
     char sql[48];
     const char *const batch[] = {sql};
 
     if (c->stamp != k->stamp) { /* after a restart or a failover, the number is another session's */
         rm_mariadb_conn_release(c, true);
-        free(job);
+        free(op);
         return;
     }
     snprintf(sql, sizeof sql, "KILL QUERY %" PRIu64, k->thread);
-    job->base.deadline_ms = rm_pool_now(&c->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    op->base.deadline_ms = rm_pool_now(&c->rm->pool) + RM_ABANDON_TIMEOUT_MS;
     rm_mariadb_send(c, batch, 1, false);
 }
 
-static void maria_cancel_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void cancel_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                           const struct rm_mariadb_reply *reply)
 {
     (void)reply;
     rm_mariadb_conn_release(c, true);
-    free(job);
+    free(op);
 }
 
-static void maria_cancel_dropped(struct rm_job *job, int code, const char *text)
+static void cancel_dropped(struct rm_operation *op, int code, const char *text)
 {
     (void)code;
     (void)text;
-    free(job);
+    free(op);
 }
 
 /* The session belongs to the agent's own user, so KILL QUERY needs no further right. */
-void rm_mariadb_conn_cancel(struct maria_conn *c)
+void rm_mariadb_conn_cancel(struct rm_mariadb_conn *c)
 {
-    struct maria_cancel *k = calloc(1, sizeof *k);
+    struct cancel *k = calloc(1, sizeof *k);
 
     c->cancelled = true;
     if (k == NULL)
         return;
     k->thread = c->thread;
     k->stamp = c->stamp;
-    k->job.start = maria_cancel_start;
-    k->job.replied = maria_cancel_replied;
-    k->job.base.dropped = maria_cancel_dropped;
-    rm_pool_submit(&c->rm->pool, &k->job.base);
+    k->op.start = cancel_start;
+    k->op.replied = cancel_replied;
+    k->op.base.dropped = cancel_dropped;
+    rm_pool_submit(&c->rm->pool, &k->op.base);
 }
 
-/* Questions: jobs that send one request and report its result */
+/* Questions: operations that send one request and report its result */
 
-struct maria_question_job {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    const struct maria_question *question;
+struct asked_question {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    const struct rm_mariadb_question *question;
     rm_text_cb done;
     void *arg;
 };
 
-static void maria_question_start(struct maria_job *job, struct maria_conn *c)
+static void question_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    const struct maria_question_job *q = (struct maria_question_job *)job;
+    const struct asked_question *q = (struct asked_question *)op;
 
     if (q->question->send != NULL)
         q->question->send(c, q->arg);
@@ -475,9 +481,10 @@ static void maria_question_start(struct maria_job *job, struct maria_conn *c)
         rm_mariadb_send(c, q->question->sql, q->question->n_sql, false);
 }
 
-static void maria_question_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void question_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                             const struct rm_mariadb_reply *reply)
 {
-    struct maria_question_job *q = (struct maria_question_job *)job;
+    struct asked_question *q = (struct asked_question *)op;
     char error[TEXT_LIMIT + 1];
 
     rm_mariadb_conn_release(c, !q->question->changes_session);
@@ -488,21 +495,20 @@ static void maria_question_replied(struct maria_job *job, struct maria_conn *c, 
     free(q);
 }
 
-static void maria_question_dropped(struct rm_job *job, int code, const char *text)
+static void question_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_question_job *q = (struct maria_question_job *)job;
+    struct asked_question *q = (struct asked_question *)op;
 
     (void)code;
     q->done(q->arg, NULL, text);
     free(q);
 }
 
-void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg)
+void rm_mariadb_ask(struct rm *rm, const struct rm_mariadb_question *question, rm_text_cb done, void *arg)
 {
-    struct maria_question_job *q = memory_require(1, sizeof *q, "an inquiry");
+    struct asked_question *q = memory_require(1, sizeof *q, "an inquiry");
 
-    *q = (struct maria_question_job){
-        {.start = maria_question_start, .replied = maria_question_replied}, question, done, arg};
-    q->job.base = (struct rm_job){.first = true, .dropped = maria_question_dropped};
-    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
+    *q = (struct asked_question){{.start = question_start, .replied = question_replied}, question, done, arg};
+    q->op.base = (struct rm_operation){.first = true, .dropped = question_dropped};
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &q->op.base);
 }

@@ -12,10 +12,10 @@
 
 enum { DIAGNOSE_BRANCHES = 256, DIAGNOSE_NAMED = 10, DIAGNOSE_LIST_SIZE = 2048, DIAGNOSE_OLD_MS = 3600000 };
 
-struct maria_diagnosis {
-    struct maria_job job; /* must be first, because it is cast to this struct */
+struct diagnosis {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
     struct rm *rm;
-    const struct maria_views *views;
+    const struct rm_mariadb_views *views;
     rm_json_cb done;
     void *arg;
     cJSON *answer;
@@ -23,7 +23,7 @@ struct maria_diagnosis {
     char prefix[GID_SIZE]; /* of the group's gids */
 };
 
-static void diagnose_end(struct maria_diagnosis *d)
+static void diagnose_end(struct diagnosis *d)
 {
     char *json = cJSON_PrintUnformatted(d->answer);
 
@@ -59,7 +59,7 @@ static const char *format_branches(const struct rm_list *list, const char *prefi
     return text;
 }
 
-static void diagnose_unexamined(struct maria_diagnosis *d, const struct rm_list *list)
+static void diagnose_unexamined(struct diagnosis *d, const struct rm_list *list)
 {
     char text[128], remedy[128];
 
@@ -73,7 +73,7 @@ static void diagnose_unexamined(struct maria_diagnosis *d, const struct rm_list 
 
 static void diagnose_branches(void *arg, const struct rm_list *list)
 {
-    struct maria_diagnosis *d = arg;
+    struct diagnosis *d = arg;
     char gids[DIAGNOSE_LIST_SIZE];
 
     if (list->n < 0) {
@@ -86,7 +86,7 @@ static void diagnose_branches(void *arg, const struct rm_list *list)
     diagnose_end(d);
 }
 
-static void diagnose_forced_logs(struct maria_diagnosis *d, const struct maria_reply *reply)
+static void diagnose_forced_logs(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     if (rm_mariadb_is_true(reply, 0, 3))
         rm_report_finding(d->answer, "ok", "innodb_flush_log_at_trx_commit",
@@ -104,7 +104,7 @@ static void diagnose_forced_logs(struct maria_diagnosis *d, const struct maria_r
         rm_report_finding(d->answer, "ok", "sync_binlog", "the binary log is off", NULL);
 }
 
-static void diagnose_replicas(struct maria_diagnosis *d, const struct maria_reply *reply)
+static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     const char *n = rm_mariadb_text(reply, 0, 6);
     char text[256];
@@ -117,25 +117,25 @@ static void diagnose_replicas(struct maria_diagnosis *d, const struct maria_repl
     rm_report_finding(d->answer, "warning", "replicas", text, d->views->replicas_remedy);
 }
 
-static void diagnose_server(struct maria_diagnosis *d, const struct maria_reply *reply)
+static void diagnose_server(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     char text[256];
 
     snprintf(text, sizeof text, "%s %.60s, database %.60s, as %.100s",
-             maria_rm_of(d->rm)->dialect->shared->name, rm_mariadb_text(reply, 0, 0),
+             rm_mariadb_of(d->rm)->dialect->shared->name, rm_mariadb_text(reply, 0, 0),
              rm_mariadb_text(reply, 0, 1), rm_mariadb_text(reply, 0, 2));
     rm_report_finding(d->answer, "ok", "connection", text, NULL);
     diagnose_forced_logs(d, reply);
     diagnose_replicas(d, reply);
     if (strcmp(rm_mariadb_text(reply, 0, 7), "0") == 0)
-        rm_report_finding(d->answer, "warning", "deadlocks", MARIA_CANCEL_TEXT,
-                          maria_rm_of(d->rm)->dialect->cancel_remedy);
+        rm_report_finding(d->answer, "warning", "deadlocks", RM_MARIADB_CANCEL_TEXT,
+                          rm_mariadb_of(d->rm)->dialect->cancel_remedy);
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
     rm_report_finding(d->answer, "ok", "receipts", text, NULL);
 }
 
-static void diagnose_list(struct maria_diagnosis *d)
+static void diagnose_list(struct diagnosis *d)
 {
     rm_mariadb_list(d->rm, GID_PREFIX, "", DIAGNOSE_BRANCHES, diagnose_branches, d);
 }
@@ -143,7 +143,7 @@ static void diagnose_list(struct maria_diagnosis *d)
 /* Takes the answer to POINT_CHECK. Its texts end with the remedy, after the last semicolon. */
 static void diagnose_binlog(void *arg, const char *json, const char *error)
 {
-    struct maria_diagnosis *d = arg;
+    struct diagnosis *d = arg;
     cJSON *answer = json != NULL ? json_parse(json) : NULL;
     char text[2 * TEXT_LIMIT], *remedy;
 
@@ -173,7 +173,7 @@ static const char engines_sql[] =
     " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"
     " NOT IN (SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'YES')";
 
-static void diagnose_engines(struct maria_diagnosis *d, const struct maria_reply *reply)
+static void diagnose_engines(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     const char *n = rm_mariadb_text(reply, 2, 0);
     char text[512];
@@ -192,7 +192,7 @@ static void diagnose_engines(struct maria_diagnosis *d, const struct maria_reply
 
 /* The log has XA PREPARE and XA COMMIT apart. A replay that scans a table in between waits for the prepared
  * branch's row, although the original statement did not. */
-static void diagnose_keys(struct maria_diagnosis *d, const struct maria_reply *reply)
+static void diagnose_keys(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     const char *tables = rm_mariadb_value(reply, 2, 2);
     char text[512];
@@ -208,7 +208,7 @@ static void diagnose_keys(struct maria_diagnosis *d, const struct maria_reply *r
 }
 
 /* Continues without the connection. */
-static void diagnose_rest(struct maria_diagnosis *d, struct maria_conn *c)
+static void diagnose_rest(struct diagnosis *d, struct rm_mariadb_conn *c)
 {
     rm_mariadb_conn_release(c, true);
     if (d->has_binlog) {
@@ -219,13 +219,13 @@ static void diagnose_rest(struct maria_diagnosis *d, struct maria_conn *c)
     diagnose_list(d);
 }
 
-static void diagnose_replication_filters(struct maria_diagnosis *d, const struct maria_result *result)
+static void diagnose_replication_filters(struct diagnosis *d, const struct rm_mariadb_result *result)
 {
     char text[512], remedy[64];
     MYSQL_ROW row;
 
     if (result->error != 0) {
-        snprintf(remedy, sizeof remedy, "%s again", maria_rm_of(d->rm)->dialect->receipt_remedy);
+        snprintf(remedy, sizeof remedy, "%s again", rm_mariadb_of(d->rm)->dialect->receipt_remedy);
         rm_report_finding(d->answer, "warning", "filters", "the agent cannot read the replication filters",
                           remedy);
         return;
@@ -240,21 +240,22 @@ static void diagnose_replication_filters(struct maria_diagnosis *d, const struct
     }
 }
 
-static void diagnose_binlog_filter(struct maria_diagnosis *d, const char *option, const char *value)
+static void diagnose_binlog_filter(struct diagnosis *d, const char *option, const char *value)
 {
     char text[512];
 
     if (*value == '\0')
         return;
-    snprintf(text, sizeof text, "%s = %.300s " MARIA_FILTERED_XA_TEXT, option, value);
+    snprintf(text, sizeof text, "%s = %.300s " RM_MARIADB_FILTERED_XA_TEXT, option, value);
     rm_report_finding(d->answer, "warning", "filters", text,
-                      MARIA_FILTER_REMEDY " and check XA RECOVER on each replica");
+                      RM_MARIADB_FILTER_REMEDY " and check XA RECOVER on each replica");
 }
 
 /* If the binary log's filters cannot be read, the check of restore points reports that. */
-static void filters_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void filters_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                            const struct rm_mariadb_reply *reply)
 {
-    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+    struct diagnosis *d = (struct diagnosis *)op;
 
     diagnose_replication_filters(d, &reply->results[0]);
     diagnose_binlog_filter(d, "binlog_do_db", rm_mariadb_text(reply, 1, FILTERS_DO));
@@ -262,20 +263,21 @@ static void filters_replied(struct maria_job *job, struct maria_conn *c, const s
     diagnose_rest(d, c);
 }
 
-static void diagnose_filters(struct maria_diagnosis *d, struct maria_conn *c)
+static void diagnose_filters(struct diagnosis *d, struct rm_mariadb_conn *c)
 {
-    const char *const sql[] = {d->views->replication_filters_sql, MARIA_BINLOG_STATUS};
+    const char *const sql[] = {d->views->replication_filters_sql, RM_MARIADB_BINLOG_STATUS};
 
-    d->job.replied = filters_replied;
+    d->op.replied = filters_replied;
     rm_mariadb_send(c, sql, d->has_binlog && d->views->filters_xa ? 2 : 1, true);
 }
 
-static void requirements_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void requirements_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                                 const struct rm_mariadb_reply *reply)
 {
-    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+    struct diagnosis *d = (struct diagnosis *)op;
 
     for (unsigned i = 0; i < d->views->n_requirements; i++) {
-        const struct maria_requirement *r = &d->views->requirements[i];
+        const struct rm_mariadb_requirement *r = &d->views->requirements[i];
 
         if (!rm_mariadb_requirement_is_met(reply, i))
             rm_report_finding(d->answer, r->is_optional ? "warning" : "error", r->check, r->problem, r->remedy);
@@ -283,9 +285,10 @@ static void requirements_replied(struct maria_job *job, struct maria_conn *c, co
     diagnose_filters(d, c);
 }
 
-static void resource_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                             const struct rm_mariadb_reply *reply)
 {
-    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+    struct diagnosis *d = (struct diagnosis *)op;
     char error[TEXT_LIMIT + 1];
 
     if (!rm_mariadb_all_done(reply, 3)) {
@@ -300,17 +303,17 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
     diagnose_server(d, reply);
     diagnose_engines(d, reply);
     diagnose_keys(d, reply);
-    job->replied = requirements_replied;
+    op->replied = requirements_replied;
     if (!rm_mariadb_requirements_send(c))
         diagnose_filters(d, c);
 }
 
-static void resource_start(struct maria_job *job, struct maria_conn *c)
+static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
     char server[1024];
     const char *const sql[] = {server, "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
-    (void)job;
+    (void)op;
     snprintf(server, sizeof server,
              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
              ", @@log_bin, (SELECT COUNT(*) FROM information_schema.PROCESSLIST"
@@ -319,9 +322,9 @@ static void resource_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, sql, 3, false);
 }
 
-static void resource_dropped(struct rm_job *job, int code, const char *text)
+static void resource_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+    struct diagnosis *d = (struct diagnosis *)op;
     char remedy[TEXT_LIMIT + 1];
 
     (void)code;
@@ -332,15 +335,15 @@ static void resource_dropped(struct rm_job *job, int code, const char *text)
 
 void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
 {
-    struct maria_diagnosis *d = memory_require(1, sizeof *d, "an inquiry");
+    struct diagnosis *d = memory_require(1, sizeof *d, "an inquiry");
 
-    *d = (struct maria_diagnosis){.job = {.start = resource_start, .replied = resource_replied},
-                                  .rm = rm,
-                                  .views = rm_mariadb_views(maria_rm_of(rm)),
-                                  .done = done,
-                                  .arg = arg,
-                                  .answer = cJSON_CreateObject()};
-    d->job.base = (struct rm_job){.first = true, .dropped = resource_dropped};
+    *d = (struct diagnosis){.op = {.start = resource_start, .replied = resource_replied},
+                            .rm = rm,
+                            .views = rm_mariadb_views_of(rm_mariadb_of(rm)),
+                            .done = done,
+                            .arg = arg,
+                            .answer = cJSON_CreateObject()};
+    d->op.base = (struct rm_operation){.first = true, .dropped = resource_dropped};
     snprintf(d->prefix, sizeof d->prefix, "%s", prefix);
-    rm_pool_submit(&maria_rm_of(rm)->pool, &d->job.base);
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &d->op.base);
 }

@@ -4,7 +4,7 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb.h"
 
-_Static_assert(SERVER_DOES_NOT_DETACH - SERVER_LOCATION == MARIADB_LOCATION_COLUMNS, "enum maria_fact");
+_Static_assert(SERVER_DOES_NOT_DETACH - SERVER_LOCATION == MARIADB_LOCATION_COLUMNS, "enum rm_mariadb_fact");
 
 /* Whether a variable has this value. The variable need not exist. */
 #define VARIABLE_IS(schema, name, comparison) \
@@ -21,7 +21,7 @@ _Static_assert(SERVER_DOES_NOT_DETACH - SERVER_LOCATION == MARIADB_LOCATION_COLU
     "IF(EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = '" privilege "'" \
     " AND REPLACE(GRANTEE, CHAR(39), SPACE(0)) = CURRENT_USER()), 1, IF(" has_no_role ", 0, NULL))"
 
-const struct maria_dialect maria_dialect_mariadb = {
+const struct rm_mariadb_dialect rm_mariadb_dialect = {
     .shared = &dialect_mariadb,
     .has_returning = true,
     .facts_sql = FACTS(MARIADB_VARIABLES),
@@ -29,7 +29,7 @@ const struct maria_dialect maria_dialect_mariadb = {
      * Since MariaDB 12, the value of read_only is a word. */
     .role_sql = "SELECT FALSE, CONCAT(@@read_only) NOT IN ('0', 'OFF')",
     .server_variable = "server_id",
-    .restore_sql = MARIA_SESSION_SQL,
+    .restore_sql = RM_MARIADB_SESSION_SQL,
     .may_cancel_sql = MAY_CANCEL("CONNECTION ADMIN", "CURRENT_ROLE() IS NULL"),
     .too_late_error = MARIADB_NO_SUCH_QUERY,
     .kill_denied_error = MARIADB_KILL_DENIED,
@@ -46,7 +46,7 @@ const struct maria_dialect maria_dialect_mariadb = {
 /* CONNECTION_ADMIN overrides read_only, so the server would not stop the agent from writing to a replica. And a
  * reset gives the session the present global value of xa_detach_on_prepare. So `restore_sql` checks both again,
  * without another request: autocommit cannot be set to 2. */
-const struct maria_dialect maria_dialect_mysql = {
+const struct rm_mariadb_dialect rm_mysql_dialect = {
     .shared = &dialect_mysql,
     .has_coarse_counters = true,
     .lists_one_phase = true,

@@ -5,8 +5,8 @@
 
 #include "libtx/shared/db/mariadb_dialect.h"
 
-/* The columns of maria_dialect.facts_sql. */
-enum maria_fact {
+/* The columns of rm_mariadb_dialect.facts_sql. */
+enum rm_mariadb_fact {
     SERVER_THREAD,
     SERVER_USER,
     SERVER_TIME,
@@ -22,10 +22,10 @@ enum maria_fact {
     SERVER_IS_MULTI_PRIMARY,
 };
 
-/* The columns of maria_dialect.role_sql. */
-enum maria_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY };
+/* The columns of rm_mariadb_dialect.role_sql. */
+enum rm_mariadb_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY };
 
-struct maria_dialect {
+struct rm_mariadb_dialect {
     const struct mariadb_dialect *shared;
 
     /* The server's own temporary tables count as writes, so the agent's queries change the counters. */
@@ -57,14 +57,14 @@ struct maria_dialect {
     const char *receipt_remedy, *process_remedy, *recover_remedy, *cancel_remedy;
 };
 
-extern const struct maria_dialect maria_dialect_mariadb, maria_dialect_mysql;
+extern const struct rm_mariadb_dialect rm_mariadb_dialect, rm_mysql_dialect;
 
-#define MARIA_READ_ONLY_TEXT                                                                              \
+#define RM_MARIADB_READ_ONLY_TEXT                                                                         \
     "read_only is ON, as on a replica: branches must be prepared and finished on the primary. Point the " \
     "resource at the primary, or set read_only to OFF if this server was promoted"
 
 /* SQL that gives a session the agent's own settings. */
-#define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
+#define RM_MARIADB_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
 
 /* MySQL has no id for a statement. This expression for a row of data_lock_waits is one for a wait: it is never
  * 0, and differs for the session's next wait. */

@@ -15,7 +15,7 @@
 /* A condition for a row t of INNODB_TRX and its row p in the process list, which is never stale: the wait began
  * during the session's present statement. The server rounds the wait's start down to a second, and gives it in
  * the system's time zone. */
-#define MARIA_STILL_WAITS "p.COMMAND <> 'Sleep' AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
+#define STILL_WAITS "p.COMMAND <> 'Sleep' AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
 
 /* Three conditions keep false waits out:
  * - The process list must confirm the wait.
@@ -37,16 +37,16 @@ static const char mariadb_waits_sql[] =
     " FROM information_schema.INNODB_TRX t"
     " STRAIGHT_JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
     " STRAIGHT_JOIN w ON w.requested_lock_id = t.trx_requested_lock_id"
-    " WHERE " MARIA_STILL_WAITS " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
+    " WHERE " STILL_WAITS " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
 
 /* The server doesn't show which InnoDB transaction belongs to which xid. It only shows to which session a
  * transaction is attached, or 0 if that session is gone. So for such a branch, the query lists the sessions
  * that wait for any branch without a session. INNODB_LOCKS has locks only while somebody waits for them. */
-static void mariadb_format_blocked(uint64_t thread, const char *key, char sql[MARIA_BLOCKED_SQL_SIZE])
+static void mariadb_format_blocked(uint64_t thread, const char *key, char sql[RM_MARIADB_BLOCKED_SQL_SIZE])
 {
     (void)key;
     snprintf(
-        sql, MARIA_BLOCKED_SQL_SIZE,
+        sql, RM_MARIADB_BLOCKED_SQL_SIZE,
         "SET STATEMENT time_zone = 'SYSTEM' FOR SELECT t.trx_mysql_thread_id, p.USER, LEFT(t.trx_query, 200),"
         " TIMESTAMPDIFF(MICROSECOND, t.trx_wait_started, NOW(6)) DIV 1000,"
         " l.lock_mode, l.lock_type, l.lock_table"
@@ -55,11 +55,11 @@ static void mariadb_format_blocked(uint64_t thread, const char *key, char sql[MA
         " JOIN information_schema.INNODB_TRX t ON t.trx_id = w.requesting_trx_id"
         " JOIN information_schema.INNODB_LOCKS l ON l.lock_id = w.blocking_lock_id"
         " JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
-        " WHERE " MARIA_STILL_WAITS " AND b.trx_mysql_thread_id = %" PRIu64 " LIMIT 50",
+        " WHERE " STILL_WAITS " AND b.trx_mysql_thread_id = %" PRIu64 " LIMIT 50",
         thread);
 }
 
-static const struct maria_views mariadb_views = {
+static const struct rm_mariadb_views mariadb_views = {
     .by_hand = "sql/in-doubt-mariadb.sql",
     /* The server writes an XA statement to the binary log before its engine executes it. After a crash in
      * between, a replica has executed a statement that this server has not. The branch then stays prepared on
@@ -94,7 +94,8 @@ static const struct maria_views mariadb_views = {
  * only beyond the holders that are kept. */
 static const char mysql_waits_sql[] =
     "WITH h AS (SELECT trx_id, MIN(trx_wait_started) AS since,"
-    "     MIN(IF(trx_mysql_thread_id = 0, CONCAT('" MARIA_DETACHED "', trx_id), trx_mysql_thread_id)) AS holder"
+    "     MIN(IF(trx_mysql_thread_id = 0, CONCAT('" RM_MARIADB_DETACHED
+    "', trx_id), trx_mysql_thread_id)) AS holder"
     "   FROM information_schema.INNODB_TRX WHERE trx_query IS NULL OR trx_wait_started IS NOT NULL"
     "   GROUP BY trx_id),"
     " w AS (SELECT REQUESTING_ENGINE_TRANSACTION_ID AS waiter, MIN(" MYSQL_WAIT_ID ") AS id,"
@@ -108,12 +109,12 @@ static const char mysql_waits_sql[] =
     " WHERE t.trx_wait_started IS NOT NULL ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
 
 /* The receipt's lock must have been revealed. */
-static void mysql_format_blocked(uint64_t thread, const char *key, char sql[MARIA_BLOCKED_SQL_SIZE])
+static void mysql_format_blocked(uint64_t thread, const char *key, char sql[RM_MARIADB_BLOCKED_SQL_SIZE])
 {
     (void)thread;
     snprintf(
-        sql, MARIA_BLOCKED_SQL_SIZE,
-        "WITH b AS (SELECT ENGINE_TRANSACTION_ID AS id" MARIA_RECEIPT_LOCKS " AND " MARIA_LOCKED_KEY
+        sql, RM_MARIADB_BLOCKED_SQL_SIZE,
+        "WITH b AS (SELECT ENGINE_TRANSACTION_ID AS id" RM_MARIADB_RECEIPT_LOCKS " AND " RM_MARIADB_LOCKED_KEY
         " = %s LIMIT 1),"
         " w AS (SELECT REQUESTING_ENGINE_TRANSACTION_ID AS waiter, MIN(BLOCKING_ENGINE_LOCK_ID) AS held"
         "   FROM b STRAIGHT_JOIN performance_schema.data_lock_waits ON BLOCKING_ENGINE_TRANSACTION_ID = id"
@@ -134,7 +135,7 @@ static void mysql_format_blocked(uint64_t thread, const char *key, char sql[MARI
 #define MYSQL_LOCKS_DENIED_REMEDY \
     "run sql/setup-mysql.sql again, which grants SELECT on data_lock_waits and data_locks"
 
-static const struct maria_requirement mysql_requirements[] = {
+static const struct rm_mariadb_requirement mysql_requirements[] = {
     {"xa_detach_on_prepare", "SELECT @@global.xa_detach_on_prepare",
      "it is off, so XA COMMIT can answer OK without committing", "SET PERSIST xa_detach_on_prepare = ON",
      false},
@@ -143,7 +144,7 @@ static const struct maria_requirement mysql_requirements[] = {
      MYSQL_LOCKS_DENIED, MYSQL_LOCKS_DENIED_REMEDY, true},
 };
 
-static const struct maria_views mysql_views = {
+static const struct rm_mariadb_views mysql_views = {
     .by_hand = "sql/in-doubt-mysql.sql",
     .requirements = mysql_requirements,
     .n_requirements = sizeof mysql_requirements / sizeof *mysql_requirements,
@@ -162,20 +163,20 @@ static const struct maria_views mysql_views = {
     .position_sql = "SELECT @@log_bin,"
                     " IF(@@gtid_mode = 'ON', REPLACE(@@global.gtid_executed, CHAR(10), ''), ''), DATABASE()",
     .restores_by_offset = true,
-    .probe_sql = {MARIA_BINLOG_STATUS, "START TRANSACTION", PROBE_INSERT, PROBE_DELETE,
-                  "COMMIT AND NO CHAIN NO RELEASE", MARIA_BINLOG_STATUS},
+    .probe_sql = {RM_MARIADB_BINLOG_STATUS, "START TRANSACTION", PROBE_INSERT, PROBE_DELETE,
+                  "COMMIT AND NO CHAIN NO RELEASE", RM_MARIADB_BINLOG_STATUS},
     .n_probe_sql = 6,
 };
 
-const struct maria_views *rm_mariadb_views(const struct maria_rm *rm)
+const struct rm_mariadb_views *rm_mariadb_views_of(const struct rm_mariadb *rm)
 {
-    return rm->dialect == &maria_dialect_mysql ? &mysql_views : &mariadb_views;
+    return rm->dialect == &rm_mysql_dialect ? &mysql_views : &mariadb_views;
 }
 
-bool rm_mariadb_requirements_send(struct maria_conn *c)
+bool rm_mariadb_requirements_send(struct rm_mariadb_conn *c)
 {
-    const struct maria_views *views = rm_mariadb_views(c->rm);
-    const char *sql[MARIA_RESULTS];
+    const struct rm_mariadb_views *views = rm_mariadb_views_of(c->rm);
+    const char *sql[RM_MARIADB_RESULTS];
 
     if (views->n_requirements == 0)
         return false;
@@ -185,17 +186,17 @@ bool rm_mariadb_requirements_send(struct maria_conn *c)
     return true;
 }
 
-bool rm_mariadb_requirement_is_met(const struct maria_reply *reply, unsigned i)
+bool rm_mariadb_requirement_is_met(const struct rm_mariadb_reply *reply, unsigned i)
 {
     return i < reply->n && reply->results[i].error == 0 && strcmp(rm_mariadb_text(reply, i, 0), "0") != 0;
 }
 
-bool rm_mariadb_has_read_locks(const struct maria_conn *c, const struct maria_reply *reply, unsigned n,
-                               char error[TEXT_LIMIT + 1])
+bool rm_mariadb_has_read_locks(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                               unsigned n, char error[TEXT_LIMIT + 1])
 {
     enum { TABLE_DENIED = 1142 };
-    const struct maria_result *failed = rm_mariadb_failure(reply);
-    bool needs_schema = rm_mariadb_views(c->rm)->shows_locks_sql != NULL;
+    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
+    bool needs_schema = rm_mariadb_views_of(c->rm)->shows_locks_sql != NULL;
 
     if (needs_schema && failed != NULL && failed->error == TABLE_DENIED)
         utf8_format(error, TEXT_LIMIT + 1, MYSQL_LOCKS_DENIED "; " MYSQL_LOCKS_DENIED_REMEDY);

@@ -12,38 +12,38 @@
  * InnoDB refreshes them only if nobody has read them for 100 ms. In stale tables a holder may be long gone, and
  * its session in another transaction. So a query runs in a transaction, contains a new number, and looks for
  * its own text in those tables. */
-#define MARIA_FRESH_BEGIN "START TRANSACTION WITH CONSISTENT SNAPSHOT"
+#define RM_MARIADB_FRESH_BEGIN "START TRANSACTION WITH CONSISTENT SNAPSHOT"
 /* An expression for a query between the other two statements. It is a printf format that takes the number. */
-#define MARIA_IS_FRESH                                                                                \
+#define RM_MARIADB_IS_FRESH                                                                           \
     "EXISTS (SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = CONNECTION_ID()" \
     " AND LOCATE('look %" PRIu64 "', trx_query) > 0)"
-#define MARIA_FRESH_END "COMMIT AND NO CHAIN NO RELEASE"
+#define RM_MARIADB_FRESH_END "COMMIT AND NO CHAIN NO RELEASE"
 
 /* Returns the binary log's file and offset, binlog_do_db and binlog_ignore_db. In MariaDB, the privilege for
  * the procedure's statement would also let the agent read the whole log. */
-#define MARIA_BINLOG_STATUS "CALL assent.binlog_status()"
+#define RM_MARIADB_BINLOG_STATUS "CALL assent.binlog_status()"
 enum { FILTERS_FILE, FILTERS_OFFSET, FILTERS_DO, FILTERS_IGNORE };
-#define MARIA_FILTER_REMEDY "remove that option and restart the server, then take a new backup"
-#define MARIA_FILTERED_XA_TEXT \
+#define RM_MARIADB_FILTER_REMEDY "remove that option and restart the server, then take a new backup"
+#define RM_MARIADB_FILTERED_XA_TEXT \
     "can keep XA COMMIT out of the binary log, so that a replica or a restore lacks committed rows"
 
 /* Among a wait's holders, this character and an InnoDB transaction's id stand for a detached branch. */
-#define MARIA_DETACHED "#"
+#define RM_MARIADB_DETACHED "#"
 
-enum { MARIA_BLOCKED_SQL_SIZE = 1536 };
+enum { RM_MARIADB_BLOCKED_SQL_SIZE = 1536 };
 enum { BLOCKED_SESSION, BLOCKED_USER, BLOCKED_QUERY, BLOCKED_MS, BLOCKED_MODE, BLOCKED_TYPE, BLOCKED_TABLE };
 
 /* A setting or privilege that `resource test` and `doctor` check. */
-struct maria_requirement {
+struct rm_mariadb_requirement {
     const char *check;
     const char *sql; /* fails or returns 0 if the requirement is not met */
     const char *problem, *remedy;
     bool is_optional; /* commits work without it */
 };
 
-struct maria_views {
-    const char *by_hand;                          /* the script that lists prepared branches */
-    const struct maria_requirement *requirements; /* at most MARIA_RESULTS */
+struct rm_mariadb_views {
+    const char *by_hand;                               /* the script that lists prepared branches */
+    const struct rm_mariadb_requirement *requirements; /* at most RM_MARIADB_RESULTS */
     unsigned n_requirements;
     const char *replicas_risk, *replicas_remedy;
     const char *replication_filters_sql; /* returns the option and the value of each that is set */
@@ -54,7 +54,7 @@ struct maria_views {
     const char *waits_sql;
     /* Writes the query for the sessions that wait for a branch; its columns are BLOCKED_…. `thread` is the
      * branch's session or 0, and `key` its receipt's key. */
-    void (*format_blocked)(uint64_t thread, const char *key, char sql[MARIA_BLOCKED_SQL_SIZE]);
+    void (*format_blocked)(uint64_t thread, const char *key, char sql[RM_MARIADB_BLOCKED_SQL_SIZE]);
     /* Returns 0 if the server keeps those tables empty. NULL: it cannot. */
     const char *shows_locks_sql;
 
@@ -64,21 +64,21 @@ struct maria_views {
     bool restores_by_offset;
     /* These change the receipts and leave no row behind. With `restores_by_offset`, the first and the last one
      * return the log's end. Otherwise the last one returns whether the change was logged. */
-    const char *probe_sql[MARIA_RESULTS];
+    const char *probe_sql[RM_MARIADB_RESULTS];
     unsigned n_probe_sql;
 };
 
-const struct maria_views *rm_mariadb_views(const struct maria_rm *rm);
+const struct rm_mariadb_views *rm_mariadb_views_of(const struct rm_mariadb *rm);
 
 /* Asks for all requirements, if there are any. */
-bool rm_mariadb_requirements_send(struct maria_conn *c);
+bool rm_mariadb_requirements_send(struct rm_mariadb_conn *c);
 /* Whether the reply to that request shows that the i-th requirement is met. */
-bool rm_mariadb_requirement_is_met(const struct maria_reply *reply, unsigned i);
+bool rm_mariadb_requirement_is_met(const struct rm_mariadb_reply *reply, unsigned i);
 
 /* Whether a request of `n` statements has read the lock tables; if not, writes why, with the remedy. If there
  * is a `shows_locks_sql`, it must be the last statement. */
-bool rm_mariadb_has_read_locks(const struct maria_conn *c, const struct maria_reply *reply, unsigned n,
-                               char error[TEXT_LIMIT + 1]);
+bool rm_mariadb_has_read_locks(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                               unsigned n, char error[TEXT_LIMIT + 1]);
 
 /* Finding a detached branch's InnoDB transaction
  *
@@ -88,13 +88,13 @@ bool rm_mariadb_has_read_locks(const struct maria_conn *c, const struct maria_re
 
 /* Asks for those locks without waiting. The keys go between the two parts, separated by commas. It must run at
  * READ COMMITTED, or it would lock gaps. */
-#define MARIA_REVEAL_BEGIN "SELECT 1 FROM assent.receipt FORCE INDEX (PRIMARY) WHERE gid IN ("
-#define MARIA_REVEAL_END ") FOR SHARE SKIP LOCKED"
-#define MARIA_READ_COMMITTED "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"
+#define RM_MARIADB_REVEAL_BEGIN "SELECT 1 FROM assent.receipt FORCE INDEX (PRIMARY) WHERE gid IN ("
+#define RM_MARIADB_REVEAL_END ") FOR SHARE SKIP LOCKED"
+#define RM_MARIADB_READ_COMMITTED "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"
 /* The revealed locks, and an expression for the key in such a row */
-#define MARIA_RECEIPT_LOCKS                                                                          \
+#define RM_MARIADB_RECEIPT_LOCKS                                                                     \
     " FROM performance_schema.data_locks WHERE OBJECT_SCHEMA = 'assent' AND OBJECT_NAME = 'receipt'" \
     " AND INDEX_NAME = 'PRIMARY' AND LOCK_MODE = 'X,REC_NOT_GAP' AND LOCK_STATUS = 'GRANTED'"
-#define MARIA_LOCKED_KEY "UNHEX(SUBSTRING(LOCK_DATA, 3))"
+#define RM_MARIADB_LOCKED_KEY "UNHEX(SUBSTRING(LOCK_DATA, 3))"
 
 #endif

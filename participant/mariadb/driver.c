@@ -10,7 +10,7 @@
 
 /* Callbacks for the connection pool */
 
-/* The pool should open one connection for each waiting job. */
+/* The pool should open one connection for each waiting operation. */
 static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned branches)
 {
     return branches + p->queue.n_short;
@@ -18,15 +18,15 @@ static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned branches)
 
 static void rm_mariadb_destroy(struct rm_pool *p)
 {
-    struct maria_rm *rm = (struct maria_rm *)p;
+    struct rm_mariadb *rm = (struct rm_mariadb *)p;
 
     rm_mariadb_settings_release(&rm->settings);
     free(rm);
 }
 
 static const struct rm_pool_ops rm_mariadb_pool_ops = {
-    .conn_size = sizeof(struct maria_conn),
-    .wait_ms = MARIA_WAIT_TIMEOUT_MS,
+    .conn_size = sizeof(struct rm_mariadb_conn),
+    .wait_ms = RM_MARIADB_WAIT_TIMEOUT_MS,
     .busy_text = "all connections of the resource are taken, by other branches or by prepared ones that wait "
                  "for their coordinator; try again later, or raise --connections",
     .connect = rm_mariadb_conn_connect,
@@ -40,10 +40,10 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
 
 /* Opening and closing */
 
-static int maria_open(const struct maria_dialect *dialect, struct rm **out, const struct rm_options *options,
-                      struct tx_error *e)
+static int driver_open(const struct rm_mariadb_dialect *dialect, struct rm **out,
+                       const struct rm_options *options, struct tx_error *e)
 {
-    struct maria_rm *rm = calloc(1, sizeof *rm);
+    struct rm_mariadb *rm = calloc(1, sizeof *rm);
     int rc;
 
     if (rm == NULL)
@@ -61,20 +61,20 @@ static int maria_open(const struct maria_dialect *dialect, struct rm **out, cons
 
 static int rm_mariadb_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
-    return maria_open(&maria_dialect_mariadb, out, options, e);
+    return driver_open(&rm_mariadb_dialect, out, options, e);
 }
 
 static int rm_mysql_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
-    return maria_open(&maria_dialect_mysql, out, options, e);
+    return driver_open(&rm_mysql_dialect, out, options, e);
 }
 
 static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
-    rm_pool_close(&maria_rm_of(rm)->pool, closed, arg);
+    rm_pool_close(&rm_mariadb_of(rm)->pool, closed, arg);
 }
 
-#define MARIA_OPERATIONS                                                                                     \
+#define SHARED_OPS                                                                                           \
     .close = rm_mariadb_close, .resume = rm_pool_resume, .reconnect = rm_pool_reconnect,                     \
     .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec, .prepare = rm_mariadb_branch_prepare,  \
     .get_evidence = rm_mariadb_branch_get_evidence, .one_phase = rm_mariadb_branch_one_phase,                \
@@ -89,12 +89,12 @@ const struct rm_ops rm_mariadb_ops = {
     .kind = "mariadb",
     .by_hand = "sql/in-doubt-mariadb.sql",
     .open = rm_mariadb_open,
-    MARIA_OPERATIONS,
+    SHARED_OPS,
 };
 
 const struct rm_ops rm_mysql_ops = {
     .kind = "mysql",
     .by_hand = "sql/in-doubt-mysql.sql",
     .open = rm_mysql_open,
-    MARIA_OPERATIONS,
+    SHARED_OPS,
 };

@@ -1,11 +1,11 @@
 /* driver: MariaDB or MySQL as a resource manager. This header declares what the driver's files share.
  *
- *   driver.c            the table of operations, opening and closing; settings.c: the operator's settings
+ *   driver.c            the table of functions, opening and closing; settings.c: the operator's settings
  *   dialect.c           the SQL that differs between the two
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   commit_prepared.c   a prepared branch: find it, commit it or roll it back
  *   receipts.c          what receipts show about a branch; deleting old ones
- *   jobs.c              for clients: the outcome of a lost commit, and cancelling a victim's statement
+ *   delegations.c       for clients: the outcome of a lost commit, and cancelling a victim's statement
  *   list.c              the prepared branches, for recovery
  *   lineage.c           whether the server has the commits that were finished in the resource
  *   restore_point.c     restore points
@@ -29,9 +29,9 @@
  *   - XAER_NOTA never means success.
  *   - After a failed statement the server would still accept XA PREPARE, so the driver itself votes no.
  *
- * A job waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets the
- * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
- * or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
+ * An operation waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets
+ * the results, and either sends again or gives the connection back. dropped() is called if the connection
+ * breaks, or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
 #ifndef ASSENT_PARTICIPANT_MARIADB_DRIVER_H
 #define ASSENT_PARTICIPANT_MARIADB_DRIVER_H
 
@@ -48,23 +48,23 @@
 extern const struct rm_ops rm_mariadb_ops, rm_mysql_ops;
 
 enum {
-    MARIA_RESULTS = 10,            /* most statements in one request */
-    MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
-    MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
-    MARIA_ROLE_MS = 100,           /* how long a connection trusts that its server is no replica */
-    MARIA_PRUNE_BATCH = 500,
-    MARIA_COUNTERS = 6, /* number of rows of MARIA_COUNTERS_SQL */
-    MARIA_TRACES = 5,   /* number of statements in rm_mariadb_traces_sql() */
-    MARIA_TRACES_SQL_SIZE = 768,
-    MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
+    RM_MARIADB_RESULTS = 10,            /* most statements in one request */
+    RM_MARIADB_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
+    RM_MARIADB_PRUNE_MS = 60000,        /* time between two searches for old receipts */
+    RM_MARIADB_ROLE_MS = 100,           /* how long a connection trusts that its server is no replica */
+    RM_MARIADB_PRUNE_BATCH = 500,
+    RM_MARIADB_COUNTERS = 6, /* number of rows of RM_MARIADB_COUNTERS_SQL */
+    RM_MARIADB_TRACES = 5,   /* number of statements in rm_mariadb_traces_build() */
+    RM_MARIADB_TRACES_SQL_SIZE = 768,
+    RM_MARIADB_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
 };
 
-#define MARIA_CANCEL_TEXT "the agent cannot cancel a deadlock's victim that uses the step-wise interface"
+#define RM_MARIADB_CANCEL_TEXT "the agent cannot cancel a deadlock's victim that uses the step-wise interface"
 
-struct maria_conn;
+struct rm_mariadb_conn;
 
 /* The result of one statement. */
-struct maria_result {
+struct rm_mariadb_result {
     unsigned error; /* the server's error code; 0: success */
     char text[TEXT_LIMIT + 1];
     MYSQL_RES *rows; /* NULL if the statement returned no result set */
@@ -73,58 +73,60 @@ struct maria_result {
 
 /* The results of the last request, in order, up to the first statement that failed. They are cleared after
  * replied(). */
-struct maria_reply {
+struct rm_mariadb_reply {
     unsigned n;
-    struct maria_result results[MARIA_RESULTS];
+    struct rm_mariadb_result results[RM_MARIADB_RESULTS];
 };
 
-struct maria_job {
-    struct rm_job base;
-    void (*start)(struct maria_job *job, struct maria_conn *c);
-    void (*replied)(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply);
+struct rm_mariadb_operation {
+    struct rm_operation base;
+    void (*start)(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c);
+    void (*replied)(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                    const struct rm_mariadb_reply *reply);
     /* These receive the first result set of an application's statement: the column names, then each row. */
-    void (*columns)(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n);
-    void (*row)(struct maria_job *job, const char *const *values, const unsigned long *lengths, unsigned n);
+    void (*columns)(struct rm_mariadb_operation *op, const MYSQL_FIELD *fields, unsigned n);
+    void (*row)(struct rm_mariadb_operation *op, const char *const *values, const unsigned long *lengths,
+                unsigned n);
 };
 
-struct maria_rm {
+struct rm_mariadb {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
-    const struct maria_dialect *dialect;
-    struct maria_settings settings;
+    const struct rm_mariadb_dialect *dialect;
+    struct rm_mariadb_settings settings;
     bool pruning;
     uint64_t prune_at_ms;
-    char user[MARIA_USER_SIZE]; /* the agent's user, as the process list shows it */
+    char user[RM_MARIADB_USER_SIZE]; /* the agent's user, as the process list shows it */
 };
 
-static inline struct maria_rm *maria_rm_of(struct rm *rm)
+static inline struct rm_mariadb *rm_mariadb_of(struct rm *rm)
 {
-    return (struct maria_rm *)rm;
+    return (struct rm_mariadb *)rm;
 }
 
 /* A connection: connection.c */
 
 /* The call of the client library that is under way; see query.c. */
-enum maria_op {
-    MARIA_NOTHING,
-    MARIA_CONNECT,
-    MARIA_RESET,
-    MARIA_QUERY,
-    MARIA_STORE,
-    MARIA_FETCH,
-    MARIA_NEXT,
-    MARIA_STMT_PREPARE,
-    MARIA_STMT_EXECUTE,
-    MARIA_STMT_FETCH,
-    MARIA_STMT_NEXT,
-    MARIA_STMT_CLOSE,
+enum rm_mariadb_call {
+    RM_MARIADB_NOTHING,
+    RM_MARIADB_CONNECT,
+    RM_MARIADB_RESET,
+    RM_MARIADB_QUERY,
+    RM_MARIADB_STORE,
+    RM_MARIADB_FETCH,
+    RM_MARIADB_NEXT,
+    RM_MARIADB_STMT_PREPARE,
+    RM_MARIADB_STMT_EXECUTE,
+    RM_MARIADB_STMT_FETCH,
+    RM_MARIADB_STMT_NEXT,
+    RM_MARIADB_STMT_CLOSE,
 };
 
 /* A request: first the session may be reset, then the agent's own statements follow, then the application's. */
-struct maria_request {
+struct rm_mariadb_request {
     bool reset;
     bool tolerant; /* continues after a statement that failed */
     unsigned n_sql, next;
-    char *sql[MARIA_RESULTS]; /* the agent's own statements; the request owns the strings */
+    char *sql[RM_MARIADB_RESULTS]; /* the agent's own statements; the request owns the strings */
     /* The application's statement, or NULL; borrowed until replied() or dropped(). */
     const struct rm_statement *statement;
     char *cast_sql; /* owned; replaces the statement's text (placeholders.h), unless it is NULL */
@@ -133,7 +135,7 @@ struct maria_request {
 };
 
 /* The memory of a prepared statement; see query.c. */
-struct maria_bind {
+struct rm_mariadb_bind {
     MYSQL_BIND *binds;
     unsigned long *lengths;
     my_bool *nulls;
@@ -143,42 +145,43 @@ struct maria_bind {
 };
 
 /* A session's status counters since its start or last reset. */
-struct maria_counters {
+struct rm_mariadb_counters {
     uint64_t writes;    /* rows inserted, updated or deleted */
     uint64_t rollbacks; /* ROLLBACK statements, also refused ones */
     uint64_t xa_ends;   /* XA END statements; a branch cannot end without one */
     uint64_t xa_starts; /* XA START statements; 0 in a branch if FLUSH STATUS has reset the counters */
 };
 
-struct maria_conn {
+struct rm_mariadb_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
-    struct maria_rm *rm;
-    MYSQL *my;             /* NULL while its host name is looked up */
-    struct maria_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
-    struct maria_job own;  /* the job that opens or cleans the connection */
+    struct rm_mariadb *rm;
+    MYSQL *my; /* NULL while its host name is looked up */
+    struct rm_mariadb_operation
+        *op; /* gets the results of the request in flight: the pool's operation, or `own` */
+    struct rm_mariadb_operation own; /* the operation that opens or cleans the connection */
     bool in_flight;
     char why[TEXT_LIMIT + 1]; /* why the connection broke; "" if unknown */
-    bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another job */
-    struct maria_request request;
-    enum maria_op op;
+    bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another operation */
+    struct rm_mariadb_request request;
+    enum rm_mariadb_call call;
     int status; /* the return value of the client library's last call */
     my_bool flag;
     MYSQL *connected;
     /* The client library keeps pointers to these while it connects. */
-    char host[256], password[MARIA_USER_SIZE];
+    char host[256], password[RM_MARIADB_USER_SIZE];
     MYSQL_RES *rows; /* the rows that are being fetched */
     MYSQL_ROW row;
     MYSQL_STMT *stmt;
-    struct maria_bind bind;
-    struct maria_reply reply;
-    uint64_t thread;                /* the server's number for this session */
-    uint64_t stamp;                 /* the value of MARIADB_STAMP */
-    char server[MARIA_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
-    uint64_t server_since;          /* when the server started, in its own unix time */
-    uint64_t role_checked_ms;       /* the loop time at which the server last said that it is no replica */
-    struct maria_counters before;   /* the session's counters before the current branch began */
-    bool is_before_stale;           /* a job may have advanced the counters since `before` was read */
-    char gid[GID_SIZE];             /* the prepared branch that a parked connection holds */
+    struct rm_mariadb_bind bind;
+    struct rm_mariadb_reply reply;
+    uint64_t thread;                     /* the server's number for this session */
+    uint64_t stamp;                      /* the value of MARIADB_STAMP */
+    char server[RM_MARIADB_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
+    uint64_t server_since;               /* when the server started, in its own unix time */
+    uint64_t role_checked_ms;            /* the loop time at which the server last said that it is no replica */
+    struct rm_mariadb_counters before;   /* the session's counters before the current branch began */
+    bool is_before_stale; /* an operation may have advanced the counters since `before` was read */
+    char gid[GID_SIZE];   /* the prepared branch that a parked connection holds */
 };
 
 /* These implement struct rm_pool_ops. */
@@ -187,78 +190,80 @@ void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 void rm_mariadb_conn_start(struct rm_conn *conn);
 void rm_mariadb_conn_probe(struct rm_conn *conn);
 
-/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session. */
-void rm_mariadb_conn_release(struct maria_conn *c, bool clean);
-/* The same for a job that has sent no query, so that a clean session's counters are unchanged. */
-void rm_mariadb_conn_release_counted(struct maria_conn *c, bool clean);
+/* Returns the operation's connection to the pool. Set `clean` if the operation has changed nothing in the
+ * session. */
+void rm_mariadb_conn_release(struct rm_mariadb_conn *c, bool clean);
+/* The same for an operation that has sent no query, so that a clean session's counters are unchanged. */
+void rm_mariadb_conn_release_counted(struct rm_mariadb_conn *c, bool clean);
 /* Keeps the connection that has prepared `gid` out of use, until rm_mariadb_conn_unpark() takes it to finish
  * that branch. */
-void rm_mariadb_conn_park(struct maria_conn *c, const char *gid);
-/* Starts the job on the connection that is parked for this gid. False: there is none. */
-bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job);
+void rm_mariadb_conn_park(struct rm_mariadb_conn *c, const char *gid);
+/* Starts the operation on the connection that is parked for this gid. False: there is none. */
+bool rm_mariadb_conn_unpark(struct rm_mariadb *rm, const char *gid, struct rm_mariadb_operation *op);
 /* Asks the server, on another connection, to stop the present statement. */
-void rm_mariadb_conn_cancel(struct maria_conn *c);
+void rm_mariadb_conn_cancel(struct rm_mariadb_conn *c);
 
 /* Sending: query.c. If sending fails the connection breaks later, never from inside these functions. */
 
-/* Sends up to MARIA_RESULTS statements. They run one after the other, up to the first that fails, or all of
- * them if `tolerant` is set. */
-void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, bool tolerant);
-/* Sends the application's statement, after `n` of the agent's own. The job gets its rows one by one. */
-void rm_mariadb_send_statement(struct maria_conn *c, const char *const *before, unsigned n,
+/* Sends up to RM_MARIADB_RESULTS statements. They run one after the other, up to the first that fails, or all
+ * of them if `tolerant` is set. */
+void rm_mariadb_send(struct rm_mariadb_conn *c, const char *const *sql, unsigned n, bool tolerant);
+/* Sends the application's statement, after `n` of the agent's own. The operation gets its rows one by one. */
+void rm_mariadb_send_statement(struct rm_mariadb_conn *c, const char *const *before, unsigned n,
                                const struct rm_statement *s);
 /* Resets the session, and then sends the statements. */
-void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n);
+void rm_mariadb_send_reset(struct rm_mariadb_conn *c, const char *const *sql, unsigned n);
 /* Begins to connect c->my with c->password. `host`: an address or a name; NULL: the local socket. */
-void rm_mariadb_io_connect(struct maria_conn *c, const char *host);
+void rm_mariadb_io_connect(struct rm_mariadb_conn *c, const char *host);
 /* Whether the session is in a transaction, according to the server's last answer. */
-bool rm_mariadb_io_in_transaction(const struct maria_conn *c);
+bool rm_mariadb_io_in_transaction(const struct rm_mariadb_conn *c);
 /* Frees what a request in flight holds, and closes the library's connection. */
-void rm_mariadb_io_release(struct maria_conn *c);
+void rm_mariadb_io_release(struct rm_mariadb_conn *c);
 
 /* The session: connection.c */
 
-/* SQL that reads a session's counters; rm_mariadb_counters() takes the answer. MariaDB's internal temporary
- * tables have counters of their own. An application's temporary tables count here, so a branch that wrote only
- * to those is prepared like any other. */
-#define MARIA_COUNTERS_SQL                       \
+/* SQL that reads a session's counters; rm_mariadb_counters_read() takes the answer. MariaDB's internal
+ * temporary tables have counters of their own. An application's temporary tables count here, so a branch that
+ * wrote only to those is prepared like any other. */
+#define RM_MARIADB_COUNTERS_SQL                  \
     "SHOW SESSION STATUS WHERE Variable_name IN" \
     " ('Com_rollback', 'Com_xa_end', 'Com_xa_start', 'Handler_delete', 'Handler_update', 'Handler_write')"
-bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
+bool rm_mariadb_counters_read(const struct rm_mariadb_reply *reply, unsigned i, struct rm_mariadb_counters *n);
 
 /* Questions that take one round trip: connection.c */
 
-struct maria_question {
+struct rm_mariadb_question {
     unsigned n_sql;
     const char *sql[2];
     /* Replaces `sql` if the request depends on the `arg` of rm_mariadb_ask(). */
-    void (*send)(struct maria_conn *c, void *arg);
+    void (*send)(struct rm_mariadb_conn *c, void *arg);
     /* Calls `done` with the answer. If the reply contains none, returns false instead. */
-    bool (*answer)(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done, void *arg);
+    bool (*answer)(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, rm_text_cb done,
+                   void *arg);
     bool changes_session; /* by a write, for example, which advances the session's counters */
 };
 
-/* Sends the question ahead of waiting jobs. `question` must be static. */
-void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
+/* Sends the question ahead of waiting operations. `question` must be static. */
+void rm_mariadb_ask(struct rm *rm, const struct rm_mariadb_question *question, rm_text_cb done, void *arg);
 
 /* Results: result.c */
 
 /* Writes "code: message". `r` may be NULL. */
-void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size);
+void rm_mariadb_error_text(const struct rm_mariadb_result *r, char *out, size_t size);
 /* A value in the first row of the reply's i-th statement. NULL: it is null, or there is no row or no such
  * result. */
-const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsigned column);
+const char *rm_mariadb_value(const struct rm_mariadb_reply *reply, unsigned i, unsigned column);
 /* Like rm_mariadb_value(), but returns "" instead of NULL. */
-const char *rm_mariadb_text(const struct maria_reply *reply, unsigned i, unsigned column);
-bool rm_mariadb_is_true(const struct maria_reply *reply, unsigned i, unsigned column);
+const char *rm_mariadb_text(const struct rm_mariadb_reply *reply, unsigned i, unsigned column);
+bool rm_mariadb_is_true(const struct rm_mariadb_reply *reply, unsigned i, unsigned column);
 /* Whether all `n` statements were executed. */
-bool rm_mariadb_all_done(const struct maria_reply *reply, unsigned n);
+bool rm_mariadb_all_done(const struct rm_mariadb_reply *reply, unsigned n);
 /* The first result that failed, or NULL. */
-const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply);
+const struct rm_mariadb_result *rm_mariadb_failure(const struct rm_mariadb_reply *reply);
 /* Finds the next row of XA RECOVER that is a branch of Assent. False: there is none. */
 bool rm_mariadb_next_gid(MYSQL_RES *rows, char gid[GID_SIZE]);
 /* Whether the reply's i-th statement, an XA RECOVER, lists this gid. */
-bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *gid);
+bool rm_mariadb_listed(const struct rm_mariadb_reply *reply, unsigned i, const char *gid);
 /* These convert a gid to the SQL for its xid, and for its receipt's key. They abort if the gid is invalid. */
 void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE]);
 void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
@@ -266,7 +271,7 @@ void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 /* Receipts: receipts.c */
 
 /* What the server knows of a branch. */
-struct maria_traces {
+struct rm_mariadb_traces {
     bool listed;     /* XA RECOVER lists the branch */
     bool written;    /* the branch's receipt row exists, committed or not */
     bool committed;  /* the branch's receipt row is committed */
@@ -278,34 +283,35 @@ struct maria_traces {
 /* A pause between the end of a session and XA COMMIT or XA ROLLBACK of the branch that it prepared. After a
  * session has left the process list, the server needs a moment to detach its branch. With this pause none of
  * 20,000 branches was lost; without it, 8 of 40,000 were. */
-#define MARIA_PAUSE_SQL "DO SLEEP(0.02)"
+#define RM_MARIADB_PAUSE_SQL "DO SLEEP(0.02)"
 
-struct maria_traces_sql {
-    char receipt[MARIA_TRACES_SQL_SIZE], committed[MARIA_TRACES_SQL_SIZE];
-    const char *sql[MARIA_TRACES];
+struct rm_mariadb_traces_sql {
+    char receipt[RM_MARIADB_TRACES_SQL_SIZE], committed[RM_MARIADB_TRACES_SQL_SIZE];
+    const char *sql[RM_MARIADB_TRACES];
 };
 
-/* Builds the statements that fill a struct maria_traces. Their order guarantees that a branch that is not
+/* Builds the statements that fill a struct rm_mariadb_traces. Their order guarantees that a branch that is not
  * listed and has no receipt does not exist. The caller may skip the first one, XA RECOVER, which is slow if
  * many branches are prepared; then `listed` is unknown. `key` is the receipt's key from xa_xid_key(). */
-void rm_mariadb_traces_sql(const struct maria_conn *c, struct maria_traces_sql *q, const char *key);
-/* Reads the results of the statements from rm_mariadb_traces_sql(); `last` is the index of the final one.
+void rm_mariadb_traces_build(const struct rm_mariadb_conn *c, struct rm_mariadb_traces_sql *q, const char *key);
+/* Reads the results of the statements from rm_mariadb_traces_build(); `last` is the index of the final one.
  * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
-bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                       const char *gid, struct maria_traces *v);
+bool rm_mariadb_traces_read(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                            unsigned last, const char *gid, struct rm_mariadb_traces *v);
 
 enum {
-    MARIA_TOKEN_SIZE = 8,
-    MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
-    MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
+    RM_MARIADB_TOKEN_SIZE = 8,
+    RM_MARIADB_RECEIPT_SIZE = 2 * RM_MARIADB_TOKEN_SIZE + XA_KEY_SQL_SIZE,
+    RM_MARIADB_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
 };
 /* For a one-phase commit, adds a random suffix to `key` and sends the request that writes the receipt. After a
  * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
  * receipts apart. The reply's last result has the receipt's time, and whether the server forces a one-phase
  * commit. */
-void rm_mariadb_receipt_send_one_phase(struct maria_conn *c, char key[MARIA_RECEIPT_SIZE]);
-/* Ends the evidence of a one-phase commit, followed by maria_conn.server. Older agents omit and ignore it. */
-#define MARIA_EVIDENCE_SERVER " on="
+void rm_mariadb_receipt_send_one_phase(struct rm_mariadb_conn *c, char key[RM_MARIADB_RECEIPT_SIZE]);
+/* Ends the evidence of a one-phase commit, followed by rm_mariadb_conn.server. Older agents omit and ignore it.
+ */
+#define RM_MARIADB_EVIDENCE_SERVER " on="
 /* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the
  * SQL value NULL, which matches no receipt, and the time is 0. */
 void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at);
@@ -318,11 +324,11 @@ void rm_mariadb_prune(struct rm_pool *pool);
 /* Limits what the library reads into memory. Must be called before it connects. */
 void rm_mariadb_result_limit_set(MYSQL *my);
 /* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
-bool rm_mariadb_result_limit_has_large_buffer(const struct maria_conn *c);
+bool rm_mariadb_result_limit_has_large_buffer(const struct rm_mariadb_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
-bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes);
+bool rm_mariadb_result_limit_fills_memory(struct rm_mariadb_conn *c, size_t bytes);
 
-/* The operations of struct rm_ops */
+/* The functions of struct rm_ops */
 
 struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
                                           void (*lost)(void *arg, const char *why), void *arg);
@@ -341,8 +347,8 @@ void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *reque
 void rm_mariadb_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
-void rm_mariadb_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
-void rm_mariadb_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+void rm_mariadb_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+void rm_mariadb_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg);

@@ -25,10 +25,10 @@
 #include "participant/mariadb/driver.h"
 #include "participant/rm/branch.h"
 
-struct maria_branch {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct maria_rm *rm;
-    struct maria_conn *conn; /* NULL while the branch has no connection */
+struct branch {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb *rm;
+    struct rm_mariadb_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
     bool failed;        /* a statement has failed */
     bool has_locked;    /* a statement asked for locks, so the branch must outlast its vote */
@@ -36,27 +36,27 @@ struct maria_branch {
     bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
     bool asks_warnings; /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
-    bool asks_counters; /* the request in flight is that of maria_branch_count() */
-    bool is_victim;     /* maria_branch_count_victim() has sent its request */
+    bool asks_counters; /* the request in flight is that of branch_count() */
+    bool is_victim;     /* branch_count_victim() has sent its request */
     struct rm_branch_common common;
     /* The session's id and its MARIADB_STAMP. They are kept after the connection is gone, so that
      * find_prepared() can ask whether the session still exists. */
     uint64_t thread, stamp;
-    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
+    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[RM_MARIADB_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
-    struct maria_result result;   /* the result of the application's most recent statement */
-    char failure[TEXT_LIMIT + 1]; /* the error of the statement or evidence that set `failed` */
+    struct rm_mariadb_result result; /* the result of the application's most recent statement */
+    char failure[TEXT_LIMIT + 1];    /* the error of the statement or evidence that set `failed` */
 };
 
-static struct maria_branch *maria_branch_of(struct maria_job *job)
+static struct branch *branch_of(struct rm_mariadb_operation *op)
 {
-    return (struct maria_branch *)job;
+    return (struct branch *)op;
 }
 
 /* Ends the branch, and gives its connection back. */
-static void maria_branch_over(struct maria_branch *b)
+static void branch_over(struct branch *b)
 {
-    struct maria_conn *c = b->conn;
+    struct rm_mariadb_conn *c = b->conn;
 
     b->phase = RM_BRANCH_OVER;
     b->conn = NULL;
@@ -68,8 +68,7 @@ static void maria_branch_over(struct maria_branch *b)
  *
  * A switchover begins with read_only. Its error number stands for other options too, but the option's name is
  * the same in every language. */
-static void maria_branch_note_error(struct maria_branch *b, const struct maria_result *r,
-                                    char text[TEXT_LIMIT + 1])
+static void branch_note_error(struct branch *b, const struct rm_mariadb_result *r, char text[TEXT_LIMIT + 1])
 {
     rm_mariadb_error_text(r, text, TEXT_LIMIT + 1);
     if (r == NULL)
@@ -82,7 +81,7 @@ static void maria_branch_note_error(struct maria_branch *b, const struct maria_r
 /* Sending XA commands */
 
 /* Sends XA END and the command that ends the branch. */
-static void maria_branch_send_end(struct maria_branch *b, enum rm_branch_phase phase, bool commit)
+static void branch_send_end(struct branch *b, enum rm_branch_phase phase, bool commit)
 {
     char end[XA_XID_SQL_SIZE + 16], sql[XA_XID_SQL_SIZE + 32];
     const char *const batch[] = {end, sql};
@@ -97,20 +96,20 @@ static void maria_branch_send_end(struct maria_branch *b, enum rm_branch_phase p
  *
  * XA END fails if it was sent before, or if the server has rolled the branch back. The answer to XA ROLLBACK
  * shows what happened. */
-static void maria_branch_rollback(struct maria_branch *b, enum rm_branch_phase phase)
+static void branch_rollback(struct branch *b, enum rm_branch_phase phase)
 {
-    b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
-    maria_branch_send_end(b, phase, false);
+    b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    branch_send_end(b, phase, false);
 }
 
-static void maria_branch_commit(struct maria_branch *b, enum rm_branch_phase phase)
+static void branch_commit(struct branch *b, enum rm_branch_phase phase)
 {
     b->sent = true;
-    maria_branch_send_end(b, phase, true);
+    branch_send_end(b, phase, true);
 }
 
 /* Builds the SQL that inserts the receipt of a branch that will be prepared. */
-static void maria_branch_receipt(const struct maria_branch *b, char sql[XA_RECEIPT_SQL_SIZE])
+static void branch_receipt(const struct branch *b, char sql[XA_RECEIPT_SQL_SIZE])
 {
     struct txid id;
     unsigned branch;
@@ -122,12 +121,12 @@ static void maria_branch_receipt(const struct maria_branch *b, char sql[XA_RECEI
 
 /* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every
  * prepared branch has, because the branch stays prepared if the connection breaks before XA COMMIT. */
-static void maria_branch_commit_prepared(struct maria_branch *b)
+static void branch_commit_prepared(struct branch *b)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
     const char *const batch[] = {sql};
 
-    maria_branch_receipt(b, receipt);
+    branch_receipt(b, receipt);
     snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA PREPARE %s; XA COMMIT %s; END", receipt,
              b->xid, b->xid, b->xid);
     b->sent = true;
@@ -136,9 +135,9 @@ static void maria_branch_commit_prepared(struct maria_branch *b)
 }
 
 /* Enters `phase`, and asks for the session's counters. */
-static void maria_branch_count(struct maria_branch *b, enum rm_branch_phase phase)
+static void branch_count(struct branch *b, enum rm_branch_phase phase)
 {
-    const char *const sql[] = {MARIA_COUNTERS_SQL};
+    const char *const sql[] = {RM_MARIADB_COUNTERS_SQL};
 
     b->phase = phase;
     b->asks_counters = true;
@@ -147,47 +146,47 @@ static void maria_branch_count(struct maria_branch *b, enum rm_branch_phase phas
 
 /* SHOW takes no LIMIT, so the application's sql_select_limit can hide counters. In that case this asks for them
  * again without the limit, and returns true. */
-static bool maria_branch_counts_again(struct maria_branch *b, const struct maria_reply *reply)
+static bool branch_counts_again(struct branch *b, const struct rm_mariadb_reply *reply)
 {
     static const char *const sql[] = {"SET @assent_limit = @@sql_select_limit, sql_select_limit = 100",
-                                      MARIA_COUNTERS_SQL, "SET sql_select_limit = @assent_limit"};
+                                      RM_MARIADB_COUNTERS_SQL, "SET sql_select_limit = @assent_limit"};
     MYSQL_RES *rows = b->asks_counters ? reply->results[0].rows : NULL;
 
     b->asks_counters = false;
-    if (rows == NULL || mysql_num_rows(rows) >= MARIA_COUNTERS)
+    if (rows == NULL || mysql_num_rows(rows) >= RM_MARIADB_COUNTERS)
         return false;
     rm_mariadb_send(b->conn, sql, 3, true);
     return true;
 }
 
 /* Takes the counters from the one statement of the request that returned rows. */
-static bool maria_branch_counters(const struct maria_reply *reply, struct maria_counters *now)
+static bool branch_counters(const struct rm_mariadb_reply *reply, struct rm_mariadb_counters *now)
 {
     unsigned i = 0;
 
     while (i < reply->n && reply->results[i].rows == NULL)
         i++;
-    return rm_mariadb_counters(reply, i, now) && rm_mariadb_failure(reply) == NULL;
+    return rm_mariadb_counters_read(reply, i, now) && rm_mariadb_failure(reply) == NULL;
 }
 
 /* In MySQL, another session's FLUSH STATUS erases the branch's writes from the counters. */
-static bool maria_branch_has_only_read(const struct maria_branch *b, const struct maria_counters *now)
+static bool branch_has_only_read(const struct branch *b, const struct rm_mariadb_counters *now)
 {
     return now->xa_starts != 0 && now->writes == b->conn->before.writes;
 }
 
-/* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_branch_refused() then answers. */
-static void maria_branch_refuse(struct maria_branch *b, const struct maria_result *r, const char *text)
+/* Notes why the prepare or commit fails, and sends XA ROLLBACK. branch_refused() then answers. */
+static void branch_refuse(struct branch *b, const struct rm_mariadb_result *r, const char *text)
 {
     if (text == NULL)
-        maria_branch_note_error(b, r, b->text);
+        branch_note_error(b, r, b->text);
     else
         snprintf(b->text, sizeof b->text, "%s", text);
-    maria_branch_rollback(b, RM_BRANCH_REFUSING);
+    branch_rollback(b, RM_BRANCH_REFUSING);
 }
 
 /* Whether the reply to XA ROLLBACK shows that the branch is rolled back, by this command or earlier. */
-static bool maria_branch_is_rolled_back(const struct maria_reply *reply)
+static bool branch_is_rolled_back(const struct rm_mariadb_reply *reply)
 {
     unsigned error = reply->n == 2 ? reply->results[1].error : 1;
 
@@ -197,33 +196,33 @@ static bool maria_branch_is_rolled_back(const struct maria_reply *reply)
 /* Reports a failed prepare or commit once XA ROLLBACK has answered. Even if that failed, the server rolls an
  * unprepared branch back when the session ends. But if XA PREPARE was sent, an error leaves the outcome
  * unknown: even XAER_NOTA can mean that the branch is prepared and detached from this session. */
-static void maria_branch_refused(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_refused(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    bool ended = maria_branch_is_rolled_back(reply),
+    bool ended = branch_is_rolled_back(reply),
          sure = !b->sent || (ended && reply->results[1].error != MARIADB_NOTA);
 
     b->conn->base.broken = b->conn->base.broken || !ended || !sure;
-    maria_branch_over(b);
+    branch_over(b);
     rm_branch_answer(&b->common, sure ? RM_REFUSED : RM_UNKNOWN, b->text,
                      sure ? NULL : rm_branch_evidence(&b->common));
 }
 
-static void maria_branch_abandoned(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_abandoned(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    b->conn->base.broken = b->conn->base.broken || !maria_branch_is_rolled_back(reply);
-    maria_branch_over(b);
+    b->conn->base.broken = b->conn->base.broken || !branch_is_rolled_back(reply);
+    branch_over(b);
     rm_branch_answer(&b->common, RM_DONE, NULL, NULL);
 }
 
 /* Preparing */
 
-static void maria_branch_send_prepare(struct maria_branch *b)
+static void branch_send_prepare(struct branch *b)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], end[XA_XID_SQL_SIZE + 16], prepare[XA_XID_SQL_SIZE + 16];
     const char *const sql[] = {b->rm->dialect->writable_sql, receipt, end, prepare};
     unsigned first = sql[0] == NULL;
 
-    maria_branch_receipt(b, receipt);
+    branch_receipt(b, receipt);
     snprintf(end, sizeof end, "XA END %s", b->xid);
     snprintf(prepare, sizeof prepare, "XA PREPARE %s", b->xid);
     b->phase = RM_BRANCH_PREPARING;
@@ -233,35 +232,35 @@ static void maria_branch_send_prepare(struct maria_branch *b)
 
 void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
 {
-    struct maria_branch *b = (struct maria_branch *)branch;
+    struct branch *b = (struct branch *)branch;
 
     assert(b->phase == RM_BRANCH_READY && strcmp(gid, b->gid) == 0);
     b->common.done = done;
     b->common.arg = arg;
     if (b->failed)
-        maria_branch_refuse(b, NULL, b->failure);
+        branch_refuse(b, NULL, b->failure);
     else if (b->has_written || b->has_locked)
-        maria_branch_send_prepare(b);
+        branch_send_prepare(b);
     else
-        maria_branch_count(b, RM_BRANCH_ASKING);
+        branch_count(b, RM_BRANCH_ASKING);
 }
 
-static void maria_branch_counted(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_counted(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    struct maria_counters now;
+    struct rm_mariadb_counters now;
 
-    if (!maria_branch_counters(reply, &now))
-        maria_branch_refuse(b, rm_mariadb_failure(reply), NULL);
-    else if (maria_branch_has_only_read(b, &now))
-        maria_branch_commit(b, RM_BRANCH_COMMITTING_READS);
+    if (!branch_counters(reply, &now))
+        branch_refuse(b, rm_mariadb_failure(reply), NULL);
+    else if (branch_has_only_read(b, &now))
+        branch_commit(b, RM_BRANCH_COMMITTING_READS);
     else
-        maria_branch_send_prepare(b);
+        branch_send_prepare(b);
 }
 
-static void maria_branch_prepared(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_prepared(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    struct maria_conn *c = b->conn;
-    const struct maria_result *failure = rm_mariadb_failure(reply);
+    struct rm_mariadb_conn *c = b->conn;
+    const struct rm_mariadb_result *failure = rm_mariadb_failure(reply);
     unsigned statements = b->rm->dialect->writable_sql != NULL ? 4 : 3;
 
     if (!rm_mariadb_all_done(reply, statements)) {
@@ -270,7 +269,7 @@ static void maria_branch_prepared(struct maria_branch *b, const struct maria_rep
         b->sent = reply->n == statements;
         if (is_read_only)
             b->common.cause = WIRE_CAUSE_UNAVAILABLE;
-        maria_branch_refuse(b, failure, is_read_only ? MARIA_READ_ONLY_TEXT : NULL);
+        branch_refuse(b, failure, is_read_only ? RM_MARIADB_READ_ONLY_TEXT : NULL);
         return;
     }
     snprintf(b->common.evidence, sizeof b->common.evidence, "thread=%" PRIu64, c->thread);
@@ -278,24 +277,24 @@ static void maria_branch_prepared(struct maria_branch *b, const struct maria_rep
         b->conn = NULL;
         rm_mariadb_conn_park(c, b->gid);
     }
-    maria_branch_over(b);
+    branch_over(b);
     rm_branch_answer(&b->common, RM_DONE, NULL, b->common.evidence);
 }
 
-static void maria_branch_read_committed(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_read_committed(struct branch *b, const struct rm_mariadb_reply *reply)
 {
     b->sent = false; /* the branch wrote nothing, so its outcome doesn't matter */
     if (!rm_mariadb_all_done(reply, 2)) {
-        maria_branch_refuse(b, rm_mariadb_failure(reply), NULL);
+        branch_refuse(b, rm_mariadb_failure(reply), NULL);
         return;
     }
-    maria_branch_over(b);
+    branch_over(b);
     rm_branch_answer(&b->common, RM_READ_ONLY, NULL, NULL);
 }
 
 /* Committing in one phase */
 
-static void maria_branch_send_receipt(struct maria_branch *b)
+static void branch_send_receipt(struct branch *b)
 {
     b->phase = RM_BRANCH_GETTING_EVIDENCE;
     rm_mariadb_receipt_send_one_phase(b->conn, b->key);
@@ -303,49 +302,49 @@ static void maria_branch_send_receipt(struct maria_branch *b)
 
 void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    struct maria_branch *b = (struct maria_branch *)branch;
+    struct branch *b = (struct branch *)branch;
 
     assert(b->phase == RM_BRANCH_READY);
     b->common.evidence_done = done;
     b->common.evidence_arg = arg;
     if (b->has_written && !b->failed)
-        maria_branch_send_receipt(b);
+        branch_send_receipt(b);
     else
-        maria_branch_count(b, RM_BRANCH_COUNTING);
+        branch_count(b, RM_BRANCH_COUNTING);
 }
 
 /* Reports that get_evidence() has failed. After that the branch can only be abandoned. */
-static void maria_branch_refuse_evidence(struct maria_branch *b, const struct maria_result *r)
+static void branch_refuse_evidence(struct branch *b, const struct rm_mariadb_result *r)
 {
     if (!b->failed)
-        maria_branch_note_error(b, r, b->failure);
+        branch_note_error(b, r, b->failure);
     snprintf(b->text, sizeof b->text, "%s", b->failure);
     b->failed = true;
     b->phase = RM_BRANCH_READY;
     rm_branch_answer_evidence(&b->common, RM_REFUSED, b->text);
 }
 
-static bool maria_branch_abandons(struct maria_branch *b)
+static bool branch_abandons(struct branch *b)
 {
     if (!b->common.abandoned)
         return false;
     rm_branch_answer_evidence(&b->common, RM_REFUSED, "the branch was rolled back meanwhile");
-    maria_branch_rollback(b, RM_BRANCH_ABANDONING);
+    branch_rollback(b, RM_BRANCH_ABANDONING);
     return true;
 }
 
-static void maria_branch_counted_for_evidence(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_counted_for_evidence(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    struct maria_counters now;
+    struct rm_mariadb_counters now;
 
-    if (maria_branch_abandons(b))
+    if (branch_abandons(b))
         return;
-    if (b->failed || !maria_branch_counters(reply, &now)) {
-        maria_branch_refuse_evidence(b, rm_mariadb_failure(reply));
+    if (b->failed || !branch_counters(reply, &now)) {
+        branch_refuse_evidence(b, rm_mariadb_failure(reply));
         return;
     }
-    if (!maria_branch_has_only_read(b, &now)) {
-        maria_branch_send_receipt(b);
+    if (!branch_has_only_read(b, &now)) {
+        branch_send_receipt(b);
         return;
     }
     b->phase = RM_BRANCH_READY;
@@ -354,53 +353,53 @@ static void maria_branch_counted_for_evidence(struct maria_branch *b, const stru
     rm_branch_answer_evidence(&b->common, RM_DONE, NULL);
 }
 
-static void maria_branch_receipt_written(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_receipt_written(struct branch *b, const struct rm_mariadb_reply *reply)
 {
     const char *at = rm_mariadb_value(reply, reply->n - 1, 0),
                *forced = rm_mariadb_value(reply, reply->n - 1, 1);
 
-    if (maria_branch_abandons(b))
+    if (branch_abandons(b))
         return;
     if (rm_mariadb_is_true(reply, reply->n - 1, 2)) {
-        snprintf(b->failure, sizeof b->failure, "%s", MARIA_READ_ONLY_TEXT);
+        snprintf(b->failure, sizeof b->failure, "%s", RM_MARIADB_READ_ONLY_TEXT);
         b->common.cause = WIRE_CAUSE_UNAVAILABLE;
         b->failed = true;
     }
     if (at == NULL || forced == NULL || b->failed) {
-        maria_branch_refuse_evidence(b, rm_mariadb_failure(reply));
+        branch_refuse_evidence(b, rm_mariadb_failure(reply));
         return;
     }
     b->phase = RM_BRANCH_READY;
     b->prepares = strcmp(forced, "1") != 0;
     snprintf(b->common.evidence, sizeof b->common.evidence, "receipt=%.*s at=%.10s%s%s",
-             (int)strlen(b->key) - 3, b->key + 2, at, b->conn->server[0] != '\0' ? MARIA_EVIDENCE_SERVER : "",
-             b->conn->server);
+             (int)strlen(b->key) - 3, b->key + 2, at,
+             b->conn->server[0] != '\0' ? RM_MARIADB_EVIDENCE_SERVER : "", b->conn->server);
     rm_branch_answer_evidence(&b->common, RM_DONE, NULL);
 }
 
 void rm_mariadb_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    struct maria_branch *b = (struct maria_branch *)branch;
+    struct branch *b = (struct branch *)branch;
 
     assert(b->phase == RM_BRANCH_READY && b->common.has_evidence);
     b->common.done = done;
     b->common.arg = arg;
     if (b->prepares)
-        maria_branch_commit_prepared(b);
+        branch_commit_prepared(b);
     else
-        maria_branch_commit(b, RM_BRANCH_COMMITTING);
+        branch_commit(b, RM_BRANCH_COMMITTING);
 }
 
-static void maria_branch_one_committed(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_one_committed(struct branch *b, const struct rm_mariadb_reply *reply)
 {
     unsigned statements = b->prepares ? 1 : 2;
 
     if (!rm_mariadb_all_done(reply, statements)) {
         b->sent = reply->n == statements;
-        maria_branch_refuse(b, rm_mariadb_failure(reply), NULL);
+        branch_refuse(b, rm_mariadb_failure(reply), NULL);
         return;
     }
-    maria_branch_over(b);
+    branch_over(b);
     rm_branch_answer(&b->common, RM_DONE, NULL, rm_branch_evidence(&b->common));
 }
 
@@ -408,26 +407,26 @@ static void maria_branch_one_committed(struct maria_branch *b, const struct mari
 
 void rm_mariadb_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    struct maria_branch *b = (struct maria_branch *)branch;
+    struct branch *b = (struct branch *)branch;
 
     b->common.done = done;
     b->common.arg = arg;
     b->common.abandoned = true;
     switch (b->phase) {
     case RM_BRANCH_READY:
-        maria_branch_rollback(b, RM_BRANCH_ABANDONING);
+        branch_rollback(b, RM_BRANCH_ABANDONING);
         return;
     case RM_BRANCH_WAITING:
-        rm_pool_withdraw(&b->rm->pool, &b->job.base);
+        rm_pool_withdraw(&b->rm->pool, &b->op.base);
         return;
     case RM_BRANCH_EXECUTING:
-        b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_mariadb_conn_cancel(b->conn);
         return;
     case RM_BRANCH_CHECKING: /* a short query is in flight, so there is no need to cancel it */
     case RM_BRANCH_COUNTING:
     case RM_BRANCH_GETTING_EVIDENCE:
-        b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
         assert(false && "abandoned in this phase");
@@ -435,17 +434,17 @@ void rm_mariadb_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void
 }
 
 /* Takes the reply in any phase except RM_BRANCH_EXECUTING and RM_BRANCH_CHECKING. */
-static void maria_branch_vote_replied(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_vote_replied(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    static void (*const replied[])(struct maria_branch *, const struct maria_reply *) = {
-        [RM_BRANCH_ASKING] = maria_branch_counted,
-        [RM_BRANCH_PREPARING] = maria_branch_prepared,
-        [RM_BRANCH_COMMITTING_READS] = maria_branch_read_committed,
-        [RM_BRANCH_COUNTING] = maria_branch_counted_for_evidence,
-        [RM_BRANCH_GETTING_EVIDENCE] = maria_branch_receipt_written,
-        [RM_BRANCH_COMMITTING] = maria_branch_one_committed,
-        [RM_BRANCH_REFUSING] = maria_branch_refused,
-        [RM_BRANCH_ABANDONING] = maria_branch_abandoned,
+    static void (*const replied[])(struct branch *, const struct rm_mariadb_reply *) = {
+        [RM_BRANCH_ASKING] = branch_counted,
+        [RM_BRANCH_PREPARING] = branch_prepared,
+        [RM_BRANCH_COMMITTING_READS] = branch_read_committed,
+        [RM_BRANCH_COUNTING] = branch_counted_for_evidence,
+        [RM_BRANCH_GETTING_EVIDENCE] = branch_receipt_written,
+        [RM_BRANCH_COMMITTING] = branch_one_committed,
+        [RM_BRANCH_REFUSING] = branch_refused,
+        [RM_BRANCH_ABANDONING] = branch_abandoned,
         [RM_BRANCH_OVER] = NULL,
     };
 
@@ -455,9 +454,9 @@ static void maria_branch_vote_replied(struct maria_branch *b, const struct maria
 
 /* Executing statements */
 
-static void maria_branch_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n)
+static void branch_columns(struct rm_mariadb_operation *op, const MYSQL_FIELD *fields, unsigned n)
 {
-    struct rm_branch_common *common = &maria_branch_of(job)->common;
+    struct rm_branch_common *common = &branch_of(op)->common;
 
     common->n_columns = (uint16_t)n;
     for (unsigned i = 0; i < n; i++)
@@ -466,10 +465,10 @@ static void maria_branch_columns(struct maria_job *job, const MYSQL_FIELD *field
 
 /* Collects one result row. Once the rows no longer fit into a message or into memory, the rest are dropped, and
  * the server is asked to stop. */
-static void maria_branch_row(struct maria_job *job, const char *const *values, const unsigned long *lengths,
-                             unsigned n)
+static void branch_row(struct rm_mariadb_operation *op, const char *const *values, const unsigned long *lengths,
+                       unsigned n)
 {
-    struct maria_branch *b = maria_branch_of(job);
+    struct branch *b = branch_of(op);
     struct rm_branch_common *common = &b->common;
     size_t room = common->cells.cap;
 
@@ -484,66 +483,66 @@ static void maria_branch_row(struct maria_job *job, const char *const *values, c
         rm_mariadb_conn_cancel(b->conn);
 }
 
-static void maria_branch_fail(struct maria_branch *b, int code, const char *text)
+static void branch_fail(struct branch *b, int code, const char *text)
 {
     b->failed = true;
     snprintf(b->failure, sizeof b->failure, "a statement in this branch had failed: %.200s", text);
     rm_branch_answer_error(&b->common, code, text, false);
 }
 
-static void maria_branch_rows_result(struct maria_branch *b, const struct maria_result *r)
+static void branch_rows_result(struct branch *b, const struct rm_mariadb_result *r)
 {
     char text[TEXT_LIMIT + 1];
 
     if (b->common.refused != NULL) {
-        maria_branch_fail(b, TX_ETOOBIG, b->common.refused);
+        branch_fail(b, TX_ETOOBIG, b->common.refused);
     } else if (r->error != 0) {
-        maria_branch_note_error(b, r, text);
-        maria_branch_fail(b, TX_ESTATEMENT, text);
+        branch_note_error(b, r, text);
+        branch_fail(b, TX_ESTATEMENT, text);
     } else {
         rm_branch_answer_rows(&b->common, r->affected, NULL, false);
     }
 }
 
-static void maria_branch_gone(struct maria_branch *b, int code, const char *why)
+static void branch_gone(struct branch *b, int code, const char *why)
 {
-    maria_branch_over(b);
+    branch_over(b);
     rm_branch_end_statement(&b->common, code, why);
 }
 
 /* Handles a failed XA START. Usually the xid is taken, because the branch was prepared before a restart. */
-static void maria_branch_not_begun(struct maria_branch *b, const struct maria_result *r)
+static void branch_not_begun(struct branch *b, const struct rm_mariadb_result *r)
 {
-    maria_branch_note_error(b, r, b->text);
-    maria_branch_gone(b, TX_EROLLBACK, b->text);
+    branch_note_error(b, r, b->text);
+    branch_gone(b, TX_EROLLBACK, b->text);
 }
 
 /* Reports the result of a statement that has left the branch open, or rolls back if the branch was abandoned
  * meanwhile. */
-static void maria_branch_statement_over(struct maria_branch *b)
+static void branch_statement_over(struct branch *b)
 {
     if (b->common.abandoned) {
         rm_branch_answer_error(&b->common, TX_EROLLBACK, "the branch was rolled back while the statement ran",
                                false);
-        maria_branch_rollback(b, RM_BRANCH_ABANDONING);
+        branch_rollback(b, RM_BRANCH_ABANDONING);
         return;
     }
     b->phase = RM_BRANCH_READY;
-    maria_branch_rows_result(b, &b->result);
+    branch_rows_result(b, &b->result);
 }
 
 /* Asks whether the statement has ended the branch, if that is possible; otherwise reports its result. */
-static void maria_branch_check_branch(struct maria_branch *b)
+static void branch_check_branch(struct branch *b)
 {
     if (mariadb_statement_executes_others(b->common.statement.text) ||
         (b->result.error == 0 && !rm_mariadb_io_in_transaction(b->conn)))
-        maria_branch_count(b, RM_BRANCH_CHECKING);
+        branch_count(b, RM_BRANCH_CHECKING);
     else
-        maria_branch_statement_over(b);
+        branch_statement_over(b);
 }
 
 /* Returns the number of the statement's first parameter that has an offset from UTC, or 0. */
-static int maria_branch_zoned(const struct maria_branch *b)
+static int branch_zoned(const struct branch *b)
 {
     for (int i = 0; i < b->common.statement.n_values; i++) {
         if (rm_value_type(&b->common.statement, i) == TXN_ZONED_TIME)
@@ -552,36 +551,36 @@ static int maria_branch_zoned(const struct maria_branch *b)
     return 0;
 }
 
-static void maria_branch_executed(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_executed(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    const struct maria_result *last = &reply->results[reply->n - 1];
+    const struct rm_mariadb_result *last = &reply->results[reply->n - 1];
     unsigned n_own = b->thread != 0 ? 0 : b->conn->is_before_stale ? 2 : 1;
 
     b->thread = b->conn->thread;
     b->stamp = b->conn->stamp;
     if (reply->n <= n_own) {
-        maria_branch_not_begun(b, last);
+        branch_not_begun(b, last);
         return;
     }
     if (n_own == 2) /* if counters are missing, the branch only looks like a writer */
-        (void)rm_mariadb_counters(reply, 1, &b->conn->before);
+        (void)rm_mariadb_counters_read(reply, 1, &b->conn->before);
     b->result = *last;
     if (last->affected > 0 && mariadb_statement_is_write(b->common.statement.text))
         b->has_written = true; /* SELECT INTO reports affected rows too, also through CALL */
-    b->asks_warnings = last->error == 0 && maria_branch_zoned(b) != 0;
+    b->asks_warnings = last->error == 0 && branch_zoned(b) != 0;
     if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
         b->phase = RM_BRANCH_CHECKING;
         rm_mariadb_send(b->conn, (const char *const[]){"SELECT @@warning_count LIMIT 1"}, 1, false);
     } else {
-        maria_branch_check_branch(b);
+        branch_check_branch(b);
     }
 }
 
 /* A string column keeps an offset. If the server reads the value as a time, it drops the offset with a warning.
  * In a procedure or compound statement, a later statement can clear that warning. */
-static void maria_branch_warned(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_warned(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    const struct maria_result *failed = rm_mariadb_failure(reply);
+    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
 
     b->asks_warnings = false;
     if (failed != NULL) {
@@ -592,9 +591,9 @@ static void maria_branch_warned(struct maria_branch *b, const struct maria_reply
         snprintf(b->result.text, sizeof b->result.text,
                  "parameter %d may have lost its offset from UTC: %s's times have none, and the "
                  "statement raised a warning or can hide one. Convert it, and pass it without an offset",
-                 maria_branch_zoned(b), b->rm->dialect->shared->name);
+                 branch_zoned(b), b->rm->dialect->shared->name);
     }
-    maria_branch_check_branch(b);
+    branch_check_branch(b);
 }
 
 /* The message for a branch that the server has rolled back while a procedure hid the error. */
@@ -603,53 +602,53 @@ static void maria_branch_warned(struct maria_branch *b, const struct maria_reply
     "too long for a lock; retry the transaction"
 
 /* MySQL shows a deadlock's victim no counters until it has sent XA ROLLBACK. */
-static void maria_branch_count_victim(struct maria_branch *b)
+static void branch_count_victim(struct branch *b)
 {
     char rollback[XA_XID_SQL_SIZE + 16];
-    const char *const sql[] = {rollback, "SET sql_select_limit = 100", MARIA_COUNTERS_SQL};
+    const char *const sql[] = {rollback, "SET sql_select_limit = 100", RM_MARIADB_COUNTERS_SQL};
 
     snprintf(rollback, sizeof rollback, "XA ROLLBACK %s", b->xid);
     rm_mariadb_send(b->conn, sql, 3, false);
     b->is_victim = true;
 }
 
-static void maria_branch_checked(struct maria_branch *b, const struct maria_reply *reply)
+static void branch_checked(struct branch *b, const struct rm_mariadb_reply *reply)
 {
-    const struct maria_result *failed = rm_mariadb_failure(reply);
-    struct maria_counters now;
+    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
+    struct rm_mariadb_counters now;
 
     if (failed != NULL &&
         failed->error == MARIADB_INTERRUPTED) { /* a late KILL QUERY hit this check, so repeat it */
-        maria_branch_count(b, RM_BRANCH_CHECKING);
+        branch_count(b, RM_BRANCH_CHECKING);
     } else if (failed != NULL && mariadb_is_rolled_back(failed->error) && !b->is_victim) {
-        maria_branch_count_victim(b);
-    } else if (!maria_branch_counters(reply, &now) || now.xa_ends != b->conn->before.xa_ends) {
+        branch_count_victim(b);
+    } else if (!branch_counters(reply, &now) || now.xa_ends != b->conn->before.xa_ends) {
         b->conn->base.broken = true; /* later statements would not belong to this branch */
-        maria_branch_gone(b, TX_EHEURISTIC, RM_ENDED_TEXT);
+        branch_gone(b, TX_EHEURISTIC, RM_ENDED_TEXT);
     } else if (now.xa_starts == 0 && !b->is_victim && !rm_mariadb_io_in_transaction(b->conn)) {
         b->conn->base.broken = true;
-        maria_branch_gone(b, TX_EHAZARD, RM_UNCHECKED_TEXT ": FLUSH STATUS has reset the session's counters");
+        branch_gone(b, TX_EHAZARD, RM_UNCHECKED_TEXT ": FLUSH STATUS has reset the session's counters");
     } else if (b->result.error == 0 && !rm_mariadb_io_in_transaction(b->conn)) {
         b->conn->base.broken = true;
         b->common.cause = WIRE_CAUSE_CONFLICT;
-        maria_branch_gone(b, TX_EROLLBACK, VICTIM_TEXT);
+        branch_gone(b, TX_EROLLBACK, VICTIM_TEXT);
     } else {
         if (b->result.error == 0 && now.rollbacks > b->conn->before.rollbacks) {
             b->result.error = MARIADB_RMFAIL;
             strcpy(b->result.text,
                    "the server refused a procedure's ROLLBACK, and a handler hid that; use a savepoint");
         }
-        maria_branch_statement_over(b);
+        branch_statement_over(b);
     }
 }
 
 /* XA START comes first, and then the counters are read. A later FLUSH STATUS also resets Com_xa_start to 0,
  * which shows that the values in `before` are no longer valid. */
-static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
+static void branch_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_branch *b = maria_branch_of(job);
+    struct branch *b = branch_of(op);
     char sql[XA_XID_SQL_SIZE + 16];
-    const char *const own[] = {sql, MARIA_COUNTERS_SQL};
+    const char *const own[] = {sql, RM_MARIADB_COUNTERS_SQL};
 
     b->conn = c;
     b->phase = RM_BRANCH_EXECUTING;
@@ -660,7 +659,7 @@ static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
 int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                            struct tx_error *e)
 {
-    struct maria_branch *b = (struct maria_branch *)branch;
+    struct branch *b = (struct branch *)branch;
 
     assert(b->phase == RM_BRANCH_NEW || b->phase == RM_BRANCH_READY);
     if (mariadb_statement_ends_transaction(s->text))
@@ -676,7 +675,7 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
     b->has_locked = b->has_locked || lock_clause_is_in(s->text);
     if (b->phase == RM_BRANCH_NEW) {
         b->phase = RM_BRANCH_WAITING;
-        rm_pool_submit(&b->rm->pool, &b->job.base);
+        rm_pool_submit(&b->rm->pool, &b->op.base);
         return TX_OK;
     }
     b->phase = RM_BRANCH_EXECUTING;
@@ -687,20 +686,20 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
 /* Callbacks for the connection pool */
 
 /* Whether a statement is under way that may have ended the branch, and the agent has not checked that yet. */
-static bool maria_branch_is_unchecked(const struct maria_branch *b, enum rm_branch_phase phase)
+static bool branch_is_unchecked(const struct branch *b, enum rm_branch_phase phase)
 {
     return phase == RM_BRANCH_CHECKING ||
            (phase == RM_BRANCH_EXECUTING && mariadb_statement_executes_others(b->common.statement.text));
 }
 
-static void maria_branch_dropped(struct rm_job *job, int code, const char *text)
+static void branch_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_branch *b = (struct maria_branch *)job;
+    struct branch *b = (struct branch *)op;
     enum rm_branch_phase phase = b->phase;
 
     b->conn = NULL;
     b->phase = RM_BRANCH_OVER;
-    if (maria_branch_is_unchecked(b, phase)) {
+    if (branch_is_unchecked(b, phase)) {
         snprintf(b->text, sizeof b->text, RM_UNCHECKED_TEXT ": %.100s", text);
         rm_branch_end_statement(&b->common, TX_EHAZARD, b->text);
         return;
@@ -716,38 +715,39 @@ static void maria_branch_dropped(struct rm_job *job, int code, const char *text)
         rm_branch_answer_dropped(&b->common, phase, code, text);
 }
 
-static void maria_branch_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void branch_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                           const struct rm_mariadb_reply *reply)
 {
-    struct maria_branch *b = maria_branch_of(job);
+    struct branch *b = branch_of(op);
 
     (void)c;
-    if (maria_branch_counts_again(b, reply))
+    if (branch_counts_again(b, reply))
         return;
     if (b->phase == RM_BRANCH_EXECUTING)
-        maria_branch_executed(b, reply);
+        branch_executed(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING && b->asks_warnings)
-        maria_branch_warned(b, reply);
+        branch_warned(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING)
-        maria_branch_checked(b, reply);
+        branch_checked(b, reply);
     else
-        maria_branch_vote_replied(b, reply);
+        branch_vote_replied(b, reply);
 }
 
 struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
                                           void (*lost)(void *arg, const char *why), void *arg)
 {
-    struct maria_branch *b = calloc(1, sizeof *b);
+    struct branch *b = calloc(1, sizeof *b);
 
     if (b == NULL)
         return NULL;
-    b->job.base.is_long_running = true;
-    b->job.base.gid = b->gid;
-    b->job.start = maria_branch_start;
-    b->job.replied = maria_branch_replied;
-    b->job.base.dropped = maria_branch_dropped;
-    b->job.columns = maria_branch_columns;
-    b->job.row = maria_branch_row;
-    b->rm = maria_rm_of(rm);
+    b->op.base.is_long_running = true;
+    b->op.base.gid = b->gid;
+    b->op.start = branch_start;
+    b->op.replied = branch_replied;
+    b->op.base.dropped = branch_dropped;
+    b->op.columns = branch_columns;
+    b->op.row = branch_row;
+    b->rm = rm_mariadb_of(rm);
     b->common.lost = lost;
     b->common.lost_arg = arg;
     snprintf(b->gid, sizeof b->gid, "%s", gid);
@@ -758,7 +758,7 @@ struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
 
 void rm_mariadb_branch_end(struct rm_branch *branch)
 {
-    struct maria_branch *b = (struct maria_branch *)branch;
+    struct branch *b = (struct branch *)branch;
 
     assert(b->phase == RM_BRANCH_OVER || b->phase == RM_BRANCH_NEW);
     rm_branch_release(&b->common);
@@ -767,7 +767,7 @@ void rm_mariadb_branch_end(struct rm_branch *branch)
 
 uint64_t rm_mariadb_branch_thread(const struct rm_branch *branch, uint64_t *stamp)
 {
-    const struct maria_branch *b = (const struct maria_branch *)branch;
+    const struct branch *b = (const struct branch *)branch;
 
     *stamp = b->stamp;
     return b->thread;

@@ -10,9 +10,9 @@
 #include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/dialect_views.h"
 
-struct maria_inspect {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct maria_conn *conn;
+struct inspection {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb_conn *conn;
     rm_json_cb done;
     void *arg;
     cJSON *answer;
@@ -21,7 +21,7 @@ struct maria_inspect {
     char gid[GID_SIZE];
 };
 
-static void inspect_end(struct maria_inspect *i, const char *error)
+static void inspect_end(struct inspection *i, const char *error)
 {
     char *json = error == NULL ? cJSON_PrintUnformatted(i->answer) : NULL;
 
@@ -35,9 +35,9 @@ static void inspect_end(struct maria_inspect *i, const char *error)
     free(i);
 }
 
-static void branch_dropped(struct rm_job *job, int code, const char *text)
+static void branch_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_inspect *i = (struct maria_inspect *)job;
+    struct inspection *i = (struct inspection *)op;
 
     (void)code;
     i->conn = NULL;
@@ -48,43 +48,43 @@ static void branch_dropped(struct rm_job *job, int code, const char *text)
  * tables, which then stay stale for 100 ms. */
 #define INSPECT_AWAIT_REFRESH ", SLEEP(IF(thread IN (SELECT ID FROM information_schema.PROCESSLIST), 0.11, 0))"
 
-static void branch_start(struct maria_job *job, struct maria_conn *c)
+static void branch_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_inspect *i = (struct maria_inspect *)job;
-    const char *sql[MARIA_TRACES + 2];
+    struct inspection *i = (struct inspection *)op;
+    const char *sql[RM_MARIADB_TRACES + 2];
     char key[XA_KEY_SQL_SIZE], since[384];
-    struct maria_traces_sql q;
+    struct rm_mariadb_traces_sql q;
 
     i->conn = c;
     rm_mariadb_key(i->gid, key);
-    rm_mariadb_traces_sql(c, &q, key);
+    rm_mariadb_traces_build(c, &q, key);
     memcpy(sql, q.sql, sizeof q.sql);
     snprintf(since, sizeof since,
              "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zone, '+00:00'), '%%Y-%%m-%%dT%%T.%%fZ')%s FROM "
              "assent.receipt"
              " WHERE gid = %s",
              c->rm->dialect->shared->detaches ? "" : INSPECT_AWAIT_REFRESH, key);
-    sql[MARIA_TRACES] = sql[1]; /* repeats the statement that selects READ UNCOMMITTED */
-    sql[MARIA_TRACES + 1] = since;
-    rm_mariadb_send(c, sql, MARIA_TRACES + 2, false);
+    sql[RM_MARIADB_TRACES] = sql[1]; /* repeats the statement that selects READ UNCOMMITTED */
+    sql[RM_MARIADB_TRACES + 1] = since;
+    rm_mariadb_send(c, sql, RM_MARIADB_TRACES + 2, false);
 }
 
 enum { WAITING_BEGIN, WAITING_IS_FRESH, WAITING_END, WAITING_MORE };
 
 /* Asks who waits for the branch, and for which locks. */
-static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
+static void branch_ask_waiting(struct inspection *i, uint64_t thread)
 {
-    const struct maria_views *views = rm_mariadb_views(i->conn->rm);
-    char fresh[sizeof MARIA_IS_FRESH + 32], key[XA_KEY_SQL_SIZE], blocked[MARIA_BLOCKED_SQL_SIZE];
-    char reveal[sizeof MARIA_REVEAL_BEGIN + sizeof key + sizeof MARIA_REVEAL_END];
-    const char *sql[MARIA_RESULTS] = {MARIA_FRESH_BEGIN, fresh, MARIA_FRESH_END};
+    const struct rm_mariadb_views *views = rm_mariadb_views_of(i->conn->rm);
+    char fresh[sizeof RM_MARIADB_IS_FRESH + 32], key[XA_KEY_SQL_SIZE], blocked[RM_MARIADB_BLOCKED_SQL_SIZE];
+    char reveal[sizeof RM_MARIADB_REVEAL_BEGIN + sizeof key + sizeof RM_MARIADB_REVEAL_END];
+    const char *sql[RM_MARIADB_RESULTS] = {RM_MARIADB_FRESH_BEGIN, fresh, RM_MARIADB_FRESH_END};
     unsigned n = WAITING_MORE;
 
-    snprintf(fresh, sizeof fresh, "SELECT " MARIA_IS_FRESH, uv_hrtime());
+    snprintf(fresh, sizeof fresh, "SELECT " RM_MARIADB_IS_FRESH, uv_hrtime());
     rm_mariadb_key(i->gid, key);
     if (i->conn->rm->dialect->shared->detaches) {
-        snprintf(reveal, sizeof reveal, MARIA_REVEAL_BEGIN "%s" MARIA_REVEAL_END, key);
-        sql[n++] = MARIA_READ_COMMITTED;
+        snprintf(reveal, sizeof reveal, RM_MARIADB_REVEAL_BEGIN "%s" RM_MARIADB_REVEAL_END, key);
+        sql[n++] = RM_MARIADB_READ_COMMITTED;
         sql[n++] = reveal;
     }
     views->format_blocked(thread, key, blocked);
@@ -96,13 +96,13 @@ static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
     rm_mariadb_send(i->conn, sql, n, false);
 }
 
-static void branch_known(struct maria_inspect *i, const struct maria_reply *reply)
+static void branch_known(struct inspection *i, const struct rm_mariadb_reply *reply)
 {
-    const char *at = rm_mariadb_value(reply, MARIA_TRACES + 1, 0);
-    struct maria_traces v;
+    const char *at = rm_mariadb_value(reply, RM_MARIADB_TRACES + 1, 0);
+    struct rm_mariadb_traces v;
     char error[TEXT_LIMIT + 1];
 
-    if (!rm_mariadb_traces(i->conn, reply, MARIA_TRACES - 1, i->gid, &v)) {
+    if (!rm_mariadb_traces_read(i->conn, reply, RM_MARIADB_TRACES - 1, i->gid, &v)) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         inspect_end(i, error);
         return;
@@ -133,7 +133,7 @@ static const char *text_or_empty(const char *value)
     return value == NULL ? "" : value;
 }
 
-static void branch_waiting_known(struct maria_inspect *i, const struct maria_reply *reply)
+static void branch_waiting_known(struct inspection *i, const struct rm_mariadb_reply *reply)
 {
     MYSQL_RES *rows = reply->n > i->at_rows ? reply->results[i->at_rows].rows : NULL;
     char error[TEXT_LIMIT + 1];
@@ -168,9 +168,10 @@ static void branch_waiting_known(struct maria_inspect *i, const struct maria_rep
     inspect_end(i, NULL);
 }
 
-static void branch_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void branch_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                           const struct rm_mariadb_reply *reply)
 {
-    struct maria_inspect *i = (struct maria_inspect *)job;
+    struct inspection *i = (struct inspection *)op;
 
     (void)c;
     if (i->n_asked > 0)
@@ -181,23 +182,23 @@ static void branch_replied(struct maria_job *job, struct maria_conn *c, const st
 
 void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    struct maria_inspect *i = memory_require(1, sizeof *i, "an inquiry");
+    struct inspection *i = memory_require(1, sizeof *i, "an inquiry");
 
     i->done = done;
     i->arg = arg;
     i->answer = cJSON_CreateObject();
     snprintf(i->gid, sizeof i->gid, "%s", gid);
-    i->job.base.first = true;
-    i->job.start = branch_start;
-    i->job.replied = branch_replied;
-    i->job.base.dropped = branch_dropped;
-    rm_pool_submit(&maria_rm_of(rm)->pool, &i->job.base);
+    i->op.base.first = true;
+    i->op.start = branch_start;
+    i->op.replied = branch_replied;
+    i->op.base.dropped = branch_dropped;
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &i->op.base);
 }
 
 /* The server's identity, for applications that enlist their own connections */
 
-static bool maria_identify_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done,
-                                  void *arg)
+static bool identify_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                            rm_text_cb done, void *arg)
 {
     const char *columns[MARIADB_LOCATION_COLUMNS];
     char text[MARIADB_IDENTITY_SIZE];
@@ -214,8 +215,8 @@ static bool maria_identify_answer(const struct maria_conn *c, const struct maria
 
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct maria_question question = {
-        .n_sql = 1, .sql = {"SELECT " MARIADB_LOCATION}, .answer = maria_identify_answer};
+    static const struct rm_mariadb_question question = {
+        .n_sql = 1, .sql = {"SELECT " MARIADB_LOCATION}, .answer = identify_answer};
 
     rm_mariadb_ask(rm, &question, done, arg);
 }

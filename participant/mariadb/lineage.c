@@ -12,14 +12,14 @@
 #include "participant/mariadb/driver.h"
 
 enum { NUMBER_SIZE = 24, SERVER_SIZE = 37 /* for a UUID */ };
-enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_WITNESS, COLUMN_CUTOFF };
+enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_REFERENCE, COLUMN_CUTOFF };
 
-struct maria_lineage {
+struct lineage {
     rm_lineage_cb done;
     void *arg;
     const char *variable;
     char server[SERVER_SIZE], at[NUMBER_SIZE], gid[GID_SIZE]; /* the old position; "": it lacks that part */
-    char witness[GID_SIZE];
+    char reference[GID_SIZE];
 };
 
 /* Writes the SQL for the receipt's key. If `gid` names no branch, that is NULL, which matches no row. */
@@ -36,51 +36,51 @@ static void lineage_key(const char *gid, char key[XA_KEY_SQL_SIZE])
 
 #define RECEIPT_TIME "(SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = %s)"
 
-static void maria_lineage_send(struct maria_conn *c, void *arg)
+static void lineage_send(struct rm_mariadb_conn *c, void *arg)
 {
-    const struct maria_lineage *l = arg;
-    char old[XA_KEY_SQL_SIZE], witness[XA_KEY_SQL_SIZE], sql[512];
+    const struct lineage *l = arg;
+    char old[XA_KEY_SQL_SIZE], reference[XA_KEY_SQL_SIZE], sql[512];
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
     lineage_key(l->gid, old);
-    lineage_key(l->witness, witness);
+    lineage_key(l->reference, reference);
     snprintf(sql, sizeof sql, "SELECT @@%s, " RECEIPT_TIME ", " RECEIPT_TIME ", " RECEIPT_TIME, l->variable,
-             old, witness, "''");
+             old, reference, "''");
     rm_mariadb_send(c, batch, 2, false);
 }
 
-static void maria_lineage_judge(const struct maria_lineage *l, const struct maria_reply *reply)
+static void lineage_judge(const struct lineage *l, const struct rm_mariadb_reply *reply)
 {
     const char *server = rm_mariadb_text(reply, 1, COLUMN_SERVER);
-    const char *witness_at = rm_mariadb_value(reply, 1, COLUMN_WITNESS);
+    const char *reference_at = rm_mariadb_value(reply, 1, COLUMN_REFERENCE);
     const char *cutoff = rm_mariadb_value(reply, 1, COLUMN_CUTOFF);
     bool is_deleted = cutoff != NULL && strtod(cutoff, NULL) >= strtod(l->at, NULL);
     struct rm_lineage_answer a = {.is_successor = l->server[0] != '\0' && strcmp(server, l->server) != 0,
-                                  .lacks_witness = l->witness[0] != '\0' && witness_at == NULL};
+                                  .lacks_reference = l->reference[0] != '\0' && reference_at == NULL};
 
     if (l->gid[0] != '\0' && rm_mariadb_value(reply, 1, COLUMN_OLD) == NULL && !is_deleted)
         snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed on %s %s", l->gid,
                  l->variable, l->server);
-    snprintf(a.position, sizeof a.position, "%.36s %.20s %s", server, witness_at != NULL ? witness_at : l->at,
-             witness_at != NULL ? l->witness : l->gid);
+    snprintf(a.position, sizeof a.position, "%.36s %.20s %s", server,
+             reference_at != NULL ? reference_at : l->at, reference_at != NULL ? l->reference : l->gid);
     l->done(l->arg, &a, NULL);
 }
 
-static bool maria_lineage_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb failed,
-                                 void *arg)
+static bool lineage_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                           rm_text_cb failed, void *arg)
 {
     (void)c;
     (void)failed;
     if (!rm_mariadb_all_done(reply, 2))
         return false;
-    maria_lineage_judge(arg, reply);
+    lineage_judge(arg, reply);
     free(arg);
     return true;
 }
 
-static void maria_lineage_failed(void *arg, const char *text, const char *error)
+static void lineage_failed(void *arg, const char *text, const char *error)
 {
-    struct maria_lineage *l = arg;
+    struct lineage *l = arg;
 
     (void)text;
     l->done(l->arg, NULL, error);
@@ -89,14 +89,14 @@ static void maria_lineage_failed(void *arg, const char *text, const char *error)
 
 void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
 {
-    static const struct maria_question ask = {.send = maria_lineage_send, .answer = maria_lineage_answer};
-    struct maria_lineage *l = memory_require(1, sizeof *l, "an inquiry");
+    static const struct rm_mariadb_question ask = {.send = lineage_send, .answer = lineage_answer};
+    struct lineage *l = memory_require(1, sizeof *l, "an inquiry");
 
     l->done = done;
     l->arg = arg;
-    l->variable = maria_rm_of(rm)->dialect->server_variable;
+    l->variable = rm_mariadb_of(rm)->dialect->server_variable;
     if (sscanf(question->position, "%36s %23s %99s", l->server, l->at, l->gid) != 3)
         l->at[0] = l->gid[0] = '\0';
-    snprintf(l->witness, sizeof l->witness, "%s", question->gid);
-    rm_mariadb_ask(rm, &ask, maria_lineage_failed, l);
+    snprintf(l->reference, sizeof l->reference, "%s", question->gid);
+    rm_mariadb_ask(rm, &ask, lineage_failed, l);
 }

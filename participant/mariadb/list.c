@@ -26,9 +26,9 @@ struct list_entry {
     bool is_committing; /* in one phase */
 };
 
-struct maria_list {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct maria_conn *conn;
+struct listing {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb_conn *conn;
     rm_list_cb done;
     void *arg;
     unsigned limit;
@@ -38,12 +38,12 @@ struct maria_list {
     bool receipts;    /* the query for the receipts has been sent */
 };
 
-static bool maria_list_has_one_phase(const struct maria_list *l)
+static bool list_has_one_phase(const struct listing *l)
 {
     return l->conn->rm->dialect->lists_one_phase;
 }
 
-static void maria_list_count(struct rm_list *list, uint64_t age_ms)
+static void list_count(struct rm_list *list, uint64_t age_ms)
 {
     list->total++;
     list->in_doubt += age_ms >= RM_YOUNG_MS;
@@ -52,14 +52,14 @@ static void maria_list_count(struct rm_list *list, uint64_t age_ms)
 }
 
 /* Fills in the page and the totals. `found` has room for the page. */
-static void maria_list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
+static void list_fill(const struct listing *l, struct rm_found *found, struct rm_list *list)
 {
     for (size_t i = 0; i < l->n_read; i++) {
         const struct list_entry *entry = &l->entries[i];
 
-        if (entry->is_committing || (!entry->listed && (!entry->written || maria_list_has_one_phase(l))))
+        if (entry->is_committing || (!entry->listed && (!entry->written || list_has_one_phase(l))))
             continue;
-        maria_list_count(list, entry->age_ms);
+        list_count(list, entry->age_ms);
         if (list->n < (int)l->limit)
             found[list->n++] =
                 (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->evidence : NULL};
@@ -68,13 +68,13 @@ static void maria_list_fill(const struct maria_list *l, struct rm_found *found, 
     list->in_doubt += (uint32_t)(l->n - l->n_read);
 }
 
-static void maria_list_end(struct maria_list *l, bool good)
+static void list_end(struct listing *l, bool good)
 {
     struct rm_found *found = good ? calloc(l->n_read + 1, sizeof *found) : NULL;
     struct rm_list list = {.found = found, .n = found == NULL ? -1 : 0};
 
     if (found != NULL)
-        maria_list_fill(l, found, &list);
+        list_fill(l, found, &list);
     if (l->conn != NULL)
         rm_mariadb_conn_release(l->conn, true);
     l->done(l->arg, &list);
@@ -83,32 +83,32 @@ static void maria_list_end(struct maria_list *l, bool good)
     free(l);
 }
 
-static void maria_list_dropped(struct rm_job *job, int code, const char *text)
+static void list_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_list *l = (struct maria_list *)job;
+    struct listing *l = (struct listing *)op;
 
     (void)code;
     (void)text;
     l->conn = NULL;
-    maria_list_end(l, false);
+    list_end(l, false);
 }
 
-static void maria_list_start(struct maria_job *job, struct maria_conn *c)
+static void list_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_list *l = (struct maria_list *)job;
+    struct listing *l = (struct listing *)op;
     const char *const sql[] = {"XA RECOVER"};
 
     l->conn = c;
     rm_mariadb_send(c, sql, 1, false);
 }
 
-static int maria_list_compare(const void *a, const void *b)
+static int list_compare(const void *a, const void *b)
 {
     return strcmp(((const struct list_entry *)a)->gid, ((const struct list_entry *)b)->gid);
 }
 
 /* Keeps the requested branches from XA RECOVER, sorts them, and decides how many receipts to read. */
-static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
+static bool list_take(struct listing *l, MYSQL_RES *rows)
 {
     char gid[GID_SIZE];
 
@@ -119,12 +119,12 @@ static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
         if (strncmp(gid, l->prefix, strlen(l->prefix)) == 0 && strcmp(gid, l->after) > 0)
             memcpy(l->entries[l->n++].gid, gid, sizeof gid);
     }
-    qsort(l->entries, l->n, sizeof *l->entries, maria_list_compare);
+    qsort(l->entries, l->n, sizeof *l->entries, list_compare);
     l->n_read = l->n < l->limit + LIST_SPARE ? l->n : l->limit + LIST_SPARE;
     return true;
 }
 
-static void maria_list_ask_receipts(struct maria_list *l)
+static void list_ask_receipts(struct listing *l)
 {
     char key[XA_KEY_SQL_SIZE];
     const char *batch[4];
@@ -147,22 +147,22 @@ static void maria_list_ask_receipts(struct maria_list *l)
     l->receipts = true;
     batch[0] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
     batch[1] = (const char *)sql.data;
-    if (maria_list_has_one_phase(l))
+    if (list_has_one_phase(l))
         batch[n++] = "SELECT INFO FROM information_schema.PROCESSLIST WHERE INFO LIKE '%XA COMMIT % ONE PHASE'";
     batch[n++] = "XA RECOVER";
     rm_mariadb_send(l->conn, batch, n, false);
     buf_release(&sql);
 }
 
-static struct list_entry *maria_list_find(struct maria_list *l, const char *gid)
+static struct list_entry *list_find(struct listing *l, const char *gid)
 {
     struct list_entry key;
 
     snprintf(key.gid, sizeof key.gid, "%s", gid);
-    return bsearch(&key, l->entries, l->n_read, sizeof key, maria_list_compare);
+    return bsearch(&key, l->entries, l->n_read, sizeof key, list_compare);
 }
 
-static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
+static void list_take_receipts(struct listing *l, MYSQL_RES *rows)
 {
     struct list_entry *entry;
     char gid[GID_SIZE];
@@ -174,7 +174,7 @@ static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
         if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
             continue;
         gid_format(&id, branch, gid);
-        entry = maria_list_find(l, gid);
+        entry = list_find(l, gid);
         if (entry == NULL)
             continue;
         entry->written = true;
@@ -183,13 +183,13 @@ static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
     }
 }
 
-static void maria_list_take_again(struct maria_list *l, MYSQL_RES *rows)
+static void list_take_again(struct listing *l, MYSQL_RES *rows)
 {
     struct list_entry *entry;
     char gid[GID_SIZE];
 
     while (rm_mariadb_next_gid(rows, gid)) {
-        entry = maria_list_find(l, gid);
+        entry = list_find(l, gid);
         if (entry == NULL)
             continue;
         entry->listed = true;
@@ -198,7 +198,7 @@ static void maria_list_take_again(struct maria_list *l, MYSQL_RES *rows)
     }
 }
 
-static void maria_list_take_committing(struct maria_list *l, MYSQL_RES *rows)
+static void list_take_committing(struct listing *l, MYSQL_RES *rows)
 {
     char xid[XA_XID_SQL_SIZE];
     MYSQL_ROW row;
@@ -211,48 +211,49 @@ static void maria_list_take_committing(struct maria_list *l, MYSQL_RES *rows)
     }
 }
 
-static void maria_list_receipts_known(struct maria_list *l, const struct maria_reply *reply)
+static void list_receipts_known(struct listing *l, const struct rm_mariadb_reply *reply)
 {
-    unsigned n = maria_list_has_one_phase(l) ? 4 : 3;
+    unsigned n = list_has_one_phase(l) ? 4 : 3;
     bool good = rm_mariadb_all_done(reply, n);
 
     if (good) {
-        maria_list_take_receipts(l, reply->results[1].rows);
-        if (maria_list_has_one_phase(l))
-            maria_list_take_committing(l, reply->results[2].rows);
-        maria_list_take_again(l, reply->results[n - 1].rows);
+        list_take_receipts(l, reply->results[1].rows);
+        if (list_has_one_phase(l))
+            list_take_committing(l, reply->results[2].rows);
+        list_take_again(l, reply->results[n - 1].rows);
     }
-    maria_list_end(l, good);
+    list_end(l, good);
 }
 
-static void maria_list_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void list_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                         const struct rm_mariadb_reply *reply)
 {
-    struct maria_list *l = (struct maria_list *)job;
+    struct listing *l = (struct listing *)op;
 
     (void)c;
     if (l->receipts)
-        maria_list_receipts_known(l, reply);
-    else if (!rm_mariadb_all_done(reply, 1) || !maria_list_take(l, reply->results[0].rows))
-        maria_list_end(l, false);
+        list_receipts_known(l, reply);
+    else if (!rm_mariadb_all_done(reply, 1) || !list_take(l, reply->results[0].rows))
+        list_end(l, false);
     else if (l->n == 0)
-        maria_list_end(l, true);
+        list_end(l, true);
     else
-        maria_list_ask_receipts(l);
+        list_ask_receipts(l);
 }
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg)
 {
-    struct maria_list *l = memory_require(1, sizeof *l, "a list");
+    struct listing *l = memory_require(1, sizeof *l, "a list");
 
     l->done = done;
     l->arg = arg;
     l->limit = limit;
-    l->job.base.first = true;
-    l->job.start = maria_list_start;
-    l->job.replied = maria_list_replied;
-    l->job.base.dropped = maria_list_dropped;
+    l->op.base.first = true;
+    l->op.start = list_start;
+    l->op.replied = list_replied;
+    l->op.base.dropped = list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    rm_pool_submit(&maria_rm_of(rm)->pool, &l->job.base);
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &l->op.base);
 }

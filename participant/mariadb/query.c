@@ -4,7 +4,7 @@
  * Each has a _start and a _cont form, which return the events to wait for. A request is a chain of such calls:
  *
  *   RESET ─▶ QUERY ─▶ STORE ─▶ QUERY … one for each of the agent's own statements, whose rows are kept
- *   QUERY ─▶ FETCH … ─▶ NEXT …        the application's statement without values: the job gets row by row
+ *   QUERY ─▶ FETCH … ─▶ NEXT …        the application's statement without values: the operation gets row by row
  *   STMT_PREPARE ─▶ STMT_EXECUTE ─▶ STMT_FETCH … ─▶ STMT_CLOSE     the same with values
  *
  * A request begins when the socket can be written, and so never from inside the call that sends it. */
@@ -24,8 +24,8 @@
 enum {
     /* This many bytes hold any number or timestamp. A longer value is fetched again into a separate buffer. */
     BIND_ROOM = 128,
-    MARIA_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
-    MARIA_ROW_LARGE = 1 << 20,
+    ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
+    ROW_LARGE = 1 << 20,
     NET_FULL = 1, /* the value of NET.error if the buffer can't grow; 2: the connection has failed */
 };
 
@@ -36,7 +36,7 @@ static void *bind_alloc(size_t n, size_t size)
     return memory_require(n + 1, size, "a statement");
 }
 
-static void bind_release(struct maria_bind *b)
+static void bind_release(struct rm_mariadb_bind *b)
 {
     for (unsigned i = 0; b->big != NULL && i < b->n; i++)
         free(b->big[i]);
@@ -49,7 +49,7 @@ static void bind_release(struct maria_bind *b)
     memset(b, 0, sizeof *b);
 }
 
-static void bind_make(struct maria_bind *b, unsigned n)
+static void bind_make(struct rm_mariadb_bind *b, unsigned n)
 {
     bind_release(b);
     b->n = n;
@@ -115,7 +115,7 @@ static bool bind_bytes(MYSQL_BIND *bind, const char *text, char **room)
 }
 
 /* Allocates BIND_ROOM for each parameter. Returns the room behind that, for the bytes of all TXN_BYTES. */
-static char *bind_make_room(struct maria_bind *b, const struct rm_statement *s)
+static char *bind_make_room(struct rm_mariadb_bind *b, const struct rm_statement *s)
 {
     size_t fixed = (size_t)b->n * BIND_ROOM, size = fixed;
 
@@ -132,8 +132,8 @@ static bool is_time_of_day(const char *text)
 
 /* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
  * server has no type that holds a value. */
-static int bind_values(struct maria_bind *b, const struct rm_statement *s, const struct maria_dialect *d,
-                       struct tx_error *e)
+static int bind_values(struct rm_mariadb_bind *b, const struct rm_statement *s,
+                       const struct rm_mariadb_dialect *d, struct tx_error *e)
 {
     const char *server = d->shared->name;
     char *room = NULL;
@@ -169,7 +169,7 @@ static int bind_values(struct maria_bind *b, const struct rm_statement *s, const
 }
 
 /* Binds a prepared statement's result columns, which are fetched as strings. */
-static void bind_columns(struct maria_bind *b, unsigned n)
+static void bind_columns(struct rm_mariadb_bind *b, unsigned n)
 {
     bind_make(b, n);
     b->memory = bind_alloc(n, BIND_ROOM);
@@ -182,7 +182,7 @@ static void bind_columns(struct maria_bind *b, unsigned n)
 }
 
 /* Fetches a column's value that was too long for its bound buffer. */
-static bool bind_fetch_big(struct maria_bind *b, MYSQL_STMT *stmt, unsigned i)
+static bool bind_fetch_big(struct rm_mariadb_bind *b, MYSQL_STMT *stmt, unsigned i)
 {
     unsigned long length = b->lengths[i];
     MYSQL_BIND one = {.buffer_type = MYSQL_TYPE_STRING, .length = &length, .buffer_length = length};
@@ -195,7 +195,7 @@ static bool bind_fetch_big(struct maria_bind *b, MYSQL_STMT *stmt, unsigned i)
 }
 
 /* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */
-static const char *const *bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
+static const char *const *bind_row(struct rm_mariadb_bind *b, MYSQL_STMT *stmt)
 {
     for (unsigned i = 0; i < b->n; i++) {
         char *room = b->memory + (size_t)i * BIND_ROOM;
@@ -222,23 +222,23 @@ static const char *const *bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
 
 void rm_mariadb_result_limit_set(MYSQL *my)
 {
-    mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){MARIA_ROW_MAX_BYTES});
+    mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){ROW_MAX_BYTES});
 }
 
 /* Whether the connection broke because a row exceeded the size set by rm_mariadb_result_limit_set(). */
-static bool row_is_too_large(const struct maria_conn *c)
+static bool row_is_too_large(const struct rm_mariadb_conn *c)
 {
     return c->my->net.error == NET_FULL;
 }
 
-bool rm_mariadb_result_limit_has_large_buffer(const struct maria_conn *c)
+bool rm_mariadb_result_limit_has_large_buffer(const struct rm_mariadb_conn *c)
 {
-    return c->my->net.max_packet > MARIA_ROW_LARGE;
+    return c->my->net.max_packet > ROW_LARGE;
 }
 
-bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes)
+bool rm_mariadb_result_limit_fills_memory(struct rm_mariadb_conn *c, size_t bytes)
 {
-    if (bytes <= MARIA_ROW_LARGE)
+    if (bytes <= ROW_LARGE)
         return false;
     memory_note_large();
     return !rm_conn_claim_memory(&c->base, memory_large_blocks(), true);
@@ -246,71 +246,71 @@ bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes)
 
 /* The library's calls */
 
-static const char *io_sql(const struct maria_conn *c)
+static const char *io_sql(const struct rm_mariadb_conn *c)
 {
     if (c->request.cast_sql != NULL)
         return c->request.cast_sql;
     return c->request.statement_sent ? c->request.statement->text : c->request.sql[c->request.next];
 }
 
-static int io_start(struct maria_conn *c, enum maria_op op)
+static int io_start(struct rm_mariadb_conn *c, enum rm_mariadb_call call)
 {
-    c->op = op;
-    switch (op) {
-    case MARIA_RESET:
+    c->call = call;
+    switch (call) {
+    case RM_MARIADB_RESET:
         return mysql_reset_connection_start(&c->status, c->my);
-    case MARIA_QUERY:
+    case RM_MARIADB_QUERY:
         return mysql_real_query_start(&c->status, c->my, io_sql(c), strlen(io_sql(c)));
-    case MARIA_STORE:
+    case RM_MARIADB_STORE:
         return mysql_store_result_start(&c->rows, c->my);
-    case MARIA_FETCH:
+    case RM_MARIADB_FETCH:
         return mysql_fetch_row_start(&c->row, c->rows);
-    case MARIA_NEXT:
+    case RM_MARIADB_NEXT:
         return mysql_next_result_start(&c->status, c->my);
-    case MARIA_STMT_PREPARE:
+    case RM_MARIADB_STMT_PREPARE:
         return mysql_stmt_prepare_start(&c->status, c->stmt, io_sql(c), strlen(io_sql(c)));
-    case MARIA_STMT_EXECUTE:
+    case RM_MARIADB_STMT_EXECUTE:
         return mysql_stmt_execute_start(&c->status, c->stmt);
-    case MARIA_STMT_FETCH:
+    case RM_MARIADB_STMT_FETCH:
         return mysql_stmt_fetch_start(&c->status, c->stmt);
-    case MARIA_STMT_NEXT:
+    case RM_MARIADB_STMT_NEXT:
         return mysql_stmt_next_result_start(&c->status, c->stmt);
-    case MARIA_STMT_CLOSE:
+    case RM_MARIADB_STMT_CLOSE:
         return mysql_stmt_close_start(&c->flag, c->stmt);
-    case MARIA_CONNECT: /* begun by rm_mariadb_io_connect() */
-    case MARIA_NOTHING:
+    case RM_MARIADB_CONNECT: /* begun by rm_mariadb_io_connect() */
+    case RM_MARIADB_NOTHING:
         break;
     }
     assert(false && "begun");
     return 0;
 }
 
-static int io_continue(struct maria_conn *c, int ready)
+static int io_continue(struct rm_mariadb_conn *c, int ready)
 {
-    switch (c->op) {
-    case MARIA_CONNECT:
+    switch (c->call) {
+    case RM_MARIADB_CONNECT:
         return mysql_real_connect_cont(&c->connected, c->my, ready);
-    case MARIA_RESET:
+    case RM_MARIADB_RESET:
         return mysql_reset_connection_cont(&c->status, c->my, ready);
-    case MARIA_QUERY:
+    case RM_MARIADB_QUERY:
         return mysql_real_query_cont(&c->status, c->my, ready);
-    case MARIA_STORE:
+    case RM_MARIADB_STORE:
         return mysql_store_result_cont(&c->rows, c->my, ready);
-    case MARIA_FETCH:
+    case RM_MARIADB_FETCH:
         return mysql_fetch_row_cont(&c->row, c->rows, ready);
-    case MARIA_NEXT:
+    case RM_MARIADB_NEXT:
         return mysql_next_result_cont(&c->status, c->my, ready);
-    case MARIA_STMT_PREPARE:
+    case RM_MARIADB_STMT_PREPARE:
         return mysql_stmt_prepare_cont(&c->status, c->stmt, ready);
-    case MARIA_STMT_EXECUTE:
+    case RM_MARIADB_STMT_EXECUTE:
         return mysql_stmt_execute_cont(&c->status, c->stmt, ready);
-    case MARIA_STMT_FETCH:
+    case RM_MARIADB_STMT_FETCH:
         return mysql_stmt_fetch_cont(&c->status, c->stmt, ready);
-    case MARIA_STMT_NEXT:
+    case RM_MARIADB_STMT_NEXT:
         return mysql_stmt_next_result_cont(&c->status, c->stmt, ready);
-    case MARIA_STMT_CLOSE:
+    case RM_MARIADB_STMT_CLOSE:
         return mysql_stmt_close_cont(&c->flag, c->stmt, ready);
-    case MARIA_NOTHING:
+    case RM_MARIADB_NOTHING:
         break;
     }
     assert(false && "continued");
@@ -319,29 +319,29 @@ static int io_continue(struct maria_conn *c, int ready)
 
 /* Reading results */
 
-static struct maria_result *io_result(struct maria_conn *c)
+static struct rm_mariadb_result *io_result(struct rm_mariadb_conn *c)
 {
     assert(c->reply.n > 0);
     return &c->reply.results[c->reply.n - 1];
 }
 
 /* Notes the error of the present statement. If the session is gone, marks the connection as broken. */
-static void io_error(struct maria_conn *c, unsigned error, const char *text)
+static void io_error(struct rm_mariadb_conn *c, unsigned error, const char *text)
 {
-    struct maria_result *r = io_result(c);
+    struct rm_mariadb_result *r = io_result(c);
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
     c->base.broken = c->base.broken || mariadb_ends_session(error) || row_is_too_large(c);
 }
 
-static void io_query_error(struct maria_conn *c)
+static void io_query_error(struct rm_mariadb_conn *c)
 {
     io_error(c, mysql_errno(c->my), mysql_error(c->my));
 }
 
 /* Notes a prepared statement's error. During a fetch, the library records errors only on the connection. */
-static void io_stmt_error(struct maria_conn *c)
+static void io_stmt_error(struct rm_mariadb_conn *c)
 {
     if (mysql_stmt_errno(c->stmt) != 0)
         io_error(c, mysql_stmt_errno(c->stmt), mysql_stmt_error(c->stmt));
@@ -349,72 +349,72 @@ static void io_stmt_error(struct maria_conn *c)
         io_query_error(c);
 }
 
-static bool io_has_status(const struct maria_conn *c, unsigned flag)
+static bool io_has_status(const struct rm_mariadb_conn *c, unsigned flag)
 {
     unsigned status = 0;
 
     return mariadb_get_infov(c->my, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 && (status & flag) != 0;
 }
 
-bool rm_mariadb_io_in_transaction(const struct maria_conn *c)
+bool rm_mariadb_io_in_transaction(const struct rm_mariadb_conn *c)
 {
     return io_has_status(c, SERVER_STATUS_IN_TRANS);
 }
 
-static bool io_failed(struct maria_conn *c)
+static bool io_failed(struct rm_mariadb_conn *c)
 {
     return c->reply.n > 0 && io_result(c)->error != 0;
 }
 
-/* The steps of a request. Each returns the next library call to make, or MARIA_NOTHING if the request is
+/* The steps of a request. Each returns the next library call to make, or RM_MARIADB_NOTHING if the request is
  * done. */
 
-static enum maria_op io_next_statement(struct maria_conn *c)
+static enum rm_mariadb_call io_next_statement(struct rm_mariadb_conn *c)
 {
-    struct maria_request *q = &c->request;
+    struct rm_mariadb_request *q = &c->request;
 
     if (io_failed(c) && !q->tolerant)
-        return MARIA_NOTHING;
+        return RM_MARIADB_NOTHING;
     if (q->next < q->n_sql) {
         memset(&c->reply.results[c->reply.n++], 0, sizeof *c->reply.results);
-        return MARIA_QUERY;
+        return RM_MARIADB_QUERY;
     }
     if (q->statement == NULL || q->statement_sent)
-        return MARIA_NOTHING;
+        return RM_MARIADB_NOTHING;
     q->statement_sent = true;
     memset(&c->reply.results[c->reply.n++], 0, sizeof *c->reply.results);
     if (q->statement->n_values == 0)
-        return MARIA_QUERY;
+        return RM_MARIADB_QUERY;
     if (c->rm->dialect->derives_types)
         q->cast_sql = placeholders_cast(q->statement, !io_has_status(c, SERVER_STATUS_NO_BACKSLASH_ESCAPES));
     c->stmt = mysql_stmt_init(c->my);
     if (c->stmt == NULL)
         memory_exhausted("a statement");
-    return MARIA_STMT_PREPARE;
+    return RM_MARIADB_STMT_PREPARE;
 }
 
 /* Frees the agent's own statement that has just ended, and moves on to the next statement. */
-static enum maria_op io_own_done(struct maria_conn *c)
+static enum rm_mariadb_call io_own_done(struct rm_mariadb_conn *c)
 {
     free(c->request.sql[c->request.next]);
     c->request.sql[c->request.next++] = NULL;
     return io_next_statement(c);
 }
 
-/* A procedure can return several result sets. The job gets the first one, and the others are dropped. */
-static void io_columns(struct maria_conn *c, const MYSQL_FIELD *fields, unsigned n)
+/* A procedure can return several result sets. The operation gets the first one, and the others are dropped. */
+static void io_columns(struct rm_mariadb_conn *c, const MYSQL_FIELD *fields, unsigned n)
 {
     if (c->request.sets++ == 0)
-        c->job->columns(c->job, fields, n);
+        c->op->columns(c->op, fields, n);
 }
 
-static enum maria_op io_more(struct maria_conn *c)
+static enum rm_mariadb_call io_more(struct rm_mariadb_conn *c)
 {
-    return !io_failed(c) && mysql_more_results(c->my) ? MARIA_NEXT : MARIA_NOTHING;
+    return !io_failed(c) && mysql_more_results(c->my) ? RM_MARIADB_NEXT : RM_MARIADB_NOTHING;
 }
 
 /* Begins to read the next result of the application's statement: its rows, or the number of affected rows. */
-static enum maria_op io_executed(struct maria_conn *c)
+static enum rm_mariadb_call io_executed(struct rm_mariadb_conn *c)
 {
     unsigned n = mysql_field_count(c->my);
 
@@ -425,42 +425,42 @@ static enum maria_op io_executed(struct maria_conn *c)
     c->rows = mysql_use_result(c->my);
     if (c->rows == NULL) {
         io_query_error(c);
-        return MARIA_NOTHING;
+        return RM_MARIADB_NOTHING;
     }
     io_columns(c, mysql_fetch_fields(c->rows), n);
-    return MARIA_FETCH;
+    return RM_MARIADB_FETCH;
 }
 
-static enum maria_op io_queried(struct maria_conn *c)
+static enum rm_mariadb_call io_queried(struct rm_mariadb_conn *c)
 {
     if (c->status != 0)
         io_query_error(c);
     if (c->request.statement_sent)
-        return c->status != 0 ? MARIA_NOTHING : io_executed(c);
+        return c->status != 0 ? RM_MARIADB_NOTHING : io_executed(c);
     if (c->status == 0 && mysql_field_count(c->my) > 0)
-        return MARIA_STORE;
+        return RM_MARIADB_STORE;
     if (c->status == 0)
         io_result(c)->affected = mysql_affected_rows(c->my);
     return io_own_done(c);
 }
 
-static enum maria_op io_stored(struct maria_conn *c)
+static enum rm_mariadb_call io_stored(struct rm_mariadb_conn *c)
 {
     if (c->rows == NULL)
         io_query_error(c);
     io_result(c)->rows = c->rows;
     c->rows = NULL;
     /* If the agent calls a procedure, a status follows the rows. */
-    return io_more(c) == MARIA_NEXT ? MARIA_NEXT : io_own_done(c);
+    return io_more(c) == RM_MARIADB_NEXT ? RM_MARIADB_NEXT : io_own_done(c);
 }
 
-static enum maria_op io_fetched(struct maria_conn *c)
+static enum rm_mariadb_call io_fetched(struct rm_mariadb_conn *c)
 {
     if (c->row != NULL) {
         if (c->request.sets == 1)
-            c->job->row(c->job, (const char *const *)c->row, mysql_fetch_lengths(c->rows),
-                        mysql_num_fields(c->rows));
-        return MARIA_FETCH;
+            c->op->row(c->op, (const char *const *)c->row, mysql_fetch_lengths(c->rows),
+                       mysql_num_fields(c->rows));
+        return RM_MARIADB_FETCH;
     }
     if (mysql_errno(c->my) != 0)
         io_query_error(c);
@@ -470,25 +470,25 @@ static enum maria_op io_fetched(struct maria_conn *c)
 }
 
 /* Takes a result of a prepared statement. */
-static enum maria_op io_stmt_result(struct maria_conn *c)
+static enum rm_mariadb_call io_stmt_result(struct rm_mariadb_conn *c)
 {
     MYSQL_RES *names = mysql_stmt_result_metadata(c->stmt);
 
     if (names == NULL) {
         io_result(c)->affected += mysql_stmt_affected_rows(c->stmt);
-        return mysql_stmt_more_results(c->stmt) ? MARIA_STMT_NEXT : MARIA_STMT_CLOSE;
+        return mysql_stmt_more_results(c->stmt) ? RM_MARIADB_STMT_NEXT : RM_MARIADB_STMT_CLOSE;
     }
     io_columns(c, mysql_fetch_fields(names), mysql_num_fields(names));
     bind_columns(&c->bind, mysql_num_fields(names));
     mysql_free_result(names);
     if (mysql_stmt_bind_result(c->stmt, c->bind.binds) != 0) {
         io_stmt_error(c);
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
-    return MARIA_STMT_FETCH;
+    return RM_MARIADB_STMT_FETCH;
 }
 
-static enum maria_op io_stmt_prepared(struct maria_conn *c)
+static enum rm_mariadb_call io_stmt_prepared(struct rm_mariadb_conn *c)
 {
     const struct rm_statement *s = c->request.statement;
     unsigned long wanted = mysql_stmt_param_count(c->stmt);
@@ -497,91 +497,91 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
 
     if (c->status != 0) {
         io_stmt_error(c);
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
     if (wanted != (unsigned long)s->n_values) {
         snprintf(text, sizeof text, "the statement has %lu placeholders (?), and %d values came with it",
                  wanted, s->n_values);
         io_error(c, MARIADB_WRONG_ARGUMENTS, text);
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
     if (c->rm->dialect->derives_types && c->request.cast_sql == NULL) {
         io_error(c, MARIADB_WRONG_ARGUMENTS,
                  "the agent cannot locate the placeholders (?), so a value could change. Remove versioned "
                  "comments, and quote names with backticks");
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
     if (bind_values(&c->bind, s, c->rm->dialect, &e) != TX_OK) {
         io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
     if (mysql_stmt_bind_param(c->stmt, c->bind.binds) == 0)
-        return MARIA_STMT_EXECUTE;
+        return RM_MARIADB_STMT_EXECUTE;
     io_stmt_error(c);
-    return MARIA_STMT_CLOSE;
+    return RM_MARIADB_STMT_CLOSE;
 }
 
-static enum maria_op io_stmt_fetched(struct maria_conn *c)
+static enum rm_mariadb_call io_stmt_fetched(struct rm_mariadb_conn *c)
 {
     const char *const *row;
 
     if (c->status == MYSQL_NO_DATA)
-        return mysql_stmt_more_results(c->stmt) ? MARIA_STMT_NEXT : MARIA_STMT_CLOSE;
+        return mysql_stmt_more_results(c->stmt) ? RM_MARIADB_STMT_NEXT : RM_MARIADB_STMT_CLOSE;
     if (c->status != 0 && c->status != MYSQL_DATA_TRUNCATED) {
         io_stmt_error(c);
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
     row = bind_row(&c->bind, c->stmt);
     if (row == NULL) {
         io_stmt_error(c);
-        return MARIA_STMT_CLOSE;
+        return RM_MARIADB_STMT_CLOSE;
     }
     if (c->request.sets == 1)
-        c->job->row(c->job, row, c->bind.lengths, c->bind.n);
-    return MARIA_STMT_FETCH;
+        c->op->row(c->op, row, c->bind.lengths, c->bind.n);
+    return RM_MARIADB_STMT_FETCH;
 }
 
 /* Handles the result of the library call that has just ended, and returns the next call to make. */
-static enum maria_op io_ended(struct maria_conn *c)
+static enum rm_mariadb_call io_ended(struct rm_mariadb_conn *c)
 {
-    switch (c->op) {
-    case MARIA_CONNECT:
+    switch (c->call) {
+    case RM_MARIADB_CONNECT:
         explicit_bzero(c->password, sizeof c->password);
         c->base.broken = c->connected == NULL;
-        return MARIA_NOTHING;
-    case MARIA_RESET:
+        return RM_MARIADB_NOTHING;
+    case RM_MARIADB_RESET:
         c->base.broken = c->status != 0;
-        return c->base.broken ? MARIA_NOTHING : io_next_statement(c);
-    case MARIA_QUERY:
+        return c->base.broken ? RM_MARIADB_NOTHING : io_next_statement(c);
+    case RM_MARIADB_QUERY:
         return io_queried(c);
-    case MARIA_STORE:
+    case RM_MARIADB_STORE:
         return io_stored(c);
-    case MARIA_FETCH:
+    case RM_MARIADB_FETCH:
         return io_fetched(c);
-    case MARIA_NEXT:
+    case RM_MARIADB_NEXT:
         if (c->status > 0)
             io_query_error(c);
         if (!c->request.statement_sent)
             return io_own_done(c);
-        return c->status != 0 ? MARIA_NOTHING : io_executed(c);
-    case MARIA_STMT_PREPARE:
+        return c->status != 0 ? RM_MARIADB_NOTHING : io_executed(c);
+    case RM_MARIADB_STMT_PREPARE:
         return io_stmt_prepared(c);
-    case MARIA_STMT_EXECUTE:
-    case MARIA_STMT_NEXT:
+    case RM_MARIADB_STMT_EXECUTE:
+    case RM_MARIADB_STMT_NEXT:
         if (c->status == 0)
             return io_stmt_result(c);
         io_stmt_error(c);
-        return MARIA_STMT_CLOSE;
-    case MARIA_STMT_FETCH:
+        return RM_MARIADB_STMT_CLOSE;
+    case RM_MARIADB_STMT_FETCH:
         return io_stmt_fetched(c);
-    case MARIA_STMT_CLOSE:
+    case RM_MARIADB_STMT_CLOSE:
         c->stmt = NULL;
-        return MARIA_NOTHING;
-    case MARIA_NOTHING:
+        return RM_MARIADB_NOTHING;
+    case RM_MARIADB_NOTHING:
         break;
     }
     assert(false && "ended");
-    return MARIA_NOTHING;
+    return RM_MARIADB_NOTHING;
 }
 
 /* Running a request's steps on the event loop */
@@ -589,7 +589,7 @@ static enum maria_op io_ended(struct maria_conn *c)
 static void io_ready(uv_poll_t *handle, int status, int events);
 
 /* Watches the socket for the MYSQL_WAIT_* events in `status`. */
-static bool io_watch(struct maria_conn *c, int status)
+static bool io_watch(struct rm_mariadb_conn *c, int status)
 {
     int events = ((status & MYSQL_WAIT_READ) != 0 ? UV_READABLE : 0) |
                  ((status & MYSQL_WAIT_WRITE) != 0 ? UV_WRITABLE : 0);
@@ -597,14 +597,14 @@ static bool io_watch(struct maria_conn *c, int status)
     return rm_socket_watch(&c->base, (int)mysql_get_socket(c->my), events, io_ready);
 }
 
-static void io_free_results(struct maria_reply *reply)
+static void io_free_results(struct rm_mariadb_reply *reply)
 {
     for (unsigned i = 0; i < reply->n; i++)
         mysql_free_result(reply->results[i].rows);
     reply->n = 0;
 }
 
-static void io_free_request(struct maria_conn *c)
+static void io_free_request(struct rm_mariadb_conn *c)
 {
     for (unsigned i = 0; i < c->request.n_sql; i++)
         free(c->request.sql[i]);
@@ -613,25 +613,25 @@ static void io_free_request(struct maria_conn *c)
     bind_release(&c->bind);
 }
 
-/* Passes the complete reply to the job's replied(), which may send again, release the connection or close
+/* Passes the complete reply to the operation's replied(), which may send again, release the connection or close
  * it. */
-static void io_complete(struct maria_conn *c)
+static void io_complete(struct rm_mariadb_conn *c)
 {
-    struct maria_reply reply = c->reply;
+    struct rm_mariadb_reply reply = c->reply;
 
     c->reply.n = 0;
     c->in_flight = false;
-    c->op = MARIA_NOTHING;
+    c->call = RM_MARIADB_NOTHING;
     io_free_request(c);
     rm_conn_heard(&c->base);
     if (!io_watch(c, MYSQL_WAIT_READ))
         rm_conn_lost(&c->base, "cannot watch its socket");
     else
-        c->job->replied(c->job, c, &reply);
+        c->op->replied(c->op, c, &reply);
     io_free_results(&reply);
 }
 
-static void io_broken(struct maria_conn *c)
+static void io_broken(struct rm_mariadb_conn *c)
 {
     char text[TEXT_LIMIT + 1];
 
@@ -646,16 +646,16 @@ static void io_broken(struct maria_conn *c)
     rm_conn_lost(&c->base, text);
 }
 
-static bool io_fetches(const struct maria_conn *c)
+static bool io_fetches(const struct rm_mariadb_conn *c)
 {
-    return c->op == MARIA_FETCH || c->op == MARIA_STMT_FETCH;
+    return c->call == RM_MARIADB_FETCH || c->call == RM_MARIADB_STMT_FETCH;
 }
 
 /* Runs the request until it ends or must wait. `status` has the MYSQL_WAIT_* events that the present call waits
  * for, or is 0 if that call has ended. */
-static void io_advance(struct maria_conn *c, int status)
+static void io_advance(struct rm_mariadb_conn *c, int status)
 {
-    enum maria_op next;
+    enum rm_mariadb_call next;
 
     while (status == 0) {
         next = io_ended(c);
@@ -663,7 +663,7 @@ static void io_advance(struct maria_conn *c, int status)
             io_broken(c);
             return;
         }
-        if (next == MARIA_NOTHING) {
+        if (next == RM_MARIADB_NOTHING) {
             io_complete(c);
             return;
         }
@@ -675,25 +675,25 @@ static void io_advance(struct maria_conn *c, int status)
         rm_conn_lost(&c->base, "cannot watch its socket");
 }
 
-static enum maria_op io_first(struct maria_conn *c)
+static enum rm_mariadb_call io_first(struct rm_mariadb_conn *c)
 {
-    return c->request.reset ? MARIA_RESET : io_next_statement(c);
+    return c->request.reset ? RM_MARIADB_RESET : io_next_statement(c);
 }
 
 /* Continues the request when its socket is ready. A socket error is left for the client library to report. */
 static void io_ready(uv_poll_t *handle, int status, int events)
 {
-    struct maria_conn *c = handle->data;
+    struct rm_mariadb_conn *c = handle->data;
     int ready = (status != 0 || (events & UV_READABLE) != 0 ? MYSQL_WAIT_READ : 0) |
                 (status != 0 || (events & UV_WRITABLE) != 0 ? MYSQL_WAIT_WRITE : 0);
 
-    if (c->op == MARIA_CONNECT)
+    if (c->call == RM_MARIADB_CONNECT)
         rm_socket_pause(&c->base);
     if (!c->in_flight)
         rm_conn_lost(&c->base, "the server closed the connection");
-    else if (c->op == MARIA_CONNECT && c->connected != NULL) /* connected without waiting */
+    else if (c->call == RM_MARIADB_CONNECT && c->connected != NULL) /* connected without waiting */
         io_advance(c, 0);
-    else if (c->op != MARIA_NOTHING)
+    else if (c->call != RM_MARIADB_NOTHING)
         io_advance(c, io_continue(c, ready));
     else
         io_advance(c, io_start(c, io_first(c)));
@@ -701,9 +701,9 @@ static void io_ready(uv_poll_t *handle, int status, int events)
 
 /* Sending requests */
 
-static void io_send(struct maria_conn *c, const char *const *sql, unsigned n)
+static void io_send(struct rm_mariadb_conn *c, const char *const *sql, unsigned n)
 {
-    assert(!c->in_flight && n <= MARIA_RESULTS);
+    assert(!c->in_flight && n <= RM_MARIADB_RESULTS);
     c->in_flight = true;
     c->request.n_sql = n;
     for (unsigned i = 0; i < n; i++) {
@@ -715,35 +715,35 @@ static void io_send(struct maria_conn *c, const char *const *sql, unsigned n)
         rm_conn_break(&c->base);
 }
 
-void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, bool tolerant)
+void rm_mariadb_send(struct rm_mariadb_conn *c, const char *const *sql, unsigned n, bool tolerant)
 {
-    c->request = (struct maria_request){.tolerant = tolerant};
+    c->request = (struct rm_mariadb_request){.tolerant = tolerant};
     io_send(c, sql, n);
 }
 
-void rm_mariadb_send_statement(struct maria_conn *c, const char *const *before, unsigned n,
+void rm_mariadb_send_statement(struct rm_mariadb_conn *c, const char *const *before, unsigned n,
                                const struct rm_statement *s)
 {
-    c->request = (struct maria_request){.statement = s};
+    c->request = (struct rm_mariadb_request){.statement = s};
     io_send(c, before, n);
 }
 
-void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n)
+void rm_mariadb_send_reset(struct rm_mariadb_conn *c, const char *const *sql, unsigned n)
 {
-    c->request = (struct maria_request){.reset = true};
+    c->request = (struct rm_mariadb_request){.reset = true};
     io_send(c, sql, n);
 }
 
 /* Connecting and closing */
 
-void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
+void rm_mariadb_io_connect(struct rm_mariadb_conn *c, const char *host)
 {
-    const struct maria_settings *s = &c->rm->settings;
+    const struct rm_mariadb_settings *s = &c->rm->settings;
     int status;
 
     snprintf(c->host, sizeof c->host, "%s", host == NULL ? "" : host);
     c->in_flight = true;
-    c->op = MARIA_CONNECT;
+    c->call = RM_MARIADB_CONNECT;
     status = mysql_real_connect_start(&c->connected, c->my, host == NULL ? NULL : c->host, s->user, c->password,
                                       s->dbname, s->port, s->unix_socket, 0);
     if (status == 0 && c->connected == NULL)
@@ -755,7 +755,7 @@ void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
 
 /* Shuts the socket down and detaches unread rows before closing, or the library would first read all that the
  * server still sends. A prepared branch stays prepared; the server rolls back any other. */
-void rm_mariadb_io_release(struct maria_conn *c)
+void rm_mariadb_io_release(struct rm_mariadb_conn *c)
 {
     int fd;
 

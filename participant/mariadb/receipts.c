@@ -28,7 +28,7 @@ enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED }
     "(SELECT MAX(trx_started) > r.at AND NOT MAX(trx_mysql_thread_id = r.thread AND trx_started <= r.at)" \
     " FROM information_schema.INNODB_TRX)"
 
-void rm_mariadb_traces_sql(const struct maria_conn *c, struct maria_traces_sql *q, const char *key)
+void rm_mariadb_traces_build(const struct rm_mariadb_conn *c, struct rm_mariadb_traces_sql *q, const char *key)
 {
     bool detaches = c->rm->dialect->shared->detaches;
 
@@ -48,8 +48,8 @@ void rm_mariadb_traces_sql(const struct maria_conn *c, struct maria_traces_sql *
 
 /* Reads which session wrote the receipt, and whether it is still connected. A receipt from well before the
  * server's start has no live session, whatever the query says. */
-static void traces_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
-                           struct maria_traces *v)
+static void traces_session(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, unsigned i,
+                           struct rm_mariadb_traces *v)
 {
     const char *thread = rm_mariadb_value(reply, i, 0), *at = rm_mariadb_value(reply, i, 1);
     const char *user = rm_mariadb_value(reply, i, 2);
@@ -62,8 +62,8 @@ static void traces_session(const struct maria_conn *c, const struct maria_reply 
     v->own = v->connected && strcmp(user, c->rm->user) == 0;
 }
 
-bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                       const char *gid, struct maria_traces *v)
+bool rm_mariadb_traces_read(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                            unsigned last, const char *gid, struct rm_mariadb_traces *v)
 {
     memset(v, 0, sizeof *v);
     if (reply->n <= last || rm_mariadb_failure(reply) != NULL)
@@ -76,12 +76,12 @@ bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *rep
 
 /* The receipt of a commit in one phase */
 
-void rm_mariadb_receipt_send_one_phase(struct maria_conn *c, char key[MARIA_RECEIPT_SIZE])
+void rm_mariadb_receipt_send_one_phase(struct rm_mariadb_conn *c, char key[RM_MARIADB_RECEIPT_SIZE])
 {
-    const struct maria_dialect *d = c->rm->dialect;
-    char insert[MARIA_RECEIPT_SIZE + MARIA_RECEIPT_SQL_SIZE], select[sizeof insert];
+    const struct rm_mariadb_dialect *d = c->rm->dialect;
+    char insert[RM_MARIADB_RECEIPT_SIZE + RM_MARIADB_RECEIPT_SQL_SIZE], select[sizeof insert];
     const char *const batch[] = {insert, select};
-    unsigned char token[MARIA_TOKEN_SIZE];
+    unsigned char token[RM_MARIADB_TOKEN_SIZE];
     char *tail = key + strlen(key) - 1; /* points to the key's closing quote */
 
     if (getrandom(token, sizeof token, 0) != (ssize_t)sizeof token)
@@ -126,7 +126,7 @@ static void receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
     unsigned branch;
 
     xid[0] = '\0';
-    if (strlen(key) != MARIA_RECEIPT_SIZE - 1)
+    if (strlen(key) != RM_MARIADB_RECEIPT_SIZE - 1)
         return;
     for (size_t i = 0; i < sizeof bytes; i++) {
         if (sscanf(key + 2 + 2 * i, "%2hhx", &bytes[i]) != 1)
@@ -143,19 +143,19 @@ static void receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
  * for the commit, so the agent then completes the commit.
  */
 
-struct maria_status {
-    struct maria_job job;    /* must be first, because it is cast to this struct */
-    struct maria_conn *conn; /* NULL until the pool starts the job */
-    bool committing;         /* the request in flight is XA COMMIT */
-    bool tried;              /* this job has already sent XA COMMIT once */
-    uint64_t written_at;     /* when the receipt was written, in the server's unix time */
+struct status_query {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb_conn *conn;   /* NULL until the pool starts the operation */
+    bool committing;                /* the request in flight is XA COMMIT */
+    bool tried;                     /* this operation has already sent XA COMMIT once */
+    uint64_t written_at;            /* when the receipt was written, in the server's unix time */
     rm_answer_cb done;
     void *arg;
     char key[EVIDENCE_LIMIT], xid[XA_XID_SQL_SIZE];
     char evidence[EVIDENCE_LIMIT + 1];
 };
 
-static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
+static void status_end(struct status_query *s, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, s->evidence, {0}};
 
@@ -165,43 +165,43 @@ static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, co
     free(s);
 }
 
-static void maria_status_dropped(struct rm_job *job, int code, const char *text)
+static void status_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_status *s = (struct maria_status *)job;
+    struct status_query *s = (struct status_query *)op;
 
     (void)code;
     s->conn = NULL;
-    maria_status_end(s, RM_UNKNOWN, text);
+    status_end(s, RM_UNKNOWN, text);
 }
 
 /* Reads the receipt, and then the time up to which old receipts were deleted. The order
  * matters, because that time is advanced before each deletion. */
-static void maria_status_ask(struct maria_status *s)
+static void status_ask(struct status_query *s)
 {
-    struct maria_traces_sql q;
-    const char *batch[MARIA_TRACES];
+    struct rm_mariadb_traces_sql q;
+    const char *batch[RM_MARIADB_TRACES];
 
     s->committing = false;
-    rm_mariadb_traces_sql(s->conn, &q, s->key);
+    rm_mariadb_traces_build(s->conn, &q, s->key);
     memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
-    batch[MARIA_TRACES - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
-    rm_mariadb_send(s->conn, batch, MARIA_TRACES, false);
+    batch[RM_MARIADB_TRACES - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
+    rm_mariadb_send(s->conn, batch, RM_MARIADB_TRACES, false);
 }
 
-static void maria_status_start(struct maria_job *job, struct maria_conn *c)
+static void status_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_status *s = (struct maria_status *)job;
+    struct status_query *s = (struct status_query *)op;
 
     s->conn = c;
-    maria_status_ask(s);
+    status_ask(s);
 }
 
 /* Sends XA COMMIT for a branch whose session is gone. If the branch was never prepared, the server is rolling
  * it back, and the command has no effect. */
-static void maria_status_commit(struct maria_status *s)
+static void status_commit(struct status_query *s)
 {
     char sql[XA_XID_SQL_SIZE + 16];
-    const char *const batch[] = {MARIA_PAUSE_SQL, sql};
+    const char *const batch[] = {RM_MARIADB_PAUSE_SQL, sql};
 
     s->committing = true;
     s->tried = true;
@@ -210,73 +210,74 @@ static void maria_status_commit(struct maria_status *s)
 }
 
 /* Only the branch's own server can deny the commit, because a replica may not have applied it yet. */
-static bool maria_status_is_elsewhere(const struct maria_status *s)
+static bool status_is_elsewhere(const struct status_query *s)
 {
-    const char *on = strstr(s->evidence, MARIA_EVIDENCE_SERVER);
+    const char *on = strstr(s->evidence, RM_MARIADB_EVIDENCE_SERVER);
 
-    return on != NULL && strcmp(on + strlen(MARIA_EVIDENCE_SERVER), s->conn->server) != 0;
+    return on != NULL && strcmp(on + strlen(RM_MARIADB_EVIDENCE_SERVER), s->conn->server) != 0;
 }
 
-static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
+static void status_known(struct status_query *s, const struct rm_mariadb_reply *reply)
 {
-    const char *cutoff = rm_mariadb_value(reply, MARIA_TRACES - 1, 0);
-    struct maria_traces v;
+    const char *cutoff = rm_mariadb_value(reply, RM_MARIADB_TRACES - 1, 0);
+    struct rm_mariadb_traces v;
 
-    if (!rm_mariadb_traces(s->conn, reply, MARIA_TRACES - 2, NULL, &v))
-        maria_status_end(s, RM_UNKNOWN, "its receipt cannot be read");
+    if (!rm_mariadb_traces_read(s->conn, reply, RM_MARIADB_TRACES - 2, NULL, &v))
+        status_end(s, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
-        maria_status_end(s, RM_DONE, NULL);
+        status_end(s, RM_DONE, NULL);
     else if (v.written && !v.connected && !s->tried && s->xid[0] != '\0')
-        maria_status_commit(s);
+        status_commit(s);
     else if (v.written)
-        maria_status_end(s, RM_UNKNOWN, "its transaction is still open");
-    else if (maria_status_is_elsewhere(s))
-        maria_status_end(s, RM_UNKNOWN,
-                         "it ran on another server, and this one lacks its receipt; check the data there");
+        status_end(s, RM_UNKNOWN, "its transaction is still open");
+    else if (status_is_elsewhere(s))
+        status_end(s, RM_UNKNOWN,
+                   "it ran on another server, and this one lacks its receipt; check the data there");
     else if (s->written_at == 0 || (cutoff != NULL && s->written_at <= strtoull(cutoff, NULL, 10)))
-        maria_status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
+        status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
     else
-        maria_status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
+        status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
 }
 
-static void maria_status_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void status_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                           const struct rm_mariadb_reply *reply)
 {
-    struct maria_status *s = (struct maria_status *)job;
+    struct status_query *s = (struct status_query *)op;
 
     (void)c;
     if (s->committing)
-        maria_status_ask(s);
+        status_ask(s);
     else
-        maria_status_known(s, reply);
+        status_known(s, reply);
 }
 
 void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
-    struct maria_status *s = memory_require(1, sizeof *s, "a question");
+    struct status_query *s = memory_require(1, sizeof *s, "a question");
 
     s->done = done;
     s->arg = arg;
-    s->job.start = maria_status_start;
-    s->job.replied = maria_status_replied;
-    s->job.base.dropped = maria_status_dropped;
+    s->op.start = status_start;
+    s->op.replied = status_replied;
+    s->op.base.dropped = status_dropped;
     snprintf(s->evidence, sizeof s->evidence, "%s", evidence);
     rm_mariadb_receipt_parse(evidence, s->key, &s->written_at);
     receipt_xid(s->key, s->xid);
-    rm_pool_submit(&maria_rm_of(rm)->pool, &s->job.base);
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &s->op.base);
 }
 
 /* A transaction's committed branches */
 
-struct maria_committed {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct maria_conn *conn;
+struct committed_search {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb_conn *conn;
     struct txid id;
     rm_list_cb done;
     void *arg;
 };
 
-/* Reports the branches that have a receipt, and frees the job. `rows` is NULL if the query failed. */
-static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
+/* Reports the branches that have a receipt, and frees the operation. `rows` is NULL if the query failed. */
+static void committed_end(struct committed_search *q, MYSQL_RES *rows)
 {
     char gids[BRANCH_LIMIT][GID_SIZE];
     struct rm_found found[BRANCH_LIMIT];
@@ -298,9 +299,9 @@ static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
     free(q);
 }
 
-static void committed_dropped(struct rm_job *job, int code, const char *text)
+static void committed_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_committed *q = (struct maria_committed *)job;
+    struct committed_search *q = (struct committed_search *)op;
 
     (void)code;
     (void)text;
@@ -309,9 +310,9 @@ static void committed_dropped(struct rm_job *job, int code, const char *text)
 }
 
 /* A receipt's key is the transaction's id followed by the branch's number, so one range covers all branches. */
-static void committed_start(struct maria_job *job, struct maria_conn *c)
+static void committed_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_committed *q = (struct maria_committed *)job;
+    struct committed_search *q = (struct committed_search *)op;
     char first[XA_KEY_SQL_SIZE], last[XA_KEY_SQL_SIZE], sql[2 * XA_KEY_SQL_SIZE + 80];
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
@@ -322,24 +323,25 @@ static void committed_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, batch, 2, false);
 }
 
-static void committed_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void committed_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                              const struct rm_mariadb_reply *reply)
 {
     (void)c;
-    committed_end((struct maria_committed *)job, rm_mariadb_all_done(reply, 2) ? reply->results[1].rows : NULL);
+    committed_end((struct committed_search *)op, rm_mariadb_all_done(reply, 2) ? reply->results[1].rows : NULL);
 }
 
 void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg)
 {
-    struct maria_committed *q = memory_require(1, sizeof *q, "an inquiry");
+    struct committed_search *q = memory_require(1, sizeof *q, "an inquiry");
 
     q->id = *id;
     q->done = done;
     q->arg = arg;
-    q->job.base.first = true;
-    q->job.start = committed_start;
-    q->job.replied = committed_replied;
-    q->job.base.dropped = committed_dropped;
-    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
+    q->op.base.first = true;
+    q->op.start = committed_start;
+    q->op.replied = committed_replied;
+    q->op.base.dropped = committed_dropped;
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &q->op.base);
 }
 
 /* Deleting old receipts in small batches
@@ -351,19 +353,19 @@ void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done,
  * Only committed receipts are deleted, each by its key. So the locks of branches in doubt hold
  * nothing up. A full batch queues the next one at once, so that deleting keeps up with a busy server. */
 
-struct maria_prune {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct maria_rm *rm;
-    struct maria_conn *conn;
+struct prune {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
+    struct rm_mariadb *rm;
+    struct rm_mariadb_conn *conn;
     bool deleting, more;
 };
 
-static void prune_end(struct maria_prune *p)
+static void prune_end(struct prune *p)
 {
-    struct maria_rm *rm = p->rm;
+    struct rm_mariadb *rm = p->rm;
 
     rm->pruning = false;
-    rm->prune_at_ms = rm_pool_now(&rm->pool) + (p->more ? 0 : MARIA_PRUNE_MS);
+    rm->prune_at_ms = rm_pool_now(&rm->pool) + (p->more ? 0 : RM_MARIADB_PRUNE_MS);
     /* After a DELETE the session needs a reset, or its counters would make the next branch look like a writer.
      */
     if (p->conn != NULL)
@@ -373,9 +375,9 @@ static void prune_end(struct maria_prune *p)
     free(p);
 }
 
-static void prune_dropped(struct rm_job *job, int code, const char *text)
+static void prune_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct maria_prune *p = (struct maria_prune *)job;
+    struct prune *p = (struct prune *)op;
 
     (void)code;
     (void)text;
@@ -384,9 +386,9 @@ static void prune_dropped(struct rm_job *job, int code, const char *text)
     prune_end(p);
 }
 
-static void prune_start(struct maria_job *job, struct maria_conn *c)
+static void prune_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    struct maria_prune *p = (struct maria_prune *)job;
+    struct prune *p = (struct prune *)op;
     char sql[256];
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
@@ -394,7 +396,7 @@ static void prune_start(struct maria_job *job, struct maria_conn *c)
     snprintf(sql, sizeof sql,
              "SELECT HEX(gid), at FROM assent.receipt WHERE gid <> '' AND at < NOW(3) - INTERVAL %u SECOND"
              " ORDER BY at LIMIT %d",
-             p->rm->settings.receipts_ms / 1000, MARIA_PRUNE_BATCH);
+             p->rm->settings.receipts_ms / 1000, RM_MARIADB_PRUNE_BATCH);
     rm_mariadb_send(c, batch, 2, false);
 }
 
@@ -403,7 +405,7 @@ static void prune_start(struct maria_job *job, struct maria_conn *c)
 static const char delete[] = "DELETE r FROM (SELECT NULL AS gid";
 static const char delete_end[] = ") k STRAIGHT_JOIN assent.receipt r FORCE INDEX (PRIMARY) ON r.gid = k.gid";
 
-static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
+static void prune_delete(struct prune *p, MYSQL_RES *rows)
 {
     char cutoff_sql[192] = "";
     const char *batch[3];
@@ -425,7 +427,7 @@ static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
     if (sql.failed)
         memory_exhausted("a statement");
     p->deleting = true;
-    p->more = mysql_num_rows(rows) == MARIA_PRUNE_BATCH;
+    p->more = mysql_num_rows(rows) == RM_MARIADB_PRUNE_BATCH;
     batch[0] = cutoff_sql;
     /* At READ COMMITTED a server with binlog_format=STATEMENT refuses the DELETE (1665). REPEATABLE READ takes
      * no gap locks here, because each row is found by its key. */
@@ -435,9 +437,10 @@ static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
     buf_release(&sql);
 }
 
-static void prune_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void prune_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                          const struct rm_mariadb_reply *reply)
 {
-    struct maria_prune *p = (struct maria_prune *)job;
+    struct prune *p = (struct prune *)op;
 
     (void)c;
     p->more = p->more && rm_mariadb_failure(reply) == NULL;
@@ -449,17 +452,17 @@ static void prune_replied(struct maria_job *job, struct maria_conn *c, const str
 
 void rm_mariadb_prune(struct rm_pool *pool)
 {
-    struct maria_rm *rm = (struct maria_rm *)pool;
+    struct rm_mariadb *rm = (struct rm_mariadb *)pool;
     bool is_due =
         pool->up && rm_gate_is_open(pool->options.gate) && !rm->pruning && rm->prune_at_ms <= rm_pool_now(pool);
-    struct maria_prune *p = is_due ? calloc(1, sizeof *p) : NULL;
+    struct prune *p = is_due ? calloc(1, sizeof *p) : NULL;
 
     if (p == NULL)
         return;
     rm->pruning = true;
     p->rm = rm;
-    p->job.start = prune_start;
-    p->job.replied = prune_replied;
-    p->job.base.dropped = prune_dropped;
-    rm_pool_submit(&rm->pool, &p->job.base);
+    p->op.start = prune_start;
+    p->op.replied = prune_replied;
+    p->op.base.dropped = prune_dropped;
+    rm_pool_submit(&rm->pool, &p->op.base);
 }

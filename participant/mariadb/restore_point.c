@@ -12,17 +12,17 @@
 enum { POSITION_SERVER, POSITION_FILTERS };
 enum { SERVER_HAS_LOG, SERVER_GTID, SERVER_DATABASE };
 
-static void position_send(struct maria_conn *c, void *arg)
+static void position_send(struct rm_mariadb_conn *c, void *arg)
 {
-    const char *const sql[] = {rm_mariadb_views(c->rm)->position_sql, MARIA_BINLOG_STATUS};
+    const char *const sql[] = {rm_mariadb_views_of(c->rm)->position_sql, RM_MARIADB_BINLOG_STATUS};
 
     (void)arg;
     rm_mariadb_send(c, sql, 2, false);
 }
 
-static void probe_send(struct maria_conn *c, void *arg)
+static void probe_send(struct rm_mariadb_conn *c, void *arg)
 {
-    const struct maria_views *views = rm_mariadb_views(c->rm);
+    const struct rm_mariadb_views *views = rm_mariadb_views_of(c->rm);
 
     (void)arg;
     rm_mariadb_send(c, views->probe_sql, views->n_probe_sql, false);
@@ -39,7 +39,7 @@ static bool list_has(const char *list, const char *name)
     return false;
 }
 
-static bool log_has_filter(const struct maria_reply *reply)
+static bool log_has_filter(const struct rm_mariadb_reply *reply)
 {
     return *rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO) != '\0' ||
            *rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_IGNORE) != '\0';
@@ -47,7 +47,7 @@ static bool log_has_filter(const struct maria_reply *reply)
 
 /* Returns whether a replay could lack the resource's rows or the receipts, and writes why. If binlog_do_db is
  * set, the server disregards binlog_ignore_db. */
-static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIMIT + 1])
+static bool log_is_incomplete(const struct rm_mariadb_reply *reply, char why[TEXT_LIMIT + 1])
 {
     const char *only = rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO);
     const char *ignored = rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_IGNORE);
@@ -64,16 +64,16 @@ static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIM
                      option);
         else if (*only != '\0' ? !list_has(only, needed[i]) : list_has(ignored, needed[i]))
             utf8_format(why, TEXT_LIMIT + 1,
-                        "%s keeps the database %.64s out of the binary log; " MARIA_FILTER_REMEDY, option,
+                        "%s keeps the database %.64s out of the binary log; " RM_MARIADB_FILTER_REMEDY, option,
                         needed[i]);
     }
     return *why != '\0';
 }
 
-static bool position_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
-                            void *arg)
+static bool position_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
+                            rm_json_cb done, void *arg)
 {
-    bool needs_offset = rm_mariadb_views(c->rm)->restores_by_offset;
+    bool needs_offset = rm_mariadb_views_of(c->rm)->restores_by_offset;
     char error[TEXT_LIMIT + 1], warning[2 * TEXT_LIMIT];
     cJSON *o;
 
@@ -104,25 +104,26 @@ static bool position_answer(const struct maria_conn *c, const struct maria_reply
                  "%s again",
                  error, c->rm->dialect->receipt_remedy);
         cJSON_AddStringToObject(o, "warning", warning);
-    } else if (rm_mariadb_views(c->rm)->filters_xa && log_has_filter(reply)) {
-        cJSON_AddStringToObject(
-            o, "warning", "binlog_do_db or binlog_ignore_db " MARIA_FILTERED_XA_TEXT "; " MARIA_FILTER_REMEDY);
+    } else if (rm_mariadb_views_of(c->rm)->filters_xa && log_has_filter(reply)) {
+        cJSON_AddStringToObject(o, "warning",
+                                "binlog_do_db or binlog_ignore_db " RM_MARIADB_FILTERED_XA_TEXT
+                                "; " RM_MARIADB_FILTER_REMEDY);
     }
     rm_report_send(o, "the agent is out of memory", done, arg);
     return true;
 }
 
 /* Another session's write can move the log too, but only if a further binlog_do_db lets it in. */
-static bool log_has_moved(const struct maria_reply *reply, unsigned last)
+static bool log_has_moved(const struct rm_mariadb_reply *reply, unsigned last)
 {
     return strcmp(rm_mariadb_text(reply, 0, FILTERS_FILE), rm_mariadb_text(reply, last, FILTERS_FILE)) != 0 ||
            strcmp(rm_mariadb_text(reply, 0, FILTERS_OFFSET), rm_mariadb_text(reply, last, FILTERS_OFFSET)) != 0;
 }
 
-static bool probe_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
+static bool probe_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, rm_json_cb done,
                          void *arg)
 {
-    const struct maria_views *views = rm_mariadb_views(c->rm);
+    const struct rm_mariadb_views *views = rm_mariadb_views_of(c->rm);
     unsigned last = views->n_probe_sql - 1;
 
     if (rm_mariadb_value(reply, last, 0) == NULL)
@@ -132,16 +133,16 @@ static bool probe_answer(const struct maria_conn *c, const struct maria_reply *r
     else
         done(arg, NULL,
              "binlog_do_db keeps the receipts out of the binary log, because it takes one name and no "
-             "list; " MARIA_FILTER_REMEDY);
+             "list; " RM_MARIADB_FILTER_REMEDY);
     return true;
 }
 
 /* The server shows `binlog_do_db = bank,assent` like two options, but takes it for one name and logs neither
  * database. Only a write shows the difference. */
-static bool check_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
+static bool check_answer(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, rm_json_cb done,
                          void *arg)
 {
-    static const struct maria_question probe = {
+    static const struct rm_mariadb_question probe = {
         .send = probe_send, .answer = probe_answer, .changes_session = true};
     char why[TEXT_LIMIT + 1];
 
@@ -154,15 +155,15 @@ static bool check_answer(const struct maria_conn *c, const struct maria_reply *r
 void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done,
                               void *arg)
 {
-    static const struct maria_question check = {.send = position_send, .answer = check_answer};
-    static const struct maria_question create = {.send = position_send, .answer = position_answer};
+    static const struct rm_mariadb_question check = {.send = position_send, .answer = check_answer};
+    static const struct rm_mariadb_question create = {.send = position_send, .answer = position_answer};
     char error[TEXT_LIMIT + 1];
 
     (void)target;
     if (step != POINT_CHECK && step != POINT_CREATE) {
         snprintf(error, sizeof error,
                  "%s cannot pass a snapshot to another program; use a restore point, or tx_snapshot_open()",
-                 maria_rm_of(rm)->dialect->shared->name);
+                 rm_mariadb_of(rm)->dialect->shared->name);
         done(arg, NULL, error);
         return;
     }

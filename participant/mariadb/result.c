@@ -5,7 +5,7 @@
 
 #include "participant/mariadb/driver.h"
 
-void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size)
+void rm_mariadb_error_text(const struct rm_mariadb_result *r, char *out, size_t size)
 {
     if (r == NULL)
         snprintf(out, size, "unexpected answer");
@@ -13,7 +13,7 @@ void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size)
         snprintf(out, size, "%u: %s", r->error, r->text);
 }
 
-const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsigned column)
+const char *rm_mariadb_value(const struct rm_mariadb_reply *reply, unsigned i, unsigned column)
 {
     MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
     MYSQL_ROW row;
@@ -25,19 +25,19 @@ const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsign
     return row == NULL ? NULL : row[column];
 }
 
-const char *rm_mariadb_text(const struct maria_reply *reply, unsigned i, unsigned column)
+const char *rm_mariadb_text(const struct rm_mariadb_reply *reply, unsigned i, unsigned column)
 {
     const char *value = rm_mariadb_value(reply, i, column);
 
     return value == NULL ? "" : value;
 }
 
-bool rm_mariadb_is_true(const struct maria_reply *reply, unsigned i, unsigned column)
+bool rm_mariadb_is_true(const struct rm_mariadb_reply *reply, unsigned i, unsigned column)
 {
     return strcmp(rm_mariadb_text(reply, i, column), "1") == 0;
 }
 
-const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply)
+const struct rm_mariadb_result *rm_mariadb_failure(const struct rm_mariadb_reply *reply)
 {
     for (unsigned i = 0; i < reply->n; i++) {
         if (reply->results[i].error != 0)
@@ -46,7 +46,7 @@ const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply)
     return NULL;
 }
 
-bool rm_mariadb_all_done(const struct maria_reply *reply, unsigned n)
+bool rm_mariadb_all_done(const struct rm_mariadb_reply *reply, unsigned n)
 {
     return reply->n == n && rm_mariadb_failure(reply) == NULL;
 }
@@ -89,7 +89,7 @@ bool rm_mariadb_next_gid(MYSQL_RES *rows, char gid[GID_SIZE])
     return false;
 }
 
-bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *gid)
+bool rm_mariadb_listed(const struct rm_mariadb_reply *reply, unsigned i, const char *gid)
 {
     MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
     char listed[GID_SIZE];

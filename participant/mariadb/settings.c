@@ -13,12 +13,12 @@
 
 enum { RECEIPTS_MIN_MS = 3600000 };
 
-static const char *maria_settings_file_keyword(const struct maria_settings *s)
+static const char *settings_file_keyword(const struct rm_mariadb_settings *s)
 {
     return s->says_password_file ? "password_file" : "passfile";
 }
 
-static int maria_settings_validate(const struct maria_settings *s, struct tx_error *e)
+static int settings_validate(const struct rm_mariadb_settings *s, struct tx_error *e)
 {
     if (s->user == NULL)
         return err_set(e, TX_EINVAL, "no user; write host=… dbname=… user=…");
@@ -27,7 +27,7 @@ static int maria_settings_validate(const struct maria_settings *s, struct tx_err
     if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
         return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
     if (s->password != NULL && s->passfile != NULL)
-        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", maria_settings_file_keyword(s));
+        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", settings_file_keyword(s));
     return TX_OK;
 }
 
@@ -43,7 +43,7 @@ static const char *system_authorities(void)
 
 /* Without a file of authorities, some versions of the client library accept a self-signed certificate even when
  * asked to verify. So verification always gets one. A lone ssl-key must contain the certificate too. */
-static int maria_settings_complete_tls(struct maria_settings *s, const struct pairs *p, struct tx_error *e)
+static int settings_complete_tls(struct rm_mariadb_settings *s, const struct pairs *p, struct tx_error *e)
 {
     bool must_verify = s->ssl_verify && pairs_find(p, "ssl-verify") != NULL;
 
@@ -61,7 +61,7 @@ static int maria_settings_complete_tls(struct maria_settings *s, const struct pa
     return TX_OK;
 }
 
-static int maria_settings_store(struct maria_settings *s, const struct pairs *p, struct tx_error *e)
+static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, struct tx_error *e)
 {
     const struct conf_key keys[] = {
         {.name = "host", .type = CONF_STRING, .target = &s->host},
@@ -82,37 +82,37 @@ static int maria_settings_store(struct maria_settings *s, const struct pairs *p,
     };
     int rc;
 
-    *s = (struct maria_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
+    *s = (struct rm_mariadb_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
     s->says_password_file = pairs_find(p, "password_file") != NULL;
     rc = pairs_store(p, keys, e);
     if (rc == TX_OK)
-        rc = maria_settings_complete_tls(s, p, e);
-    return rc == TX_OK ? maria_settings_validate(s, e) : rc;
+        rc = settings_complete_tls(s, p, e);
+    return rc == TX_OK ? settings_validate(s, e) : rc;
 }
 
 int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e)
 {
-    struct maria_settings s = {0};
-    int rc = maria_settings_store(&s, p, e);
+    struct rm_mariadb_settings s = {0};
+    int rc = settings_store(&s, p, e);
 
     rm_mariadb_settings_release(&s);
     return rc;
 }
 
-int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e)
+int rm_mariadb_settings_parse(struct rm_mariadb_settings *s, const char *text, struct tx_error *e)
 {
-    char password[MARIA_USER_SIZE];
+    char password[RM_MARIADB_USER_SIZE];
     struct pairs p;
     int rc = pairs_parse(&p, PAIRS_MYSQL, text, e);
 
-    *s = (struct maria_settings){0};
+    *s = (struct rm_mariadb_settings){0};
     if (rc == TX_OK)
-        rc = maria_settings_store(s, &p, e);
+        rc = settings_store(s, &p, e);
     pairs_release(&p);
     return rc == TX_OK ? rm_mariadb_settings_load(s, password, e) : rc;
 }
 
-void rm_mariadb_settings_release(struct maria_settings *s)
+void rm_mariadb_settings_release(struct rm_mariadb_settings *s)
 {
     char *const strings[] = {s->host,        s->user,   s->password, s->passfile, s->dbname,
                              s->unix_socket, s->ssl_ca, s->ssl_cert, s->ssl_key};
@@ -121,19 +121,21 @@ void rm_mariadb_settings_release(struct maria_settings *s)
         free(strings[i]);
 }
 
-int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e)
+int rm_mariadb_settings_password(const struct rm_mariadb_settings *s, char out[RM_MARIADB_USER_SIZE],
+                                 struct tx_error *e)
 {
     const char *given = s->password != NULL ? s->password : getenv("MYSQL_PWD");
     int rc;
 
-    snprintf(out, MARIA_USER_SIZE, "%s", given == NULL ? "" : given);
+    snprintf(out, RM_MARIADB_USER_SIZE, "%s", given == NULL ? "" : given);
     if (s->passfile == NULL)
         return TX_OK;
-    rc = secret_file_read_password(s->passfile, out, MARIA_USER_SIZE, e);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", maria_settings_file_keyword(s));
+    rc = secret_file_read_password(s->passfile, out, RM_MARIADB_USER_SIZE, e);
+    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", settings_file_keyword(s));
 }
 
-int rm_mariadb_settings_load(const struct maria_settings *s, char password[MARIA_USER_SIZE], struct tx_error *e)
+int rm_mariadb_settings_load(const struct rm_mariadb_settings *s, char password[RM_MARIADB_USER_SIZE],
+                             struct tx_error *e)
 {
     if (textfile_check_rereadable(s->ssl_ca, e) != TX_OK ||
         textfile_check_rereadable(s->ssl_cert, e) != TX_OK || textfile_check_rereadable(s->ssl_key, e) != TX_OK)
@@ -141,9 +143,9 @@ int rm_mariadb_settings_load(const struct maria_settings *s, char password[MARIA
     return rm_mariadb_settings_password(s, password, e);
 }
 
-bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s)
+bool rm_mariadb_settings_has_trailing_blank(const struct rm_mariadb_settings *s)
 {
-    char password[MARIA_USER_SIZE];
+    char password[RM_MARIADB_USER_SIZE];
     size_t n;
 
     if (s->passfile == NULL || rm_mariadb_settings_password(s, password, NULL) != TX_OK)

@@ -7,9 +7,9 @@
 #include "libtx/shared/util/err.h"
 #include "participant/settings/pairs.h"
 
-enum { MARIA_USER_SIZE = 256 };
+enum { RM_MARIADB_USER_SIZE = 256 };
 
-struct maria_settings {
+struct rm_mariadb_settings {
     char *host, *user, *password, *passfile, *dbname, *unix_socket; /* each is NULL if the settings omit it */
     bool says_password_file; /* `passfile` was given under its other keyword */
     char *ssl_ca, *ssl_cert, *ssl_key;
@@ -20,17 +20,18 @@ struct maria_settings {
 
 /* Reads the settings (see pairs.h), and checks their files. Release `s` also after an error. TX_EINVAL: the
  * message names the keyword, and never a value; TX_ENOMEM. */
-int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e);
+int rm_mariadb_settings_parse(struct rm_mariadb_settings *s, const char *text, struct tx_error *e);
 /* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
 int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e);
-void rm_mariadb_settings_release(struct maria_settings *s);
+void rm_mariadb_settings_release(struct rm_mariadb_settings *s);
 /* Finds the password: in the settings, in the first line of the password file, or in MYSQL_PWD in the
  * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */
-int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e);
+int rm_mariadb_settings_password(const struct rm_mariadb_settings *s, char out[RM_MARIADB_USER_SIZE],
+                                 struct tx_error *e);
 /* The same, for a new connection. It also refuses a file on which the client library would block. */
-int rm_mariadb_settings_load(const struct maria_settings *s, char password[MARIA_USER_SIZE],
+int rm_mariadb_settings_load(const struct rm_mariadb_settings *s, char password[RM_MARIADB_USER_SIZE],
                              struct tx_error *e);
 /* Whether the first line of the password file ends with a blank, which then belongs to the password. */
-bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s);
+bool rm_mariadb_settings_has_trailing_blank(const struct rm_mariadb_settings *s);
 
 #endif

@@ -15,7 +15,7 @@ __attribute__((weak)) int ma_pvio_register_callback(my_bool adds,
                                                     void (*callback)(int is_write, MYSQL *my,
                                                                      const unsigned char *bytes, size_t size));
 
-static void maria_tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, size_t size)
+static void tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, size_t size)
 {
     void *mark = NULL;
 
@@ -26,12 +26,12 @@ static void maria_tls_observe(int is_write, MYSQL *my, const unsigned char *byte
         mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &(my_bool){0});
 }
 
-bool rm_mariadb_tls_verifies(const struct maria_settings *s)
+bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s)
 {
     return s->ssl_verify && s->ssl_ca != NULL;
 }
 
-void rm_mariadb_tls_apply(MYSQL *my, const struct maria_settings *s)
+void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)
 {
     static bool is_observing;
     my_bool tls = s->tls;
@@ -44,6 +44,6 @@ void rm_mariadb_tls_apply(MYSQL *my, const struct maria_settings *s)
     if (!tls || rm_mariadb_tls_verifies(s))
         return;
     if (!is_observing && ma_pvio_register_callback != NULL)
-        is_observing = ma_pvio_register_callback(1, maria_tls_observe) == 0;
+        is_observing = ma_pvio_register_callback(1, tls_observe) == 0;
     mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);
 }

@@ -7,9 +7,9 @@
 #include "participant/mariadb/settings.h"
 
 /* Whether the server's certificate and host name are verified. */
-bool rm_mariadb_tls_verifies(const struct maria_settings *s);
+bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s);
 /* Call it on the loop, before connecting. If the settings require TLS, nothing is sent to a server that lacks
  * it. */
-void rm_mariadb_tls_apply(MYSQL *my, const struct maria_settings *s);
+void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s);
 
 #endif

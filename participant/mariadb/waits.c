@@ -11,8 +11,8 @@
 
 enum { WAITS_DETACHED_LIMIT = 1024 }; /* most prepared branches among which a detached holder is sought */
 
-struct maria_waits {
-    struct maria_job job; /* must be first, because it is cast to this struct */
+struct waits {
+    struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
     rm_json_cb done;
     void *arg;
     cJSON *answer;
@@ -26,36 +26,36 @@ enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH };
  *
  * If InnoDB's tables are stale, the answer has no waits. Of several agents that read one server at once, the
  * first reports them for all. */
-#define MARIA_SERVER_SQL \
-    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ", " MARIA_IS_FRESH
+#define SERVER_SQL \
+    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ", " RM_MARIADB_IS_FRESH
 
-static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
+static void waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 {
     for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
-        const struct maria_conn *c = (const struct maria_conn *)conn;
+        const struct rm_mariadb_conn *c = (const struct rm_mariadb_conn *)conn;
 
         if (conn->state == RM_CONN_PARKED)
             rm_waits_add_branch(answer, c->thread, c->stamp, c->gid);
-        else if (conn->job != NULL && conn->job->gid != NULL)
-            rm_waits_add_branch(answer, c->thread, c->stamp, conn->job->gid);
+        else if (conn->op != NULL && conn->op->gid != NULL)
+            rm_waits_add_branch(answer, c->thread, c->stamp, conn->op->gid);
     }
 }
 
-static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_reply *reply)
+static cJSON *waits_read(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply)
 {
     cJSON *answer = rm_waits_new(rm_mariadb_text(reply, WAITS_SERVER, SEEN_NAME));
     bool is_fresh = rm_mariadb_is_true(reply, WAITS_SERVER, SEEN_IS_FRESH);
     MYSQL_ROW row;
 
     rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, WAITS_SERVER, SEEN_STAMP), NULL, 10));
-    maria_waits_add_branches(answer, c->base.pool);
+    waits_add_branches(answer, c->base.pool);
     while (is_fresh && (row = mysql_fetch_row(reply->results[WAITS_ROWS].rows)) != NULL)
         rm_waits_add(answer, (const char *const *)row);
     return answer;
 }
 
 /* Sends the answer, or `error` if that is not NULL. `c` may be NULL. */
-static void maria_waits_end(struct maria_waits *w, struct maria_conn *c, const char *error)
+static void waits_end(struct waits *w, struct rm_mariadb_conn *c, const char *error)
 {
     if (c != NULL)
         rm_mariadb_conn_release(c, error == NULL);
@@ -82,7 +82,7 @@ static bool has_detached_holders(const cJSON *answer)
 
     cJSON_ArrayForEach(wait, json_member(answer, "waits"))
     {
-        if (strstr(json_text(wait, "holders"), MARIA_DETACHED) != NULL)
+        if (strstr(json_text(wait, "holders"), RM_MARIADB_DETACHED) != NULL)
             return true;
     }
     return false;
@@ -96,7 +96,7 @@ static void name_holders(cJSON *wait, const cJSON *gids)
 
     buf_init(&named);
     while ((word = strsep(&words, " ")) != NULL) {
-        const char *name = *word == *MARIA_DETACHED ? json_text(gids, word) : word;
+        const char *name = *word == *RM_MARIADB_DETACHED ? json_text(gids, word) : word;
 
         if (named.len > 0 && *name != '\0')
             put_text(&named, " ");
@@ -131,23 +131,25 @@ static void name_all_holders(cJSON *answer, MYSQL_RES *owners)
 }
 
 /* If the request has failed, the other waits are still worth reporting. */
-static void owners_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void owners_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                           const struct rm_mariadb_reply *reply)
 {
-    struct maria_waits *w = (struct maria_waits *)job;
+    struct waits *w = (struct waits *)op;
     bool is_done = rm_mariadb_all_done(reply, OWNERS_STATEMENTS);
 
     name_all_holders(w->answer, is_done ? reply->results[OWNERS_ROWS].rows : NULL);
     rm_mariadb_conn_release(c, is_done);
-    maria_waits_end(w, NULL, NULL);
+    waits_end(w, NULL, NULL);
 }
 
-static void prepared_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void prepared_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                             const struct rm_mariadb_reply *reply)
 {
     MYSQL_RES *rows = rm_mariadb_all_done(reply, 1) ? reply->results[0].rows : NULL;
     const char *sql[OWNERS_STATEMENTS] = {
-        [OWNERS_ISOLATION] = MARIA_READ_COMMITTED,
-        [OWNERS_ROWS] = "SELECT CONCAT('" MARIA_DETACHED
-                        "', ENGINE_TRANSACTION_ID), " MARIA_LOCKED_KEY MARIA_RECEIPT_LOCKS};
+        [OWNERS_ISOLATION] = RM_MARIADB_READ_COMMITTED,
+        [OWNERS_ROWS] = "SELECT CONCAT('" RM_MARIADB_DETACHED
+                        "', ENGINE_TRANSACTION_ID), " RM_MARIADB_LOCKED_KEY RM_MARIADB_RECEIPT_LOCKS};
     char gid[GID_SIZE], key[XA_KEY_SQL_SIZE];
     struct buf reveal;
     unsigned n = 0;
@@ -155,16 +157,16 @@ static void prepared_replied(struct maria_job *job, struct maria_conn *c, const 
     buf_init(&reveal);
     for (; rows != NULL && n < WAITS_DETACHED_LIMIT && rm_mariadb_next_gid(rows, gid); n++) {
         rm_mariadb_key(gid, key);
-        put_text(&reveal, n == 0 ? MARIA_REVEAL_BEGIN : ",");
+        put_text(&reveal, n == 0 ? RM_MARIADB_REVEAL_BEGIN : ",");
         put_text(&reveal, key);
     }
-    buf_put_bytes(&reveal, MARIA_REVEAL_END, sizeof MARIA_REVEAL_END);
+    buf_put_bytes(&reveal, RM_MARIADB_REVEAL_END, sizeof RM_MARIADB_REVEAL_END);
     if (n == 0 || reveal.failed) {
-        name_all_holders(((struct maria_waits *)job)->answer, NULL);
-        maria_waits_end((struct maria_waits *)job, c, NULL);
+        name_all_holders(((struct waits *)op)->answer, NULL);
+        waits_end((struct waits *)op, c, NULL);
     } else {
         sql[OWNERS_REVEAL] = (const char *)reveal.data;
-        job->replied = owners_replied;
+        op->replied = owners_replied;
         rm_mariadb_send(c, sql, OWNERS_STATEMENTS, false);
     }
     buf_release(&reveal);
@@ -172,55 +174,56 @@ static void prepared_replied(struct maria_job *job, struct maria_conn *c, const 
 
 /* The first request */
 
-static unsigned maria_waits_count(const struct maria_conn *c)
+static unsigned waits_count(const struct rm_mariadb_conn *c)
 {
-    return rm_mariadb_views(c->rm)->shows_locks_sql != NULL ? WAITS_STATEMENTS : WAITS_SHOWS_LOCKS;
+    return rm_mariadb_views_of(c->rm)->shows_locks_sql != NULL ? WAITS_STATEMENTS : WAITS_SHOWS_LOCKS;
 }
 
-static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
+static void waits_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    const struct maria_views *views = rm_mariadb_views(c->rm);
-    char server[sizeof MARIA_SERVER_SQL + 20];
-    const char *const sql[WAITS_STATEMENTS] = {[WAITS_BEGIN] = MARIA_FRESH_BEGIN,
+    const struct rm_mariadb_views *views = rm_mariadb_views_of(c->rm);
+    char server[sizeof SERVER_SQL + 20];
+    const char *const sql[WAITS_STATEMENTS] = {[WAITS_BEGIN] = RM_MARIADB_FRESH_BEGIN,
                                                [WAITS_SERVER] = server,
-                                               [WAITS_END] = MARIA_FRESH_END,
+                                               [WAITS_END] = RM_MARIADB_FRESH_END,
                                                [WAITS_ROWS] = views->waits_sql,
                                                [WAITS_SHOWS_LOCKS] = views->shows_locks_sql};
 
-    (void)job;
-    snprintf(server, sizeof server, MARIA_SERVER_SQL, uv_hrtime());
-    rm_mariadb_send(c, sql, maria_waits_count(c), true);
+    (void)op;
+    snprintf(server, sizeof server, SERVER_SQL, uv_hrtime());
+    rm_mariadb_send(c, sql, waits_count(c), true);
 }
 
-static void maria_waits_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void waits_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                          const struct rm_mariadb_reply *reply)
 {
-    struct maria_waits *w = (struct maria_waits *)job;
+    struct waits *w = (struct waits *)op;
     char error[TEXT_LIMIT + 1];
 
-    if (!rm_mariadb_has_read_locks(c, reply, maria_waits_count(c), error)) {
-        maria_waits_end(w, c, error);
+    if (!rm_mariadb_has_read_locks(c, reply, waits_count(c), error)) {
+        waits_end(w, c, error);
         return;
     }
-    w->answer = maria_waits_read(c, reply);
+    w->answer = waits_read(c, reply);
     if (!has_detached_holders(w->answer)) {
-        maria_waits_end(w, c, NULL);
+        waits_end(w, c, NULL);
         return;
     }
-    job->replied = prepared_replied;
+    op->replied = prepared_replied;
     rm_mariadb_send(c, (const char *const[]){"XA RECOVER"}, 1, false);
 }
 
-static void maria_waits_dropped(struct rm_job *job, int code, const char *text)
+static void waits_dropped(struct rm_operation *op, int code, const char *text)
 {
     (void)code;
-    maria_waits_end((struct maria_waits *)job, NULL, text);
+    waits_end((struct waits *)op, NULL, text);
 }
 
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg)
 {
-    struct maria_waits *w = memory_require(1, sizeof *w, "an inquiry");
+    struct waits *w = memory_require(1, sizeof *w, "an inquiry");
 
-    *w = (struct maria_waits){{.start = maria_waits_start, .replied = maria_waits_replied}, done, arg, NULL};
-    w->job.base = (struct rm_job){.first = true, .dropped = maria_waits_dropped};
-    rm_pool_submit(&maria_rm_of(rm)->pool, &w->job.base);
+    *w = (struct waits){{.start = waits_start, .replied = waits_replied}, done, arg, NULL};
+    w->op.base = (struct rm_operation){.first = true, .dropped = waits_dropped};
+    rm_pool_submit(&rm_mariadb_of(rm)->pool, &w->op.base);
 }

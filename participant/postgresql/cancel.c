@@ -29,7 +29,7 @@
     " AND wait IN (" PG_WAIT_NUMBER ", " PG_WAIT_NUMBER_UNSEEN ")"
 
 struct pg_cancel {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     uint64_t pid, stamp, statement;
     bool as_owner;
     rm_answer_cb done;
@@ -42,9 +42,9 @@ static void cancel_end(struct pg_cancel *k, enum rm_outcome outcome, const char 
     free(k);
 }
 
-static void cancel_send(struct pg_job *job, struct pg_conn *c)
+static void cancel_send(struct pg_operation *op, struct pg_conn *c)
 {
-    const struct pg_cancel *k = (struct pg_cancel *)job;
+    const struct pg_cancel *k = (struct pg_cancel *)op;
     char become[sizeof CANCEL_BECOME_OWNER + 20] = "", sql[sizeof become + sizeof CANCEL_SQL + 256];
 
     if (k->as_owner)
@@ -54,16 +54,16 @@ static void cancel_send(struct pg_job *job, struct pg_conn *c)
     rm_pg_send(c, sql);
 }
 
-static void cancel_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void cancel_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_cancel *k = (struct pg_cancel *)job;
+    struct pg_cancel *k = (struct pg_cancel *)op;
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     bool is_denied = rm_pg_is_sqlstate(r, "42501"), is_done = PQresultStatus(r) == PGRES_TUPLES_OK;
     char text[TEXT_LIMIT + 1] = "";
 
     if (is_denied && !k->as_owner) {
         k->as_owner = true;
-        cancel_send(job, c);
+        cancel_send(op, c);
         return;
     }
     if (is_denied)
@@ -77,23 +77,23 @@ static void cancel_replied(struct pg_job *job, struct pg_conn *c, const struct p
     cancel_end(k, is_done ? RM_DONE : is_denied ? RM_FAILED : RM_UNKNOWN, text);
 }
 
-static void cancel_dropped(struct rm_job *job, int code, const char *text)
+static void cancel_dropped(struct rm_operation *op, int code, const char *text)
 {
     (void)code;
-    cancel_end((struct pg_cancel *)job, RM_UNKNOWN, text);
+    cancel_end((struct pg_cancel *)op, RM_UNKNOWN, text);
 }
 
-void rm_pg_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+void rm_pg_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
 {
     struct pg_cancel *k = memory_require(1, sizeof *k, "a request to cancel a statement");
 
-    *k = (struct pg_cancel){.job = {.base = {.first = true, .dropped = cancel_dropped},
-                                    .start = cancel_send,
-                                    .replied = cancel_replied},
-                            .pid = job->backend,
-                            .stamp = job->stamp,
-                            .statement = job->statement,
+    *k = (struct pg_cancel){.op = {.base = {.first = true, .dropped = cancel_dropped},
+                                   .start = cancel_send,
+                                   .replied = cancel_replied},
+                            .pid = m->backend,
+                            .stamp = m->stamp,
+                            .statement = m->statement,
                             .done = done,
                             .arg = arg};
-    rm_pool_submit(&pg_rm_of(rm)->pool, &k->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &k->op.base);
 }

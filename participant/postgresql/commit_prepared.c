@@ -42,7 +42,7 @@ enum pg_commit_prepared_phase {
     PHASE_XID_STATUS, /* the branch is missing: asks what became of its xid */
     PHASE_RESET,      /* returns to the agent's role before a question */
     PHASE_FIND,       /* only checks whether the branch is prepared */
-    PHASE_DATABASE,   /* checks that a client's job is about this database */
+    PHASE_DATABASE,   /* checks that a client's delegation is about this database */
     PHASE_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
     PHASE_STANDBY,    /* waits until the standby has the result, too */
 };
@@ -57,16 +57,17 @@ enum pg_owner_source {
 };
 
 struct pg_commit_prepared {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
-    struct pg_conn *conn; /* NULL until the pool starts the job */
+    struct pg_conn *conn; /* NULL until the pool starts the operation */
     enum pg_commit_prepared_phase phase;
     enum pg_owner_source owner_source;
     bool commit, by_application;
-    enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other jobs */
+    enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other operations */
     bool sets;           /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;          /* the branch failed in a batch, so it is retried alone */
-    unsigned n_batched;  /* number of jobs in `batched`, which this job owns and sends with its own command */
+    unsigned n_batched;  /* number of operations in `batched`, which this operation owns and sends with its own
+                            command */
     struct pg_commit_prepared *batched[PG_BATCH - 1];
     void (*resume)(struct pg_commit_prepared *p); /* the step to run after PHASE_RESET */
     rm_answer_cb done;
@@ -77,8 +78,8 @@ struct pg_commit_prepared {
     char backend[PG_CONDITION_SIZE]; /* PHASE_FIND: the backend that may still be preparing the branch */
     struct pg_xid_info vote;         /* PHASE_HISTORY, PHASE_XID_STATUS: the contents of `evidence` */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PHASE_ONE_PHASE: the contents of `evidence` */
-    char identity[PG_IDENTITY_SIZE];             /* the database that a client's job names */
-    bool only_confirms;                          /* the client's job is JOB_OP_CONFIRM */
+    char identity[PG_IDENTITY_SIZE];             /* the database that a client's delegation names */
+    bool only_confirms;                          /* the client's delegation is JOB_OP_CONFIRM */
 };
 
 /* Gives the connection back, answers, and frees `p`. */
@@ -100,14 +101,14 @@ static void commit_prepared_take_evidence(struct pg_commit_prepared *p, const PG
         rm_pg_evidence_of_prepared(p->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), p->evidence);
 }
 
-static struct pg_commit_prepared *commit_prepared_of(struct pg_job *job)
+static struct pg_commit_prepared *commit_prepared_of(struct pg_operation *op)
 {
-    return (struct pg_commit_prepared *)job;
+    return (struct pg_commit_prepared *)op;
 }
 
-static void commit_prepared_dropped(struct rm_job *job, int code, const char *text)
+static void commit_prepared_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_commit_prepared *p = (struct pg_commit_prepared *)job;
+    struct pg_commit_prepared *p = (struct pg_commit_prepared *)op;
 
     (void)code;
     p->conn = NULL;
@@ -144,14 +145,14 @@ static void commit_prepared_gather(struct pg_commit_prepared *p)
     unsigned share = rm->pool.queue.n_short / (rm->pool.n_conns + 1);
 
     while (!p->alone && p->n_batched < PG_BATCH - 1 && p->n_batched < share &&
-           rm->pool.queue.short_jobs != NULL) {
-        struct pg_commit_prepared *next = (struct pg_commit_prepared *)rm->pool.queue.short_jobs;
+           rm->pool.queue.short_ops != NULL) {
+        struct pg_commit_prepared *next = (struct pg_commit_prepared *)rm->pool.queue.short_ops;
 
-        if (next->job.start != p->job.start || next->job.base.first != p->job.base.first ||
+        if (next->op.start != p->op.start || next->op.base.first != p->op.base.first ||
             next->phase != PHASE_COMMAND || next->alone || next->by_application != p->by_application ||
             next->level != p->level)
             return;
-        rm_queue_remove(&rm->pool.queue, &next->job.base);
+        rm_queue_remove(&rm->pool.queue, &next->op.base);
         p->batched[p->n_batched++] = next;
     }
 }
@@ -397,9 +398,9 @@ static void commit_prepared_ask_prepared(struct pg_commit_prepared *p)
     rm_pg_send_batch(p->conn, batch, 2);
 }
 
-static void commit_prepared_send_first(struct pg_job *job, struct pg_conn *c)
+static void commit_prepared_send_first(struct pg_operation *op, struct pg_conn *c)
 {
-    struct pg_commit_prepared *p = commit_prepared_of(job);
+    struct pg_commit_prepared *p = commit_prepared_of(op);
 
     p->conn = c;
     switch (p->phase) {
@@ -425,7 +426,7 @@ static void commit_prepared_send_first(struct pg_job *job, struct pg_conn *c)
 
 /* Handling replies */
 
-/* Ends the job for a branch that is not prepared, when nothing proves what became of it. */
+/* Ends the operation for a branch that is not prepared, when nothing proves what became of it. */
 static void commit_prepared_without_evidence(struct pg_commit_prepared *p, const char *why)
 {
     if (p->commit)
@@ -484,7 +485,7 @@ static void commit_prepared_take_batch(struct pg_commit_prepared *p, const struc
             continue;
         }
         other->phase = done ? PHASE_STANDBY : PHASE_COMMAND;
-        rm_pool_submit(&p->rm->pool, &other->job.base);
+        rm_pool_submit(&p->rm->pool, &other->op.base);
     }
     p->n_batched = 0;
 }
@@ -606,8 +607,8 @@ static void commit_prepared_take_one_phase_status(struct pg_commit_prepared *p, 
     }
 }
 
-/* The job continues on the same connection, so it stays in this database and incarnation. A later incarnation
- * may have lost the branch, and its standby would confirm nothing about it. */
+/* The operation continues on the same connection, so it stays in this database and incarnation. A later
+ * incarnation may have lost the branch, and its standby would confirm nothing about it. */
 static void commit_prepared_take_database(struct pg_commit_prepared *p, const PGresult *r)
 {
     char here[PG_IDENTITY_SIZE];
@@ -658,9 +659,9 @@ static void commit_prepared_take_standby(struct pg_commit_prepared *p, enum pg_s
         commit_prepared_end(p, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
 }
 
-static void commit_prepared_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void commit_prepared_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_commit_prepared *p = commit_prepared_of(job);
+    struct pg_commit_prepared *p = commit_prepared_of(op);
     const PGresult *first = rm_pg_result(reply, 0);
 
     switch (p->phase) {
@@ -695,10 +696,10 @@ static void commit_prepared_replied(struct pg_job *job, struct pg_conn *c, const
     }
 }
 
-/* Starting a job */
+/* Starting an operation */
 
-/* Allocates a job, and aborts the agent if memory runs out. That is safe: prepared branches stay prepared, and
- * the agent discovers them after its restart. */
+/* Allocates an operation, and aborts the agent if memory runs out. That is safe: prepared branches stay
+ * prepared, and the agent discovers them after its restart. */
 static struct pg_commit_prepared *commit_prepared_new(struct pg_rm *rm, enum pg_commit_prepared_phase phase,
                                                       const char *gid, rm_answer_cb done, void *arg)
 {
@@ -708,10 +709,10 @@ static struct pg_commit_prepared *commit_prepared_new(struct pg_rm *rm, enum pg_
     p->phase = phase;
     p->done = done;
     p->arg = arg;
-    p->job.sets_role = phase == PHASE_COMMAND || phase == PHASE_OWNER;
-    p->job.start = commit_prepared_send_first;
-    p->job.replied = commit_prepared_replied;
-    p->job.base.dropped = commit_prepared_dropped;
+    p->op.sets_role = phase == PHASE_COMMAND || phase == PHASE_OWNER;
+    p->op.start = commit_prepared_send_first;
+    p->op.replied = commit_prepared_replied;
+    p->op.base.dropped = commit_prepared_dropped;
     snprintf(p->gid, sizeof p->gid, "%s", gid);
     return p;
 }
@@ -730,11 +731,11 @@ static void commit_prepared_submit(struct pg_rm *rm, const struct rm_prepared *w
     p->commit = commit;
     if (commit)
         p->level = pg_xid_info_level(what->evidence);
-    p->job.base.first = what->awaited;
+    p->op.base.first = what->awaited;
     p->by_application = what->by_application;
     if (what->evidence != NULL)
         snprintf(p->evidence, sizeof p->evidence, "%s", what->evidence);
-    rm_pool_submit(&rm->pool, &p->job.base);
+    rm_pool_submit(&rm->pool, &p->op.base);
 }
 
 void rm_pg_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
@@ -761,7 +762,7 @@ void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, r
         /* Evidence from pg_prepared_xacts would lack the level. */
         snprintf(p->evidence, sizeof p->evidence, "%s", rm_pg_branch_vote(request->rm_branch));
     }
-    rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &p->op.base);
 }
 
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
@@ -772,31 +773,31 @@ void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *
     p->level = rm_pg_evidence_level_one_phase(evidence);
     if (!rm_pg_evidence_parse_one_phase(evidence, p->xid, p->epoch))
         strcpy(p->xid, "0"); /* no transaction has this xid, so its status is unknown */
-    rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &p->op.base);
 }
 
-static void commit_prepared_submit_job(struct pg_rm *rm, const struct wire_job *job, bool only_confirms,
-                                       rm_answer_cb done, void *arg)
+static void commit_prepared_submit_delegation(struct pg_rm *rm, const struct wire_job *m, bool only_confirms,
+                                              rm_answer_cb done, void *arg)
 {
     struct pg_commit_prepared *p = commit_prepared_new(rm, PHASE_DATABASE, "", done, arg);
-    size_t digits = strspn(job->xid, "0123456789");
+    size_t digits = strspn(m->xid, "0123456789");
 
     p->only_confirms = only_confirms;
-    p->level = (enum pg_level)job->level;
-    p->job.base.first = true;
-    snprintf(p->identity, sizeof p->identity, "%s", job->identity);
-    snprintf(p->epoch, sizeof p->epoch, "%s", job->incarnation);
-    if (digits < 20 && job->xid[digits] == '\0')
-        snprintf(p->xid, sizeof p->xid, "%s", job->xid);
-    rm_pool_submit(&rm->pool, &p->job.base);
+    p->level = (enum pg_level)m->level;
+    p->op.base.first = true;
+    snprintf(p->identity, sizeof p->identity, "%s", m->identity);
+    snprintf(p->epoch, sizeof p->epoch, "%s", m->incarnation);
+    if (digits < 20 && m->xid[digits] == '\0')
+        snprintf(p->xid, sizeof p->xid, "%s", m->xid);
+    rm_pool_submit(&rm->pool, &p->op.base);
 }
 
-void rm_pg_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+void rm_pg_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
 {
-    commit_prepared_submit_job(pg_rm_of(rm), job, false, done, arg);
+    commit_prepared_submit_delegation(pg_rm_of(rm), m, false, done, arg);
 }
 
-void rm_pg_confirm(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+void rm_pg_confirm(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
 {
-    commit_prepared_submit_job(pg_rm_of(rm), job, true, done, arg);
+    commit_prepared_submit_delegation(pg_rm_of(rm), m, true, done, arg);
 }

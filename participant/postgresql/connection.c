@@ -1,5 +1,5 @@
 /* connection: one PostgreSQL connection on the loop. It opens the connection, sends requests, reads their
- * results, and cleans the session for the next job; see driver.h. */
+ * results, and cleans the session for the next operation; see driver.h. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,7 +43,7 @@ static uint64_t received(struct pg_conn *c)
 
 static bool brings_rows(const struct pg_conn *c)
 {
-    return c->in_flight && c->job->row != NULL;
+    return c->in_flight && c->op->row != NULL;
 }
 
 bool rm_pg_result_limit_row_too_large(struct pg_conn *c)
@@ -70,7 +70,7 @@ bool rm_pg_result_limit_fills_memory(struct pg_conn *c)
 void rm_pg_result_limit_reset(struct pg_conn *c)
 {
     c->blocks = 0; /* a complete result must not count towards the next row */
-    if (c->job->row != NULL)
+    if (c->op->row != NULL)
         c->result_at = received(c);
 }
 
@@ -100,8 +100,8 @@ void rm_pg_conn_start(struct rm_conn *conn)
 {
     struct pg_conn *c = (struct pg_conn *)conn;
 
-    c->job = (struct pg_job *)conn->job;
-    c->job->start(c->job, c);
+    c->op = (struct pg_operation *)conn->op;
+    c->op->start(c->op, c);
 }
 
 /* libpq's own error message, if there is one, replaces `why`. */
@@ -121,7 +121,7 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 
 /* Reading results */
 
-/* Passes the complete reply to the job's replied(), which may send again, release the connection or close
+/* Passes the complete reply to the operation's replied(), which may send again, release the connection or close
  * it. */
 static void conn_complete(struct pg_conn *c)
 {
@@ -129,7 +129,7 @@ static void conn_complete(struct pg_conn *c)
 
     c->in_flight = false;
     c->reply.n = 0;
-    c->job->replied(c->job, c, &reply);
+    c->op->replied(c->op, c, &reply);
     for (int i = 0; i < reply.n; i++)
         PQclear(reply.results[i]);
 }
@@ -179,7 +179,7 @@ static bool conn_take(struct pg_conn *c)
     }
     switch (PQresultStatus(r)) {
     case PGRES_SINGLE_TUPLE:
-        c->job->row(c->job, r);
+        c->op->row(c->op, r);
         PQclear(r);
         return true;
     case PGRES_PIPELINE_SYNC:
@@ -307,9 +307,9 @@ bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply)
     return true;
 }
 
-static void clean_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void clean_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    (void)job;
+    (void)op;
     if (rm_pg_conn_take_reset(c, reply))
         rm_conn_enter(&c->base, RM_CONN_IDLE);
 }
@@ -318,17 +318,17 @@ static void conn_clean(struct pg_conn *c, const char *sql)
 {
     rm_conn_enter(&c->base, RM_CONN_CLEANING);
     c->own.replied = clean_replied;
-    c->job = &c->own;
+    c->op = &c->own;
     rm_pg_send(c, sql);
 }
 
-/* Only a job that sets its own role may get a connection with an application's role. An idle connection keeps
- * that role for a moment, because the next branch probably has the same owner. */
-bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job)
+/* Only an operation that sets its own role may get a connection with an application's role. An idle connection
+ * keeps that role for a moment, because the next branch probably has the same owner. */
+bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_operation *op)
 {
     struct pg_conn *c = (struct pg_conn *)conn;
-    bool may_keep_role = job != NULL ? ((const struct pg_job *)job)->sets_role
-                                     : rm_pool_now(conn->pool) - conn->since_ms < RM_TICK_MS;
+    bool may_keep_role = op != NULL ? ((const struct pg_operation *)op)->sets_role
+                                    : rm_pool_now(conn->pool) - conn->since_ms < RM_TICK_MS;
 
     if (c->role[0] == '\0' || may_keep_role)
         return true;
@@ -361,9 +361,9 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean)
 
 /* A primary becomes a standby only by restarting. But some switchovers make it read-only in its configuration,
  * and then move its address. It refuses writes by itself, so the agent only has to keep trying that address. */
-static void probe_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void probe_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    (void)job;
+    (void)op;
     rm_conn_enter(&c->base, RM_CONN_IDLE);
     if (rm_pg_value(rm_pg_result(reply, reply->n - 1), 0) != NULL)
         rm_pool_reconnect((struct rm *)c->rm);
@@ -374,7 +374,7 @@ void rm_pg_conn_probe(struct rm_conn *conn)
     struct pg_conn *c = (struct pg_conn *)conn;
 
     c->own.replied = probe_replied;
-    c->job = &c->own;
+    c->op = &c->own;
     rm_pg_send(c, PG_OWN_NAMES "SELECT 1 FROM pg_settings WHERE current_setting('transaction_read_only') = 'on'"
                                " AND name = 'default_transaction_read_only' AND source = 'configuration file'");
 }
@@ -436,13 +436,13 @@ static const char *session_refusal(const PGresult *r)
     return NULL;
 }
 
-static void session_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void session_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     const char *refusal = session_refusal(r);
     char run[96];
 
-    (void)job;
+    (void)op;
     if (refusal != NULL) {
         rm_conn_lost(&c->base, refusal);
         return;
@@ -476,7 +476,7 @@ static void session_connected(struct pg_conn *c)
     }
     rm_conn_heard(&c->base); /* a pooler answers the login even while it has no session to spare */
     c->own.replied = session_replied;
-    c->job = &c->own;
+    c->op = &c->own;
     rm_pg_send(c, PG_OWN_NAMES
                "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
                " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
@@ -582,18 +582,18 @@ void rm_pg_session_connect(struct rm_conn *conn)
     PQconninfoFree(options);
 }
 
-/* Questions: jobs that send one request and report its result */
+/* Questions: operations that send one request and report its result */
 
-struct pg_question_job {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+struct pg_asked_question {
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     const struct pg_question *question;
     rm_text_cb done;
     void *arg;
 };
 
-static void pg_question_start(struct pg_job *job, struct pg_conn *c)
+static void pg_question_start(struct pg_operation *op, struct pg_conn *c)
 {
-    const struct pg_question_job *q = (struct pg_question_job *)job;
+    const struct pg_asked_question *q = (struct pg_asked_question *)op;
 
     if (q->question->send != NULL)
         q->question->send(c, q->arg);
@@ -601,9 +601,9 @@ static void pg_question_start(struct pg_job *job, struct pg_conn *c)
         rm_pg_send(c, q->question->sql);
 }
 
-static void pg_question_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void pg_question_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_question_job *q = (struct pg_question_job *)job;
+    struct pg_asked_question *q = (struct pg_asked_question *)op;
     char error[TEXT_LIMIT + 1];
 
     rm_pg_conn_release(c, true);
@@ -614,9 +614,9 @@ static void pg_question_replied(struct pg_job *job, struct pg_conn *c, const str
     free(q);
 }
 
-static void pg_question_dropped(struct rm_job *job, int code, const char *text)
+static void pg_question_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_question_job *q = (struct pg_question_job *)job;
+    struct pg_asked_question *q = (struct pg_asked_question *)op;
 
     (void)code;
     q->done(q->arg, NULL, text);
@@ -625,10 +625,10 @@ static void pg_question_dropped(struct rm_job *job, int code, const char *text)
 
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg)
 {
-    struct pg_question_job *q = memory_require(1, sizeof *q, "an inquiry");
+    struct pg_asked_question *q = memory_require(1, sizeof *q, "an inquiry");
 
-    *q = (struct pg_question_job){
+    *q = (struct pg_asked_question){
         {.start = pg_question_start, .replied = pg_question_replied}, question, done, arg};
-    q->job.base = (struct rm_job){.first = true, .dropped = pg_question_dropped};
-    rm_pool_submit(&pg_rm_of(rm)->pool, &q->job.base);
+    q->op.base = (struct rm_operation){.first = true, .dropped = pg_question_dropped};
+    rm_pool_submit(&pg_rm_of(rm)->pool, &q->op.base);
 }

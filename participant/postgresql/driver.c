@@ -11,7 +11,7 @@
 
 /* Callbacks for the connection pool */
 
-static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_job *first)
+static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_operation *first)
 {
     return first == NULL ? 0 : rm_pool_now(p) - first->queued_ms;
 }
@@ -24,7 +24,7 @@ static unsigned rm_pg_wanted(struct rm_pool *p, unsigned branches)
         pg_pool_size_wanted_for_branches(pool_size, have, branches, rm_pg_waited_ms(p, p->queue.waiting));
 
     return for_branches + pg_pool_size_wanted(pool_size, rm_pool_now(p), have, p->queue.n_short,
-                                              rm_pg_waited_ms(p, p->queue.short_jobs));
+                                              rm_pg_waited_ms(p, p->queue.short_ops));
 }
 
 static void rm_pg_destroy(struct rm_pool *p)

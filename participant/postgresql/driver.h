@@ -17,9 +17,10 @@
  *   pooler.c            whether a pooler shares sessions between its clients
  *   blocking.c          a connection for a thread that waits for its answers
  *
- * A job waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets the
- * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
- * or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing", "Pipeline Mode". */
+ * An operation waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets
+ * the results, and either sends again or gives the connection back. dropped() is called if the connection
+ * breaks, or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing", "Pipeline Mode".
+ */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_DRIVER_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_DRIVER_H
 
@@ -124,14 +125,15 @@ struct pg_request {
     bool describe; /* adds a result after the statement's, with the SQL types of its parameters */
 };
 
-struct pg_job {
-    struct rm_job base;
-    /* The job runs SET ROLE itself, so it accepts a connection in any role, and may leave it in any role. */
+struct pg_operation {
+    struct rm_operation base;
+    /* The operation runs SET ROLE itself, so it accepts a connection in any role, and may leave it in any role.
+     */
     bool sets_role;
-    void (*start)(struct pg_job *job, struct pg_conn *c);
-    void (*replied)(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply);
-    /* Receives each row of an application's statement. NULL in jobs that run none. */
-    void (*row)(struct pg_job *job, const PGresult *row);
+    void (*start)(struct pg_operation *op, struct pg_conn *c);
+    void (*replied)(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply);
+    /* Receives each row of an application's statement. NULL in operations that run none. */
+    void (*row)(struct pg_operation *op, const PGresult *row);
 };
 
 struct pg_rm {
@@ -167,11 +169,11 @@ struct pg_conn {
     struct pg_rm *rm;
     PGconn *pg;
     struct tx_error login_error; /* why `pg` is NULL, if the password file is at fault */
-    struct pg_job *job;          /* gets the results of the request in flight: the pool's job, or `own` */
-    struct pg_job own;           /* the job that opens or cleans the connection */
+    struct pg_operation *op;     /* gets the results of the request in flight: the pool's operation, or `own` */
+    struct pg_operation own;     /* the operation that opens or cleans the connection */
     bool in_flight;
     char role[PG_USER_SIZE]; /* the role from SET ROLE; "": the agent's own */
-    bool cancelled;          /* a cancel request may still be on its way, and must not hit another job */
+    bool cancelled;          /* a cancel request may still be on its way, and must not hit another operation */
     bool gave_up;            /* the server stopped waiting for its standby too early */
     bool had_no_standby;     /* at the last vote, the server had no synchronous standby */
     struct pg_pipeline pipeline;
@@ -196,11 +198,11 @@ struct pg_conn {
 /* These implement struct rm_pool_ops. */
 void rm_pg_session_connect(struct rm_conn *conn);
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
-bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
+bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_operation *op);
 void rm_pg_conn_start(struct rm_conn *conn);
 void rm_pg_conn_probe(struct rm_conn *conn);
 
-/* Makes a new connection available to jobs, after its session has been checked. */
+/* Makes a new connection available to operations, after its session has been checked. */
 void rm_pg_conn_ready(struct pg_conn *c);
 
 /* Sends SQL. If that fails, the connection is closed in the next loop iteration. */
@@ -209,11 +211,11 @@ void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s);
 /* Flushes a request that was queued with libpq. `ok`: libpq has accepted all of it. */
 void rm_pg_conn_sent(struct pg_conn *c, bool ok);
 
-/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session, except
- * perhaps the role. */
+/* Returns the operation's connection to the pool. Set `clean` if the operation has changed nothing in the
+ * session, except perhaps the role. */
 void rm_pg_conn_release(struct pg_conn *c, bool clean);
 /* Takes the reply to RESET ROLE or to a reset of the session. Returns true if the connection has the agent's
- * role again. Otherwise it closes the connection and drops its job. */
+ * role again. Otherwise it closes the connection and drops its operation. */
 bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
 /* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
 void rm_pg_conn_cancel(struct pg_conn *c);
@@ -289,7 +291,8 @@ struct pg_question {
     bool (*answer)(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg);
 };
 
-/* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
+/* Sends the question ahead of waiting operations. `question` must be static, and must not change the session.
+ */
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
 
 /* Results and evidence: result.c */
@@ -405,9 +408,9 @@ void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, r
 void rm_pg_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
-void rm_pg_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
-void rm_pg_confirm(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
-void rm_pg_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+void rm_pg_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+void rm_pg_confirm(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+void rm_pg_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
 
 void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                 void *arg);

@@ -12,9 +12,9 @@
 
 enum { BYTEA_OID = 17, TIME_OID = 1083, TIMESTAMP_OID = 1114, FIRST_USER_OID = 16384 }; /* from pg_type */
 
-static struct pg_branch *pg_branch_of(struct pg_job *job)
+static struct pg_branch *pg_branch_of(struct pg_operation *op)
 {
-    return (struct pg_branch *)job;
+    return (struct pg_branch *)op;
 }
 
 /* Takes the text and the cause of the branch's next answer from `r`, which may be NULL. */
@@ -49,7 +49,7 @@ static void pg_branch_rollback(struct pg_branch *b, enum rm_branch_phase phase)
         snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", b->gid);
     b->prepared = false;
     b->phase = phase;
-    b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
     rm_pg_send(b->conn, sql);
 }
 
@@ -257,14 +257,14 @@ void rm_pg_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg
         pg_branch_rollback(b, RM_BRANCH_ABANDONING);
         return;
     case RM_BRANCH_WAITING:
-        rm_pool_withdraw(&b->rm->pool, &b->job.base);
+        rm_pool_withdraw(&b->rm->pool, &b->op.base);
         return;
     case RM_BRANCH_EXECUTING:
-        b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_pg_conn_cancel(b->conn);
         return;
     case RM_BRANCH_GETTING_EVIDENCE: /* a short query is in flight, so there is no need to cancel it */
-        b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        b->op.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
         assert(false && "abandoned in this phase");
@@ -327,9 +327,9 @@ static void pg_branch_names(struct pg_branch *b, const PGresult *r)
 
 /* Takes one row of the answer. If the rows no longer fit into a message, the others are read and dropped, and
  * the server is asked to stop. */
-static void pg_branch_row(struct pg_job *job, const PGresult *r)
+static void pg_branch_row(struct pg_operation *op, const PGresult *r)
 {
-    struct pg_branch *b = pg_branch_of(job);
+    struct pg_branch *b = pg_branch_of(op);
 
     if (b->common.refused != NULL)
         return;
@@ -512,9 +512,9 @@ static void pg_branch_send(struct pg_branch *b, const struct rm_statement *s, bo
     rm_pg_send_request(b->conn, &(struct pg_request){begin, s, b->votes ? b->gid : NULL, b->describes});
 }
 
-static void pg_branch_start(struct pg_job *job, struct pg_conn *c)
+static void pg_branch_start(struct pg_operation *op, struct pg_conn *c)
 {
-    struct pg_branch *b = pg_branch_of(job);
+    struct pg_branch *b = pg_branch_of(op);
 
     b->conn = c;
     snprintf(b->backend, sizeof b->backend, "%s", c->backend);
@@ -543,7 +543,7 @@ int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
     b->statement = statement;
     if (b->phase == RM_BRANCH_NEW) {
         b->phase = RM_BRANCH_WAITING;
-        rm_pool_submit(&b->rm->pool, &b->job.base);
+        rm_pool_submit(&b->rm->pool, &b->op.base);
         return TX_OK;
     }
     pg_branch_send(b, s, false);
@@ -552,9 +552,9 @@ int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
 
 /* Callbacks for the connection pool */
 
-static void pg_branch_dropped(struct rm_job *job, int code, const char *text)
+static void pg_branch_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_branch *b = (struct pg_branch *)job;
+    struct pg_branch *b = (struct pg_branch *)op;
     enum rm_branch_phase phase = b->phase;
 
     b->conn = NULL;
@@ -562,9 +562,9 @@ static void pg_branch_dropped(struct rm_job *job, int code, const char *text)
     rm_branch_answer_dropped(&b->common, phase, code, text);
 }
 
-static void pg_branch_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void pg_branch_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_branch *b = pg_branch_of(job);
+    struct pg_branch *b = pg_branch_of(op);
 
     (void)c;
     if (b->phase == RM_BRANCH_EXECUTING)
@@ -581,12 +581,12 @@ struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost
     if (b == NULL)
         return NULL;
     snprintf(b->gid, sizeof b->gid, "%s", gid);
-    b->job.base.is_long_running = true;
-    b->job.base.gid = b->gid;
-    b->job.start = pg_branch_start;
-    b->job.replied = pg_branch_replied;
-    b->job.base.dropped = pg_branch_dropped;
-    b->job.row = pg_branch_row;
+    b->op.base.is_long_running = true;
+    b->op.base.gid = b->gid;
+    b->op.start = pg_branch_start;
+    b->op.replied = pg_branch_replied;
+    b->op.base.dropped = pg_branch_dropped;
+    b->op.row = pg_branch_row;
     b->rm = pg_rm_of(rm);
     b->common.lost = lost;
     b->common.lost_arg = arg;

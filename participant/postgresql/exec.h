@@ -22,7 +22,7 @@
 #include "participant/rm/branch.h"
 
 struct pg_branch {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;

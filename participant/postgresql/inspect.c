@@ -16,7 +16,7 @@
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
 
 struct pg_inspect {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     enum inspect_what what;
     rm_json_cb done;
     void *arg;
@@ -221,9 +221,9 @@ static cJSON *findings_of(const PGresult *r)
 
 /* Callbacks for the connection pool */
 
-static void inspect_start(struct pg_job *job, struct pg_conn *c)
+static void inspect_start(struct pg_operation *op, struct pg_conn *c)
 {
-    struct pg_inspect *i = (struct pg_inspect *)job;
+    struct pg_inspect *i = (struct pg_inspect *)op;
     char *name = PQescapeLiteral(c->pg, i->name, strlen(i->name)), *sql;
 
     if (name == NULL || asprintf(&sql, PG_OWN_NAMES "%sWITH given(name) AS (SELECT %s::text),%s",
@@ -235,9 +235,9 @@ static void inspect_start(struct pg_job *job, struct pg_conn *c)
     PQfreemem(name);
 }
 
-static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void inspect_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_inspect *i = (struct pg_inspect *)job;
+    struct pg_inspect *i = (struct pg_inspect *)op;
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     char error[TEXT_LIMIT + 1] = "", *json = NULL;
 
@@ -254,9 +254,9 @@ static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct 
     free(i);
 }
 
-static void inspect_dropped(struct rm_job *job, int code, const char *text)
+static void inspect_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_inspect *i = (struct pg_inspect *)job;
+    struct pg_inspect *i = (struct pg_inspect *)op;
     cJSON *answer = i->what == INSPECT_RESOURCE ? cJSON_CreateObject() : NULL;
 
     (void)code;
@@ -273,12 +273,12 @@ static void inspect_submit(struct pg_rm *rm, enum inspect_what what, const char 
     i->what = what;
     i->done = done;
     i->arg = arg;
-    i->job.base.first = true;
-    i->job.start = inspect_start;
-    i->job.replied = inspect_replied;
-    i->job.base.dropped = inspect_dropped;
+    i->op.base.first = true;
+    i->op.start = inspect_start;
+    i->op.replied = inspect_replied;
+    i->op.base.dropped = inspect_dropped;
     snprintf(i->name, sizeof i->name, "%s", name);
-    rm_pool_submit(&rm->pool, &i->job.base);
+    rm_pool_submit(&rm->pool, &i->op.base);
 }
 
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
@@ -418,8 +418,8 @@ static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
     for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
         const struct pg_conn *c = (const struct pg_conn *)conn;
 
-        if (conn->job != NULL && conn->job->gid != NULL)
-            rm_waits_add_branch(answer, c->pid, c->stamp, conn->job->gid);
+        if (conn->op != NULL && conn->op->gid != NULL)
+            rm_waits_add_branch(answer, c->pid, c->stamp, conn->op->gid);
     }
 }
 

@@ -10,14 +10,14 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 
-enum lineage_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
+enum lineage_result { RESULT_OLD, RESULT_REFERENCE, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 
 struct pg_lineage {
     rm_lineage_cb done;
     void *arg;
     char system[PG_SYSTEM_SIZE]; /* "": there is no old position */
     uint32_t timeline;
-    struct pg_xid_info old, witness; /* the xid is "" if there is none */
+    struct pg_xid_info old, reference; /* the xid is "" if there is none */
 };
 
 static bool is_of_other_timeline(const struct pg_conn *c, const struct pg_xid_info *p)
@@ -36,14 +36,14 @@ static void lineage_status_sql(const struct pg_xid_info *p, char sql[96])
 static void lineage_send(struct pg_conn *c, void *arg)
 {
     const struct pg_lineage *p = arg;
-    char old[96], witness[96], history[96];
-    const char *const sql[POSITION_RESULTS] = {old, witness, "SELECT pg_catalog.pg_current_wal_insert_lsn()",
+    char old[96], reference[96], history[96];
+    const char *const sql[POSITION_RESULTS] = {old, reference, "SELECT pg_catalog.pg_current_wal_insert_lsn()",
                                                history};
     bool needs_history = (p->timeline != 0 && p->timeline != c->timeline) || is_of_other_timeline(c, &p->old) ||
-                         is_of_other_timeline(c, &p->witness);
+                         is_of_other_timeline(c, &p->reference);
 
     lineage_status_sql(&p->old, old);
-    lineage_status_sql(&p->witness, witness);
+    lineage_status_sql(&p->reference, reference);
     rm_pg_timeline_question(c, history);
     rm_pg_send_batch(c, sql, needs_history && c->timeline > 1 ? POSITION_RESULTS : RESULT_HISTORY);
 }
@@ -110,8 +110,8 @@ static void lineage_judge(const struct pg_lineage *p, const struct pg_conn *c, c
         snprintf(a->lacks, sizeof a->lacks, "it lacks the commit of xid %s on timeline %" PRIu32, p->old.xid,
                  p->timeline);
     a->is_successor = has_old && (p->timeline != c->timeline || strcmp(p->system, c->system) != 0);
-    a->lacks_witness = !has_commit(c, reply, &p->witness, RESULT_WITNESS);
-    pg_xid_info_format(a->lacks_witness || p->witness.xid[0] == '\0' ? &p->old : &p->witness, evidence);
+    a->lacks_reference = !has_commit(c, reply, &p->reference, RESULT_REFERENCE);
+    pg_xid_info_format(a->lacks_reference || p->reference.xid[0] == '\0' ? &p->old : &p->reference, evidence);
     snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, evidence);
 }
 
@@ -153,7 +153,7 @@ void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_li
     if (sscanf(question->position, "%23s %9" SCNu32 " %n", p->system, &p->timeline, &evidence_at) != 2 ||
         !pg_xid_info_parse(question->position + evidence_at, &p->old))
         p->old = (struct pg_xid_info){0};
-    if (!pg_xid_info_parse(question->evidence, &p->witness))
-        p->witness = (struct pg_xid_info){0};
+    if (!pg_xid_info_parse(question->evidence, &p->reference))
+        p->reference = (struct pg_xid_info){0};
     rm_pg_ask(rm, &ask, lineage_failed, p);
 }

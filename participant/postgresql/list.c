@@ -8,16 +8,16 @@
 #include "participant/postgresql/encoding.h"
 
 struct pg_list {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     rm_list_cb done;
     void *arg;
     unsigned limit;
     char prefix[GID_SIZE], after[GID_SIZE];
 };
 
-static void list_dropped(struct rm_job *job, int code, const char *text)
+static void list_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_list *l = (struct pg_list *)job;
+    struct pg_list *l = (struct pg_list *)op;
 
     const struct rm_list unknown = {.n = -1};
 
@@ -32,9 +32,9 @@ static void list_dropped(struct rm_job *job, int code, const char *text)
  *
  * The view also has the gids of other databases, in their encodings. starts_with() fails if they are invalid in
  * this one, but LIKE compares a prefix as bytes. OFFSET 0 makes the server drop them before it escapes gids. */
-static void list_start(struct pg_job *job, struct pg_conn *c)
+static void list_start(struct pg_operation *op, struct pg_conn *c)
 {
-    struct pg_list *l = (struct pg_list *)job;
+    struct pg_list *l = (struct pg_list *)op;
     char limit[16], young[16], wait[2 * GID_SIZE];
     const char *values[] = {l->prefix, l->after, limit, young, wait};
     const struct rm_statement s = {
@@ -62,9 +62,9 @@ static void list_start(struct pg_job *job, struct pg_conn *c)
     rm_pg_send_statement(c, &s);
 }
 
-static void list_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void list_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_list *l = (struct pg_list *)job;
+    struct pg_list *l = (struct pg_list *)op;
     const PGresult *r = rm_pg_result(reply, 0);
     bool good = PQresultStatus(r) == PGRES_TUPLES_OK;
     int n = good ? PQntuples(r) : 0;
@@ -98,12 +98,12 @@ void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned l
     l->done = done;
     l->arg = arg;
     l->limit = limit;
-    l->job.base.first = true;
-    l->job.start = list_start;
-    l->job.replied = list_replied;
-    l->job.base.dropped = list_dropped;
+    l->op.base.first = true;
+    l->op.start = list_start;
+    l->op.replied = list_replied;
+    l->op.base.dropped = list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
     snprintf(pg_rm_of(rm)->prefix, sizeof pg_rm_of(rm)->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    rm_pool_submit(&pg_rm_of(rm)->pool, &l->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &l->op.base);
 }

@@ -72,9 +72,9 @@ enum resolve_column {
 #define RESOLVE_IS_IDLE "(state IS NOT NULL AND state OPERATOR(pg_catalog.=) 'idle')"
 
 struct pg_resolve_staged {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
-    struct pg_conn *conn; /* NULL until the pool starts the job */
+    struct pg_conn *conn; /* NULL until the pool starts the operation */
     bool has_backend;     /* the client has named its session, so `backend` is valid */
     struct pg_backend backend;
     unsigned round;
@@ -86,9 +86,9 @@ struct pg_resolve_staged {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
-static struct pg_resolve_staged *resolve_of(struct pg_job *job)
+static struct pg_resolve_staged *resolve_of(struct pg_operation *op)
 {
-    return (struct pg_resolve_staged *)job;
+    return (struct pg_resolve_staged *)op;
 }
 
 static void resolve_end(struct pg_resolve_staged *s, enum rm_outcome outcome, const char *text)
@@ -101,9 +101,9 @@ static void resolve_end(struct pg_resolve_staged *s, enum rm_outcome outcome, co
     free(s);
 }
 
-static void resolve_dropped(struct rm_job *job, int code, const char *text)
+static void resolve_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_resolve_staged *s = (struct pg_resolve_staged *)job;
+    struct pg_resolve_staged *s = (struct pg_resolve_staged *)op;
 
     (void)code;
     s->conn = NULL;
@@ -201,9 +201,9 @@ static void resolve_send(struct pg_resolve_staged *s)
     rm_pg_send_batch(s->conn, batch, n);
 }
 
-static void resolve_start(struct pg_job *job, struct pg_conn *c)
+static void resolve_start(struct pg_operation *op, struct pg_conn *c)
 {
-    struct pg_resolve_staged *s = resolve_of(job);
+    struct pg_resolve_staged *s = resolve_of(op);
 
     s->conn = c;
     if (resolve_is_paused(s))
@@ -320,9 +320,9 @@ static void resolve_standby_known(struct pg_resolve_staged *s, enum pg_standby s
         resolve_end(s, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
 }
 
-static void resolve_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void resolve_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_resolve_staged *s = resolve_of(job);
+    struct pg_resolve_staged *s = resolve_of(op);
     int prepared = (int)s->facts + (s->has_backend ? 1 : 0);
     bool complete = reply->n == prepared + (s->role[0] == '\0' ? 1 : 2);
 
@@ -357,9 +357,9 @@ void rm_pg_resolve_staged(struct rm *rm, const struct rm_find_request *request, 
     s->has_backend = pg_backend_parse(request->backend, &s->backend);
     s->done = done;
     s->arg = arg;
-    s->job.start = resolve_start;
-    s->job.replied = resolve_replied;
-    s->job.base.dropped = resolve_dropped;
+    s->op.start = resolve_start;
+    s->op.replied = resolve_replied;
+    s->op.base.dropped = resolve_dropped;
     snprintf(s->gid, sizeof s->gid, "%s", request->gid);
-    rm_pool_submit(&pg_rm_of(rm)->pool, &s->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &s->op.base);
 }

@@ -1,7 +1,7 @@
 /* restore_point: see restore_point.h. The server writes most answers as JSON.
  *
- * A snapshot is a job that keeps its connection from POINT_RESERVE on. Its lease is the job's deadline, so the
- * pool closes the connection of a snapshot that nobody renews.
+ * A snapshot is an operation that keeps its connection from POINT_RESERVE on. Its lease is the operation's
+ * deadline, so the pool closes the connection of a snapshot that nobody renews.
  */
 #include "participant/postgresql/restore_point.h"
 
@@ -14,7 +14,7 @@
 #include "participant/rm/report.h"
 
 struct pg_point {
-    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct pg_operation op; /* must be first, because it is cast to this struct */
     enum point_step step;
     char target[NAME_LIMIT + 1];
     rm_json_cb done; /* NULL while a snapshot waits for its next step */
@@ -53,13 +53,13 @@ static const char *const step_sql[POINT_STEP_COUNT] = {
     [POINT_CLOSE] = "ROLLBACK",
 };
 
-static void pg_point_send(struct pg_job *job, struct pg_conn *c)
+static void pg_point_send(struct pg_operation *op, struct pg_conn *c)
 {
-    const struct pg_point *p = (const struct pg_point *)job;
+    const struct pg_point *p = (const struct pg_point *)op;
     char point_sql[sizeof RESTORE_POINT_SQL + NAME_LIMIT];
 
     snprintf(point_sql, sizeof point_sql, RESTORE_POINT_SQL, p->target);
-    job->base.deadline_ms = rm_pool_now(&c->rm->pool) + POINT_LEASE_MS;
+    op->base.deadline_ms = rm_pool_now(&c->rm->pool) + POINT_LEASE_MS;
     (void)rm_pg_standby_gave_up(c);
     rm_pg_send(c, p->step == POINT_CREATE ? point_sql : step_sql[p->step]);
 }
@@ -78,9 +78,9 @@ static void pg_point_answer(const struct pg_point *p, const struct pg_conn *c, c
     rm_report_send(o, "the agent is out of memory", p->done, p->arg);
 }
 
-static void pg_point_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void pg_point_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_point *p = (struct pg_point *)job;
+    struct pg_point *p = (struct pg_point *)op;
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     bool ok = PQresultStatus(r) == PGRES_TUPLES_OK || PQresultStatus(r) == PGRES_COMMAND_OK;
     char error[TEXT_LIMIT + 1] = PG_STANDBY_LACKS_TEXT;
@@ -93,15 +93,15 @@ static void pg_point_replied(struct pg_job *job, struct pg_conn *c, const struct
         pg_point_answer(p, c,
                         rm_pg_value(p->step == POINT_VERIFY ? rm_pg_result(reply, PG_CHANGED_RESULT) : r, 0));
     p->done = NULL;
-    if (ok && job->base.is_long_running && p->step != POINT_CLOSE)
+    if (ok && op->base.is_long_running && p->step != POINT_CLOSE)
         return;
-    rm_pg_conn_release(c, !job->base.is_long_running);
+    rm_pg_conn_release(c, !op->base.is_long_running);
     free(p);
 }
 
-static void pg_point_dropped(struct rm_job *job, int code, const char *text)
+static void pg_point_dropped(struct rm_operation *op, int code, const char *text)
 {
-    struct pg_point *p = (struct pg_point *)job;
+    struct pg_point *p = (struct pg_point *)op;
 
     (void)code;
     if (p->done != NULL)
@@ -109,23 +109,23 @@ static void pg_point_dropped(struct rm_job *job, int code, const char *text)
     free(p);
 }
 
-static bool is_snapshot(const struct rm_job *job, const char *target)
+static bool is_snapshot(const struct rm_operation *op, const char *target)
 {
-    return job != NULL && job->is_long_running && job->dropped == pg_point_dropped &&
-           strcmp(((const struct pg_point *)job)->target, target) == 0;
+    return op != NULL && op->is_long_running && op->dropped == pg_point_dropped &&
+           strcmp(((const struct pg_point *)op)->target, target) == 0;
 }
 
 /* Closes the snapshot named `target`, even if it is still busy with an earlier step or waits for a
  * connection. */
 static void snapshot_close(struct pg_rm *rm, const char *target)
 {
-    for (struct rm_job *job = rm->pool.queue.waiting, *next; job != NULL; job = next) {
-        next = job->next;
-        if (is_snapshot(job, target))
-            rm_pool_withdraw(&rm->pool, job);
+    for (struct rm_operation *op = rm->pool.queue.waiting, *next; op != NULL; op = next) {
+        next = op->next;
+        if (is_snapshot(op, target))
+            rm_pool_withdraw(&rm->pool, op);
     }
     for (struct rm_conn *c = rm->pool.conns; c != NULL; c = c->next) {
-        if (is_snapshot(c->job, target))
+        if (is_snapshot(c->op, target))
             rm_conn_break(c);
     }
 }
@@ -134,7 +134,7 @@ static struct pg_conn *snapshot_find(struct pg_rm *rm, const char *target)
 {
     struct rm_conn *c = rm->pool.conns;
 
-    while (c != NULL && (c->broken || !is_snapshot(c->job, target)))
+    while (c != NULL && (c->broken || !is_snapshot(c->op, target)))
         c = c->next;
     return (struct pg_conn *)c;
 }
@@ -143,12 +143,12 @@ static struct pg_point *pg_point_submit(struct pg_rm *rm, const char *target, bo
 {
     struct pg_point *p = memory_require(1, sizeof *p, "an inquiry");
 
-    p->job = (struct pg_job){
+    p->op = (struct pg_operation){
         .base = {.is_long_running = is_long_running, .first = !is_long_running, .dropped = pg_point_dropped},
         .start = pg_point_send,
         .replied = pg_point_replied};
     snprintf(p->target, sizeof p->target, "%s", target);
-    rm_pool_submit(&rm->pool, &p->job.base);
+    rm_pool_submit(&rm->pool, &p->op.base);
     return p;
 }
 
@@ -166,13 +166,13 @@ void rm_pg_restore_point(struct rm *rm, enum point_step step, const char *target
     } else if (c != NULL && c->in_flight) {
         done(arg, NULL, "the server has not answered the previous step");
     } else {
-        struct pg_point *p = c != NULL ? (struct pg_point *)c->base.job
+        struct pg_point *p = c != NULL ? (struct pg_point *)c->base.op
                                        : pg_point_submit(pg_rm_of(rm), target, step == POINT_RESERVE);
 
         p->step = step;
         p->done = done;
         p->arg = arg;
         if (c != NULL)
-            pg_point_send(&p->job, c);
+            pg_point_send(&p->op, c);
     }
 }

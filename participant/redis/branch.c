@@ -268,7 +268,7 @@ void redis_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void
 static void redis_committed_in_one_phase(void *arg, const redisReply *reply, const char *error)
 {
     struct redis_branch *b = arg;
-    struct redis_witness *w;
+    struct redis_one_phase *w;
 
     if (strcmp(redis_text_at(reply, 0), "committed") != 0) {
         redis_branch_failed(b, reply, error);

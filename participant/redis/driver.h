@@ -66,7 +66,7 @@ enum redis_state {
 };
 
 /* A commit in one phase */
-struct redis_witness {
+struct redis_one_phase {
     char gid[GID_SIZE], server[REDIS_TOKEN_SIZE];
     uint64_t began_ms; /* in the server's time; its receipt is not older */
 };
@@ -114,7 +114,7 @@ struct redis_rm {
     char predecessor[41]; /* the replication id of the primary that the server once followed */
     bool lacks_log; /* the append-only file is switched off, or its first version is still being written */
 
-    struct redis_witness last_one_phase;
+    struct redis_one_phase last_one_phase;
     LIST_HEAD(, redis_branch) branches;
     size_t branch_bytes; /* memory of the running branches */
     unsigned references; /* timers and links that must end before `closed` is called */

@@ -14,15 +14,15 @@ enum {
     AT_SERVER,
     AT_CUTOFF,
     AT_OLD_STATE,
-    AT_WITNESS_STATE = AT_OLD_STATE + 3,
-    AT_WITNESS_TIME = AT_WITNESS_STATE + 2,
+    AT_REFERENCE_STATE = AT_OLD_STATE + 3,
+    AT_REFERENCE_TIME = AT_REFERENCE_STATE + 2,
     AT_ONE_PHASE_STATE
 };
 
 struct redis_lineage {
     char server[REDIS_TOKEN_SIZE], time[24], gid[GID_SIZE]; /* the old position; "": it lacks that part */
-    char witness[GID_SIZE];
-    struct redis_witness one_phase;
+    char reference[GID_SIZE];
+    struct redis_one_phase one_phase;
     rm_lineage_cb done;
     void *arg;
 };
@@ -40,17 +40,18 @@ static void redis_lineage_read(void *arg, const redisReply *reply, const char *e
 {
     struct redis_lineage *l = arg;
     const char *server = redis_text_at(reply, AT_SERVER);
-    bool has_witness = redis_is_applied(redis_text_at(reply, AT_WITNESS_STATE));
+    bool has_reference = redis_is_applied(redis_text_at(reply, AT_REFERENCE_STATE));
     bool has_old = l->gid[0] == '\0' || redis_is_applied(redis_text_at(reply, AT_OLD_STATE)) ||
                    strtoull(l->time, NULL, 10) <= redis_number_at(reply, AT_CUTOFF);
     struct rm_lineage_answer a = {.is_successor = l->server[0] != '\0' && strcmp(l->server, server) != 0,
-                                  .lacks_witness = l->witness[0] != '\0' && !has_witness};
+                                  .lacks_reference = l->reference[0] != '\0' && !has_reference};
 
     if (!has_old || (a.is_successor && redis_lacks_one_phase(l, reply)))
         snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed before",
                  has_old ? l->one_phase.gid : l->gid);
     snprintf(a.position, sizeof a.position, "%.10s %.20s %s", server,
-             has_witness ? redis_text_at(reply, AT_WITNESS_TIME) : l->time, has_witness ? l->witness : l->gid);
+             has_reference ? redis_text_at(reply, AT_REFERENCE_TIME) : l->time,
+             has_reference ? l->reference : l->gid);
     if (error == NULL && *server == '\0')
         error = "the server's data was replaced or deleted, and the agent has not checked it yet";
     l->done(l->arg, error == NULL ? &a : NULL, error);
@@ -63,7 +64,7 @@ void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_li
 
     *l = (struct redis_lineage){.one_phase = redis_rm_of(rm)->last_one_phase, .done = done, .arg = arg};
     (void)sscanf(question->position, "%10s %23s %99s", l->server, l->time, l->gid);
-    snprintf(l->witness, sizeof l->witness, "%s", question->gid);
+    snprintf(l->reference, sizeof l->reference, "%s", question->gid);
     redis_run(redis_rm_of(rm), REDIS_FIT_SERVER, redis_read_lua,
-              (const char *[]){"states", l->gid, l->witness, l->one_phase.gid, NULL}, redis_lineage_read, l);
+              (const char *[]){"states", l->gid, l->reference, l->one_phase.gid, NULL}, redis_lineage_read, l);
 }

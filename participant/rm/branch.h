@@ -48,7 +48,7 @@ struct rm_branch_common {
 
 void rm_branch_release(struct rm_branch_common *c);
 /* Call this if the branch has lost its connection in `phase`, or cannot get one. It answers the calls under
- * way, or calls `lost`. `code` and `text` are those of rm_job.dropped(). */
+ * way, or calls `lost`. `code` and `text` are those of rm_operation.dropped(). */
 void rm_branch_answer_dropped(struct rm_branch_common *c, enum rm_branch_phase phase, int code,
                               const char *text);
 

@@ -1,4 +1,4 @@
-/* pool: see pool.h. Queued jobs start in pool_turn(), which runs on a timer of 0 ms, and so never from
+/* pool: see pool.h. Queued operations start in pool_turn(), which runs on a timer of 0 ms, and so never from
  * inside a call. */
 #include "participant/rm/pool.h"
 
@@ -16,88 +16,90 @@ enum { POOL_TIMERS = 2 };
 
 #define POOL_SILENT_TEXT "connection lost: the server, or a proxy in front of it, does not answer"
 
-/* The queue of jobs */
+/* The queue of operations */
 
-static void queue_add_rejected(struct rm_queue *q, struct rm_job *job, int code)
+static void queue_add_rejected(struct rm_queue *q, struct rm_operation *op, int code)
 {
-    job->code = code;
-    DL_APPEND(q->rejected, job);
+    op->code = code;
+    DL_APPEND(q->rejected, op);
 }
 
-/* Queues a short job. Jobs with `first` set go ahead of the others, in the order of their arrival. */
-static void queue_add_short(struct rm_queue *q, struct rm_job *job)
+/* Queues a short operation. Operations with `first` set go ahead of the others, in the order of their arrival.
+ */
+static void queue_add_short(struct rm_queue *q, struct rm_operation *op)
 {
     q->n_short++;
-    if (!job->first) {
-        DL_APPEND(q->short_jobs, job);
+    if (!op->first) {
+        DL_APPEND(q->short_ops, op);
         return;
     }
     if (q->last_urgent == NULL)
-        DL_PREPEND(q->short_jobs, job);
+        DL_PREPEND(q->short_ops, op);
     else
-        DL_APPEND_ELEM(q->short_jobs, q->last_urgent, job);
-    q->last_urgent = job;
+        DL_APPEND_ELEM(q->short_ops, q->last_urgent, op);
+    q->last_urgent = op;
 }
 
-/* Queues the job. Rejects a branch's job with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
-static void queue_add(struct rm_queue *q, struct rm_job *job)
+/* Queues the operation. Rejects a branch's operation with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
+static void queue_add(struct rm_queue *q, struct rm_operation *op)
 {
-    if (!job->is_long_running) {
-        queue_add_short(q, job);
+    if (!op->is_long_running) {
+        queue_add_short(q, op);
     } else if (q->n_waiting == RM_WAITING_LIMIT) {
-        queue_add_rejected(q, job, TX_EBUSY);
+        queue_add_rejected(q, op, TX_EBUSY);
     } else {
-        DL_APPEND(q->waiting, job);
+        DL_APPEND(q->waiting, op);
         q->n_waiting++;
     }
 }
 
-/* Returns the next job without removing it, or NULL. Skips long-running jobs unless `allows_long` is set.
+/* Returns the next operation without removing it, or NULL. Skips long-running operations unless `allows_long`
+ * is set.
  *
- * `waiting` and `short_jobs` take turns, so that recovery and applications cannot starve each other. */
-static struct rm_job *queue_next(const struct rm_queue *q, bool allows_long)
+ * `waiting` and `short_ops` take turns, so that recovery and applications cannot starve each other. */
+static struct rm_operation *queue_next(const struct rm_queue *q, bool allows_long)
 {
-    struct rm_job *long_job = allows_long ? q->waiting : NULL;
+    struct rm_operation *long_op = allows_long ? q->waiting : NULL;
 
-    return q->short_jobs == NULL || (long_job != NULL && q->is_long_turn) ? long_job : q->short_jobs;
+    return q->short_ops == NULL || (long_op != NULL && q->is_long_turn) ? long_op : q->short_ops;
 }
 
-void rm_queue_remove(struct rm_queue *q, struct rm_job *job)
+void rm_queue_remove(struct rm_queue *q, struct rm_operation *op)
 {
-    if (job->is_long_running) {
-        DL_DELETE(q->waiting, job);
+    if (op->is_long_running) {
+        DL_DELETE(q->waiting, op);
         q->n_waiting--;
         return;
     }
-    DL_DELETE(q->short_jobs, job);
+    DL_DELETE(q->short_ops, op);
     q->n_short--;
-    if (q->last_urgent == job)
+    if (q->last_urgent == op)
         q->last_urgent = NULL;
 }
 
-/* Like rm_queue_remove(), but also appends the job to `rejected`. */
-static void queue_reject(struct rm_queue *q, struct rm_job *job, int code)
+/* Like rm_queue_remove(), but also appends the operation to `rejected`. */
+static void queue_reject(struct rm_queue *q, struct rm_operation *op, int code)
 {
-    rm_queue_remove(q, job);
-    queue_add_rejected(q, job, code);
+    rm_queue_remove(q, op);
+    queue_add_rejected(q, op, code);
 }
 
 static void queue_reject_all(struct rm_queue *q, int code)
 {
-    while (q->short_jobs != NULL)
-        queue_reject(q, q->short_jobs, code);
+    while (q->short_ops != NULL)
+        queue_reject(q, q->short_ops, code);
     while (q->waiting != NULL)
         queue_reject(q, q->waiting, code);
 }
 
-/* Takes out the first rejected job. NULL: there is none. */
-static struct rm_job *queue_take_rejected(struct rm_queue *q)
+/* Takes out the first rejected operation. NULL: there is none. */
+static struct rm_operation *queue_take_rejected(struct rm_queue *q)
 {
-    struct rm_job *job = q->rejected;
+    struct rm_operation *op = q->rejected;
 
-    if (job != NULL)
-        DL_DELETE(q->rejected, job);
-    return job;
+    if (op != NULL)
+        DL_DELETE(q->rejected, op);
+    return op;
 }
 
 /* Watching the socket of a database's client library */
@@ -203,18 +205,19 @@ static void pool_failed(struct rm_pool *p, const char *why)
 
 static bool conn_is_in_branch(const struct rm_conn *c)
 {
-    return c->state == RM_CONN_PARKED || (c->job != NULL && c->job->is_long_running);
+    return c->state == RM_CONN_PARKED || (c->op != NULL && c->op->is_long_running);
 }
 
-/* Sets the connection's state and job, and updates the pool's counts. Nothing else may change the state. */
-static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct rm_job *job)
+/* Sets the connection's state and operation, and updates the pool's counts. Nothing else may change the state.
+ */
+static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct rm_operation *op)
 {
     c->pool->n_opening -= c->state == RM_CONN_OPENING;
     c->pool->n_in_branch -= conn_is_in_branch(c);
     if (c->pool->in_reserve == c)
         c->pool->in_reserve = NULL;
     c->state = state;
-    c->job = job;
+    c->op = op;
     c->since_ms = rm_pool_now(c->pool);
     c->pool->n_in_branch += conn_is_in_branch(c);
 }
@@ -252,10 +255,10 @@ void rm_conn_ready(struct rm_conn *c)
         pool_report(p, NULL);
 }
 
-void rm_conn_start(struct rm_conn *c, struct rm_job *job)
+void rm_conn_start(struct rm_conn *c, struct rm_operation *op)
 {
-    conn_set_state(c, RM_CONN_WORKING, job);
-    job->deadline_ms = job->is_long_running ? 0 : rm_pool_now(c->pool) + RM_JOB_TIMEOUT_MS;
+    conn_set_state(c, RM_CONN_WORKING, op);
+    op->deadline_ms = op->is_long_running ? 0 : rm_pool_now(c->pool) + RM_OPERATION_TIMEOUT_MS;
     c->pool->ops->start(c);
 }
 
@@ -274,7 +277,7 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
 void rm_conn_close(struct rm_conn *c, int code, const char *why)
 {
     bool was_opening = c->state == RM_CONN_OPENING;
-    struct rm_job *job = c->job;
+    struct rm_operation *op = c->op;
     struct rm_pool *p = c->pool;
     char text[TEXT_LIMIT + 1];
 
@@ -284,8 +287,8 @@ void rm_conn_close(struct rm_conn *c, int code, const char *why)
         pool_failed(p, text);
     else if (p->n_conns == p->n_opening)
         p->retry_at_ms = 0; /* the next attempt shows whether the resource is down, so it must not wait */
-    if (job != NULL)
-        job->dropped(job, code, text);
+    if (op != NULL)
+        op->dropped(op, code, text);
     pool_kick(p);
 }
 
@@ -312,19 +315,19 @@ void rm_conn_retire(struct rm_conn *c)
         rm_conn_break(c);
 }
 
-/* Starting and dropping jobs */
+/* Starting and dropping operations */
 
-void rm_pool_submit(struct rm_pool *p, struct rm_job *job)
+void rm_pool_submit(struct rm_pool *p, struct rm_operation *op)
 {
-    job->queued_ms = rm_pool_now(p);
-    queue_add(&p->queue, job);
+    op->queued_ms = rm_pool_now(p);
+    queue_add(&p->queue, op);
     pool_kick(p);
 }
 
-void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job)
+void rm_pool_withdraw(struct rm_pool *p, struct rm_operation *op)
 {
-    if (job->code == 0) /* a job with an error code has been rejected already */
-        queue_reject(&p->queue, job, TX_EROLLBACK);
+    if (op->code == 0) /* an operation with an error code has been rejected already */
+        queue_reject(&p->queue, op, TX_EROLLBACK);
     pool_kick(p);
 }
 
@@ -337,24 +340,25 @@ static const char *pool_rejection(const struct rm_pool *p, int code)
 
 static void pool_drop_rejected(struct rm_pool *p)
 {
-    struct rm_job *job;
+    struct rm_operation *op;
 
-    while ((job = queue_take_rejected(&p->queue)) != NULL)
-        job->dropped(job, job->code, pool_rejection(p, job->code));
+    while ((op = queue_take_rejected(&p->queue)) != NULL)
+        op->dropped(op, op->code, pool_rejection(p, op->code));
 }
 
-/* Whether the job can use the connection now. If an idle one needs cleaning first, the driver begins that. */
-static bool conn_offer(struct rm_conn *c, const struct rm_job *job)
+/* Whether the operation can use the connection now. If an idle one needs cleaning first, the driver begins
+ * that. */
+static bool conn_offer(struct rm_conn *c, const struct rm_operation *op)
 {
     return c->state == RM_CONN_IDLE && !c->broken &&
-           (c->pool->ops->suits == NULL || c->pool->ops->suits(c, job));
+           (c->pool->ops->suits == NULL || c->pool->ops->suits(c, op));
 }
 
-static struct rm_conn *pool_idle(struct rm_pool *p, const struct rm_job *job)
+static struct rm_conn *pool_idle(struct rm_pool *p, const struct rm_operation *op)
 {
     struct rm_conn *c = p->conns;
 
-    while (c != NULL && !conn_offer(c, job))
+    while (c != NULL && !conn_offer(c, op))
         c = c->next;
     return c;
 }
@@ -369,27 +373,27 @@ static unsigned pool_room_for_branches(const struct rm_pool *p)
 
 static void pool_drop_at_gate(struct rm_pool *p)
 {
-    struct rm_job *job;
+    struct rm_operation *op;
     const char *why;
 
-    while ((job = p->queue.waiting) != NULL &&
-           (why = rm_gate_refusal(p->options.gate, rm_pool_now(p) - job->queued_ms)) != NULL) {
-        rm_queue_remove(&p->queue, job);
-        job->code = TX_EUNREACHABLE;
-        job->dropped(job, job->code, why);
+    while ((op = p->queue.waiting) != NULL &&
+           (why = rm_gate_refusal(p->options.gate, rm_pool_now(p) - op->queued_ms)) != NULL) {
+        rm_queue_remove(&p->queue, op);
+        op->code = TX_EUNREACHABLE;
+        op->dropped(op, op->code, why);
     }
 }
 
-static void pool_start_jobs(struct rm_pool *p)
+static void pool_start_operations(struct rm_pool *p)
 {
     struct rm_conn *c;
-    struct rm_job *job;
+    struct rm_operation *op;
 
-    while ((job = queue_next(&p->queue, pool_room_for_branches(p) > 0)) != NULL &&
-           (c = pool_idle(p, job)) != NULL) {
-        p->queue.is_long_turn = !job->is_long_running;
-        rm_queue_remove(&p->queue, job);
-        rm_conn_start(c, job);
+    while ((op = queue_next(&p->queue, pool_room_for_branches(p) > 0)) != NULL &&
+           (c = pool_idle(p, op)) != NULL) {
+        p->queue.is_long_turn = !op->is_long_running;
+        rm_queue_remove(&p->queue, op);
+        rm_conn_start(c, op);
     }
     for (c = p->conns; c != NULL; c = c->next)
         conn_offer(c, NULL);
@@ -453,7 +457,7 @@ static void pool_turn(uv_timer_t *timer)
     while ((c = pool_broken(p)) != NULL)
         rm_conn_lost(c, "connection lost");
     pool_drop_at_gate(p);
-    pool_start_jobs(p);
+    pool_start_operations(p);
     if (!p->up && pool_pauses(p))
         queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_connect(p);
@@ -480,8 +484,8 @@ void rm_pool_reset(struct rm_pool *p, const char *why)
     pool_report(p, p->error);
     while ((c = pool_first_open(p)) != NULL)
         rm_conn_lost(c, p->error);
-    while (p->queue.short_jobs != NULL)
-        queue_reject(&p->queue, p->queue.short_jobs, TX_EUNREACHABLE);
+    while (p->queue.short_ops != NULL)
+        queue_reject(&p->queue, p->queue.short_ops, TX_EUNREACHABLE);
     pool_kick(p);
 }
 
@@ -517,7 +521,7 @@ static bool conn_is_overdue(const struct rm_conn *c, uint64_t now)
 {
     if (c->state == RM_CONN_OPENING || c->state == RM_CONN_CLEANING)
         return now - c->since_ms >= RM_CONNECT_TIMEOUT_MS;
-    return c->job != NULL && c->job->deadline_ms != 0 && now >= c->job->deadline_ms;
+    return c->op != NULL && c->op->deadline_ms != 0 && now >= c->op->deadline_ms;
 }
 
 /* Whether the server has owed a quick answer for too long, and has sent nothing else meanwhile. */
@@ -527,7 +531,7 @@ static bool pool_is_silent(const struct rm_pool *p, uint64_t now)
         /* A login can take less than a millisecond. Cleaning begins in the millisecond of the last answer. */
         bool has_heard = c->state == RM_CONN_OPENING ? p->heard_ms >= c->since_ms : p->heard_ms > c->since_ms;
 
-        if (c->job == NULL && c->query == NULL && conn_is_overdue(c, now) && !has_heard)
+        if (c->op == NULL && c->query == NULL && conn_is_overdue(c, now) && !has_heard)
             return true;
     }
     return false;

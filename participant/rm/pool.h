@@ -1,12 +1,12 @@
 /* pool: the connections to one database, for any driver. The pool decides when to open and close them, and
- * which job gets which. The driver sends the requests and reads the results.
+ * which operation gets which. The driver sends the requests and reads the results.
  *
  *   opening ─▶ idle ⇄ working ─▶ cleaning ─▶ idle
  *                        ⇅
  *                      parked
  *
  * A resource is up while it has a usable connection. When the last one has broken and no new one can be opened,
- * the resource is down. Then waiting jobs are dropped, and the pool keeps trying to connect.
+ * the resource is down. Then waiting operations are dropped, and the pool keeps trying to connect.
  *
  * A pool with a gate (gate.h) keeps all connections on one server, and probes that server regularly. The
  * resource also goes down if the server falls silent, or is no longer writable.
@@ -29,45 +29,46 @@ enum {
     RM_TICK_MS = 250,
     RM_PROBE_MS = 2000, /* time between two probes of the server, and between two look-ups of its name */
     /* The pool closes a connection that exceeds one of the next three timeouts. */
-    RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
-    RM_JOB_TIMEOUT_MS = 60000,     /* for any job except a running branch */
-    RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a running branch */
-    RM_ADDRESS_LIMIT = 64,         /* most addresses that are kept for one host name */
+    RM_CONNECT_TIMEOUT_MS = 10000,   /* for opening or cleaning a connection */
+    RM_OPERATION_TIMEOUT_MS = 60000, /* for any operation except a running branch */
+    RM_ABANDON_TIMEOUT_MS = 5000,    /* for rolling back a running branch */
+    RM_ADDRESS_LIMIT = 64,           /* most addresses that are kept for one host name */
 };
 
-/* Something that needs exclusive use of a connection. It is the first member of each driver's job struct. */
-struct rm_job {
-    struct rm_job *prev, *next;
-    const char *gid;      /* the branch's name if the job is a running branch; otherwise NULL */
-    bool is_long_running; /* the job keeps its connection for long, so it must not take a reserved one */
-    bool first;           /* the job is urgent and short, so it goes ahead of other waiting jobs */
-    int code;             /* the error with which the job was rejected; 0: not rejected */
-    uint64_t queued_ms;   /* the loop time at which the job was queued */
-    uint64_t deadline_ms; /* the loop time at which the pool closes the job's connection; 0: never */
-    /* Called if the job loses its connection or cannot get one. `code` is one of:
+/* Something that needs exclusive use of a connection. It is the first member of each driver's operation struct.
+ */
+struct rm_operation {
+    struct rm_operation *prev, *next;
+    const char *gid;      /* the branch's name if the operation is a running branch; otherwise NULL */
+    bool is_long_running; /* the operation keeps its connection for long, so it must not take a reserved one */
+    bool first;           /* the operation is urgent and short, so it goes ahead of other waiting operations */
+    int code;             /* the error with which the operation was rejected; 0: not rejected */
+    uint64_t queued_ms;   /* the loop time at which the operation was queued */
+    uint64_t deadline_ms; /* the loop time at which the pool closes the operation's connection; 0: never */
+    /* Called if the operation loses its connection or cannot get one. `code` is one of:
      *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
      *   TX_ETOOBIG: like TX_EUNKNOWN, but the agent closed the connection because it has no room for the rows.
      *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
-    void (*dropped)(struct rm_job *job, int code, const char *text);
+    void (*dropped)(struct rm_operation *op, int code, const char *text);
 };
 
-/* The jobs that wait for a connection. */
+/* The operations that wait for a connection. */
 struct rm_queue {
-    struct rm_job *waiting;     /* jobs that keep their connection for long (`is_long_running`) */
-    struct rm_job *short_jobs;  /* short jobs, which may use a reserved connection */
-    struct rm_job *last_urgent; /* the last job in `short_jobs` that has `first` set; NULL: none */
-    struct rm_job *rejected;
+    struct rm_operation *waiting;     /* operations that keep their connection for long (`is_long_running`) */
+    struct rm_operation *short_ops;   /* short operations, which may use a reserved connection */
+    struct rm_operation *last_urgent; /* the last operation in `short_ops` that has `first` set; NULL: none */
+    struct rm_operation *rejected;
     unsigned n_waiting, n_short;
-    bool is_long_turn; /* the next free connection goes to a job in `waiting`, not one in `short_jobs` */
+    bool is_long_turn; /* the next free connection goes to an operation in `waiting`, not one in `short_ops` */
 };
 
-/* Removes a job, which must be in `waiting` or at the head of `short_jobs`. */
-void rm_queue_remove(struct rm_queue *q, struct rm_job *job);
+/* Removes an operation, which must be in `waiting` or at the head of `short_ops`. */
+void rm_queue_remove(struct rm_queue *q, struct rm_operation *op);
 
 enum rm_conn_state {
     RM_CONN_OPENING,
     RM_CONN_IDLE,
-    RM_CONN_WORKING,  /* a job is using the connection */
+    RM_CONN_WORKING,  /* an operation is using the connection */
     RM_CONN_CLEANING, /* the driver cleans the session, or probes the server */
     RM_CONN_PARKED,   /* its session has a prepared branch, which no other session can finish */
 };
@@ -78,7 +79,7 @@ struct rm_conn {
     struct rm_pool *pool;
     enum rm_conn_state state;
     uint64_t since_ms;           /* when the connection entered its current state */
-    struct rm_job *job;          /* the job that uses the connection; NULL unless RM_CONN_WORKING */
+    struct rm_operation *op;     /* the operation that uses the connection; NULL unless RM_CONN_WORKING */
     bool broken;                 /* the pool closes the connection in the next loop iteration */
     bool is_retired;             /* the pool closes the connection when it becomes idle */
     struct server_id server;     /* the driver sets it before rm_conn_ready() */
@@ -96,10 +97,10 @@ struct rm_pool_ops {
     void (*connect)(struct rm_conn *c);
     /* Releases what the driver holds for the connection. If it knows a better reason, it overwrites `why`. */
     void (*disconnect)(struct rm_conn *c, char why[TEXT_LIMIT + 1]);
-    /* Whether `job` can use this idle connection without cleaning; if `job` is NULL, whether it can stay idle
+    /* Whether `op` can use this idle connection without cleaning; if `op` is NULL, whether it can stay idle
      * uncleaned. On false, the driver has begun to clean it. If the pointer is NULL, every connection suits. */
-    bool (*suits)(struct rm_conn *c, const struct rm_job *job);
-    /* Starts c->job, which has just been given this connection. */
+    bool (*suits)(struct rm_conn *c, const struct rm_operation *op);
+    /* Starts c->op, which has just been given this connection. */
     void (*start)(struct rm_conn *c);
     /* Returns how many more connections to open. `branches` is the number of branches that wait for a
      * connection, capped at the number that the pool may still give them. */
@@ -146,16 +147,17 @@ struct rm_pool {
  */
 int rm_pool_open(struct rm_pool *p, const struct rm_pool_ops *ops, const struct rm_options *options,
                  struct tx_error *e);
-/* Closes all connections and drops all jobs. Later it calls destroy(), and then `closed`. */
+/* Closes all connections and drops all operations. Later it calls destroy(), and then `closed`. */
 void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg);
 /* The loop's time, in milliseconds. */
 uint64_t rm_pool_now(const struct rm_pool *p);
-/* Queues the job. It starts, or is dropped, at a later turn of the loop. */
-void rm_pool_submit(struct rm_pool *p, struct rm_job *job);
-/* Takes a branch's job out of the queue while it waits. Its dropped() is called in the next loop iteration. */
-void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
+/* Queues the operation. It starts, or is dropped, at a later turn of the loop. */
+void rm_pool_submit(struct rm_pool *p, struct rm_operation *op);
+/* Takes a branch's operation out of the queue while it waits. Its dropped() is called in the next loop
+ * iteration. */
+void rm_pool_withdraw(struct rm_pool *p, struct rm_operation *op);
 
-/* Reports the resource as down, closes all open connections, and drops the short jobs that wait. */
+/* Reports the resource as down, closes all open connections, and drops the short operations that wait. */
 void rm_pool_reset(struct rm_pool *p, const char *why);
 /* rm_ops.resume() and rm_ops.reconnect() */
 void rm_pool_resume(struct rm *rm);
@@ -163,15 +165,15 @@ void rm_pool_reconnect(struct rm *rm);
 
 /* Notes that the server has sent something on this connection. */
 void rm_conn_heard(struct rm_conn *c);
-/* Gives the connection no further job, and closes it as soon as it is idle. */
+/* Gives the connection no further operation, and closes it as soon as it is idle. */
 void rm_conn_retire(struct rm_conn *c);
-/* Reports that a new connection is open, so that jobs may use it. */
+/* Reports that a new connection is open, so that operations may use it. */
 void rm_conn_ready(struct rm_conn *c);
-/* Starts the job now, on an idle or parked connection. */
-void rm_conn_start(struct rm_conn *c, struct rm_job *job);
-/* Detaches the connection from its job and sets its state: idle, cleaning or parked. */
+/* Starts the operation now, on an idle or parked connection. */
+void rm_conn_start(struct rm_conn *c, struct rm_operation *op);
+/* Detaches the connection from its operation and sets its state: idle, cleaning or parked. */
 void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state);
-/* Closes and frees the connection, and drops its job with this code. */
+/* Closes and frees the connection, and drops its operation with this code. */
 void rm_conn_close(struct rm_conn *c, int code, const char *why);
 /* Calls rm_conn_close() with TX_EUNKNOWN. */
 void rm_conn_lost(struct rm_conn *c, const char *why);

@@ -111,7 +111,8 @@ struct rm_prepared {
     bool awaited; /* an application is waiting, so the branch goes ahead of those from recovery */
 };
 
-/* The reason that comes with RM_NOT_FOUND for a client's job. It is a format that takes the database's name. */
+/* The reason that comes with RM_NOT_FOUND for a client's delegation. It is a format that takes the database's
+ * name. */
 #define RM_OTHER_DATABASE_TEXT                                                                              \
     "the agent does not serve the branch's database (%.80s); enlist a connection under its own resource's " \
     "name, "                                                                                                \
@@ -131,15 +132,16 @@ struct rm_find_request {
 /* The question of rm_ops.lineage(). Everything is borrowed for the call, and may be "". */
 struct rm_lineage {
     const char *position; /* from an earlier answer, by any agent */
-    /* The witness: a branch that was committed recently, and the evidence from its vote. */
+    /* The new reference commit: a branch that was committed recently, and the evidence from its vote. */
     const char *gid, *evidence;
 };
 
 struct rm_lineage_answer {
-    char position[TEXT_LIMIT + 1]; /* names this server, and the witness or else the old position's commit */
-    char lacks[TEXT_LIMIT + 1];    /* why the server does not continue the old position; "": it does */
-    bool is_successor;             /* the old position names another server or timeline */
-    bool lacks_witness;
+    char position[TEXT_LIMIT +
+                  1]; /* names this server, and the new reference commit or else the old position's commit */
+    char lacks[TEXT_LIMIT + 1]; /* why the server does not continue the old position; "": it does */
+    bool is_successor;          /* the old position names another server or timeline */
+    bool lacks_reference;
 };
 /* After a failure `answer` is NULL, and `error` says why. */
 typedef void (*rm_lineage_cb)(void *arg, const struct rm_lineage_answer *answer, const char *error);
@@ -231,14 +233,14 @@ struct rm_ops {
      * no longer shows anything). */
     void (*status)(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
-    /* The jobs of clients (struct wire_job, borrowed for the call). Each answers RM_DONE, RM_UNKNOWN, or
-     * RM_NOT_FOUND if the branch ran in another database or server. NULL: this kind has no such job.
+    /* The delegations of clients (struct wire_job, borrowed for the call). Each answers RM_DONE, RM_UNKNOWN, or
+     * RM_NOT_FOUND if the branch ran in another database or server. NULL: this kind has no such delegation.
      *   look_up() also answers like status(), for a direct branch.
      *   confirm() waits for the synchronous standby.
      *   cancel() stops the statement if the session still executes it. RM_FAILED: a right is missing. */
-    void (*look_up)(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
-    void (*confirm)(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
-    void (*cancel)(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+    void (*look_up)(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+    void (*confirm)(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+    void (*cancel)(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
 
     /* Lists up to `limit` prepared branches, in the order of their gids: those whose gid begins with `prefix`
      * and comes after `after` ("": from the first). */

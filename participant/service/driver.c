@@ -12,57 +12,57 @@ enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried 
 
 #define SERVICE_EVIDENCE_PREFIX "branch="
 
-/* Queueing and retrying jobs */
+/* Queueing and retrying operations */
 
-/* Queues a job that ends with an rm_answer. */
-static void job_ask(struct service_rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
-                    void (*done)(struct service_job *job))
+/* Queues an operation that ends with an rm_answer. */
+static void operation_ask(struct service_rm *rm, enum service_action action, const char *branch,
+                          rm_answer_cb cb, void *arg, void (*done)(struct service_operation *op))
 {
-    service_queue(rm, op, branch, arg, done)->answer_cb = cb;
+    service_queue(rm, action, branch, arg, done)->answer_cb = cb;
 }
 
 /* A program states a cause with its callback's result, or with a database's code at the start of its reason.
  * Otherwise the client reads the reason, because a service written for 0.3.0 may rely on that for retries. */
-static struct wire_cause job_cause(const struct service_job *job)
+static struct wire_cause operation_cause(const struct service_operation *op)
 {
     struct wire_cause cause = {0};
 
-    if (job->answer == TX_EUNREACHABLE || job->answer == TX_ETIMEOUT || job->answer == TX_EBUSY)
+    if (op->answer == TX_EUNREACHABLE || op->answer == TX_ETIMEOUT || op->answer == TX_EBUSY)
         cause = WIRE_CAUSE_UNAVAILABLE;
-    else if (job->answer == TX_EDEADLOCK || job->answer == TX_ELOCKED)
+    else if (op->answer == TX_EDEADLOCK || op->answer == TX_ELOCKED)
         cause = WIRE_CAUSE_CONFLICT;
-    if (job->answer != TX_OK && wire_cause_read_code(&cause, job->text) && cause.reason == WIRE_REASON_UNSTATED)
+    if (op->answer != TX_OK && wire_cause_read_code(&cause, op->text) && cause.reason == WIRE_REASON_UNSTATED)
         cause.reason = WIRE_REASON_REFUSED;
     return cause;
 }
 
-static void job_report(const struct service_job *job, enum rm_outcome outcome, const char *text,
-                       const char *evidence)
+static void operation_report(const struct service_operation *op, enum rm_outcome outcome, const char *text,
+                             const char *evidence)
 {
     const struct rm_answer a = {
-        .outcome = outcome, .text = text, .evidence = evidence, .cause = job_cause(job)};
+        .outcome = outcome, .text = text, .evidence = evidence, .cause = operation_cause(op)};
 
-    job->answer_cb(job->arg, &a);
+    op->answer_cb(op->arg, &a);
 }
 
 /* Repeats the same call after a pause. */
-static void job_retry(const struct service_job *job)
+static void operation_retry(const struct service_operation *op)
 {
-    struct service_job *again = service_queue(job->rm, job->op, job->branch, job->arg, job->done);
+    struct service_operation *again = service_queue(op->rm, op->action, op->branch, op->arg, op->done);
 
-    again->answer_cb = job->answer_cb;
-    again->not_before_ms = uv_now(job->rm->options.loop) + SERVICE_AGAIN_MS;
+    again->answer_cb = op->answer_cb;
+    again->not_before_ms = uv_now(op->rm->options.loop) + SERVICE_AGAIN_MS;
 }
 
 /* Opening and closing */
 
 /* Handles the program's first list of prepared branches, which the agent needs to recognise duplicates. */
-static void first_listed(struct service_job *job)
+static void first_listed(struct service_operation *op)
 {
-    struct service_rm *rm = job->rm;
+    struct service_rm *rm = op->rm;
 
-    if (job->answer == TX_OK &&
-        service_seen_take(&rm->seen, job->branch, job->found, job->n_found, uv_now(rm->options.loop))) {
+    if (op->answer == TX_OK &&
+        service_seen_take(&rm->seen, op->branch, op->found, op->n_found, uv_now(rm->options.loop))) {
         rm->options.status(rm->options.arg, true, NULL);
         return;
     }
@@ -70,7 +70,7 @@ static void first_listed(struct service_job *job)
         rm->options.status(rm->options.arg, false,
                            "its list_in_doubt has failed, and the service accepts no work until that succeeds");
     rm->has_reported_failure = true;
-    job_retry(job);
+    operation_retry(op);
 }
 
 static int rm_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
@@ -105,10 +105,10 @@ static void rm_closed(uv_handle_t *handle)
 /* Whether the program is already preparing, committing or rolling back this branch. */
 static bool service_branch_is_ending(const struct service_branch *b)
 {
-    const struct service_job *job = service_find(b->rm->service, b->branch);
+    const struct service_operation *op = service_find(b->rm->service, b->branch);
 
-    return b->prepared || (job != NULL && (job->op == SERVICE_PREPARE || job->op == SERVICE_COMMIT ||
-                                           job->op == SERVICE_ROLLBACK));
+    return b->prepared || (op != NULL && (op->action == SERVICE_PREPARE || op->action == SERVICE_COMMIT ||
+                                          op->action == SERVICE_ROLLBACK));
 }
 
 /* On closing, calls the program's rollback for each unprepared branch, because nobody can ask for that later.
@@ -116,7 +116,7 @@ static bool service_branch_is_ending(const struct service_branch *b)
 static void service_roll_back_all(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
-    struct service_job *list = service_job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
+    struct service_operation *list = service_operation_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
     struct service_branch *b;
 
     if (list != NULL && service_call(rm->service, list) == TX_OK) {
@@ -127,34 +127,34 @@ static void service_roll_back_all(struct service_rm *rm)
         }
     }
     if (list != NULL)
-        service_job_free(list);
+        service_operation_free(list);
 }
 
-/* Answers an unfinished job with an unknown result, because the participant is closing. */
-static void job_end(const struct service_job *job)
+/* Answers an unfinished operation with an unknown result, because the participant is closing. */
+static void operation_end(const struct service_operation *op)
 {
     static const char text[] = "the participant is being closed";
     const struct wire_rows rows = {.code = TX_EUNREACHABLE, .text = text, .cause = WIRE_CAUSE_UNAVAILABLE};
     const struct rm_list list = {.n = -1};
 
-    if (job->answer_cb != NULL)
-        job->answer_cb(job->arg, &(struct rm_answer){.outcome = RM_UNKNOWN, .text = text, .cause = rows.cause});
-    if (job->rows_cb != NULL)
-        job->rows_cb(job->arg, &rows, true);
-    if (job->list_cb != NULL)
-        job->list_cb(job->arg, &list);
-    if (job->json_cb != NULL)
-        job->json_cb(job->arg, NULL, text);
+    if (op->answer_cb != NULL)
+        op->answer_cb(op->arg, &(struct rm_answer){.outcome = RM_UNKNOWN, .text = text, .cause = rows.cause});
+    if (op->rows_cb != NULL)
+        op->rows_cb(op->arg, &rows, true);
+    if (op->list_cb != NULL)
+        op->list_cb(op->arg, &list);
+    if (op->json_cb != NULL)
+        op->json_cb(op->arg, NULL, text);
 }
 
-static void jobs_end(struct service_jobs *jobs)
+static void operations_end(struct service_operations *operations)
 {
-    struct service_job *job;
+    struct service_operation *op;
 
-    while ((job = TAILQ_FIRST(jobs)) != NULL) {
-        TAILQ_REMOVE(jobs, job, link);
-        job_end(job);
-        service_job_free(job);
+    while ((op = TAILQ_FIRST(operations)) != NULL) {
+        TAILQ_REMOVE(operations, op, link);
+        operation_end(op);
+        service_operation_free(op);
     }
 }
 
@@ -167,8 +167,8 @@ static void rm_close(struct rm *handle, void (*closed)(void *arg), void *arg)
     rm->closed_arg = arg;
     if (!LIST_EMPTY(&rm->branches))
         service_roll_back_all(rm);
-    jobs_end(&rm->service->running);
-    jobs_end(&rm->service->waiting);
+    operations_end(&rm->service->running);
+    operations_end(&rm->service->waiting);
     rm->service->rm = NULL;
     while ((b = LIST_FIRST(&rm->branches)) != NULL) {
         LIST_REMOVE(b, link);
@@ -228,37 +228,37 @@ static struct service_branch *find_branch(const struct service_rm *rm, const cha
     return b;
 }
 
-static void exec_done(struct service_job *job)
+static void exec_done(struct service_operation *op)
 {
     /* The positive codes are votes, which make no sense for a statement. */
-    int code = job->answer > TX_OK ? TX_ESTATEMENT : job->answer;
+    int code = op->answer > TX_OK ? TX_ESTATEMENT : op->answer;
     struct wire_rows rows = {
-        .code = code, .text = job->answer == TX_OK ? NULL : service_text(job), .cause = job_cause(job)};
+        .code = code, .text = op->answer == TX_OK ? NULL : service_text(op), .cause = operation_cause(op)};
     struct buf cells;
 
     buf_init(&cells);
-    if (job->answer == TX_OK && *job->text != '\0') {
+    if (op->answer == TX_OK && *op->text != '\0') {
         buf_put_str(&cells, "result");
-        buf_put_str(&cells, job->text);
+        buf_put_str(&cells, op->text);
         rows.n_columns = 1;
         rows.n_rows = 1;
         rows.cells = cells.data;
         rows.cells_len = cells.len;
     }
-    job->rows_cb(job->arg, &rows, false);
+    op->rows_cb(op->arg, &rows, false);
     buf_release(&cells);
 }
 
-static bool exec_copy(struct service_job *job, const struct rm_statement *s)
+static bool exec_copy(struct service_operation *op, const struct rm_statement *s)
 {
-    job->statement = strdup(s->text);
-    job->values = calloc((size_t)s->n_values + 1, sizeof *job->values);
-    if (job->statement == NULL || job->values == NULL)
+    op->statement = strdup(s->text);
+    op->values = calloc((size_t)s->n_values + 1, sizeof *op->values);
+    if (op->statement == NULL || op->values == NULL)
         return false;
     for (int i = 0; i < s->n_values; i++) {
-        job->n_values = i + 1;
-        job->values[i] = s->values[i] == NULL ? NULL : strdup(s->values[i]);
-        if (s->values[i] != NULL && job->values[i] == NULL)
+        op->n_values = i + 1;
+        op->values[i] = s->values[i] == NULL ? NULL : strdup(s->values[i]);
+        if (s->values[i] != NULL && op->values[i] == NULL)
             return false;
     }
     return true;
@@ -268,91 +268,91 @@ static int service_branch_exec(struct rm_branch *handle, const struct rm_stateme
                                void *arg, struct tx_error *e)
 {
     struct service_branch *b = (struct service_branch *)handle;
-    struct service_job *job;
+    struct service_operation *op;
 
     if (b->rm->service->callbacks.exec == NULL)
         return err_set(e, TX_EREFUSED, "this service takes no statements; call it with an exported context");
-    job = service_job_new(b->rm, SERVICE_EXEC, b->branch, arg);
-    if (job == NULL || !exec_copy(job, s)) {
-        if (job != NULL)
-            service_job_free(job);
+    op = service_operation_new(b->rm, SERVICE_EXEC, b->branch, arg);
+    if (op == NULL || !exec_copy(op, s)) {
+        if (op != NULL)
+            service_operation_free(op);
         return err_set(e, TX_ENOMEM, "out of memory");
     }
-    job->rows_cb = done;
-    job->done = exec_done;
-    service_job_put(job);
+    op->rows_cb = done;
+    op->done = exec_done;
+    service_operation_put(op);
     return TX_OK;
 }
 
-static void prepare_done(struct service_job *job)
+static void prepare_done(struct service_operation *op)
 {
-    if (job->answer == TX_OK)
-        job_report(job, RM_DONE, NULL, NULL);
-    else if (job->answer == TX_PARTICIPANT_READ_ONLY)
-        job_report(job, RM_READ_ONLY, NULL, NULL);
+    if (op->answer == TX_OK)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_PARTICIPANT_READ_ONLY)
+        operation_report(op, RM_READ_ONLY, NULL, NULL);
     else
-        job_report(job, RM_REFUSED, service_text(job), NULL);
+        operation_report(op, RM_REFUSED, service_text(op), NULL);
 }
 
 static void service_branch_prepare(struct rm_branch *b, const char *gid, rm_answer_cb done, void *arg)
 {
-    job_ask(((struct service_branch *)b)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
+    operation_ask(((struct service_branch *)b)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
 }
 
-static void evidence_done(struct service_job *job)
+static void evidence_done(struct service_operation *op)
 {
     char evidence[EVIDENCE_LIMIT + 1];
 
-    snprintf(evidence, sizeof evidence, SERVICE_EVIDENCE_PREFIX "%s", job->branch);
-    job_report(job, RM_DONE, NULL, evidence);
+    snprintf(evidence, sizeof evidence, SERVICE_EVIDENCE_PREFIX "%s", op->branch);
+    operation_report(op, RM_DONE, NULL, evidence);
 }
 
 static void service_branch_get_evidence(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
     struct service_branch *b = (struct service_branch *)handle;
 
-    job_ask(b->rm, SERVICE_NOTHING, b->branch, done, arg, evidence_done);
+    operation_ask(b->rm, SERVICE_NOTHING, b->branch, done, arg, evidence_done);
 }
 
 /* Reports the result of committing a branch that is prepared, or may be. */
-static void commit_done(struct service_job *job)
+static void commit_done(struct service_operation *op)
 {
-    if (job->answer == TX_OK)
-        job_report(job, RM_DONE, NULL, NULL);
-    else if (job->answer == TX_ENOTFOUND)
-        job_report(job, RM_HAZARD, "the service knows nothing of this branch", NULL);
-    else if (job->answer == TX_EHEURISTIC)
-        job_report(job, RM_HEURISTIC_ROLLBACK, "the service has rolled it back by itself", NULL);
+    if (op->answer == TX_OK)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_ENOTFOUND)
+        operation_report(op, RM_HAZARD, "the service knows nothing of this branch", NULL);
+    else if (op->answer == TX_EHEURISTIC)
+        operation_report(op, RM_HEURISTIC_ROLLBACK, "the service has rolled it back by itself", NULL);
     else
-        job_report(job, RM_FAILED, service_text(job), NULL);
+        operation_report(op, RM_FAILED, service_text(op), NULL);
 }
 
 /* Repeats the commit until the program has done it. The coordinator doesn't know of this branch, so otherwise
  * it would stay prepared for a long time. */
-static void one_phase_committed(struct service_job *job)
+static void one_phase_committed(struct service_operation *op)
 {
-    if (job->answer == TX_OK)
-        job_report(job, RM_DONE, NULL, NULL);
-    else if (job->answer == TX_ENOTFOUND || job->answer == TX_EHEURISTIC)
-        job_report(job, RM_UNKNOWN, service_text(job), NULL);
+    if (op->answer == TX_OK)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_ENOTFOUND || op->answer == TX_EHEURISTIC)
+        operation_report(op, RM_UNKNOWN, service_text(op), NULL);
     else
-        job_retry(job);
+        operation_retry(op);
 }
 
 /* Continues a one-phase commit after the prepare callback; a service must prepare even then. If the program
  * dies before the commit, a scan discovers the branch, and it is rolled back because no decision was logged. */
-static void one_phase_prepared(struct service_job *job)
+static void one_phase_prepared(struct service_operation *op)
 {
-    struct service_branch *b = find_branch(job->rm, job->branch);
+    struct service_branch *b = find_branch(op->rm, op->branch);
 
-    if (job->answer == TX_OK) {
+    if (op->answer == TX_OK) {
         if (b != NULL)
             b->prepared = true;
-        job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, one_phase_committed);
-    } else if (job->answer == TX_PARTICIPANT_READ_ONLY) {
-        job_report(job, RM_DONE, NULL, NULL);
+        operation_ask(op->rm, SERVICE_COMMIT, op->branch, op->answer_cb, op->arg, one_phase_committed);
+    } else if (op->answer == TX_PARTICIPANT_READ_ONLY) {
+        operation_report(op, RM_DONE, NULL, NULL);
     } else {
-        job_report(job, RM_REFUSED, service_text(job), NULL);
+        operation_report(op, RM_REFUSED, service_text(op), NULL);
     }
 }
 
@@ -360,110 +360,110 @@ static void service_branch_one_phase(struct rm_branch *handle, rm_answer_cb done
 {
     struct service_branch *b = (struct service_branch *)handle;
 
-    job_ask(b->rm, SERVICE_PREPARE, b->branch, done, arg, one_phase_prepared);
+    operation_ask(b->rm, SERVICE_PREPARE, b->branch, done, arg, one_phase_prepared);
 }
 
 /* Repeats the rollback until the program has done it, or says that the branch is committed. */
-static void abandoned(struct service_job *job)
+static void abandoned(struct service_operation *op)
 {
-    if (job->answer == TX_OK)
-        job_report(job, RM_DONE, NULL, NULL);
-    else if (job->answer == TX_EHEURISTIC)
-        job_report(job, RM_HEURISTIC_COMMIT,
-                   "the service says that it is committed: a request was duplicated, or somebody "
-                   "committed it by hand",
-                   NULL);
+    if (op->answer == TX_OK)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_EHEURISTIC)
+        operation_report(op, RM_HEURISTIC_COMMIT,
+                         "the service says that it is committed: a request was duplicated, or somebody "
+                         "committed it by hand",
+                         NULL);
     else
-        job_retry(job);
+        operation_retry(op);
 }
 
 /* Rolls back an abandoned branch, unless the program lists a prepared branch of the same name. In that case the
  * branch came from a duplicate request, and a rollback by name would undo the prepared branch. */
-static void abandon_listed(struct service_job *job)
+static void abandon_listed(struct service_operation *op)
 {
-    if (job->answer != TX_OK)
-        job_retry(job);
-    else if (service_lists(job, job->branch))
-        job_report(job, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
+    if (op->answer != TX_OK)
+        operation_retry(op);
+    else if (service_lists(op, op->branch))
+        operation_report(op, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
     else
-        job_ask(job->rm, SERVICE_ROLLBACK, job->branch, job->answer_cb, job->arg, abandoned);
+        operation_ask(op->rm, SERVICE_ROLLBACK, op->branch, op->answer_cb, op->arg, abandoned);
 }
 
 static void service_branch_abandon(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
     struct service_branch *b = (struct service_branch *)handle;
 
-    job_ask(b->rm, SERVICE_LIST, b->branch, done, arg, abandon_listed);
+    operation_ask(b->rm, SERVICE_LIST, b->branch, done, arg, abandon_listed);
 }
 
 /* Operations on prepared branches */
 
-static void found_prepared(struct service_job *job)
+static void found_prepared(struct service_operation *op)
 {
-    if (job->answer != TX_OK)
-        job_report(job, RM_UNKNOWN, service_text(job), NULL);
+    if (op->answer != TX_OK)
+        operation_report(op, RM_UNKNOWN, service_text(op), NULL);
     else
-        job_report(job, service_lists(job, job->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
+        operation_report(op, service_lists(op, op->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
 }
 
-static void found_staged(struct service_job *job)
+static void found_staged(struct service_operation *op)
 {
-    if (job->answer == TX_OK && !service_lists(job, job->branch))
-        job_report(job, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
+    if (op->answer == TX_OK && !service_lists(op, op->branch))
+        operation_report(op, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
     else
-        found_prepared(job);
+        found_prepared(op);
 }
 
 static void service_rm_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done,
                                      void *arg)
 {
-    job_ask((struct service_rm *)rm, SERVICE_LIST, request->gid, done, arg,
-            request->backend == NULL ? found_prepared : found_staged);
+    operation_ask((struct service_rm *)rm, SERVICE_LIST, request->gid, done, arg,
+                  request->backend == NULL ? found_prepared : found_staged);
 }
 
 static void rm_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    job_ask((struct service_rm *)rm, SERVICE_COMMIT, what->gid, done, arg, commit_done);
+    operation_ask((struct service_rm *)rm, SERVICE_COMMIT, what->gid, done, arg, commit_done);
 }
 
-static void rolled_back(struct service_job *job)
+static void rolled_back(struct service_operation *op)
 {
-    if (job->answer == TX_OK)
-        job_report(job, RM_DONE, NULL, NULL);
-    else if (job->answer == TX_EHEURISTIC)
-        job_report(job, RM_HEURISTIC_COMMIT, "the service has committed it by itself", NULL);
+    if (op->answer == TX_OK)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_EHEURISTIC)
+        operation_report(op, RM_HEURISTIC_COMMIT, "the service has committed it by itself", NULL);
     else
-        job_report(job, RM_FAILED, service_text(job), NULL);
+        operation_report(op, RM_FAILED, service_text(op), NULL);
 }
 
 static void rm_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    job_ask((struct service_rm *)rm, SERVICE_ROLLBACK, what->gid, done, arg, rolled_back);
+    operation_ask((struct service_rm *)rm, SERVICE_ROLLBACK, what->gid, done, arg, rolled_back);
 }
 
 /* Derives a one-phase outcome from the commit callback's answer. Programs remember the branches that they have
  * committed (libtx_participant.h), so an unknown branch in which nobody works was rolled back. */
-static void service_status_done(struct service_job *job)
+static void service_status_done(struct service_operation *op)
 {
-    if (job->answer == TX_OK)
-        job_report(job, RM_DONE, NULL, NULL);
-    else if (job->answer == TX_ENOTFOUND || job->answer == TX_EHEURISTIC)
-        job_report(job, RM_REFUSED, "the service has rolled the branch back", NULL);
+    if (op->answer == TX_OK)
+        operation_report(op, RM_DONE, NULL, NULL);
+    else if (op->answer == TX_ENOTFOUND || op->answer == TX_EHEURISTIC)
+        operation_report(op, RM_REFUSED, "the service has rolled the branch back", NULL);
     else
-        job_report(job, RM_UNKNOWN, service_text(job), NULL);
+        operation_report(op, RM_UNKNOWN, service_text(op), NULL);
 }
 
-static void status_listed(struct service_job *job)
+static void status_listed(struct service_operation *op)
 {
-    if (job->answer != TX_OK || service_lists(job, job->branch) || find_branch(job->rm, job->branch) != NULL)
-        job_report(job, RM_UNKNOWN, "not over yet", NULL);
+    if (op->answer != TX_OK || service_lists(op, op->branch) || find_branch(op->rm, op->branch) != NULL)
+        operation_report(op, RM_UNKNOWN, "not over yet", NULL);
     else
-        job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, service_status_done);
+        operation_ask(op->rm, SERVICE_COMMIT, op->branch, op->answer_cb, op->arg, service_status_done);
 }
 
-static void status_without_evidence(struct service_job *job)
+static void status_without_evidence(struct service_operation *op)
 {
-    job_report(job, RM_HAZARD, "the proof names no branch of this service", NULL);
+    operation_report(op, RM_HAZARD, "the proof names no branch of this service", NULL);
 }
 
 static void rm_status(struct rm *handle, const char *evidence, rm_answer_cb done, void *arg)
@@ -474,9 +474,9 @@ static void rm_status(struct rm *handle, const char *evidence, rm_answer_cb done
     unsigned number;
 
     if (strncmp(evidence, SERVICE_EVIDENCE_PREFIX, n) == 0 && gid_parse(evidence + n, &id, &number))
-        job_ask(rm, SERVICE_LIST, evidence + n, done, arg, status_listed);
+        operation_ask(rm, SERVICE_LIST, evidence + n, done, arg, status_listed);
     else
-        job_ask(rm, SERVICE_NOTHING, "", done, arg, status_without_evidence);
+        operation_ask(rm, SERVICE_NOTHING, "", done, arg, status_without_evidence);
 }
 
 /* Listing prepared branches */
@@ -486,60 +486,61 @@ static int compare_found(const void *a, const void *b)
     return strcmp(((const struct rm_found *)a)->gid, ((const struct rm_found *)b)->gid);
 }
 
-static void service_listed(struct service_job *job)
+static void service_listed(struct service_operation *op)
 {
     struct rm_list list = {.n = -1};
-    struct service_rm *rm = job->rm;
+    struct service_rm *rm = op->rm;
     size_t from = 0;
 
-    if (job->answer == TX_OK &&
-        !service_seen_take(&rm->seen, job->branch, job->found, job->n_found, uv_now(rm->options.loop)))
-        job->answer = TX_ENOMEM;
-    if (job->answer == TX_OK) {
-        if (job->n_found > 0)
-            qsort(job->found, job->n_found, sizeof *job->found, compare_found);
-        while (from < job->n_found && strcmp(job->found[from].gid, job->after) <= 0)
+    if (op->answer == TX_OK &&
+        !service_seen_take(&rm->seen, op->branch, op->found, op->n_found, uv_now(rm->options.loop)))
+        op->answer = TX_ENOMEM;
+    if (op->answer == TX_OK) {
+        if (op->n_found > 0)
+            qsort(op->found, op->n_found, sizeof *op->found, compare_found);
+        while (from < op->n_found && strcmp(op->found[from].gid, op->after) <= 0)
             from++;
-        list.found = job->found + from;
-        list.total = (uint32_t)(job->n_found - from);
-        list.n = (int)(list.total < job->limit ? list.total : job->limit);
+        list.found = op->found + from;
+        list.total = (uint32_t)(op->n_found - from);
+        list.n = (int)(list.total < op->limit ? list.total : op->limit);
     }
-    for (size_t i = from; i < job->n_found && job->answer == TX_OK; i++) {
-        list.in_doubt += job->found[i].age_ms >= RM_YOUNG_MS;
-        list.oldest_ms = job->found[i].age_ms > list.oldest_ms ? job->found[i].age_ms : list.oldest_ms;
+    for (size_t i = from; i < op->n_found && op->answer == TX_OK; i++) {
+        list.in_doubt += op->found[i].age_ms >= RM_YOUNG_MS;
+        list.oldest_ms = op->found[i].age_ms > list.oldest_ms ? op->found[i].age_ms : list.oldest_ms;
     }
-    job->list_cb(job->arg, &list);
+    op->list_cb(op->arg, &list);
 }
 
 static void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsigned limit,
                             rm_list_cb done, void *arg)
 {
-    struct service_job *job = service_queue((struct service_rm *)rm, SERVICE_LIST, prefix, arg, service_listed);
+    struct service_operation *op =
+        service_queue((struct service_rm *)rm, SERVICE_LIST, prefix, arg, service_listed);
 
-    job->list_cb = done;
-    job->limit = limit;
-    snprintf(job->after, sizeof job->after, "%s", after);
+    op->list_cb = done;
+    op->limit = limit;
+    snprintf(op->after, sizeof op->after, "%s", after);
 }
 
 /* Answering the operator's questions */
 
-/* Sends `o` as the job's JSON answer, and frees `o`. */
-static void service_answer_json(const struct service_job *job, cJSON *o)
+/* Sends `o` as the operation's JSON answer, and frees `o`. */
+static void service_answer_json(const struct service_operation *op, cJSON *o)
 {
     char *json = cJSON_PrintUnformatted(o);
 
-    job->json_cb(job->arg, json, json == NULL ? "out of memory" : NULL);
+    op->json_cb(op->arg, json, json == NULL ? "out of memory" : NULL);
     cJSON_Delete(o);
     free(json);
 }
 
-static void inspected(struct service_job *job)
+static void inspected(struct service_operation *op)
 {
     cJSON *o = cJSON_CreateObject();
 
-    cJSON_AddStringToObject(o, "gid", job->branch);
-    cJSON_AddBoolToObject(o, "prepared", job->answer == TX_OK && service_lists(job, job->branch));
-    service_answer_json(job, o);
+    cJSON_AddStringToObject(o, "gid", op->branch);
+    cJSON_AddBoolToObject(o, "prepared", op->answer == TX_OK && service_lists(op, op->branch));
+    service_answer_json(op, o);
 }
 
 static void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
@@ -547,9 +548,9 @@ static void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, 
     service_queue((struct service_rm *)rm, SERVICE_LIST, gid, arg, inspected)->json_cb = done;
 }
 
-static void diagnosed(struct service_job *job)
+static void diagnosed(struct service_operation *op)
 {
-    job->json_cb(job->arg, "{\"findings\":[]}", NULL);
+    op->json_cb(op->arg, "{\"findings\":[]}", NULL);
 }
 
 static void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
@@ -559,20 +560,20 @@ static void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb do
 
 /* Reports the result of a service's self-test. The test calls only list_in_doubt, because the other callbacks
  * need a branch. */
-static void tested(struct service_job *job)
+static void tested(struct service_operation *op)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
-    bool ok = job->answer == TX_OK;
+    bool ok = op->answer == TX_OK;
     char text[64];
 
-    snprintf(text, sizeof text, "%zu branches in doubt", job->n_found);
+    snprintf(text, sizeof text, "%zu branches in doubt", op->n_found);
     cJSON_AddItemToArray(cJSON_AddArrayToObject(o, "checks"), check);
     cJSON_AddStringToObject(check, "check", "list_in_doubt");
     cJSON_AddBoolToObject(check, "ok", ok);
-    cJSON_AddStringToObject(check, "text", ok ? text : service_text(job));
+    cJSON_AddStringToObject(check, "text", ok ? text : service_text(op));
     cJSON_AddStringToObject(check, "remedy",
                             ok ? "" : "see the service's own log: it cannot list its branches in doubt");
-    service_answer_json(job, o);
+    service_answer_json(op, o);
 }
 
 static void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)

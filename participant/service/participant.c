@@ -1,8 +1,8 @@
 /* participant: makes a C program a participant (libtx_participant.h). An agent runs inside the program, and its
  * only resource is the program's callbacks (service.h).
  *
- * One lock guards the agent, its loop and the jobs. No thread sleeps while it holds the lock: a thread that
- * waits polls the loop's descriptor without it. The program's callbacks are also called without it.
+ * One lock guards the agent, its loop and the operations. No thread sleeps while it holds the lock: a thread
+ * that waits polls the loop's descriptor without it. The program's callbacks are also called without it.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -36,7 +36,7 @@ struct tx_participant {
     /* The participant owns these strings, and resource.name too. */
     char *coordinators, *name, *listen, *advertise;
     struct service service;
-    struct service_job *calling; /* the job whose callback is running */
+    struct service_operation *calling; /* the operation whose callback is running */
     void (*log)(void *arg, const char *line);
     void *log_arg;
     pthread_t thread;
@@ -260,37 +260,37 @@ int tx_participant_open(tx_participant **out, const struct tx_participant_option
 
 static void participant_answered(tx_participant *p)
 {
-    struct service_job *job, *next;
+    struct service_operation *op, *next;
 
-    for (job = TAILQ_FIRST(&p->service.running); job != NULL; job = next) {
-        next = TAILQ_NEXT(job, link);
-        if (job->answered && job != p->calling)
-            service_done(&p->service, job);
+    for (op = TAILQ_FIRST(&p->service.running); op != NULL; op = next) {
+        next = TAILQ_NEXT(op, link);
+        if (op->answered && op != p->calling)
+            service_done(&p->service, op);
     }
 }
 
 /* Runs one callback, without the lock. */
-static void participant_call(tx_participant *p, struct service_job *job)
+static void participant_call(tx_participant *p, struct service_operation *op)
 {
     int rc;
 
-    p->calling = job;
+    p->calling = op;
     participant_unlock(p);
-    rc = service_call(&p->service, job);
+    rc = service_call(&p->service, op);
     participant_lock(p);
     p->calling = NULL;
     if (rc != TX_PARTICIPANT_LATER) {
-        job->answer = rc;
-        job->answered = true;
-        job->later = false;
+        op->answer = rc;
+        op->answered = true;
+        op->later = false;
     }
 }
 
-/* Returns at once while a callback is running, because the thread that called it will run the remaining jobs.
- * Also returns at once after tx_participant_stop(). */
+/* Returns at once while a callback is running, because the thread that called it will run the remaining
+ * operations. Also returns at once after tx_participant_stop(). */
 void tx_participant_dispatch(tx_participant *p)
 {
-    struct service_job *job;
+    struct service_operation *op;
 
     if (!participant_is_here(p))
         return;
@@ -302,10 +302,10 @@ void tx_participant_dispatch(tx_participant *p)
     do {
         participant_answered(p);
         uv_run(&p->loop, UV_RUN_NOWAIT);
-        job = p->stopping ? NULL : service_take(&p->service, uv_now(&p->loop));
-        if (job != NULL)
-            participant_call(p, job);
-    } while (job != NULL);
+        op = p->stopping ? NULL : service_take(&p->service, uv_now(&p->loop));
+        if (op != NULL)
+            participant_call(p, op);
+    } while (op != NULL);
     participant_unlock(p);
 }
 

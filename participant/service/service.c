@@ -1,4 +1,4 @@
-/* service: see service.h. This file has the jobs, and the calls into the program. */
+/* service: see service.h. This file has the operations, and the calls into the program. */
 #include "participant/service/service.h"
 
 #include <stdio.h>
@@ -8,63 +8,64 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/service/service_internal.h"
 
-struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg)
+struct service_operation *service_operation_new(struct service_rm *rm, enum service_action action,
+                                                const char *branch, void *arg)
 {
-    struct service_job *job = calloc(1, sizeof *job);
+    struct service_operation *op = calloc(1, sizeof *op);
 
-    if (job == NULL)
+    if (op == NULL)
         return NULL;
-    job->op = op;
-    job->rm = rm;
-    job->arg = arg;
-    snprintf(job->branch, sizeof job->branch, "%s", branch);
-    return job;
+    op->action = action;
+    op->rm = rm;
+    op->arg = arg;
+    snprintf(op->branch, sizeof op->branch, "%s", branch);
+    return op;
 }
 
-void service_job_put(struct service_job *job)
+void service_operation_put(struct service_operation *op)
 {
-    struct service *s = job->rm->service;
+    struct service *s = op->rm->service;
 
-    TAILQ_INSERT_TAIL(&s->waiting, job, link);
+    TAILQ_INSERT_TAIL(&s->waiting, op, link);
     s->wake(s->wake_arg);
 }
 
-struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
-                                  void (*done)(struct service_job *job))
+struct service_operation *service_queue(struct service_rm *rm, enum service_action action, const char *branch,
+                                        void *arg, void (*done)(struct service_operation *op))
 {
-    struct service_job *job = service_job_new(rm, op, branch, arg);
+    struct service_operation *op = service_operation_new(rm, action, branch, arg);
 
-    if (job == NULL)
+    if (op == NULL)
         memory_exhausted("a job for the service");
-    job->done = done;
-    service_job_put(job);
-    return job;
+    op->done = done;
+    service_operation_put(op);
+    return op;
 }
 
-const char *service_text(const struct service_job *job)
+const char *service_text(const struct service_operation *op)
 {
-    return *job->text != '\0' ? job->text : tx_strerror(job->answer);
+    return *op->text != '\0' ? op->text : tx_strerror(op->answer);
 }
 
-bool service_lists(const struct service_job *job, const char *branch)
+bool service_lists(const struct service_operation *op, const char *branch)
 {
-    for (size_t i = 0; i < job->n_found; i++) {
-        if (strcmp(job->found[i].gid, branch) == 0)
+    for (size_t i = 0; i < op->n_found; i++) {
+        if (strcmp(op->found[i].gid, branch) == 0)
             return true;
     }
     return false;
 }
 
-void service_job_free(struct service_job *job)
+void service_operation_free(struct service_operation *op)
 {
-    for (int i = 0; i < job->n_values; i++)
-        free(job->values[i]);
-    free(job->values);
-    free(job->statement);
-    for (size_t i = 0; i < job->n_found; i++)
-        free((char *)(uintptr_t)job->found[i].gid);
-    free(job->found);
-    free(job);
+    for (int i = 0; i < op->n_values; i++)
+        free(op->values[i]);
+    free(op->values);
+    free(op->statement);
+    for (size_t i = 0; i < op->n_found; i++)
+        free((char *)(uintptr_t)op->found[i].gid);
+    free(op->found);
+    free(op);
 }
 
 void service_init(struct service *s)
@@ -74,126 +75,126 @@ void service_init(struct service *s)
     TAILQ_INIT(&s->running);
 }
 
-struct service_job *service_find(const struct service *s, const char *branch)
+struct service_operation *service_find(const struct service *s, const char *branch)
 {
-    struct service_job *job;
+    struct service_operation *op;
 
-    TAILQ_FOREACH(job, &s->running, link)
+    TAILQ_FOREACH(op, &s->running, link)
     {
-        if (strcmp(job->branch, branch) == 0)
-            return job;
+        if (strcmp(op->branch, branch) == 0)
+            return op;
     }
     return NULL;
 }
 
-struct service_job *service_take(struct service *s, uint64_t now_ms)
+struct service_operation *service_take(struct service *s, uint64_t now_ms)
 {
-    struct service_job *job;
+    struct service_operation *op;
 
-    TAILQ_FOREACH(job, &s->waiting, link)
+    TAILQ_FOREACH(op, &s->waiting, link)
     {
-        if (job->not_before_ms <= now_ms && service_find(s, job->branch) == NULL)
+        if (op->not_before_ms <= now_ms && service_find(s, op->branch) == NULL)
             break;
     }
-    if (job == NULL)
+    if (op == NULL)
         return NULL;
-    TAILQ_REMOVE(&s->waiting, job, link);
-    TAILQ_INSERT_TAIL(&s->running, job, link);
-    return job;
+    TAILQ_REMOVE(&s->waiting, op, link);
+    TAILQ_INSERT_TAIL(&s->running, op, link);
+    return op;
 }
 
 uint64_t service_due_ms(const struct service *s)
 {
-    const struct service_job *job;
+    const struct service_operation *op;
     uint64_t due = UINT64_MAX;
 
-    TAILQ_FOREACH(job, &s->waiting, link)
+    TAILQ_FOREACH(op, &s->waiting, link)
     {
-        if (job->not_before_ms < due && service_find(s, job->branch) == NULL)
-            due = job->not_before_ms;
+        if (op->not_before_ms < due && service_find(s, op->branch) == NULL)
+            due = op->not_before_ms;
     }
     return due;
 }
 
-/* The program cannot answer SERVICE_LIST and SERVICE_NOTHING jobs later, so an answer to one of them is a
+/* The program cannot answer SERVICE_LIST and SERVICE_NOTHING operations later, so an answer to one of them is a
  * mistake and is ignored. */
 void service_answer(struct service *s, const char *branch, int answer, const char *text)
 {
-    struct service_job *job = service_find(s, branch);
+    struct service_operation *op = service_find(s, branch);
 
-    if (job == NULL || job->answered || job->op == SERVICE_LIST || job->op == SERVICE_NOTHING)
+    if (op == NULL || op->answered || op->action == SERVICE_LIST || op->action == SERVICE_NOTHING)
         return;
-    job->answer = answer;
-    job->answered = true;
-    job->later = true;
-    snprintf(job->later_text, sizeof job->later_text, "%s", text != NULL ? text : "");
+    op->answer = answer;
+    op->answered = true;
+    op->later = true;
+    snprintf(op->later_text, sizeof op->later_text, "%s", text != NULL ? text : "");
 }
 
-void service_done(struct service *s, struct service_job *job)
+void service_done(struct service *s, struct service_operation *op)
 {
-    TAILQ_REMOVE(&s->running, job, link);
-    if (job->later)
-        memcpy(job->text, job->later_text, sizeof job->text);
-    job->text[sizeof job->text - 1] = '\0'; /* the program may have left out the final zero */
+    TAILQ_REMOVE(&s->running, op, link);
+    if (op->later)
+        memcpy(op->text, op->later_text, sizeof op->text);
+    op->text[sizeof op->text - 1] = '\0'; /* the program may have left out the final zero */
     if (s->rm != NULL)
-        job->done(job);
-    service_job_free(job);
+        op->done(op);
+    service_operation_free(op);
 }
 
 /* Calls into the program */
 
 static void service_found(void *list, const char *branch, uint64_t age_ms)
 {
-    struct service_job *job = list;
-    size_t cap = job->found_cap == 0 ? 64 : job->found_cap * 2;
+    struct service_operation *op = list;
+    size_t cap = op->found_cap == 0 ? 64 : op->found_cap * 2;
     struct rm_found *grown;
     char *gid;
 
-    if (strncmp(branch, job->branch, strlen(job->branch)) != 0)
+    if (strncmp(branch, op->branch, strlen(op->branch)) != 0)
         return;
-    if (job->n_found == job->found_cap) {
-        grown = realloc(job->found, cap * sizeof *grown);
+    if (op->n_found == op->found_cap) {
+        grown = realloc(op->found, cap * sizeof *grown);
         if (grown == NULL) {
-            job->answer = TX_ENOMEM;
+            op->answer = TX_ENOMEM;
             return;
         }
-        job->found = grown;
-        job->found_cap = cap;
+        op->found = grown;
+        op->found_cap = cap;
     }
     gid = strdup(branch);
     if (gid == NULL)
-        job->answer = TX_ENOMEM;
+        op->answer = TX_ENOMEM;
     else
-        job->found[job->n_found++] = (struct rm_found){.gid = gid, .age_ms = age_ms};
+        op->found[op->n_found++] = (struct rm_found){.gid = gid, .age_ms = age_ms};
 }
 
-static int service_list(const struct tx_participant_callbacks *cb, struct service_job *job)
+static int service_list(const struct tx_participant_callbacks *cb, struct service_operation *op)
 {
     int rc;
 
-    job->answer = TX_OK;
-    rc = cb->list_in_doubt(cb->arg, service_found, job);
+    op->answer = TX_OK;
+    rc = cb->list_in_doubt(cb->arg, service_found, op);
     if (rc == TX_PARTICIPANT_LATER)
         return TX_EINVAL; /* the program has no way to send a list later */
-    return rc != TX_OK ? rc : job->answer;
+    return rc != TX_OK ? rc : op->answer;
 }
 
-int service_call(struct service *s, struct service_job *job)
+int service_call(struct service *s, struct service_operation *op)
 {
     const struct tx_participant_callbacks *cb = &s->callbacks;
 
-    switch (job->op) {
+    switch (op->action) {
     case SERVICE_EXEC:
-        return cb->exec(cb->arg, job->branch, job->statement, job->n_values, (const char *const *)job->values,
-                        job->text, sizeof job->text);
+        return cb->exec(cb->arg, op->branch, op->statement, op->n_values, (const char *const *)op->values,
+                        op->text, sizeof op->text);
     case SERVICE_PREPARE:
-        return cb->prepare(cb->arg, job->branch);
+        return cb->prepare(cb->arg, op->branch);
     case SERVICE_COMMIT:
-        return cb->commit(cb->arg, job->branch);
+        return cb->commit(cb->arg, op->branch);
     case SERVICE_ROLLBACK:
-        return cb->rollback(cb->arg, job->branch);
+        return cb->rollback(cb->arg, op->branch);
     case SERVICE_LIST:
-        return service_list(cb, job);
+        return service_list(cb, op);
     default:
         return TX_OK;
     }
@@ -201,14 +202,14 @@ int service_call(struct service *s, struct service_job *job)
 
 void service_close(struct service *s)
 {
-    struct service_job *job;
+    struct service_operation *op;
 
-    while ((job = TAILQ_FIRST(&s->waiting)) != NULL) {
-        TAILQ_REMOVE(&s->waiting, job, link);
-        service_job_free(job);
+    while ((op = TAILQ_FIRST(&s->waiting)) != NULL) {
+        TAILQ_REMOVE(&s->waiting, op, link);
+        service_operation_free(op);
     }
-    while ((job = TAILQ_FIRST(&s->running)) != NULL) {
-        TAILQ_REMOVE(&s->running, job, link);
-        service_job_free(job);
+    while ((op = TAILQ_FIRST(&s->running)) != NULL) {
+        TAILQ_REMOVE(&s->running, op, link);
+        service_operation_free(op);
     }
 }

@@ -26,16 +26,17 @@ struct service_rm {
 };
 
 /* Returns NULL if memory runs out. */
-struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg);
-/* Queues the job, and wakes the program's thread. */
-void service_job_put(struct service_job *job);
-/* Queues a job for an operation that can't return an error. If memory runs out, the process ends; it recovers
- * its branches after a restart. */
-struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
-                                  void (*done)(struct service_job *job));
+struct service_operation *service_operation_new(struct service_rm *rm, enum service_action action,
+                                                const char *branch, void *arg);
+/* Queues the operation, and wakes the program's thread. */
+void service_operation_put(struct service_operation *op);
+/* Queues an operation for a function that can't return an error. If memory runs out, the process ends; it
+ * recovers its branches after a restart. */
+struct service_operation *service_queue(struct service_rm *rm, enum service_action action, const char *branch,
+                                        void *arg, void (*done)(struct service_operation *op));
 /* Returns the program's text for its answer, or else the text of the answer's code. */
-const char *service_text(const struct service_job *job);
-/* Whether the result of a SERVICE_LIST job contains this branch. */
-bool service_lists(const struct service_job *job, const char *branch);
+const char *service_text(const struct service_operation *op);
+/* Whether the result of a SERVICE_LIST operation contains this branch. */
+bool service_lists(const struct service_operation *op, const char *branch);
 
 #endif

@@ -18,7 +18,7 @@
 
 static void try_mariadb(const char *text)
 {
-    struct maria_settings s;
+    struct rm_mariadb_settings s;
     struct tx_error e = {0};
 
     if (rm_mariadb_settings_parse(&s, text, &e) == TX_OK) {

@@ -134,14 +134,14 @@ void hosts_check(unsigned server, struct host *h, const char *position, const ch
         h = NULL; /* a driver's check covers the whole server */
     timeline = h != NULL ? h->timeline : primaries[server].timeline;
     out->is_successor = *position != '\0' && p.timeline != timeline;
-    out->lacks_witness = witness != NULL && !has_seen(h, witness, WORK_COMMITTED);
+    out->lacks_reference = witness != NULL && !has_seen(h, witness, WORK_COMMITTED);
     if (host_lacks(h, position))
         snprintf(out->lacks, sizeof out->lacks, "it lacks step %" PRIu64 " of timeline %u", p.step, p.timeline);
     else if (h != NULL)
         h->is_excused = true;
     if (h != NULL && h->kind == HOST_STANDBY && p.timeline == timeline)
         h->is_logged = true;
-    if (witness != NULL && !out->lacks_witness && witness->reached[WORK_COMMITTED] > p.step)
+    if (witness != NULL && !out->lacks_reference && witness->reached[WORK_COMMITTED] > p.step)
         p.step = witness->reached[WORK_COMMITTED];
     if (h == NULL && primaries[server].since_step > p.step)
         p.step = primaries[server].since_step;

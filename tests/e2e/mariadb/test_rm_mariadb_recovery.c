@@ -561,11 +561,11 @@ static void test_one_tick_deletes_all_old_receipts(void **state)
 
     (void)state;
     close_rm();
-    world_accounts(bank, 3 * MARIA_PRUNE_BATCH, 100);
+    world_accounts(bank, 3 * RM_MARIADB_PRUNE_BATCH, 100);
     world_sql(bank, "INSERT INTO assent.receipt SELECT id, 1, NOW() - INTERVAL 9 DAY FROM accounts");
     world_accounts(bank, 10, 100);
     open_rm("");
-    pool = &maria_rm_of(rm)->pool;
+    pool = &rm_mariadb_of(rm)->pool;
     uv_timer_stop(&pool->tick);
     pool->ops->tick(pool);
     assert_true(world_wait(KIT_SETTLE_MS, old_receipts_are_gone, NULL));

@@ -320,10 +320,10 @@ static void on_lineage(void *arg, const struct rm_lineage_answer *answer, const 
         got.lineage = *answer;
 }
 
-static struct rm_lineage_answer check_lineage(const char *position, const char *witness)
+static struct rm_lineage_answer check_lineage(const char *position, const char *reference)
 {
     do
-        ops->lineage(jobs.rm, &(struct rm_lineage){position, witness, ""}, on_lineage, NULL);
+        ops->lineage(jobs.rm, &(struct rm_lineage){position, reference, ""}, on_lineage, NULL);
     while (await_answer() != RM_DONE);
     return got.lineage;
 }
@@ -383,7 +383,7 @@ static void check_failover(const char *name, bool restarts)
 
     reopen(replica, "");
     after = check_lineage(first.position, gid(2));
-    assert_true(after.is_successor && after.lacks_witness && after.lacks[0] == '\0');
+    assert_true(after.is_successor && after.lacks_reference && after.lacks[0] == '\0');
     assert_non_null(strstr(check_lineage(second.position, "").lacks, gid(2)));
     assert_int_equal(commit(&jobs, gid(3)), RM_HAZARD);
     assert_int_equal(status(evidence), RM_HAZARD);

@@ -126,7 +126,7 @@ static inline void kit_pool_order(const struct kit_pool *p)
         kit_ops->committed(k.rm, &(struct txid){1, 2, 3, 4}, kit_listed, &k);
         kit_ops->check_setup(k.rm, p->kind->gid, kit_checked, &k);
     }
-    for (const struct rm_job *job = queue->short_jobs; job != NULL && job->first; job = job->next)
+    for (const struct rm_operation *op = queue->short_ops; op != NULL && op->first; op = op->next)
         first++;
     assert_int_equal(first, queue->n_short - 1);
     kit_end(&k);

@@ -38,17 +38,17 @@ static bool fills(struct pg_conn *c, uint64_t bytes, size_t before, size_t after
     return rm_pg_result_limit_fills_memory(c);
 }
 
-static void ignore_row(struct pg_job *job, const PGresult *row)
+static void ignore_row(struct pg_operation *op, const PGresult *row)
 {
-    (void)job;
+    (void)op;
     (void)row;
 }
 
 static void test_postgresqls_limits(void **state)
 {
-    struct pg_job job = {.row = ignore_row};
+    struct pg_operation op = {.row = ignore_row};
     struct rm_pool pool = {0};
-    struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .job = &job, .in_flight = true};
+    struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .op = &op, .in_flight = true};
 
     (void)state;
     assert_false(is_too_large(&c, MIB) || c.has_large_buffer);
@@ -62,15 +62,15 @@ static void test_postgresqls_limits(void **state)
     assert_true(fills(&c, 4096, 0, (24 << 20) + 2));
     rm_pg_result_limit_reset(&c);
     assert_false(rm_pg_result_limit_fills_memory(&c));
-    job.row = NULL; /* the agent's own queries have no limit */
+    op.row = NULL; /* the agent's own queries have no limit */
     assert_false(is_too_large(&c, ROWS_LIMIT + MIB + 1));
 }
 
 static void test_only_large_results_need_the_reserve(void **state)
 {
-    struct pg_job job = {.row = ignore_row};
+    struct pg_operation op = {.row = ignore_row};
     struct rm_pool pool = {.in_reserve = &(struct rm_conn){0}};
-    struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .job = &job, .in_flight = true};
+    struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .op = &op, .in_flight = true};
 
     (void)state;
     assert_false(fills(&c, 4096, MEMORY_SHARED - 2 * MIB, MEMORY_SHARED));

@@ -181,7 +181,7 @@ static void begin_to_fail(struct kit *k, const char *behind, const char *sql, co
     failing_sql = sql;
     failing_answer = answer;
     kit_begin(k, &kind, 4, NULL);
-    maria_rm_of(k->rm)->prune_at_ms = UINT64_MAX;
+    rm_mariadb_of(k->rm)->prune_at_ms = UINT64_MAX;
 }
 
 static void test_missing_rights_name_their_remedy(void **state)
@@ -248,14 +248,14 @@ static unsigned number_option(MYSQL *my, enum mysql_option option)
 
 static void test_the_librarys_options(void **state)
 {
-    const struct maria_conn *c;
+    const struct rm_mariadb_conn *c;
     const char *charset = NULL;
     struct kit k;
 
     (void)state;
     begin_to_fail(&k, "/mariadb user=agent password=secret dbname=bank", "nothing", NULL);
     assert_true(k.up);
-    c = (const struct maria_conn *)maria_rm_of(k.rm)->pool.conns;
+    c = (const struct rm_mariadb_conn *)rm_mariadb_of(k.rm)->pool.conns;
     assert_string_equal(c->my->user, "agent");
     assert_string_equal(c->my->passwd, "secret");
     assert_string_equal(c->my->db, "bank");
@@ -269,12 +269,12 @@ static void test_the_librarys_options(void **state)
 
 static void test_old_receipts_are_deleted_in_batches(void **state)
 {
-    static char full[MARIA_PRUNE_BATCH * sizeof "(AB|1)"];
+    static char full[RM_MARIADB_PRUNE_BATCH * sizeof "(AB|1)"];
     char *end = full;
     struct kit k;
 
     (void)state;
-    for (int i = 0; i < MARIA_PRUNE_BATCH; i++)
+    for (int i = 0; i < RM_MARIADB_PRUNE_BATCH; i++)
         end = stpcpy(end, "(AB|1)");
     kit_begin(&k, &kit_mariadb, 4, NULL);
     kit_script(&k, "=0", full, "=1", "=0", "=1", "=0", "(AB|monday)(CD|friday)", "=1", "=0", "=2");
@@ -343,8 +343,8 @@ static void test_tls_settings_reach_the_library(void **state)
                  verify ? "true" : "false");
         assert_int_equal(kit_open(&k, settings, 4), TX_OK);
         kit_fire();
-        assert_non_null(maria_rm_of(k.rm)->pool.conns);
-        my = ((struct maria_conn *)maria_rm_of(k.rm)->pool.conns)->my;
+        assert_non_null(rm_mariadb_of(k.rm)->pool.conns);
+        my = ((struct rm_mariadb_conn *)rm_mariadb_of(k.rm)->pool.conns)->my;
         assert_string_equal(my->options.ssl_ca, "ca");
         assert_string_equal(my->options.ssl_cert, "cert");
         assert_string_equal(my->options.ssl_key, "key");
@@ -357,17 +357,17 @@ static void test_tls_settings_reach_the_library(void **state)
 
 static void test_missing_results(void **state)
 {
-    struct maria_reply reply = {.n = 1};
-    struct maria_counters counters;
-    struct maria_traces evidence;
+    struct rm_mariadb_reply reply = {.n = 1};
+    struct rm_mariadb_counters counters;
+    struct rm_mariadb_traces evidence;
     char text[32];
 
     (void)state;
     memset(&reply.results[1], 0xff, sizeof *reply.results); /* left over from an earlier request */
     assert_null(rm_mariadb_value(&reply, 1, 0));
     assert_false(rm_mariadb_listed(&reply, 1, kit_mariadb.gid));
-    assert_false(rm_mariadb_counters(&reply, 1, &counters));
-    assert_false(rm_mariadb_traces(NULL, &reply, 1, NULL, &evidence));
+    assert_false(rm_mariadb_counters_read(&reply, 1, &counters));
+    assert_false(rm_mariadb_traces_read(NULL, &reply, 1, NULL, &evidence));
     rm_mariadb_error_text(rm_mariadb_failure(&reply), text, sizeof text);
     assert_string_equal(text, "unexpected answer");
 }

@@ -38,7 +38,7 @@ ssize_t getrandom(void *buffer, size_t length, unsigned flags)
 
 static void keep_old_receipts(void)
 {
-    maria_rm_of(k.rm)->prune_at_ms = UINT64_MAX;
+    rm_mariadb_of(k.rm)->prune_at_ms = UINT64_MAX;
 }
 
 static const struct kit_situation situations[] = {

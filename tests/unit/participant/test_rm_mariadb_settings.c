@@ -41,7 +41,7 @@ static void test_parse(void **state)
     (void)state;
     unsetenv("MYSQL_PWD");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct maria_settings s;
+        struct rm_mariadb_settings s;
         struct tx_error e;
         char text[256] = "refused";
 
@@ -56,10 +56,10 @@ static void test_parse(void **state)
     }
 }
 
-/* The password is the file's first line, and must be shorter than MARIA_USER_SIZE. */
+/* The password is the file's first line, and must be shorter than RM_MARIADB_USER_SIZE. */
 static void test_passfile(void **state)
 {
-    static char longest[MARIA_USER_SIZE], too_long[MARIA_USER_SIZE + 1];
+    static char longest[RM_MARIADB_USER_SIZE], too_long[RM_MARIADB_USER_SIZE + 1];
     const struct {
         const char *content, *password; /* NULL: refused */
         bool blank;
@@ -69,8 +69,8 @@ static void test_passfile(void **state)
                  {"\nsecret\n", NULL, false},
                  {longest, longest, false},
                  {too_long, NULL, false}};
-    char path[] = "/tmp/assent-passfile-XXXXXX", password[MARIA_USER_SIZE];
-    struct maria_settings s = {.passfile = path};
+    char path[] = "/tmp/assent-passfile-XXXXXX", password[RM_MARIADB_USER_SIZE];
+    struct rm_mariadb_settings s = {.passfile = path};
     struct tx_error e;
     int fd = mkstemp(path), spare = dup(fd);
 
@@ -117,7 +117,7 @@ static void test_limits_and_reasons(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct maria_settings s;
+        struct rm_mariadb_settings s;
         struct tx_error e = {0};
         char text[2048];
 

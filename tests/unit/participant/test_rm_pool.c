@@ -1,5 +1,6 @@
 /* Tests of the pool that both database drivers share, with a driver that only notes what the pool asks of it:
- * "+2" opens the second connection, "-2" closes it, "a@2" starts job a on it, and "a:…" drops the job. */
+ * "+2" opens the second connection, "-2" closes it, "a@2" starts operation a on it, and "a:…" drops the
+ * operation. */
 #include <fcntl.h>
 
 #include "participant/rm/pool.h"
@@ -17,8 +18,8 @@ static struct {
     struct rm_pool_ops ops;
     struct noted_conn *conns[32]; /* by number */
     unsigned opened, ticks, polled;
-    bool grows;              /* the driver wants a connection for each waiting job */
-    struct rm_job jobs[128]; /* by letter */
+    bool grows;                          /* the driver wants a connection for each waiting operation */
+    struct rm_operation operations[128]; /* by letter */
 } x;
 
 static void note_connect(struct rm_conn *c)
@@ -35,10 +36,10 @@ static void note_disconnect(struct rm_conn *c, char why[TEXT_LIMIT + 1])
     kit_log(&k, "-%u ", ((struct noted_conn *)c)->number);
 }
 
-/* Only job z accepts a dirty connection. */
-static bool note_suits(struct rm_conn *c, const struct rm_job *job)
+/* Only operation z accepts a dirty connection. */
+static bool note_suits(struct rm_conn *c, const struct rm_operation *op)
 {
-    if (!((struct noted_conn *)c)->dirty || job == &x.jobs['z'])
+    if (!((struct noted_conn *)c)->dirty || op == &x.operations['z'])
         return true;
     kit_log(&k, "clean%u ", ((struct noted_conn *)c)->number);
     rm_conn_enter(c, RM_CONN_CLEANING);
@@ -47,7 +48,7 @@ static bool note_suits(struct rm_conn *c, const struct rm_job *job)
 
 static void note_start(struct rm_conn *c)
 {
-    kit_log(&k, "%c@%u ", (int)(c->job - x.jobs), ((struct noted_conn *)c)->number);
+    kit_log(&k, "%c@%u ", (int)(c->op - x.operations), ((struct noted_conn *)c)->number);
 }
 
 static unsigned note_wanted(struct rm_pool *p, unsigned works)
@@ -72,7 +73,7 @@ static void note_status(void *arg, bool up, const char *error)
     kit_log(arg, "%s%s ", up ? "up" : "down:", up ? "" : error);
 }
 
-static void note_dropped(struct rm_job *job, int code, const char *text)
+static void note_dropped(struct rm_operation *op, int code, const char *text)
 {
     const char *name = code == TX_EBUSY          ? "busy"
                        : code == TX_EROLLBACK    ? "rollback"
@@ -80,7 +81,7 @@ static void note_dropped(struct rm_job *job, int code, const char *text)
                        : code == TX_EUNKNOWN     ? "unknown"
                                                  : "other";
 
-    kit_log(&k, "%c:%s(%.15s) ", (int)(job - x.jobs), name, text);
+    kit_log(&k, "%c:%s(%.15s) ", (int)(op - x.operations), name, text);
 }
 
 /* Advances the clock by `ms`, compares the log with `expected`, and clears it. */
@@ -109,18 +110,18 @@ static struct rm_conn *conn(unsigned number)
 }
 
 /*
- * Submits a job for each character. A digit is a branch's work, which holds its connection. A capital has
- * priority.
+ * Submits an operation for each character. A digit is a branch's work, which holds its connection. A capital
+ * has priority.
  */
 static void submit(const char *letters)
 {
     for (; *letters != '\0'; letters++) {
-        struct rm_job *job = &x.jobs[(unsigned char)*letters];
+        struct rm_operation *op = &x.operations[(unsigned char)*letters];
 
-        *job = (struct rm_job){.is_long_running = *letters <= '9',
-                               .first = *letters >= 'A' && *letters <= 'Z',
-                               .dropped = note_dropped};
-        rm_pool_submit(&x.pool, job);
+        *op = (struct rm_operation){.is_long_running = *letters <= '9',
+                                    .first = *letters >= 'A' && *letters <= 'Z',
+                                    .dropped = note_dropped};
+        rm_pool_submit(&x.pool, op);
     }
 }
 
@@ -176,7 +177,7 @@ static void end(void)
     assert_int_equal(uv_loop_close(&k.loop), 0);
 }
 
-/* Lets the first connection finish n jobs. */
+/* Lets the first connection finish n operations. */
 static void serve(int n)
 {
     while (n-- > 0) {
@@ -190,7 +191,7 @@ static void test_awaited_jobs_go_first_in_their_order(void **state)
     (void)state;
     begin(1);
     submit("rsAB");
-    assert_string_equal(k.log, ""); /* no job starts inside rm_pool_submit() */
+    assert_string_equal(k.log, ""); /* no operation starts inside rm_pool_submit() */
     serve(1);
     submit("tC");
     serve(2);
@@ -219,9 +220,9 @@ static void test_works_leave_two_connections_free(void **state)
     rm_conn_enter(conn(1), RM_CONN_PARKED);
     submit("a");
     expect("a@3 ");
-    rm_pool_withdraw(&x.pool, &x.jobs['4']);
+    rm_pool_withdraw(&x.pool, &x.operations['4']);
     expect("4:rollback(rolled back whi) ");
-    rm_conn_start(conn(1), &x.jobs['p']);
+    rm_conn_start(conn(1), &x.operations['p']);
     rm_conn_enter(conn(1), RM_CONN_IDLE);
     expect("p@1 3@1 ");
     rm_conn_close(conn(2), TX_ETOOBIG, "large");
@@ -241,7 +242,7 @@ static void test_it_opens_what_jobs_can_use(void **state)
     submit("abc");
     expect("+3 +4 ");
     rm_conn_lost(conn(4), "no slot");
-    expect_after(249, "-4 "); /* the resource is still up, and the jobs wait */
+    expect_after(249, "-4 "); /* the resource is still up, and the operations wait */
     expect_after(1, "+5 ");
     rm_conn_lost(conn(5), "no slot");
     rm_conn_ready(conn(2));
@@ -415,7 +416,7 @@ static void test_a_rejected_work_can_be_withdrawn(void **state)
     begin(0);
     submit("12");
     rm_conn_lost(conn(1), "off");
-    rm_pool_withdraw(&x.pool, &x.jobs['1']);
+    rm_pool_withdraw(&x.pool, &x.operations['1']);
     expect("-1 down:off 1:unreachable(off) 2:unreachable(off) ");
     assert_int_equal(x.pool.queue.n_waiting, 0);
     end();

@@ -109,20 +109,20 @@ static void on_closed(void *arg)
     *(bool *)arg = true;
 }
 
-/* Runs one job; false: none can be run now. */
+/* Runs one operation; false: none can be run now. */
 static bool run_one(uint64_t now_ms)
 {
-    struct service_job *job = service_take(&service, now_ms);
+    struct service_operation *op = service_take(&service, now_ms);
     int rc;
 
-    if (job == NULL)
+    if (op == NULL)
         return false;
-    rc = service_call(&service, job);
+    rc = service_call(&service, op);
     if (rc == TX_PARTICIPANT_LATER)
         return true;
-    job->answer = rc;
-    job->answered = true;
-    service_done(&service, job);
+    op->answer = rc;
+    op->answered = true;
+    service_done(&service, op);
     return true;
 }
 
@@ -198,7 +198,7 @@ static void one_of_a_branch_at_a_time(void **state)
     assert_string_equal(calls, "commit1 commit2");
     assert_false(run_one(0));
     assert_int_equal(n_reported, 1);
-    /* No job can run before the answer, so no wake-up is due. */
+    /* No operation can run before the answer, so no wake-up is due. */
     assert_true(service_due_ms(&service) == UINT64_MAX);
     service_close(&service);
 }
@@ -206,12 +206,12 @@ static void one_of_a_branch_at_a_time(void **state)
 static struct wire_cause cause_of_vote(int answer, const char *text)
 {
     struct rm_branch *b = service_ops.begin(rm, BRANCH, NULL, NULL);
-    struct service_job *job;
+    struct service_operation *op;
 
     service_ops.prepare(b, BRANCH, on_reported, NULL);
-    job = service_take(&service, 0);
+    op = service_take(&service, 0);
     service_answer(&service, BRANCH, answer, text);
-    service_done(&service, job);
+    service_done(&service, op);
     service_ops.end(b);
     return reported.cause;
 }
@@ -229,19 +229,19 @@ static void a_no_vote_states_its_cause(void **state)
 static void answered_later(void **state)
 {
     struct rm_prepared f = finish_of(BRANCH);
-    struct service_job *job;
+    struct service_operation *op;
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
     service_ops.commit(rm, &f, on_reported, NULL);
     run_all();
-    service_answer(&service, OTHER, TX_OK, NULL); /* no job of this branch awaits an answer */
+    service_answer(&service, OTHER, TX_OK, NULL); /* no operation of this branch awaits an answer */
     assert_int_equal(n_reported, 0);
     service_answer(&service, BRANCH, TX_ENOTFOUND, NULL);
     service_answer(&service, BRANCH, TX_OK, NULL); /* the first answer counts */
-    job = service_find(&service, BRANCH);
-    assert_true(job->answered);
-    service_done(&service, job);
+    op = service_find(&service, BRANCH);
+    assert_true(op->answered);
+    service_done(&service, op);
     assert_int_equal(reported.outcome, RM_HAZARD);
 }
 
@@ -265,10 +265,11 @@ static void a_branch_is_settled_only_by_being_prepared(void **state)
     assert_int_equal(reported.outcome, RM_DONE);
 }
 
-/* A list callback cannot defer its answer, and a deferred answer for another job must not complete the list. */
+/* A list callback cannot defer its answer, and a deferred answer for another operation must not complete the
+ * list. */
 static void a_list_is_not_answered_later(void **state)
 {
-    struct service_job *job;
+    struct service_operation *op;
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
@@ -277,11 +278,11 @@ static void a_list_is_not_answered_later(void **state)
     assert_int_equal(n_reported, 1);
     assert_int_equal(reported.outcome, RM_UNKNOWN);
     service_ops.find_prepared(rm, &(struct rm_find_request){.gid = BRANCH}, on_reported, NULL);
-    job = service_take(&service, 0);
+    op = service_take(&service, 0);
     service_answer(&service, BRANCH, TX_OK, NULL);
-    assert_false(job->answered);
-    job->answer = service_call(&service, job);
-    service_done(&service, job);
+    assert_false(op->answered);
+    op->answer = service_call(&service, op);
+    service_done(&service, op);
     assert_int_equal(reported.outcome, RM_NOT_FOUND);
 }
 
