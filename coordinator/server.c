@@ -135,23 +135,23 @@ static void server_malformed(struct server *s, const struct reply_to *to, const 
     server_refuse(s, to, why);
 }
 
-static void server_dispatch(struct server *s, const struct caller *caller, const struct reply_to *from,
+static void server_dispatch(struct server *s, const struct sender *sender, const struct reply_to *from,
                             const struct wire_message *m)
 {
     if (m->type == WIRE_ADMIN)
-        admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), caller, from, &m->admin);
+        admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), sender, from, &m->admin);
     else if (authorize_is_request(m->type))
-        leader_request(s->leader, uv_now(s->loop), server_wall_ms(), caller, from, m);
+        leader_request(s->leader, uv_now(s->loop), server_wall_ms(), sender, from, m);
     else
         server_malformed(s, from, "not a request that a coordinator serves");
 }
 
-static void server_deny(struct server *s, const struct caller *caller, const struct reply_to *to,
+static void server_deny(struct server *s, const struct sender *sender, const struct reply_to *to,
                         const struct wire_message *m, const char *why)
 {
     struct wire_message denied = {.type = WIRE_ERROR, .error = {.code = TX_EDENIED, .text = why}};
-    const struct audit_entry entry = {.name = caller->name,
-                                      .key = caller->key,
+    const struct audit_entry entry = {.name = sender->name,
+                                      .key = sender->key,
                                       .act = wire_type_name(m->type),
                                       .outcome = AUDIT_DENIED,
                                       .locked_out = true,
@@ -168,17 +168,17 @@ static void server_request(struct server *s, const struct channel_message *in, c
                            const struct wire_message *m)
 {
     const struct ledger *l = leader_ledger(s->leader);
-    struct caller caller = {.key = in->key};
+    struct sender sender = {.key = in->key};
     struct tx_error e;
 
-    if (in->key != NULL && !authorize_caller(l, s->options.file, in->key, &caller)) {
-        caller.name = authorize_name(l, in->key);
-        server_deny(s, &caller, from, m, "this key is not known, or was revoked");
+    if (in->key != NULL && !authorize_sender(l, s->options.file, in->key, &sender)) {
+        sender.name = authorize_name(l, in->key);
+        server_deny(s, &sender, from, m, "this key is not known, or was revoked");
     } else if (m->type != WIRE_ADMIN &&
-               authorize_request(l, &caller, m, &e) != TX_OK) /* admin audits its own commands */
-        server_deny(s, &caller, from, m, e.msg);
+               authorize_request(l, &sender, m, &e) != TX_OK) /* admin audits its own commands */
+        server_deny(s, &sender, from, m, e.msg);
     else
-        server_dispatch(s, &caller, from, m);
+        server_dispatch(s, &sender, from, m);
 }
 
 static void server_message(struct server *s, const struct channel_message *in, struct reply_to *from,

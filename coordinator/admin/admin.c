@@ -206,10 +206,10 @@ static void run_request(struct admin_request *rq)
 }
 
 /* Refuses at once if the caller lacks the role, or if only the leader can answer. */
-static void begin_request(struct admin_request *rq, const struct caller *caller)
+static void begin_request(struct admin_request *rq, const struct sender *sender)
 {
     struct admin *a = rq->admin;
-    int rc = authorize_command(caller, rq->command->act, rq->command->roles, &rq->error);
+    int rc = authorize_command(sender, rq->command->act, rq->command->roles, &rq->error);
 
     if (rc != TX_OK) {
         admin_audit_write(rq, AUDIT_DENIED);
@@ -223,14 +223,14 @@ static void begin_request(struct admin_request *rq, const struct caller *caller)
     }
 }
 
-static void note_asker(struct admin_asker *asker, const struct caller *caller)
+static void note_asker(struct admin_asker *asker, const struct sender *sender)
 {
-    asker->known = caller->key != NULL;
-    asker->is_operator = !asker->known || (caller->roles & ROLE_OPERATOR) != 0;
+    asker->known = sender->key != NULL;
+    asker->is_operator = !asker->known || (sender->roles & ROLE_OPERATOR) != 0;
     if (!asker->known)
         return;
-    memcpy(asker->key, caller->key, KEY_SIZE);
-    snprintf(asker->name, sizeof asker->name, "%s", caller->name);
+    memcpy(asker->key, sender->key, KEY_SIZE);
+    snprintf(asker->name, sizeof asker->name, "%s", sender->name);
 }
 
 /* Notes for the audit what the command acts on: a name, or a node's number. */
@@ -249,7 +249,7 @@ static void note_subject(struct admin_request *rq)
         admin_audit_add(rq, "what", number);
 }
 
-void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
+void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct sender *sender,
                   const struct reply_to *from, const struct wire_admin *m)
 {
     cJSON *question = NULL;
@@ -269,8 +269,8 @@ void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct cal
     rq->command = admin_command_find(question);
     rq->now = now;
     rq->wall = wall;
-    note_asker(&rq->asker, caller);
+    note_asker(&rq->asker, sender);
     note_subject(rq);
-    begin_request(rq, caller);
+    begin_request(rq, sender);
     cJSON_Delete(question);
 }

@@ -52,7 +52,7 @@ int admin_new(struct admin **out, const struct admin_options *options, struct tx
 void admin_free(struct admin *a);
 
 /* Answers one question, now or later. `caller` is borrowed only for this call. */
-void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
+void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct sender *sender,
                   const struct reply_to *from, const struct wire_admin *m);
 
 #endif

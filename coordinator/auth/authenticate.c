@@ -84,16 +84,16 @@ struct ledger *keys_ahead(const struct ledger *now, const struct replog *log)
 /* Looking up keys */
 
 /* Looks up the key in the applied ledger, as the server does for each request. */
-static bool authenticator_find_caller(const struct authenticator *auth, const uint8_t key[KEY_SIZE],
-                                      struct caller *out)
+static bool authenticator_find_sender(const struct authenticator *auth, const uint8_t key[KEY_SIZE],
+                                      struct sender *out)
 {
     const struct key_entry *entry;
 
     if (auth->ledger != NULL)
-        return authorize_caller(auth->ledger, &auth->security.ring, key, out);
+        return authorize_sender(auth->ledger, &auth->security.ring, key, out);
     entry = keyring_find(&auth->security.ring, key);
     if (entry != NULL)
-        *out = (struct caller){entry->key, entry->name, entry->roles, entry->grant};
+        *out = (struct sender){entry->key, entry->name, entry->roles, entry->grant};
     return entry != NULL;
 }
 
@@ -102,9 +102,9 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
 {
     const struct authenticator *auth = ctx;
     const struct ledger_key *ahead = auth->ahead != NULL ? ledger_get_key(auth->ahead, key) : NULL;
-    struct caller caller;
+    struct sender sender;
 
-    return (ahead == NULL || !ahead->revoked) && authenticator_find_caller(auth, key, &caller);
+    return (ahead == NULL || !ahead->revoked) && authenticator_find_sender(auth, key, &sender);
 }
 
 /* Returns the ledger in which to look up a node's key: `ahead` if it is set, otherwise the applied one. A
@@ -117,18 +117,18 @@ static const struct ledger *keys_of_nodes(const struct authenticator *auth, cons
     return auth->ahead == NULL || (k != NULL && k->revoked) ? applied : auth->ahead;
 }
 
-static bool find_node(const struct authenticator *auth, const uint8_t key[KEY_SIZE], struct caller *out)
+static bool find_node(const struct authenticator *auth, const uint8_t key[KEY_SIZE], struct sender *out)
 {
     if (auth->ledger == NULL)
-        return authenticator_find_caller(auth, key, out);
-    return authorize_caller(keys_of_nodes(auth, key), &auth->security.ring, key, out);
+        return authenticator_find_sender(auth, key, out);
+    return authorize_sender(keys_of_nodes(auth, key), &auth->security.ring, key, out);
 }
 
 bool authenticator_is_coordinator(const struct authenticator *auth, const uint8_t key[KEY_SIZE])
 {
-    struct caller caller;
+    struct sender sender;
 
-    return find_node(auth, key, &caller) && (caller.roles & ROLE_COORDINATOR) != 0;
+    return find_node(auth, key, &sender) && (sender.roles & ROLE_COORDINATOR) != 0;
 }
 
 /* Returns the key's name from the list of keys that another node has sent, or NULL. The list counts only while
@@ -144,10 +144,10 @@ static const char *relayed_name(const struct authenticator *auth, const uint8_t 
 /* Returns the name of a trusted coordinator's key, NULL for any other key. */
 static const char *node_name(const struct authenticator *auth, const uint8_t key[KEY_SIZE])
 {
-    struct caller caller;
+    struct sender sender;
 
-    if (find_node(auth, key, &caller))
-        return (caller.roles & ROLE_COORDINATOR) != 0 ? caller.name : NULL;
+    if (find_node(auth, key, &sender))
+        return (sender.roles & ROLE_COORDINATOR) != 0 ? sender.name : NULL;
     return relayed_name(auth, key);
 }
 
@@ -172,18 +172,18 @@ bool authenticator_one_node(const struct authenticator *auth, const uint8_t a[KE
 static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct authenticator *auth = ctx;
-    struct caller caller = {.name = NULL};
+    struct sender sender = {.name = NULL};
     struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED, .locked_out = true};
-    bool has_other_role = accept_everybody(auth, key) && authenticator_find_caller(auth, key, &caller) &&
-                          (caller.roles & ROLE_COORDINATOR) == 0;
+    bool has_other_role = accept_everybody(auth, key) && authenticator_find_sender(auth, key, &sender) &&
+                          (sender.roles & ROLE_COORDINATOR) == 0;
 
     if (!has_other_role && uv_now(auth->loop) < auth->grace_end_ms)
         return false;
     if (!has_other_role && auth->ledger != NULL)
-        caller.name = authorize_name(auth->ledger, key);
+        sender.name = authorize_name(auth->ledger, key);
     entry.error =
         has_other_role ? "this port accepts only coordinators' keys" : "this key is not known, or was revoked";
-    entry.name = caller.name;
+    entry.name = sender.name;
     audit_write(auth->audit, uv_now(auth->loop), &entry);
     return true;
 }

@@ -30,16 +30,16 @@ bool authorize_is_request(enum wire_type type)
     return (size_t)type < sizeof authorize_rules / sizeof *authorize_rules && authorize_rules[type].act != NULL;
 }
 
-bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
-                      struct caller *out)
+bool authorize_sender(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
+                      struct sender *out)
 {
     const struct ledger_key *known = ledger_get_key(l, key);
     const struct key_entry *entry = known == NULL && file != NULL ? keyring_find(file, key) : NULL;
 
     if (known != NULL && !known->revoked)
-        *out = (struct caller){known->key, known->name, known->roles, known->grant};
+        *out = (struct sender){known->key, known->name, known->roles, known->grant};
     else if (entry != NULL)
-        *out = (struct caller){entry->key, entry->name, entry->roles, entry->grant};
+        *out = (struct sender){entry->key, entry->name, entry->roles, entry->grant};
     else
         return false;
     return true;
@@ -74,74 +74,74 @@ static void describe_roles(unsigned roles, char *out, size_t size)
     }
 }
 
-int authorize_command(const struct caller *c, const char *act, unsigned roles, struct tx_error *e)
+int authorize_command(const struct sender *sender, const char *act, unsigned roles, struct tx_error *e)
 {
     char has[ROLES_TEXT_SIZE], needed[128];
 
-    if (c->key == NULL || (c->roles & roles) != 0)
+    if (sender->key == NULL || (sender->roles & roles) != 0)
         return TX_OK;
-    roles_format(c->roles, has);
+    roles_format(sender->roles, has);
     describe_roles(roles, needed, sizeof needed);
-    return err_set(e, TX_EDENIED, "%s \"%s\" may not %s; %s key is needed", has, c->name, act, needed);
+    return err_set(e, TX_EDENIED, "%s \"%s\" may not %s; %s key is needed", has, sender->name, act, needed);
 }
 
-bool authorize_owns(const struct ledger *l, const struct caller *c, const struct session *s)
+bool authorize_owns(const struct ledger *l, const struct sender *sender, const struct session *s)
 {
     const struct ledger_key *owner;
 
-    if (c->key == NULL || !ledger_session_owned(s) || key_equal(s->owner, c->key))
+    if (sender->key == NULL || !ledger_session_owned(s) || key_equal(s->owner, sender->key))
         return true;
     owner = ledger_get_key(l, s->owner);
-    return owner != NULL && strcmp(owner->name, c->name) == 0;
+    return owner != NULL && strcmp(owner->name, sender->name) == 0;
 }
 
-/* Checks that the caller may use the session. An unknown session passes, since a request can reveal or change
+/* Checks that the sender may use the session. An unknown session passes, since a request can reveal or change
  * nothing in it. */
-static int check_session(const struct ledger *l, const struct caller *c, uint64_t session, const char *act,
+static int check_session(const struct ledger *l, const struct sender *sender, uint64_t session, const char *act,
                          struct tx_error *e)
 {
     const struct session *s = ledger_session(l, session);
 
-    if (s == NULL || authorize_owns(l, c, s))
+    if (s == NULL || authorize_owns(l, sender, s))
         return TX_OK;
     return err_set(e, TX_EDENIED,
                    "client \"%s\" may not %s: session %llu belongs to another client; use the key that "
                    "opened it, or another key of that name",
-                   c->name, act, (unsigned long long)session);
+                   sender->name, act, (unsigned long long)session);
 }
 
-bool authorize_serves(const struct caller *c, const char *resource)
+bool authorize_serves(const struct sender *sender, const char *resource)
 {
-    return c->key == NULL || grant_has(c->grant, resource);
+    return sender->key == NULL || grant_has(sender->grant, resource);
 }
 
-int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
+int authorize_request(const struct ledger *l, const struct sender *sender, const struct wire_message *m,
                       struct tx_error *e)
 {
     const struct authorize_rule *rule;
     int rc;
 
-    if (c->key == NULL)
+    if (sender->key == NULL)
         return TX_OK;
     if (!authorize_is_request(m->type))
         return err_set(e, TX_EDENIED, "a coordinator does not accept %s messages", wire_type_name(m->type));
     rule = &authorize_rules[m->type];
-    rc = authorize_command(c, rule->act, rule->roles, e);
+    rc = authorize_command(sender, rule->act, rule->roles, e);
     if (rc != TX_OK)
         return rc;
     switch (m->type) {
     case WIRE_DECIDE:
-        return check_session(l, c, m->decide.id.session, rule->act, e);
+        return check_session(l, sender, m->decide.id.session, rule->act, e);
     case WIRE_HEARTBEAT:
     case WIRE_CLOSE_SESSION:
-        return check_session(l, c, m->heartbeat.session, rule->act, e);
+        return check_session(l, sender, m->heartbeat.session, rule->act, e);
     case WIRE_LOCK:
-        return check_session(l, c, m->lock.id.session, rule->act, e);
+        return check_session(l, sender, m->lock.id.session, rule->act, e);
     case WIRE_JOB:
-        return check_session(l, c, m->job.id.session, rule->act, e);
+        return check_session(l, sender, m->job.id.session, rule->act, e);
     case WIRE_OUTCOME:
     case WIRE_RESOLVED:
-        return check_session(l, c, m->outcome.id.session, rule->act, e);
+        return check_session(l, sender, m->outcome.id.session, rule->act, e);
     default:
         return TX_OK;
     }

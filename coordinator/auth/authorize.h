@@ -14,7 +14,7 @@
 
 /* Who sent a request. The pointers are borrowed from the ledger or a keyring: valid until the next log entry is
  * applied. */
-struct caller {
+struct sender {
     const uint8_t *key; /* KEY_SIZE bytes; NULL: the node runs with `insecure`, so nobody is authenticated and
                            everything is permitted */
     const char *name;
@@ -24,8 +24,8 @@ struct caller {
 
 /* Finds the name, roles and resources of a key. The ledger decides; the node's own keys file counts only for
  * keys that the ledger does not know. Returns false if the key is revoked or unknown. */
-bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
-                      struct caller *out);
+bool authorize_sender(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
+                      struct sender *out);
 
 /* Returns the key's name, even if the key is revoked. Returns NULL if the ledger does not know the key. */
 const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
@@ -33,20 +33,20 @@ const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 /* Whether a coordinator serves messages of this type at all. */
 bool authorize_is_request(enum wire_type type);
 
-/* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
+/* Checks whether the sender may send this request. If not, returns TX_EDENIED with a message that names the
  * role that is needed. Afterwards, check the command of a WIRE_ADMIN with authorize_command(), and each
  * resource of a WIRE_PULL with authorize_serves(). */
-int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
+int authorize_request(const struct ledger *l, const struct sender *sender, const struct wire_message *m,
                       struct tx_error *e);
-/* Returns TX_EDENIED unless the caller has one of `roles`. `act` describes the request in the error message, as
+/* Returns TX_EDENIED unless the sender has one of `roles`. `act` describes the request in the error message, as
  * in "add a node". */
-int authorize_command(const struct caller *c, const char *act, unsigned roles, struct tx_error *e);
+int authorize_command(const struct sender *sender, const char *act, unsigned roles, struct tx_error *e);
 
-/* Whether the caller may serve this resource and report on its branches. */
-bool authorize_serves(const struct caller *c, const char *resource);
+/* Whether the sender may serve this resource and report on its branches. */
+bool authorize_serves(const struct sender *sender, const char *resource);
 
-/* Whether the session belongs to the caller: it was opened with the caller's key, with another key of the same
+/* Whether the session belongs to the sender: it was opened with the sender's key, with another key of the same
  * name, or without authentication. */
-bool authorize_owns(const struct ledger *l, const struct caller *c, const struct session *s);
+bool authorize_owns(const struct ledger *l, const struct sender *sender, const struct session *s);
 
 #endif

@@ -158,7 +158,7 @@ static bool denials_make_room(struct leader *ld)
     return HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT;
 }
 
-static void denial_new(struct leader *ld, const struct caller *caller, const char *agent, const char *resource)
+static void denial_new(struct leader *ld, const struct sender *sender, const char *agent, const char *resource)
 {
     struct denied_resource *n;
 
@@ -167,31 +167,31 @@ static void denial_new(struct leader *ld, const struct caller *caller, const cha
     n = leader_alloc(1, sizeof *n);
     n->heard_ms = ld->now;
     n->is_unlogged = ld->denials.has_unlogged = true;
-    memcpy(n->key, caller->key, KEY_SIZE);
+    memcpy(n->key, sender->key, KEY_SIZE);
     snprintf(n->resource, sizeof n->resource, "%s", resource);
     snprintf(n->agent, sizeof n->agent, "%s", agent);
-    snprintf(n->key_name, sizeof n->key_name, "%s", caller->name);
+    snprintf(n->key_name, sizeof n->key_name, "%s", sender->name);
     snprintf(n->text, sizeof n->text, "agent %s may not serve it: its key \"%s\" does not name this resource",
-             agent, caller->name);
+             agent, sender->name);
     HASH_ADD_STR(ld->denials.by_resource, resource, n);
 }
 
 /* Records a denial. A resource has only one: if several agents offer it, the earliest stays on record for as
  * long as that agent offers it. */
-static void denials_note(struct leader *ld, const struct caller *caller, const char *agent,
+static void denials_note(struct leader *ld, const struct sender *sender, const char *agent,
                          const char *resource)
 {
     struct denied_resource *n = denials_find(ld, resource);
 
     if (n != NULL && is_current(ld, n) && strcmp(n->agent, agent) != 0)
         return;
-    if (n != NULL && is_current(ld, n) && key_equal(n->key, caller->key)) {
+    if (n != NULL && is_current(ld, n) && key_equal(n->key, sender->key)) {
         n->heard_ms = ld->now;
         return;
     }
     if (n != NULL)
         denial_free(ld, n);
-    denial_new(ld, caller, agent, resource);
+    denial_new(ld, sender, agent, resource);
 }
 
 /* Removes the denial, because the agent now has permission to serve the resource. */
@@ -204,20 +204,20 @@ static void denials_lift(struct leader *ld, const char *agent, const char *resou
 }
 
 /* Returns true, and records a denial, if the agent's key does not permit the resource. */
-static bool denials_check(struct leader *ld, const struct caller *caller, const char *agent,
+static bool denials_check(struct leader *ld, const struct sender *sender, const char *agent,
                           const char *resource)
 {
-    if (authorize_serves(caller, resource)) {
+    if (authorize_serves(sender, resource)) {
         denials_lift(ld, agent, resource);
         return false;
     }
-    denials_note(ld, caller, agent, resource);
+    denials_note(ld, sender, agent, resource);
     return true;
 }
 
 /* Names every resource that the agent may not serve, not only the one that it has just offered, so that the
  * text stays the same: the agent logs each distinct text once. */
-static void denials_reply(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+static void denials_reply(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                           const char *agent, const char *resource)
 {
     struct denied_resource *n, *next;
@@ -232,26 +232,26 @@ static void denials_reply(struct leader *ld, const struct caller *caller, const 
     leader_reply_error(ld, from, TX_EDENIED,
                        "agent \"%s\" may not serve resource %s; an operator grants it: "
                        "txadmin key add %s agent KEY RESOURCE",
-                       caller->name, at > 0 ? list : resource, caller->name);
+                       sender->name, at > 0 ? list : resource, sender->name);
 }
 
 /* Records the offered resources that the agent may not serve, and sends it an error that names them. */
-static void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+static void denials_take(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                          const struct wire_pull *m)
 {
     const char *denied = NULL;
 
     for (size_t i = 0; i < m->n_resources; i++) {
-        if (denials_check(ld, caller, m->name, m->resources[i].name))
+        if (denials_check(ld, sender, m->name, m->resources[i].name))
             denied = m->resources[i].name;
     }
     for (size_t i = 0; i < m->n_reports; i++) {
-        if (denials_check(ld, caller, m->name, m->reports[i].resource))
+        if (denials_check(ld, sender, m->name, m->reports[i].resource))
             denied = m->reports[i].resource;
     }
     /* This answer does not end the PULL: tasks for the agent's other resources follow in later answers. */
     if (denied != NULL)
-        denials_reply(ld, caller, from, m->name, denied);
+        denials_reply(ld, sender, from, m->name, denied);
 }
 
 bool leader_take_denial(struct leader *ld, struct leader_denial *out)
@@ -286,14 +286,14 @@ static void agent_free(struct leader *ld, struct known_agent *a)
  * transaction's client, and the agent prepares only what that client has sent. */
 static void add_owners(const struct leader *ld, struct wire_task *items, size_t n)
 {
-    struct caller owner;
+    struct sender owner;
 
     for (size_t i = 0; i < n; i++) {
         const struct session *s = ledger_session(ld->ledger, items[i].id.session);
 
         items[i].owner = NULL;
         if (items[i].kind == TASK_PREPARE && s != NULL && ledger_session_owned(s) &&
-            authorize_caller(ld->ledger, ld->options.bootstrap, s->owner, &owner))
+            authorize_sender(ld->ledger, ld->options.bootstrap, s->owner, &owner))
             items[i].owner = owner.name;
     }
 }
@@ -474,11 +474,11 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
 /* Returns false if a live agent uses this name with a key whose name differs from the caller's. If that agent
  * is dead, removes it, so that the caller does not inherit its resources. Sets *a to the known agent of this
  * name, or to NULL. */
-static bool name_is_free(struct leader *ld, const struct caller *caller, const char *name,
+static bool name_is_free(struct leader *ld, const struct sender *sender, const char *name,
                          struct known_agent **a)
 {
     HASH_FIND_STR(ld->agents, name, *a);
-    if (*a == NULL || strcmp((*a)->key_name, caller->key != NULL ? caller->name : "") == 0)
+    if (*a == NULL || strcmp((*a)->key_name, sender->key != NULL ? sender->name : "") == 0)
         return true;
     if (leader_agent_is_alive(ld, *a))
         return false;
@@ -487,24 +487,24 @@ static bool name_is_free(struct leader *ld, const struct caller *caller, const c
     return true;
 }
 
-static void take_key(struct known_agent *a, const struct caller *caller)
+static void take_key(struct known_agent *a, const struct sender *sender)
 {
-    a->has_key = caller->key != NULL;
+    a->has_key = sender->key != NULL;
     if (!a->has_key)
         return;
-    memcpy(a->key, caller->key, KEY_SIZE);
-    snprintf(a->key_name, sizeof a->key_name, "%s", caller->name);
+    memcpy(a->key, sender->key, KEY_SIZE);
+    snprintf(a->key_name, sizeof a->key_name, "%s", sender->name);
 }
 
 /* Returns the agent that sent the PULL. Returns NULL if there is no room, if another agent uses the name, or if
  * a newer PULL has arrived already. An agent that was restarted keeps its bindings, and so its place among the
  * agents of a resource, until it sends its resources. */
-static struct known_agent *agent_get(struct leader *ld, const struct caller *caller,
+static struct known_agent *agent_get(struct leader *ld, const struct sender *sender,
                                      const struct reply_to *from, const struct wire_pull *m)
 {
     struct known_agent *a;
 
-    if (!name_is_free(ld, caller, m->name, &a)) {
+    if (!name_is_free(ld, sender, m->name, &a)) {
         leader_reply_error(ld, from, TX_EREFUSED,
                            "the name %s is in use by a running agent with another key; give this one another "
                            "name",
@@ -533,14 +533,14 @@ static struct known_agent *agent_get(struct leader *ld, const struct caller *cal
     }
     if (!leader_agent_is_alive(ld, a))
         resources_move_agent_last(a);
-    take_key(a, caller);
+    take_key(a, sender);
     return a;
 }
 
-struct known_agent *agents_heard(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+struct known_agent *agents_heard(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                                  const struct wire_pull *m)
 {
-    struct known_agent *a = agent_get(ld, caller, from, m);
+    struct known_agent *a = agent_get(ld, sender, from, m);
 
     if (a == NULL)
         return NULL;
@@ -550,8 +550,8 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     a->heard_ms = ld->now;
     a->heard_awake_ms = ld->loop.awake_ms;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
-    denials_take(ld, caller, from, m);
-    resources_bind_agent(ld, a, caller, m);
+    denials_take(ld, sender, from, m);
+    resources_bind_agent(ld, a, sender, m);
     primary_take_pull(ld, a, m);
     resources_correct_kinds(ld, a);
     open_branches_take(ld, a, m);

@@ -9,7 +9,7 @@
 
 /* Records who sent this PULL and which resources it serves. Returns NULL if the PULL is outdated, or after
  * answering it with an error. */
-struct known_agent *agents_heard(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+struct known_agent *agents_heard(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                                  const struct wire_pull *m);
 /* Keeps the PULL open for tasks. Call it after its reports were handled. */
 void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to *from,

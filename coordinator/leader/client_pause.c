@@ -139,17 +139,17 @@ static void client_pause_release(struct leader *ld, struct client_pause *c, cons
     }
 }
 
-void client_pause_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+void client_pause_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                           const struct wire_pause *m)
 {
     struct client_pause *c;
 
     HASH_FIND(hh, ld->pauses.of_clients, &m->token, sizeof m->token, c);
-    if (caller->key != NULL && !grant_has(ld->options.snapshot_clients, caller->name))
+    if (sender->key != NULL && !grant_has(ld->options.snapshot_clients, sender->name))
         leader_reply_error(ld, from, TX_EDENIED,
                            "client \"%s\" may not open snapshots, which pause commits; add its name to "
                            "snapshot_clients on every coordinator",
-                           caller->name);
+                           sender->name);
     else if (m->n_resources == 0)
         client_pause_release(ld, c, from, m->index);
     else if (c == NULL)

@@ -4,7 +4,7 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-void client_pause_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+void client_pause_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                           const struct wire_pause *m);
 /* Frees the clients' pauses. Call it after commit_pause_clear(). */
 void client_pause_clear(struct leader *ld);

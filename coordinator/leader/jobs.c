@@ -223,14 +223,14 @@ void jobs_clear(struct leader *ld)
 
 /* Returns the branch whose statement the caller may have cancelled, as it was when the leader chose the victim.
  * NULL: the leader has not chosen this statement, or another client has reported the transaction. */
-static const struct open_txn_branch *job_find_victim(const struct leader *ld, const struct caller *caller,
+static const struct open_txn_branch *job_find_victim(const struct leader *ld, const struct sender *sender,
                                                      const struct wire_job *m)
 {
     const struct open_txn *t = deadlock_find_txn(ld, &m->id);
     const struct open_txn_branch *b = t != NULL ? &t->victim_branch : NULL;
     const struct session *reporter = t != NULL ? ledger_session(ld->ledger, t->client_session->id) : NULL;
 
-    if (reporter == NULL || !authorize_owns(ld->ledger, caller, reporter) || b->backend == 0)
+    if (reporter == NULL || !authorize_owns(ld->ledger, sender, reporter) || b->backend == 0)
         return NULL;
     if (b->number != m->branch || b->backend != m->backend || t->victim.statement != m->statement ||
         strcmp(b->resource, m->resource) != 0)
@@ -305,10 +305,10 @@ static void job_begin(struct leader *ld, const struct reply_to *from, const stru
     job_ask_next(j);
 }
 
-void jobs_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+void jobs_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                   const struct wire_job *m)
 {
-    const struct open_txn_branch *victim = m->op == JOB_OP_CANCEL ? job_find_victim(ld, caller, m) : NULL;
+    const struct open_txn_branch *victim = m->op == JOB_OP_CANCEL ? job_find_victim(ld, sender, m) : NULL;
 
     if (!leader_check_group(ld, &m->id))
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");

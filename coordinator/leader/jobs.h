@@ -8,7 +8,7 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Answers within JOB_ANSWER_MS. authorize_request() must have accepted the request. */
-void jobs_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+void jobs_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                   const struct wire_job *m);
 /* Tells a client to ask again if the agent that has its job stops responding. */
 void jobs_tick(struct leader *ld);

@@ -157,18 +157,18 @@ static bool is_from_group(const struct wire_message *m)
 }
 
 /* Whether a program that names `group`, or 0 for none, may work with this one. Counts it if not. */
-static bool check_caller_group(struct leader *ld, uint64_t group)
+static bool check_sender_group(struct leader *ld, uint64_t group)
 {
     return group == 0 || leader_check_group(ld, &(struct txid){.group = group});
 }
 
 /* A client stays with its group. Another one knows neither its decisions nor its locks, and the agents would
  * not finish that group's branches. */
-static void take_open_session(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+static void take_open_session(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                               const struct wire_open_session *m)
 {
-    if (check_caller_group(ld, m->group))
-        sessions_open(ld, caller, from, m);
+    if (check_sender_group(ld, m->group))
+        sessions_open(ld, sender, from, m);
     else
         leader_reply_error(
             ld, from, TX_EDENIED,
@@ -176,14 +176,14 @@ static void take_open_session(struct leader *ld, const struct caller *caller, co
             "to use the new group, restart this program");
 }
 
-static void take_pull(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+static void take_pull(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                       const struct wire_pull *m)
 {
-    struct known_agent *a = agents_heard(ld, caller, from, m);
+    struct known_agent *a = agents_heard(ld, sender, from, m);
 
     if (a == NULL)
         return;
-    reports_take(ld, a, caller, m);
+    reports_take(ld, a, sender, m);
     agents_wait(ld, a, from, m);
 }
 
@@ -207,7 +207,7 @@ static void take_lock(struct leader *ld, const struct reply_to *from, const stru
         locks_request(ld, cs, from, m);
 }
 
-void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
+void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct sender *sender,
                     const struct reply_to *from, const struct wire_message *m)
 {
     set_time(ld, now, wall);
@@ -221,7 +221,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     }
     switch (m->type) {
     case WIRE_OPEN_SESSION:
-        take_open_session(ld, caller, from, &m->open_session);
+        take_open_session(ld, sender, from, &m->open_session);
         break;
     case WIRE_DECIDE:
         decide_request(ld, from, &m->decide);
@@ -236,17 +236,17 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         lookups_request(ld, from, &m->outcome);
         break;
     case WIRE_LOCATE:
-        (void)check_caller_group(ld, m->locate.group); /* the agent itself refuses this group's tasks */
+        (void)check_sender_group(ld, m->locate.group); /* the agent itself refuses this group's tasks */
         locate_answer(ld, from, &m->locate);
         break;
     case WIRE_IDENTIFY:
         identify_answer(ld, from, m->locate.resource);
         break;
     case WIRE_JOB:
-        jobs_request(ld, caller, from, &m->job);
+        jobs_request(ld, sender, from, &m->job);
         break;
     case WIRE_PAUSE:
-        client_pause_request(ld, caller, from, &m->pause);
+        client_pause_request(ld, sender, from, &m->pause);
         break;
     case WIRE_LOCK:
         take_lock(ld, from, &m->lock);
@@ -255,7 +255,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         take_resolved(ld, &m->outcome.id);
         break;
     case WIRE_PULL:
-        take_pull(ld, caller, from, &m->pull);
+        take_pull(ld, sender, from, &m->pull);
         break;
     default:
         leader_reply_error(ld, from, TX_EPROTO, "a coordinator does not accept %s", wire_type_name(m->type));

@@ -81,7 +81,7 @@ void leader_set_group(struct leader *ld, uint64_t group);
 /* Handles any request except WIRE_ADMIN. The caller must have checked the permission (authorize_request()). A
  * node that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
  * itself if the log that it has applied contains the decision, because that never changes. */
-void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
+void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct sender *sender,
                     const struct reply_to *from, const struct wire_message *m);
 /* Handles timeouts, resends and expiry. Call it at short intervals: a timeout is noticed only at the next call,
  * and a gap of over 200 ms counts as a stall. */

@@ -219,11 +219,11 @@ static void reports_dispatch(struct leader *ld, const struct known_agent *a, con
     }
 }
 
-void reports_take(struct leader *ld, const struct known_agent *a, const struct caller *caller,
+void reports_take(struct leader *ld, const struct known_agent *a, const struct sender *sender,
                   const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_reports; i++) {
-        if (authorize_serves(caller, m->reports[i].resource))
+        if (authorize_serves(sender, m->reports[i].resource))
             reports_dispatch(ld, a, &m->reports[i]);
     }
 }

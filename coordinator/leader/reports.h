@@ -6,7 +6,7 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Skips reports on resources that the caller may not serve. */
-void reports_take(struct leader *ld, const struct known_agent *a, const struct caller *caller,
+void reports_take(struct leader *ld, const struct known_agent *a, const struct sender *sender,
                   const struct wire_pull *m);
 
 #endif

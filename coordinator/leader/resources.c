@@ -294,7 +294,7 @@ static void binding_take(struct leader *ld, struct binding *binding, const struc
     definitions_update(ld, binding);
 }
 
-void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct caller *caller,
+void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct sender *sender,
                           const struct wire_pull *m)
 {
     struct binding *binding, *next;
@@ -308,7 +308,7 @@ void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct wire_resource *r = &m->resources[i];
 
-        if (!authorize_serves(caller, r->name))
+        if (!authorize_serves(sender, r->name))
             continue;
         if (r->by_registry == 0 && ledger_get_resource(ld->ledger, r->name) == NULL)
             register_resource(ld, resources_get(ld, r->name), r->kind);

@@ -28,7 +28,7 @@ const char *resources_error(const struct binding *binding);
 
 /* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
  * list changes nothing. */
-void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct caller *caller,
+void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct sender *sender,
                           const struct wire_pull *m);
 /* An agent gets no tasks for a resource that it has opened as another kind than the registered one, because
  * that could mix up the branches of two resources. If the agent has only corrected "mariadb" to "mysql" or the

@@ -193,7 +193,7 @@ static struct client_session *client_session_of_nonce(struct leader *ld, uint64_
     return NULL;
 }
 
-static void propose_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+static void propose_open(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                          const struct wire_open_session *m)
 {
     struct opening *o = leader_alloc(1, sizeof *o);
@@ -203,10 +203,10 @@ static void propose_open(struct leader *ld, const struct caller *caller, const s
     r.open_session.session_timeout_ms = m->session_timeout_ms;
     r.open_session.transaction_timeout_ms = m->transaction_timeout_ms;
     r.open_session.name = m->name;
-    if (caller->key != NULL) {
-        memcpy(r.open_session.owner, caller->key, KEY_SIZE);
-        memcpy(o->key, caller->key, KEY_SIZE);
-        o->client = quota_client_get(ld, caller->key);
+    if (sender->key != NULL) {
+        memcpy(r.open_session.owner, sender->key, KEY_SIZE);
+        memcpy(o->key, sender->key, KEY_SIZE);
+        o->client = quota_client_get(ld, sender->key);
         o->client->n++;
     }
     o->nonce = m->nonce;
@@ -223,9 +223,9 @@ static void opening_free(struct leader *ld, struct opening *o)
 }
 
 /* If a limit forbids another session, answers TX_EBUSY and returns true. */
-static bool refuse_at_limit(struct leader *ld, const struct caller *caller, const struct reply_to *from)
+static bool refuse_at_limit(struct leader *ld, const struct sender *sender, const struct reply_to *from)
 {
-    const struct quota_client *o = caller->key != NULL ? quota_client_find(ld, caller->key) : NULL;
+    const struct quota_client *o = sender->key != NULL ? quota_client_find(ld, sender->key) : NULL;
 
     if (HASH_COUNT(ld->client_sessions) + HASH_COUNT(ld->sessions.openings) >= ld->options.max_sessions) {
         leader_reply_error(ld, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
@@ -242,14 +242,14 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
 }
 
 /* Returns whether the nonce belongs to another client's session, which is open or being opened. */
-static bool is_nonce_taken(const struct leader *ld, const struct caller *caller,
+static bool is_nonce_taken(const struct leader *ld, const struct sender *sender,
                            const struct client_session *cs, const struct opening *o)
 {
     const struct session *s = cs == NULL ? NULL : ledger_session(ld->ledger, cs->id);
 
-    if (caller->key == NULL)
+    if (sender->key == NULL)
         return false;
-    return s != NULL ? !authorize_owns(ld->ledger, caller, s) : o != NULL && !key_equal(o->key, caller->key);
+    return s != NULL ? !authorize_owns(ld->ledger, sender, s) : o != NULL && !key_equal(o->key, sender->key);
 }
 
 static void reply_nonce_taken(struct leader *ld, const struct reply_to *to)
@@ -257,14 +257,14 @@ static void reply_nonce_taken(struct leader *ld, const struct reply_to *to)
     leader_reply_error(ld, to, TX_EDENIED, "cannot open a session: its nonce belongs to another client");
 }
 
-void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+void sessions_open(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                    const struct wire_open_session *m)
 {
     struct client_session *cs = client_session_of_nonce(ld, m->nonce);
     struct opening *o;
 
     HASH_FIND(hh, ld->sessions.openings, &m->nonce, sizeof m->nonce, o);
-    if (is_nonce_taken(ld, caller, cs, o)) {
+    if (is_nonce_taken(ld, sender, cs, o)) {
         reply_nonce_taken(ld, from);
     } else if (cs != NULL) {
         cs->heard_ms = ld->now;
@@ -273,8 +273,8 @@ void sessions_open(struct leader *ld, const struct caller *caller, const struct 
         o->to = *from; /* a duplicate of a pending request: answer only the newest */
     } else if (m->session_timeout_ms == 0 || m->transaction_timeout_ms == 0) {
         leader_reply_error(ld, from, TX_EINVAL, "a session's timeouts must not be 0");
-    } else if (!refuse_at_limit(ld, caller, from)) {
-        propose_open(ld, caller, from, m);
+    } else if (!refuse_at_limit(ld, sender, from)) {
+        propose_open(ld, sender, from, m);
     }
 }
 

@@ -8,7 +8,7 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+void sessions_open(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                    const struct wire_open_session *m);
 void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m);
 void sessions_close(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m);

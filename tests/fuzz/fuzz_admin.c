@@ -141,19 +141,19 @@ static void pass(uint64_t ms, uint64_t tick_ms)
 
 /* requests */
 
-static void request(uint32_t number, const struct caller *caller, const struct wire_message *m)
+static void request(uint32_t number, const struct sender *sender, const struct wire_message *m)
 {
     struct reply_to from = {.len = sizeof number};
 
     memcpy(from.header, &number, sizeof number);
-    leader_request(world.d, world.now, WALL + world.now, caller, &from, m);
+    leader_request(world.d, world.now, WALL + world.now, sender, &from, m);
 }
 
 static void pull(size_t n_reports, const struct wire_report *reports)
 {
     static const struct wire_resource resources[] = {{.name = "a", .kind = "postgresql", .up = 1},
                                                      {.name = "b", .by_registry = 1, .kind = "mariadb"}};
-    const struct caller nobody = {.key = NULL};
+    const struct sender nobody = {.key = NULL};
     const struct wire_message m = {
         WIRE_PULL, .pull = {1, ++world.pulled, "bank", "tcp://h:1", 2, resources, n_reports, reports, 0}};
 
@@ -194,7 +194,7 @@ static void step_question(struct cur *c)
 {
     static const struct keyring no_file;
     uint8_t who = cur_u8(c) % CALLERS;
-    struct caller caller = {.key = NULL};
+    struct sender sender = {.key = NULL};
     uint32_t number = world.asked++;
     struct reply_to from = {.len = sizeof number};
     struct wire_admin m;
@@ -203,10 +203,10 @@ static void step_question(struct cur *c)
     m.json = json;
     memcpy(from.header, &number, sizeof number);
     world.questions[number] = (struct question){.who = who, .reads = is_reading(json)};
-    if (who != NOBODY && !authorize_caller(leader_ledger(world.d), &no_file, key[who], &caller))
+    if (who != NOBODY && !authorize_sender(leader_ledger(world.d), &no_file, key[who], &sender))
         world.questions[number].answers = 1; /* the server ignores a revoked key */
     else
-        admin_handle(world.admin, world.now, WALL + world.now, &caller, &from, &m);
+        admin_handle(world.admin, world.now, WALL + world.now, &sender, &from, &m);
     free(json);
 }
 

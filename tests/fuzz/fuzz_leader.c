@@ -238,32 +238,32 @@ static bool is_request(const struct wire_message *m)
 }
 
 /* Only the key that opened a session, or another key with the same name, may use the session. */
-static void check_permitted(const struct world *w, const struct caller *caller, uint64_t session)
+static void check_permitted(const struct world *w, const struct sender *sender, uint64_t session)
 {
     const struct ledger *l = leader_ledger(w->d);
     const struct session *s = ledger_session(l, session);
     const struct ledger_key *owner = s == NULL ? NULL : ledger_get_key(l, s->owner);
 
-    if (caller->key != NULL && owner != NULL)
-        fuzz_check(strcmp(owner->name, caller->name) == 0);
+    if (sender->key != NULL && owner != NULL)
+        fuzz_check(strcmp(owner->name, sender->name) == 0);
 }
 
 static void serve(struct world *w, uint8_t who, const struct wire_message *m)
 {
     static const struct keyring no_file;
     const uint8_t key[KEY_SIZE] = {[0] = (uint8_t)(1 + who % CALLERS)};
-    struct caller caller = {.key = NULL};
+    struct sender sender = {.key = NULL};
     struct reply_to from = {.len = sizeof w->asked};
     uint32_t number = w->asked++;
 
     w->about[number] = about(m);
     memcpy(from.header, &number, sizeof number);
-    if (who % CALLERS != 0 && !authorize_caller(leader_ledger(w->d), &no_file, key, &caller))
+    if (who % CALLERS != 0 && !authorize_sender(leader_ledger(w->d), &no_file, key, &sender))
         return;
-    if (authorize_request(leader_ledger(w->d), &caller, m, NULL) != TX_OK)
+    if (authorize_request(leader_ledger(w->d), &sender, m, NULL) != TX_OK)
         return;
-    check_permitted(w, &caller, session_of(m));
-    leader_request(w->d, w->now, wall(w), &caller, &from, m);
+    check_permitted(w, &sender, session_of(m));
+    leader_request(w->d, w->now, wall(w), &sender, &from, m);
 }
 
 /*

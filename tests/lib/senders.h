@@ -15,7 +15,7 @@
         .id = SENDERS_ID, .branch = 1, .number = 1, .timeout_ms = 5000, .resource = "a", .statement = "SELECT" \
     }
 
-static const struct sender {
+static const struct sender_rule {
     struct wire_message message;
     unsigned to_coordinator, to_agent;
 } senders[] = {

@@ -43,7 +43,7 @@ static void test_requests(void **state)
     (void)state;
     for (size_t c = 0; c < CALLERS; c++) {
         assert_true(line_open(&line, callers[c].who));
-        for (const struct sender *s = senders; s < senders + SENDERS; s++) {
+        for (const struct sender_rule *s = senders; s < senders + SENDERS; s++) {
             bool may = (s->to_coordinator & callers[c].role) != 0;
             const struct wire_message *m = line_ask(&line, &s->message, may ? PARKED_MS : LINE_MS);
             const char *type = wire_type_name(s->message.type);
@@ -81,7 +81,7 @@ static void test_requests_to_an_agent(void **state)
     for (size_t c = 0; c < CALLERS; c++) {
         bool is_admitted = line_open_at(&line, callers[c].who, address);
 
-        for (const struct sender *s = senders; s < senders + SENDERS; s++) {
+        for (const struct sender_rule *s = senders; s < senders + SENDERS; s++) {
             const struct wire_message *m = is_admitted ? line_ask(&line, &s->message, LINE_MS) : NULL;
             bool is_served = is_admitted && (m == NULL || m->type != WIRE_ERROR ||
                                              strstr(m->error.text, "to a coordinator") == NULL);

@@ -32,7 +32,7 @@ struct kit_entry {
 struct kit {
     struct leader *d;
     struct leader_options options;
-    struct caller caller;  /* sender of the requests; zeroed: insecure */
+    struct sender sender;  /* sender of the requests; zeroed: insecure */
     uint8_t key[KEY_SIZE]; /* the caller's */
     int done_rc;           /* result of the last key change; 1: not finished */
     uint64_t now, index;
@@ -125,7 +125,7 @@ static inline uint32_t kit_ask(struct kit *k, const struct wire_message *m)
     uint32_t number = ++k->asked;
 
     memcpy(from.header, &number, sizeof number);
-    leader_request(k->d, k->now, KIT_WALL + k->now, &k->caller, &from, m);
+    leader_request(k->d, k->now, KIT_WALL + k->now, &k->sender, &from, m);
     return number;
 }
 
@@ -133,8 +133,8 @@ static inline uint32_t kit_ask(struct kit *k, const struct wire_message *m)
 static inline void kit_as(struct kit *k, uint8_t number, const char *name)
 {
     k->key[0] = number;
-    k->caller = number == 0 ? (struct caller){0}
-                            : (struct caller){.key = k->key, .name = name, .roles = ROLES_ALL, .grant = "*"};
+    k->sender = number == 0 ? (struct sender){0}
+                            : (struct sender){.key = k->key, .name = name, .roles = ROLES_ALL, .grant = "*"};
 }
 
 static inline void kit_on_done(void *arg, int rc, enum verdict stands)

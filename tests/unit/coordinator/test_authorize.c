@@ -44,18 +44,18 @@ static int tear_down(void **state)
     return 0;
 }
 
-static struct caller caller(uint8_t number)
+static struct sender sender(uint8_t number)
 {
     const uint8_t key[KEY_SIZE] = {number};
-    struct caller c;
+    struct sender c;
 
-    assert_true(authorize_caller(k.l, &file, key, &c));
+    assert_true(authorize_sender(k.l, &file, key, &c));
     return c;
 }
 
 static int check(uint8_t who, const struct wire_message *m)
 {
-    const struct caller c = caller(who);
+    const struct sender c = sender(who);
     struct tx_error e = {0};
     int rc = authorize_request(k.l, &c, m, &e);
 
@@ -66,21 +66,21 @@ static int check(uint8_t who, const struct wire_message *m)
 static void test_callers(void **state)
 {
     const uint8_t stranger[KEY_SIZE] = {STRANGER}, gone[KEY_SIZE] = {GONE}, nobody[KEY_SIZE] = {0};
-    struct caller c = caller(SHOP);
+    struct sender c = sender(SHOP);
 
     (void)state;
     assert_int_equal(c.roles, ROLE_CLIENT); /* the ledger takes precedence over the file */
     assert_string_equal(c.name, "shop");
     assert_int_equal(c.key[0], SHOP);
-    c = caller(AGENT);
+    c = sender(AGENT);
     assert_string_equal(c.grant, "bank_a,bank_b");
-    c = caller(IN_FILE);
+    c = sender(IN_FILE);
     assert_string_equal(c.name, "filed");
     assert_int_equal(c.roles, ROLE_CLIENT);
-    assert_false(authorize_caller(k.l, &file, stranger, &c));
-    assert_false(authorize_caller(k.l, &file, gone, &c)); /* the file cannot undo a revocation */
-    assert_false(authorize_caller(k.l, &file, nobody, &c));
-    assert_false(authorize_caller(k.l, NULL, stranger, &c));
+    assert_false(authorize_sender(k.l, &file, stranger, &c));
+    assert_false(authorize_sender(k.l, &file, gone, &c)); /* the file cannot undo a revocation */
+    assert_false(authorize_sender(k.l, &file, nobody, &c));
+    assert_false(authorize_sender(k.l, NULL, stranger, &c));
     assert_string_equal(authorize_name(k.l, gone), "gone"); /* the audit log still needs the name */
     assert_null(authorize_name(k.l, nobody));
 }
@@ -89,8 +89,8 @@ static void test_callers(void **state)
 static void test_roles(void **state)
 {
     static const struct wire_message unknown = {.type = (enum wire_type)99};
-    static const struct caller insecure;
-    struct caller c = caller(SHOP);
+    static const struct sender insecure;
+    struct sender c = sender(SHOP);
 
     (void)state;
     for (size_t i = 0; i < SENDERS; i++) {
@@ -155,13 +155,13 @@ static void test_sessions_of_a_revoked_key(void **state)
 {
     const struct wire_message m = {WIRE_OUTCOME, .outcome = {{GROUP, OF_SHOP, 1, 101}}};
     const uint8_t key[KEY_SIZE] = {SHOP};
-    struct caller c;
+    struct sender c;
 
     (void)state;
     kit_key(&k, SHOP, "shop", 0, NULL);
     assert_int_equal(check(SHOP_TOO, &m), TX_OK);
     assert_int_equal(check(WEB, &m), TX_EDENIED);
-    assert_false(authorize_caller(k.l, &file, key, &c));
+    assert_false(authorize_sender(k.l, &file, key, &c));
 }
 
 static void test_grants(void **state)
@@ -174,11 +174,11 @@ static void test_grants(void **state)
         {AGENT, "bank_a", true}, {AGENT, "bank_b", true}, {AGENT, "bank_c", false}, {AGENT, "bank", false},
         {ALL, "bank_c", true},   {BOTH, "bank_s", true},  {BOTH, "bank_a", false},
     };
-    static const struct caller insecure;
+    static const struct sender insecure;
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct caller c = caller(cases[i].who);
+        const struct sender c = sender(cases[i].who);
 
         assert_int_equal(authorize_serves(&c, cases[i].resource), cases[i].serves);
     }
@@ -187,8 +187,8 @@ static void test_grants(void **state)
 
 static void test_verbs(void **state)
 {
-    const struct caller ops = caller(OPS), eye = caller(EYE), shop = caller(SHOP), both = caller(BOTH);
-    static const struct caller insecure;
+    const struct sender ops = sender(OPS), eye = sender(EYE), shop = sender(SHOP), both = sender(BOTH);
+    static const struct sender insecure;
     struct tx_error e;
 
     (void)state;
@@ -209,7 +209,7 @@ static void test_messages(void **state)
 {
     const struct wire_message decide = {WIRE_DECIDE, .decide = {.id = {GROUP, OF_SHOP, 1, 101}}};
     const struct wire_message pull = {WIRE_PULL, .pull = {.name = "agent"}};
-    const struct caller web = caller(WEB), ops = caller(OPS);
+    const struct sender web = sender(WEB), ops = sender(OPS);
     struct tx_error e;
 
     (void)state;

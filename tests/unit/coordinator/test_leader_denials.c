@@ -9,7 +9,7 @@ static int set_up(void **state)
     (void)state;
     k = kit_bare(NULL);
     kit_as(k, 7, "office");
-    k->caller.grant = "bank_a";
+    k->sender.grant = "bank_a";
     return 0;
 }
 
@@ -108,7 +108,7 @@ static void test_another_key_lifts_it(void **state)
 
     (void)state;
     (void)offer("agent-a");
-    k->caller.grant = "bank_a,bank_b";
+    k->sender.grant = "bank_a,bank_b";
     (void)offer("agent-a");
     assert_located("bank_b");
     seen = see();
@@ -124,7 +124,7 @@ static void test_who_may_is_not_disturbed(void **state)
     kit_as(k, 8, "head office");
     (void)offer("agent-b");
     kit_as(k, 7, "office");
-    k->caller.grant = "bank_a";
+    k->sender.grant = "bank_a";
     (void)offer("agent-a");
     assert_located("bank_b");
     seen = see();
