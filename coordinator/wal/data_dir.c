@@ -1,4 +1,4 @@
-/* data_dir: see data_dir.h. */
+/* data_dir: locks the data directory, and reads, writes, renames and syncs its files. */
 #include "coordinator/wal/data_dir.h"
 
 #include <dirent.h>

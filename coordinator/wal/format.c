@@ -1,4 +1,4 @@
-/* format: see format.h. */
+/* format: encodes and checks the header and the frames of a segment. */
 #include "coordinator/wal/format.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* meta: see meta.h. */
+/* meta: encodes, checks and atomically replaces the log's metadata file. */
 #include "coordinator/wal/meta.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* recover: see recover.h. */
+/* recover: reads the segments at start-up, cuts off an interrupted last write, and refuses a damaged log. */
 #include "coordinator/wal/recover.h"
 
 #include <errno.h>

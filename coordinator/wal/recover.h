@@ -47,8 +47,8 @@ int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recove
 
 void wal_log_release(struct wal_log *log);
 
-/* Makes s the current segment and takes ownership of it. Closing the previous one is the caller's job. May
- * return TX_ENOMEM. */
+/* Makes s the current segment and takes ownership of it. The caller must close the previous one. May return
+ * TX_ENOMEM. */
 int wal_log_advance(struct wal_log *log, struct wal_segment *s, struct tx_error *e);
 
 /* A segment file that recovery reads. Only the necessary parts are read, so a large file with few entries takes

@@ -1,4 +1,4 @@
-/* segments: see segments.h. */
+/* segments: creates and preallocates segment files, and recycles old ones as spares. */
 #include "coordinator/wal/segments.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* snapshot: see snapshot.h. */
+/* snapshot: encodes, writes and reads snapshot files, and finds the newest one at start-up. */
 #include "coordinator/wal/snapshot.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* store: see store.h. */
+/* store: adds and retires segments, and records each change in the log's metadata. */
 #include "coordinator/wal/store.h"
 
 #include <inttypes.h>

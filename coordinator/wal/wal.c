@@ -1,4 +1,4 @@
-/* wal: see wal.h, and wal_internal.h for the jobs. */
+/* wal: queues appended entries, and runs the log's disk tasks, which wal_internal.h describes. */
 #include "coordinator/wal/wal.h"
 
 #include <assert.h>
@@ -24,8 +24,8 @@ static void wal_fail(struct wal *w, const struct tx_error *e)
     w->callbacks.failed(w->callbacks.ctx, e);
 }
 
-/* Continues a pending installation or close. Every job calls this when it ends. */
-static void job_ended(struct wal *w)
+/* Continues a pending installation or close. Every task calls this when it ends. */
+static void task_ended(struct wal *w)
 {
     wal_install_when_idle(w);
     close_if_idle(w);
@@ -63,7 +63,7 @@ static void preallocate_done(uv_work_t *req, int status)
         w->log.next = w->preallocate.segment;
         start_write(w);
     }
-    job_ended(w);
+    task_ended(w);
 }
 
 /* Starts to preallocate the next segment, but not while the previous one lacks its end frame. Recovery refuses
@@ -92,32 +92,32 @@ static int write_error(struct wal *w, const struct wal_segment *s, struct tx_err
 
 /* Ends the full segment. Its end frame is synced before the next segment gets its first frame. So a frame in
  * the next segment proves that the full one was ended. */
-static int write_end_frame(struct wal *w, struct write_job *job)
+static int write_end_frame(struct wal *w, struct frame_write *task)
 {
     uint8_t end[WAL_FORMAT_FRAME + WAL_FORMAT_BLANK];
 
-    wal_format_put_frame(end, NULL, 0, job->first_index, job->ended.salt, job->ended_offset);
-    errno = wal_dir_pwrite(job->ended.fd, end, sizeof end, job->ended_offset);
-    if (errno != 0 || fdatasync(job->ended.fd) != 0)
-        return write_error(w, &job->ended, &job->error);
-    job->forced++;
+    wal_format_put_frame(end, NULL, 0, task->first_index, task->ended.salt, task->ended_offset);
+    errno = wal_dir_pwrite(task->ended.fd, end, sizeof end, task->ended_offset);
+    if (errno != 0 || fdatasync(task->ended.fd) != 0)
+        return write_error(w, &task->ended, &task->error);
+    task->forced++;
     return 0;
 }
 
-static int reserve_frame(struct write_job *job)
+static int reserve_frame(struct frame_write *task)
 {
     size_t need = WAL_FORMAT_FRAME + WAL_FORMAT_BLANK;
     uint8_t *grown;
 
-    for (size_t i = 0; i < job->n; i++)
-        need += wal_format_entry_size(job->entries[i].len);
-    if (need <= job->frame_cap)
+    for (size_t i = 0; i < task->n; i++)
+        need += wal_format_entry_size(task->entries[i].len);
+    if (need <= task->frame_cap)
         return 0;
-    grown = realloc(job->frame, need + need / 2);
+    grown = realloc(task->frame, need + need / 2);
     if (grown == NULL)
-        return err_set(&job->error, TX_ENOMEM, "no memory for a log write of %zu bytes", need);
-    job->frame = grown;
-    job->frame_cap = need + need / 2;
+        return err_set(&task->error, TX_ENOMEM, "no memory for a log write of %zu bytes", need);
+    task->frame = grown;
+    task->frame_cap = need + need / 2;
     return 0;
 }
 
@@ -132,47 +132,47 @@ static uint64_t clock_ns(void)
 static void write_work(uv_work_t *req)
 {
     struct wal *w = req->data;
-    struct write_job *job = &w->write;
+    struct frame_write *task = &w->write;
     uint64_t start = clock_ns();
 
-    job->forced = 0;
-    job->rc = reserve_frame(job);
-    if (job->rc == 0 && job->ended.fd >= 0)
-        job->rc = write_end_frame(w, job);
-    if (job->rc != 0)
+    task->forced = 0;
+    task->rc = reserve_frame(task);
+    if (task->rc == 0 && task->ended.fd >= 0)
+        task->rc = write_end_frame(w, task);
+    if (task->rc != 0)
         return;
-    job->frame_size = wal_format_put_frame(job->frame, job->entries, (uint32_t)job->n, job->first_index,
-                                           job->segment.salt, job->offset);
+    task->frame_size = wal_format_put_frame(task->frame, task->entries, (uint32_t)task->n, task->first_index,
+                                            task->segment.salt, task->offset);
     crash_point(CRASH_COORD_BEFORE_WRITE);
-    errno = wal_dir_pwrite(job->segment.fd, job->frame, job->frame_size + WAL_FORMAT_BLANK, job->offset);
+    errno = wal_dir_pwrite(task->segment.fd, task->frame, task->frame_size + WAL_FORMAT_BLANK, task->offset);
     if (errno != 0) {
-        job->rc = write_error(w, &job->segment, &job->error);
+        task->rc = write_error(w, &task->segment, &task->error);
         return;
     }
     crash_point(CRASH_COORD_WRITTEN);
-    if (fdatasync(job->segment.fd) != 0) {
-        job->rc = write_error(w, &job->segment, &job->error);
+    if (fdatasync(task->segment.fd) != 0) {
+        task->rc = write_error(w, &task->segment, &task->error);
         return;
     }
-    job->forced++;
-    job->took_ns = clock_ns() - start;
+    task->forced++;
+    task->took_ns = clock_ns() - start;
     crash_point(CRASH_COORD_SYNCED);
 }
 
 /* Updates the log's state after a write. */
 static void complete_write(struct wal *w)
 {
-    struct write_job *job = &w->write;
+    struct frame_write *task = &w->write;
 
-    w->log.offset = job->offset + job->frame_size;
-    w->log.last_index = job->first_index + job->n - 1;
+    w->log.offset = task->offset + task->frame_size;
+    w->log.last_index = task->first_index + task->n - 1;
     if (w->log.first_index == 0)
-        w->log.first_index = job->first_index;
+        w->log.first_index = task->first_index;
     w->log.segments[w->log.n - 1].last_index = w->log.last_index;
     w->average_write_ns =
-        w->average_write_ns == 0 ? job->took_ns : (7 * w->average_write_ns + job->took_ns) / 8;
-    w->forced_writes += job->forced;
-    w->forced_ns += job->took_ns;
+        w->average_write_ns == 0 ? task->took_ns : (7 * w->average_write_ns + task->took_ns) / 8;
+    w->forced_writes += task->forced;
+    w->forced_ns += task->took_ns;
 }
 
 static void write_done(uv_work_t *req, int status)
@@ -193,7 +193,7 @@ static void write_done(uv_work_t *req, int status)
             w->callbacks.persisted(w->callbacks.ctx, valid);
         start_preallocate(w);
     }
-    job_ended(w);
+    task_ended(w);
 }
 
 static void write_in_loop(uv_idle_t *in_loop)
@@ -253,25 +253,25 @@ static bool switch_segment(struct wal *w)
     return true;
 }
 
-/* Copies n entries from the queue into the job, because the queue may move while they are written. */
-static int fill_job(struct wal *w, size_t n, struct tx_error *e)
+/* Copies n entries from the queue into the task, because the queue may move while they are written. */
+static int fill_write(struct wal *w, size_t n, struct tx_error *e)
 {
-    struct write_job *job = &w->write;
+    struct frame_write *task = &w->write;
     struct wal_entry *grown;
 
-    if (n > job->cap) {
-        grown = realloc(job->entries, 2 * n * sizeof *grown);
+    if (n > task->cap) {
+        grown = realloc(task->entries, 2 * n * sizeof *grown);
         if (grown == NULL)
             return err_set(e, TX_ENOMEM, "out of memory");
-        job->entries = grown;
-        job->cap = 2 * n;
+        task->entries = grown;
+        task->cap = 2 * n;
     }
-    memcpy(job->entries, w->queue + w->head, n * sizeof *job->entries);
-    job->n = n;
-    job->first_index = w->next_index;
-    job->valid_last = w->next_index + n - 1;
-    job->segment = w->log.current;
-    job->offset = w->log.offset;
+    memcpy(task->entries, w->queue + w->head, n * sizeof *task->entries);
+    task->n = n;
+    task->first_index = w->next_index;
+    task->valid_last = w->next_index + n - 1;
+    task->segment = w->log.current;
+    task->offset = w->log.offset;
     w->next_index += n;
     w->head += n;
     if (w->head == w->n)
@@ -294,7 +294,7 @@ static void start_write(struct wal *w)
         }
         n = count_fitting(w);
     }
-    if (fill_job(w, n, &e) != 0) {
+    if (fill_write(w, n, &e) != 0) {
         wal_fail(w, &e);
         return;
     }
@@ -369,7 +369,7 @@ int wal_bootstrap(struct wal *w, const struct wal_entry *entry, struct tx_error 
     assert(w->log.last_index == 0 && entry->len <= wal_max_entry(w));
     rc = enqueue(w, entry, 1, e);
     if (rc == 0)
-        rc = fill_job(w, 1, e);
+        rc = fill_write(w, 1, e);
     if (rc != 0)
         return rc;
     w->write.req.data = w;
@@ -394,15 +394,15 @@ void wal_get_counters(const struct wal *w, struct wal_counters *out)
 static void snapshot_work(uv_work_t *req)
 {
     struct wal *w = req->data;
-    struct snapshot_job *job = &w->snap;
+    struct snapshot_saving *task = &w->snap;
 
-    job->rc = snapshot_write(&w->store.dir, w->store.identity.group, &job->snapshot, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_store_drop(&w->store, job->snapshot.index, job->first, &job->error);
-    if (job->rc == 0)
-        job->rc = snapshot_remove_older(&w->store.dir, job->snapshot.index, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_dir_sync(&w->store.dir, &job->error);
+    task->rc = snapshot_write(&w->store.dir, w->store.identity.group, &task->snapshot, &task->error);
+    if (task->rc == 0)
+        task->rc = wal_store_drop(&w->store, task->snapshot.index, task->first, &task->error);
+    if (task->rc == 0)
+        task->rc = snapshot_remove_older(&w->store.dir, task->snapshot.index, &task->error);
+    if (task->rc == 0)
+        task->rc = wal_dir_sync(&w->store.dir, &task->error);
 }
 
 static void forget_segments(struct wal_log *log, uint64_t first)
@@ -421,7 +421,7 @@ static void snapshot_done(uv_work_t *req, int status)
     struct snapshot stored = w->snap.snapshot;
 
     assert(status == 0);
-    /* Reset the job first, because the callback may start the next snapshot. */
+    /* Reset the task first, because the callback may start the next snapshot. */
     snapshot_init(&w->snap.snapshot);
     w->snap.running = false;
     if (w->snap.rc != 0) {
@@ -433,7 +433,7 @@ static void snapshot_done(uv_work_t *req, int status)
         w->callbacks.snapshotted(w->callbacks.ctx, &stored);
     }
     snapshot_release(&stored);
-    job_ended(w);
+    task_ended(w);
 }
 
 bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep)
@@ -460,17 +460,17 @@ bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep)
 static void install_work(uv_work_t *req)
 {
     struct wal *w = req->data;
-    struct install_job *job = &w->install;
+    struct installation *task = &w->install;
 
-    job->rc = snapshot_write_incoming(&w->store.dir, job->index, &job->file, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_store_replace(&w->store, job->index, &job->segment, &job->error);
-    if (job->rc == 0)
-        job->rc = snapshot_publish_incoming(&w->store.dir, job->index, &job->error);
-    if (job->rc == 0)
-        job->rc = snapshot_remove_older(&w->store.dir, job->index, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_dir_sync(&w->store.dir, &job->error);
+    task->rc = snapshot_write_incoming(&w->store.dir, task->index, &task->file, &task->error);
+    if (task->rc == 0)
+        task->rc = wal_store_replace(&w->store, task->index, &task->segment, &task->error);
+    if (task->rc == 0)
+        task->rc = snapshot_publish_incoming(&w->store.dir, task->index, &task->error);
+    if (task->rc == 0)
+        task->rc = snapshot_remove_older(&w->store.dir, task->index, &task->error);
+    if (task->rc == 0)
+        task->rc = wal_dir_sync(&w->store.dir, &task->error);
 }
 
 static int use_new_log(struct wal *w, struct tx_error *e)
@@ -490,50 +490,50 @@ static int use_new_log(struct wal *w, struct tx_error *e)
 static void install_done(uv_work_t *req, int status)
 {
     struct wal *w = req->data;
-    struct install_job *job = &w->install;
+    struct installation *task = &w->install;
 
     assert(status == 0);
-    job->running = false;
-    buf_release(&job->file);
-    if (job->rc == 0)
-        job->rc = use_new_log(w, &job->error);
-    if (job->rc != 0) {
-        wal_segment_close(&job->segment);
-        err_wrap(&job->error, job->rc, "snapshot from the leader");
-        wal_fail(w, &job->error);
+    task->running = false;
+    buf_release(&task->file);
+    if (task->rc == 0)
+        task->rc = use_new_log(w, &task->error);
+    if (task->rc != 0) {
+        wal_segment_close(&task->segment);
+        err_wrap(&task->error, task->rc, "snapshot from the leader");
+        wal_fail(w, &task->error);
     } else {
-        w->callbacks.installed(w->callbacks.ctx, job->index);
+        w->callbacks.installed(w->callbacks.ctx, task->index);
     }
-    job_ended(w);
+    task_ended(w);
 }
 
-/* Starts a pending wal_install() if no conflicting job is running. */
+/* Starts a pending wal_install() if no conflicting task is running. */
 static void wal_install_when_idle(struct wal *w)
 {
-    struct install_job *job = &w->install;
+    struct installation *task = &w->install;
 
-    if (!job->wanted || w->write.running || w->preallocate.running || w->snap.running || w->failed ||
+    if (!task->wanted || w->write.running || w->preallocate.running || w->snap.running || w->failed ||
         w->closing)
         return;
-    job->wanted = false;
-    job->running = true;
-    job->segment.fd = -1;
-    job->req.data = w;
-    uv_queue_work(w->loop, &job->req, install_work, install_done);
+    task->wanted = false;
+    task->running = true;
+    task->segment.fd = -1;
+    task->req.data = w;
+    uv_queue_work(w->loop, &task->req, install_work, install_done);
 }
 
 void wal_install(struct wal *w, uint64_t index, struct buf *file)
 {
-    struct install_job *job = &w->install;
+    struct installation *task = &w->install;
 
-    assert(!job->wanted && !job->running);
+    assert(!task->wanted && !task->running);
     w->head = w->n = 0;
     if (w->write.running && w->write.valid_last >= w->write.first_index)
         w->write.valid_last = w->write.first_index - 1;
-    job->index = index;
-    job->file = *file;
+    task->index = index;
+    task->file = *file;
     buf_init(file);
-    job->wanted = true;
+    task->wanted = true;
     wal_install_when_idle(w);
 }
 
@@ -542,39 +542,39 @@ void wal_install(struct wal *w, uint64_t index, struct buf *file)
 static void read_work(uv_work_t *req)
 {
     struct wal *w = req->data;
-    struct read_job *job = &w->read;
+    struct snapshot_reading *task = &w->read;
 
-    job->rc = snapshot_read(&w->store.dir, job->index, &job->data, &job->len, &job->error);
+    task->rc = snapshot_read(&w->store.dir, task->index, &task->data, &task->len, &task->error);
 }
 
 static void read_done(uv_work_t *req, int status)
 {
     struct wal *w = req->data;
-    struct read_job *job = &w->read;
+    struct snapshot_reading *task = &w->read;
 
     assert(status == 0);
-    job->running = false;
-    if (job->rc != 0)
-        wal_fail(w, &job->error);
+    task->running = false;
+    if (task->rc != 0)
+        wal_fail(w, &task->error);
     else if (!w->closing)
-        w->callbacks.read(w->callbacks.ctx, job->index, job->data, job->len);
+        w->callbacks.read(w->callbacks.ctx, task->index, task->data, task->len);
     else
-        free(job->data);
-    job->data = NULL;
-    job_ended(w);
+        free(task->data);
+    task->data = NULL;
+    task_ended(w);
 }
 
 bool wal_read_snapshot(struct wal *w)
 {
-    struct read_job *job = &w->read;
+    struct snapshot_reading *task = &w->read;
 
-    if (job->running || w->snapshot_index == 0 || w->failed || w->closing)
+    if (task->running || w->snapshot_index == 0 || w->failed || w->closing)
         return false;
-    job->running = true;
-    job->index = w->snapshot_index;
-    job->data = NULL;
-    job->req.data = w;
-    uv_queue_work(w->loop, &job->req, read_work, read_done);
+    task->running = true;
+    task->index = w->snapshot_index;
+    task->data = NULL;
+    task->req.data = w;
+    uv_queue_work(w->loop, &task->req, read_work, read_done);
     return true;
 }
 

@@ -82,8 +82,8 @@ int wal_create(struct wal *w, struct wal_identity *identity, bool guest, struct 
 int wal_bootstrap(struct wal *w, const struct wal_entry *entry, struct tx_error *e);
 
 /* Appends entries starting at `index`, which must be after the last snapshot. If the log has that index
- * already, they replace its entries from there on. Their data is borrowed until `persisted` reports them, and
- * that of replaced entries until the next call of `persisted`. Returns 0 or TX_ENOMEM. */
+ * already, they replace its entries from there on. Their data is borrowed until `persisted` reports them. The
+ * data of replaced entries stays borrowed until the next call of `persisted`. Returns 0 or TX_ENOMEM. */
 int wal_append(struct wal *w, uint64_t index, const struct wal_entry *entries, size_t n, struct tx_error *e);
 /* The size of the largest possible entry. */
 uint32_t wal_max_entry(const struct wal *w);
@@ -97,7 +97,7 @@ int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e
  * the log has failed. */
 bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep);
 
-/* Replaces the log by the snapshot of this index, once conflicting disk jobs have finished. Takes ownership of
+/* Replaces the log by the snapshot of this index, once conflicting disk tasks have finished. Takes ownership of
  * the file's bytes. Until `installed` is called, nothing may be appended, and `persisted` reports nothing
  * new. */
 void wal_install(struct wal *w, uint64_t index, struct buf *file);

@@ -1,17 +1,18 @@
 /* wal_internal: the state of an open log, for wal.c and its tests.
  *
- * Five kinds of jobs run in the thread pool, at most one of each kind at a time: writing entries, preallocating
- * the next segment, storing a snapshot and removing what it makes obsolete, installing the leader's snapshot,
- * and reading a snapshot. The write owns the current segment while it runs. An installation waits for all other
- * jobs except reading, and none of those starts meanwhile. The jobs share the metadata file and the spare
- * files, which the store's lock protects. Everything else belongs to the event loop's thread. */
+ * Five kinds of tasks run in the thread pool, at most one of each kind at a time: writing entries,
+ * preallocating the next segment, storing a snapshot and removing what it makes obsolete, installing the
+ * leader's snapshot, and reading a snapshot. The write owns the current segment while it runs. An installation
+ * waits for all other tasks except reading, and none of those starts meanwhile. The tasks share the metadata
+ * file and the spare files, which the store's lock protects. Everything else belongs to the event loop's
+ * thread. */
 #ifndef ASSENT_WAL_WAL_INTERNAL_H
 #define ASSENT_WAL_WAL_INTERNAL_H
 
 #include "coordinator/wal/store.h"
 #include "coordinator/wal/wal.h"
 
-struct write_job {
+struct frame_write {
     uv_work_t req;
     bool running;
     struct wal_segment ended; /* a full segment whose end frame must be written first; fd -1: none */
@@ -30,7 +31,7 @@ struct write_job {
     struct tx_error error;
 };
 
-struct preallocate_job {
+struct preallocation {
     uv_work_t req;
     bool running;
     struct wal_segment segment;
@@ -38,7 +39,7 @@ struct preallocate_job {
     struct tx_error error;
 };
 
-struct snapshot_job {
+struct snapshot_saving {
     uv_work_t req;
     bool running;
     struct snapshot snapshot;
@@ -47,9 +48,9 @@ struct snapshot_job {
     struct tx_error error;
 };
 
-struct install_job {
+struct installation {
     uv_work_t req;
-    bool wanted, running; /* `wanted` is set while the installation waits for other jobs to end */
+    bool wanted, running; /* `wanted` is set while the installation waits for other tasks to end */
     uint64_t index;
     struct buf file;
     struct wal_segment segment;
@@ -57,7 +58,7 @@ struct install_job {
     struct tx_error error;
 };
 
-struct read_job {
+struct snapshot_reading {
     uv_work_t req;
     bool running;
     uint64_t index;
@@ -80,15 +81,15 @@ struct wal {
     uint64_t node_id;
     uint64_t snapshot_index; /* the newest snapshot that is durable */
 
-    struct write_job write;
+    struct frame_write write;
     uv_idle_t in_loop; /* runs a write on the event loop instead of in the thread pool */
     /* average_write_ns is the moving average of the write time, or 0 if unknown. While it is at most
      * in_loop_ns, writes run on the event loop. */
     uint64_t average_write_ns, in_loop_ns;
-    struct preallocate_job preallocate;
-    struct snapshot_job snap;
-    struct install_job install;
-    struct read_job read;
+    struct preallocation preallocate;
+    struct snapshot_saving snap;
+    struct installation install;
+    struct snapshot_reading read;
     bool failed, closing, gone;
     void (*closed)(void *arg);
     void *closed_arg;

@@ -1,15 +1,15 @@
 /*
  * fuzz_secure: fuzzes handshakes and encrypted messages (handshake.h). The input controls the network.
  *
- * Two callers are trusted, a third is not, and a fourth presents the first one's public key without its secret.
- * One server is trusted, a second is not, and a third presents the first one's key. Every message that they
- * produce goes into a pool.
+ * Two initiators are trusted, a third is not, and a fourth presents the first one's public key without its
+ * secret. One server is trusted, a second is not, and a third presents the first one's key. Every message that
+ * they produce goes into a pool.
  *
  * Input: steps that produce messages and deliver them from the pool: twice, late, with flipped bits, truncated,
  * spliced or invented.
  * Checks: delivered content was sent by the named key, in this direction and session and with this number, and
- * is delivered only once. An authenticated caller owns its key and has made its own handshake with this server.
- * At the end, the callers can still get through.
+ * is delivered only once. An authenticated initiator owns its key and has made its own handshake with this
+ * server. At the end, the initiators can still get through.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,7 @@
 #include "libtx/shared/net/handshake_internal.h"
 #include "tests/fuzz/targets.h"
 
-enum { CALLERS = 4, STRANGER = 2, FALSE_CALLER = 3 };
+enum { INITIATORS = 4, STRANGER = 2, FALSE_CALLER = 3 };
 enum { SERVERS = 3, IMPOSTOR = 1, FALSE_SERVER = 2 };
 enum { ROOM = 512, POOL = 64, STEPS = 48, SECRETS = 256, CONTENT = 16, REQUESTS = 4 };
 
@@ -29,23 +29,23 @@ struct message {
 /* An encrypted message, which may be delivered at most once. */
 struct secret {
     bool to_server, delivered;
-    unsigned caller;
+    unsigned initiator;
     uint64_t session;
     uint32_t request;
 };
 
 struct world {
-    struct identity callers[CALLERS], servers[SERVERS];
-    struct secure_caller caller[CALLERS];
+    struct identity initiators[INITIATORS], servers[SERVERS];
+    struct secure_initiator initiator[INITIATORS];
     struct secure_server *server[SERVERS];
     uint64_t now_ms;
     size_t n_pool; /* messages produced so far; the pool keeps the newest POOL */
     struct message pool[POOL];
     uint32_t n_secrets;
     struct secret secrets[SECRETS];
-    unsigned vouched[SERVERS][CALLERS]; /* AUTH messages that the caller has made for the server */
-    unsigned proved[SERVERS][CALLERS];  /* how often the server has authenticated the caller */
-    unsigned serving, calling;          /* the server and the caller of the current step */
+    unsigned signed_auths[SERVERS][INITIATORS]; /* AUTH messages that the initiator has made for the server */
+    unsigned proved[SERVERS][INITIATORS];       /* how often the server has authenticated the initiator */
+    unsigned serving, calling;                  /* the server and the initiator of the current step */
 };
 
 static struct world *w;
@@ -56,15 +56,15 @@ static unsigned caller_of(const uint8_t key[KEY_SIZE])
 {
     unsigned i = 0;
 
-    while (i < CALLERS && !key_equal(w->callers[i].public_key, key))
+    while (i < INITIATORS && !key_equal(w->initiators[i].public_key, key))
         i++;
-    fuzz_check(i < CALLERS);
+    fuzz_check(i < INITIATORS);
     return i;
 }
 
-static bool is_trusted(unsigned caller)
+static bool is_trusted(unsigned initiator)
 {
-    return caller != STRANGER && caller != FALSE_CALLER;
+    return initiator != STRANGER && initiator != FALSE_CALLER;
 }
 
 static bool server_accepts(void *ctx, const uint8_t key[KEY_SIZE])
@@ -73,7 +73,7 @@ static bool server_accepts(void *ctx, const uint8_t key[KEY_SIZE])
 
     (void)ctx;
     w->proved[w->serving][i]++;
-    fuzz_check(w->proved[w->serving][i] <= w->vouched[w->serving][i]);
+    fuzz_check(w->proved[w->serving][i] <= w->signed_auths[w->serving][i]);
     return i != STRANGER;
 }
 
@@ -92,7 +92,7 @@ static bool caller_accepts(void *ctx, const uint8_t key[KEY_SIZE])
     fuzz_check(key_equal(key, w->servers[i].public_key));
     if (i == IMPOSTOR)
         return false;
-    w->vouched[i][w->calling]++;
+    w->signed_auths[i][w->calling]++;
     return true;
 }
 
@@ -134,11 +134,11 @@ static void content_make(uint8_t out[CONTENT], uint32_t number)
         out[i] = (uint8_t)(number >> (8 * (i % 2)) ^ i);
 }
 
-static struct secret *secret_new(bool to_server, unsigned caller, uint64_t session, uint32_t request)
+static struct secret *secret_new(bool to_server, unsigned initiator, uint64_t session, uint32_t request)
 {
     struct secret *s = &w->secrets[w->n_secrets];
 
-    *s = (struct secret){to_server, false, caller, session, request};
+    *s = (struct secret){to_server, false, initiator, session, request};
     return s;
 }
 
@@ -161,16 +161,16 @@ static const struct secret *secret_take(const struct secure_result *r, bool to_s
 
 /* Steps */
 
-static void step_hello(unsigned caller)
+static void step_hello(unsigned initiator)
 {
     struct message *m = pool_add();
 
-    m->len = secure_caller_hello(&w->caller[caller], m->bytes);
+    m->len = secure_initiator_hello(&w->initiator[initiator], m->bytes);
 }
 
-static void step_ask(unsigned caller, uint32_t request)
+static void step_ask(unsigned initiator, uint32_t request)
 {
-    struct secure_caller *c = &w->caller[caller];
+    struct secure_initiator *c = &w->initiator[initiator];
     uint8_t content[CONTENT];
     struct message *m;
 
@@ -178,15 +178,15 @@ static void step_ask(unsigned caller, uint32_t request)
         return;
     m = pool_add();
     content_make(content, w->n_secrets);
-    (void)secret_new(true, caller, c->link.id, request);
-    m->len = secure_caller_seal(c, request, content, CONTENT, m->bytes);
+    (void)secret_new(true, initiator, c->link.id, request);
+    m->len = secure_initiator_seal(c, request, content, CONTENT, m->bytes);
     w->n_secrets++;
     fuzz_check(m->len == CONTENT + SECURE_OVERHEAD);
 }
 
-static void step_answer(unsigned caller, bool old, uint32_t request)
+static void step_answer(unsigned initiator, bool old, uint32_t request)
 {
-    const struct secure_caller *c = &w->caller[caller];
+    const struct secure_initiator *c = &w->initiator[initiator];
     uint64_t session = old ? c->old.id : c->link.id;
     uint8_t content[CONTENT];
     struct message *m;
@@ -202,7 +202,7 @@ static void step_answer(unsigned caller, bool old, uint32_t request)
         return;
     }
     m->len = n;
-    (void)secret_new(false, caller, session, request);
+    (void)secret_new(false, initiator, session, request);
     w->n_secrets++;
 }
 
@@ -229,50 +229,51 @@ static enum secure_event to_server(const struct message *from, unsigned server, 
         pool_answer(&r);
     if (event == SECURE_DATA) {
         s = secret_take(&r, true, request);
-        fuzz_check(server == 0 && s->session == r.session && caller_of(r.key) == s->caller);
-        fuzz_check(is_trusted(s->caller));
+        fuzz_check(server == 0 && s->session == r.session && caller_of(r.key) == s->initiator);
+        fuzz_check(is_trusted(s->initiator));
     }
     return event;
 }
 
-static enum secure_event to_caller(const struct message *from, unsigned caller, uint32_t request)
+static enum secure_event to_caller(const struct message *from, unsigned initiator, uint32_t request)
 {
-    struct secure_caller *c = &w->caller[caller];
+    struct secure_initiator *c = &w->initiator[initiator];
     struct message m = *from;
     struct secure_result r = {0};
     const struct secret *s;
     enum secure_event event;
 
-    w->calling = caller;
-    event = secure_caller_take(c, request, m.bytes, m.len, &r);
+    w->calling = initiator;
+    event = secure_initiator_take(c, request, m.bytes, m.len, &r);
     if (event == SECURE_ANSWER)
         pool_answer(&r);
     if (event == SECURE_DATA) {
         s = secret_take(&r, false, request);
-        fuzz_check(s->caller == caller && (s->session == c->link.id || s->session == c->old.id));
+        fuzz_check(s->initiator == initiator && (s->session == c->link.id || s->session == c->old.id));
     }
     if (event == SECURE_OPENED)
-        fuzz_check(is_trusted(caller) && c->open && key_equal(c->peer, w->servers[0].public_key));
+        fuzz_check(is_trusted(initiator) && c->open && key_equal(c->peer, w->servers[0].public_key));
     if (event == SECURE_REFUSED)
         fuzz_check(*c->why != '\0');
     return event;
 }
 
 /* Runs an undisturbed handshake. No earlier step may affect its result. */
-static void step_meet(unsigned caller, unsigned server)
+static void step_meet(unsigned initiator, unsigned server)
 {
     enum secure_event event;
 
-    step_hello(caller);
+    step_hello(initiator);
     fuzz_check(to_server(pool_get(0), server, 0) == SECURE_ANSWER);
-    event = to_caller(pool_get(0), caller, 0);
+    event = to_caller(pool_get(0), initiator, 0);
     fuzz_check(event == (server == 0 ? SECURE_ANSWER : SECURE_REFUSED));
     if (event != SECURE_ANSWER)
         return;
     event = to_server(pool_get(0), server, 0);
-    fuzz_check(event == (caller == FALSE_CALLER ? SECURE_NOTHING : SECURE_ANSWER));
+    fuzz_check(event == (initiator == FALSE_CALLER ? SECURE_NOTHING : SECURE_ANSWER));
     if (event == SECURE_ANSWER)
-        fuzz_check(to_caller(pool_get(0), caller, 0) == (is_trusted(caller) ? SECURE_OPENED : SECURE_REFUSED));
+        fuzz_check(to_caller(pool_get(0), initiator, 0) ==
+                   (is_trusted(initiator) ? SECURE_OPENED : SECURE_REFUSED));
 }
 
 static void step_flip(const struct message *from, uint16_t bit, uint8_t times)
@@ -325,7 +326,7 @@ static void step_message(struct cur *c, uint8_t op, const struct message *m)
         (void)to_server(m, who % SERVERS, who / SERVERS % REQUESTS);
         break;
     case 1:
-        (void)to_caller(m, who % CALLERS, who / CALLERS % REQUESTS);
+        (void)to_caller(m, who % INITIATORS, who / INITIATORS % REQUESTS);
         break;
     case 2:
         step_flip(m, cur_u16(c), who);
@@ -347,17 +348,17 @@ static void step(struct cur *c)
     if (op < 5 && m != NULL)
         step_message(c, op, m);
     else if (op < 6)
-        step_hello(who % CALLERS);
+        step_hello(who % INITIATORS);
     else if (op == 6)
-        step_ask(who % CALLERS, who / CALLERS % REQUESTS);
+        step_ask(who % INITIATORS, who / INITIATORS % REQUESTS);
     else if (op == 7)
-        step_answer(who % CALLERS, who >= 128, who / CALLERS % REQUESTS);
+        step_answer(who % INITIATORS, who >= 128, who / INITIATORS % REQUESTS);
     else if (op == 8)
-        step_meet(who % CALLERS, who / CALLERS % SERVERS);
+        step_meet(who % INITIATORS, who / INITIATORS % SERVERS);
     else if (op == 9)
         step_raw(c, who);
     else if (op == 10)
-        secure_server_drop(server_at(0), w->callers[who % CALLERS].public_key);
+        secure_server_drop(server_at(0), w->initiators[who % INITIATORS].public_key);
     else
         w->now_ms += who;
 }
@@ -371,19 +372,19 @@ static void begin(void)
     for (unsigned i = 0; i < SERVERS; i++)
         identity_generate(&w->servers[i]);
     memcpy(w->servers[FALSE_SERVER].public_key, w->servers[0].public_key, KEY_SIZE);
-    for (unsigned i = 0; i < CALLERS; i++) {
-        identity_generate(&w->callers[i]);
-        secure_caller_init(&w->caller[i], &w->callers[i], caller_accepts, NULL);
+    for (unsigned i = 0; i < INITIATORS; i++) {
+        identity_generate(&w->initiators[i]);
+        secure_initiator_init(&w->initiator[i], &w->initiators[i], caller_accepts, NULL);
     }
-    memcpy(w->callers[FALSE_CALLER].public_key, w->callers[0].public_key, KEY_SIZE);
+    memcpy(w->initiators[FALSE_CALLER].public_key, w->initiators[0].public_key, KEY_SIZE);
 }
 
 static void end(void)
 {
     struct secure_counts counts;
 
-    for (unsigned i = 0; i < CALLERS; i++)
-        secure_caller_wipe(&w->caller[i]);
+    for (unsigned i = 0; i < INITIATORS; i++)
+        secure_initiator_wipe(&w->initiator[i]);
     for (unsigned i = 0; i < SERVERS; i++) {
         if (w->server[i] == NULL)
             continue;
@@ -416,11 +417,12 @@ void fuzz_secure_seed(struct fuzz_sink *to)
     /* a handshake that is delivered step by step */
     static const uint8_t by_hand[] = {5, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 6, 4, 0, 0, 3};
     /*
-     * two callers connect and send requests, which are duplicated, misrouted, renumbered, corrupted and spliced
+     * two initiators connect and send requests, which are duplicated, misrouted, renumbered, corrupted and
+     * spliced
      */
     static const uint8_t two[] = {8, 0, 8, 1, 6, 0, 6, 1, 0, 1, 0, 0, 1, 0, 0, 0, 0, 1, 0, 1, 0, 0, 3,
                                   2, 0, 0, 9, 0, 0, 0, 0, 3, 1, 2, 4, 0, 0, 0, 7, 0, 1, 0, 1, 1, 0, 0};
-    /* each caller makes a handshake with each server */
+    /* each initiator makes a handshake with each server */
     static const uint8_t all[] = {8, 0, 8, 1, 8, 2, 8,  3, 8,  4, 8, 5, 8, 6, 8,
                                   7, 8, 8, 8, 9, 8, 10, 8, 11, 6, 0, 0, 0, 0};
     /* a false key, an untrusted key, a dropped key, and invented and truncated messages */

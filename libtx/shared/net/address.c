@@ -1,4 +1,4 @@
-/* address: see address.h. */
+/* address: parses addresses, and resolves their host names on a separate thread. */
 #include "libtx/shared/net/address.h"
 
 #include <arpa/inet.h>

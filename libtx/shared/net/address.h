@@ -1,4 +1,4 @@
-/* address: addresses from the settings: which one others must use, and the socket addresses behind it. */
+/* address: decides which address a process advertises, and turns an address into socket addresses. */
 #ifndef ASSENT_NET_ADDRESS_H
 #define ASSENT_NET_ADDRESS_H
 
@@ -27,7 +27,7 @@ int address_check(const struct address *a, struct tx_error *e);
 
 enum { ENDPOINT_LIMIT = 8 /* maximum number of socket addresses per host name */ };
 
-/* Begins every text that explains why a server's name has no address. */
+/* The first words of every message that explains why a server's name has no address. */
 #define UNRESOLVED "its host name"
 
 union socket_address {

@@ -1,4 +1,5 @@
-/* channel: the caller's end, and what both ends share; see channel.h. */
+/* channel: the initiator's end of a channel, which sends requests and drives the handshake, and the functions
+ * that both ends share. */
 #include "libtx/shared/net/channel.h"
 
 #include <stdlib.h>
@@ -19,8 +20,8 @@ enum {
     HANDSHAKE_REQUEST = 0,           /* request id of handshake messages; other ids start at 1 */
 };
 
-struct channel_caller {
-    struct secure_caller secure;
+struct channel_initiator {
+    struct secure_initiator secure;
     uint64_t begun_ms;   /* when the last HELLO or AUTH was sent; 0: begin a handshake at once */
     unsigned timeout_ms; /* timeout of the current handshake */
     uint64_t opened_ms;  /* when the current session was opened */
@@ -37,7 +38,7 @@ bool channel_connected(const struct channel *c)
 bool channel_ready(struct channel *c)
 {
     channel_keep(c);
-    return c->stream != NULL && (c->caller == NULL || c->caller->secure.open) && stream_is_up(c->stream);
+    return c->stream != NULL && (c->initiator == NULL || c->initiator->secure.open) && stream_is_up(c->stream);
 }
 
 /* Counting traffic */
@@ -84,23 +85,23 @@ int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
 
     if (c->stream == NULL || c->pid != getpid())
         return TX_EIO;
-    if (c->caller == NULL)
+    if (c->initiator == NULL)
         return channel_request(c, id, data, len);
     channel_keep(c);
-    if (!c->caller->secure.open || (len >= CHANNEL_LARGE && !stream_has_room(c->stream)))
+    if (!c->initiator->secure.open || (len >= CHANNEL_LARGE && !stream_has_room(c->stream)))
         return TX_EBUSY;
     sealed = malloc(len + SECURE_OVERHEAD);
     if (sealed == NULL)
         return TX_EBUSY;
-    secure_caller_seal(&c->caller->secure, id, data, len, sealed);
+    secure_initiator_seal(&c->initiator->secure, id, data, len, sealed);
     rc = channel_request(c, id, sealed, len + SECURE_OVERHEAD);
     free(sealed);
     return rc;
 }
 
-/* The caller's handshake */
+/* The initiator's handshake */
 
-static bool handshake_due(const struct channel_caller *k, uint64_t now)
+static bool handshake_due(const struct channel_initiator *k, uint64_t now)
 {
     if (k->secure.open && now - k->opened_ms < CHANNEL_REKEY_MS)
         return false;
@@ -110,14 +111,14 @@ static bool handshake_due(const struct channel_caller *k, uint64_t now)
 const char *channel_why(const struct channel *c)
 {
     if (c->mismatch)
-        return c->caller != NULL ? "it sends clear text; check whether it runs with insecure = true"
-                                 : "it requires encryption; set an identity and turn insecure off";
-    return c->caller != NULL ? c->caller->secure.why : "";
+        return c->initiator != NULL ? "it sends clear text; check whether it runs with insecure = true"
+                                    : "it requires encryption; set an identity and turn insecure off";
+    return c->initiator != NULL ? c->initiator->secure.why : "";
 }
 
 struct channel_state channel_get_state(const struct channel *c)
 {
-    const struct channel_caller *k = c->caller;
+    const struct channel_initiator *k = c->initiator;
     struct channel_state state = {.open = !c->mismatch, .refused = c->mismatch};
 
     if (c->stream != NULL) {
@@ -160,7 +161,7 @@ bool channel_take_clear(struct channel *c, const struct channel_message *m)
     return !c->mismatch;
 }
 
-static void caller_lost_session(struct channel_caller *k)
+static void initiator_lost_session(struct channel_initiator *k)
 {
     k->lost++;
     k->begun_ms = 0;
@@ -169,24 +170,24 @@ static void caller_lost_session(struct channel_caller *k)
 /* Ends the encrypted session if the stream has reconnected. The new connection may lead to another process,
  * which does not know the session. Requests would then be lost, and the sender could not distinguish this from
  * a lost answer. */
-static void caller_keep_session(struct channel *c)
+static void initiator_keep_session(struct channel *c)
 {
-    struct channel_caller *k = c->caller;
+    struct channel_initiator *k = c->initiator;
 
     if (!k->secure.open || stream_connections(c->stream) == k->connection)
         return;
-    secure_caller_end(&k->secure);
-    caller_lost_session(k);
+    secure_initiator_end(&k->secure);
+    initiator_lost_session(k);
 }
 
-static bool caller_take(struct channel *c, struct channel_message *m)
+static bool initiator_take(struct channel *c, struct channel_message *m)
 {
-    struct channel_caller *k = c->caller;
+    struct channel_initiator *k = c->initiator;
     struct secure_result r;
 
     if (k == NULL)
         return channel_take_clear(c, m);
-    switch (secure_caller_take(&k->secure, m->id, m->data, m->len, &r)) {
+    switch (secure_initiator_take(&k->secure, m->id, m->data, m->len, &r)) {
     case SECURE_DATA:
         m->data = r.data;
         m->len = r.len;
@@ -205,7 +206,7 @@ static bool caller_take(struct channel *c, struct channel_message *m)
         k->refused = true;
         break;
     case SECURE_CLOSED:
-        caller_lost_session(k);
+        initiator_lost_session(k);
         channel_keep(c);
         break;
     case SECURE_NOTHING:
@@ -215,7 +216,7 @@ static bool caller_take(struct channel *c, struct channel_message *m)
     return false;
 }
 
-static int caller_next(struct channel *c, struct channel_message *m)
+static int initiator_next(struct channel *c, struct channel_message *m)
 {
     uint8_t header[STREAM_HEADER];
 
@@ -258,7 +259,7 @@ static void take_handshake(struct channel *c)
 }
 
 /* Notes the start of a handshake. If the previous one timed out, this one gets twice the time. */
-static void handshake_begun(struct channel_caller *k, uint64_t now)
+static void handshake_begun(struct channel_initiator *k, uint64_t now)
 {
     if (k->begun_ms != 0 && !k->refused && k->timeout_ms < CHANNEL_HANDSHAKE_MAX_MS)
         k->timeout_ms *= 2;
@@ -273,19 +274,19 @@ void channel_keep(struct channel *c)
 
     if (c->stream != NULL)
         stream_keep(c->stream);
-    if (c->caller == NULL)
+    if (c->initiator == NULL)
         return;
-    caller_keep_session(c);
-    if (!c->caller->secure.open)
+    initiator_keep_session(c);
+    if (!c->initiator->secure.open)
         take_handshake(c);
     now = clock_now_ms();
-    if (!c->caller->secure.open && c->caller->begun_ms != 0)
+    if (!c->initiator->secure.open && c->initiator->begun_ms != 0)
         channel_check_name(c); /* a server that refuses or ignores the handshake may be the wrong one */
-    if (!handshake_due(c->caller, now))
+    if (!handshake_due(c->initiator, now))
         return;
-    len = secure_caller_hello(&c->caller->secure, hello);
+    len = secure_initiator_hello(&c->initiator->secure, hello);
     if (channel_request(c, HANDSHAKE_REQUEST, hello, len) == TX_OK)
-        handshake_begun(c->caller, now);
+        handshake_begun(c->initiator, now);
 }
 
 void channel_release(struct channel_message *m)
@@ -312,32 +313,33 @@ bool channel_part(const struct channel_message *whole, const void *data, size_t 
 
 /* Opening and closing */
 
-static void caller_close(struct channel *c, bool inherited)
+static void initiator_close(struct channel *c, bool inherited)
 {
     if (inherited)
         stream_abandon(c->stream);
     else
         stream_close(c->stream);
-    if (c->caller != NULL)
-        secure_caller_wipe(&c->caller->secure);
-    free(c->caller);
+    if (c->initiator != NULL)
+        secure_initiator_wipe(&c->initiator->secure);
+    free(c->initiator);
 }
 
-static int caller_fd(const struct channel *c)
+static int initiator_fd(const struct channel *c)
 {
     return c->socket;
 }
 
-static const struct channel_end caller_end = {caller_close, caller_fd, caller_next, caller_take};
+static const struct channel_end initiator_end = {initiator_close, initiator_fd, initiator_next, initiator_take};
 
-static int channel_secure_caller(struct channel *c, const struct channel_security *security, struct tx_error *e)
+static int channel_secure_initiator(struct channel *c, const struct channel_security *security,
+                                    struct tx_error *e)
 {
-    c->caller = calloc(1, sizeof *c->caller);
-    if (c->caller == NULL)
+    c->initiator = calloc(1, sizeof *c->initiator);
+    if (c->initiator == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    c->caller->timeout_ms = CHANNEL_HANDSHAKE_MS;
-    secure_caller_init(&c->caller->secure, security->self, security->accept, security->ctx);
-    c->caller->secure.group = security->own_group;
+    c->initiator->timeout_ms = CHANNEL_HANDSHAKE_MS;
+    secure_initiator_init(&c->initiator->secure, security->self, security->accept, security->ctx);
+    c->initiator->secure.group = security->own_group;
     return TX_OK;
 }
 
@@ -346,13 +348,13 @@ int channel_dial(struct channel *c, const char *address, size_t max_bytes,
 {
     int rc;
 
-    *c = (struct channel){.socket = -1, .end = &caller_end, .pid = getpid()};
+    *c = (struct channel){.socket = -1, .end = &initiator_end, .pid = getpid()};
     rc = stream_open(&c->stream, address, max_bytes + CHANNEL_HEADERS, e);
     if (rc != TX_OK)
         return rc;
     c->socket = stream_fd(c->stream);
     if (security != NULL)
-        rc = channel_secure_caller(c, security, e);
+        rc = channel_secure_initiator(c, security, e);
     if (rc != TX_OK)
         channel_close(c);
     return rc;

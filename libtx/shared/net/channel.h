@@ -1,16 +1,17 @@
 /* channel: carries requests and replies, in the wire format of nanomsg's REQ and REP sockets.
  *
- * The server's end uses nanomsg (listener.h). The caller's end is a stream (stream.h), because nanomsg does not
- * work in a child process that was forked while a socket was open. A caller numbers its requests and may have
- * many open on one connection. A server may answer them in any order. The channel itself never resends
- * anything. Requests and replies may be lost, duplicated or late; the caller then repeats the request with the
- * same content, and every request allows this.
+ * The initiator is the end that opens the connection. The server's end uses nanomsg (listener.h). The
+ * initiator's end is a stream (stream.h), because nanomsg does not work in a child process that was forked
+ * while a socket was open. An initiator numbers its requests and may have many open on one connection. A server
+ * may answer them in any order. The channel itself never resends anything. Requests and replies may be lost,
+ * duplicated or late; the initiator then repeats the request with the same content, and every request allows
+ * this.
  *
  * Nothing blocks: a function does its work now or returns TX_EBUSY. Wait with poll() on channel_fd().
  *
  * With a struct channel_security, every message is encrypted and authenticated (handshake.h), and the server
- * knows the caller's key. The functions below do the handshake by themselves. The caller's end is ready when
- * the handshake is over.
+ * knows the initiator's key. The functions below do the handshake by themselves. The initiator's end is ready
+ * when the handshake is over.
  */
 #ifndef ASSENT_NET_CHANNEL_H
 #define ASSENT_NET_CHANNEL_H
@@ -29,22 +30,22 @@ struct channel_security {
     /* Returns whether to trust the other end, which has proved that it owns this key. */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     /* Server: called for each key that was not accepted; may be NULL. Returns false if the key may still become
-     * known; then the caller gets no refusal, and tries again. */
+     * known; then the initiator gets no refusal, and tries again. */
     bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
     struct secure_limits limits;             /* used only by a server */
-    struct secure_group (*group)(void *ctx); /* server: the group to report to refused callers; may be NULL */
-    const uint64_t *own_group;               /* caller: points to the id of this program's group; may be NULL */
+    struct secure_group (*group)(void *ctx); /* server: the group that a refusal reports; may be NULL */
+    const uint64_t *own_group; /* initiator: points to the id of this program's group; may be NULL */
 };
 
 struct channel {
     int socket; /* the listener, or the stream's descriptor; -1: closed */
     const struct channel_end *end;
-    struct stream *stream;         /* set only at the caller's end */
-    struct secure_server *server;  /* server's end; NULL: no encryption */
-    struct channel_caller *caller; /* caller's end; NULL: no encryption */
-    bool mismatch;                 /* one end uses encryption, and the other does not */
-    int pid;                       /* the process that opened the channel */
+    struct stream *stream;               /* set only at the initiator's end */
+    struct secure_server *server;        /* server's end; NULL: no encryption */
+    struct channel_initiator *initiator; /* initiator's end; NULL: no encryption */
+    bool mismatch;                       /* one end uses encryption, and the other does not */
+    int pid;                             /* the process that opened the channel */
 };
 
 /* Identifies a request for its answer: nanomsg's header, unchanged. Plain data that may be copied and stored.
@@ -61,17 +62,17 @@ struct reply_to {
 struct channel_message {
     void *data;
     size_t len;
-    uint32_t id;            /* caller: number of the request that this answers */
+    uint32_t id;            /* initiator: number of the request that this answers */
     struct reply_to origin; /* server: where to send the reply */
-    const uint8_t *key;     /* server: the caller's key, valid until the next message; NULL: insecure */
+    const uint8_t *key;     /* server: the initiator's key, valid until the next message; NULL: insecure */
     void *chunk;            /* the memory that contains `data` */
     void (*free_chunk)(void *chunk); /* NULL: free() */
 };
 
-/* Opens the caller's end. The functions below connect, and reconnect whenever the connection breaks. So while
- * the caller waits for anything, it must poll the descriptor and receive when it is readable. max_bytes limits
- * the size of a received message. `security` NULL: no encryption. TX_EINVAL: not an address ("tcp://host:port",
- * "ipc:///path"); TX_ENOMEM. */
+/* Opens the initiator's end. The functions below connect, and reconnect whenever the connection breaks. So
+ * while the initiator waits for anything, it must poll the descriptor and receive when it is readable.
+ * max_bytes limits the size of a received message. `security` NULL: no encryption. TX_EINVAL: not an address
+ * ("tcp://host:port", "ipc:///path"); TX_ENOMEM. */
 int channel_dial(struct channel *c, const char *address, size_t max_bytes,
                  const struct channel_security *security, struct tx_error *e);
 
@@ -87,18 +88,18 @@ void channel_close(struct channel *c);
  * connection has something to do. Never read from it. */
 int channel_fd(const struct channel *c);
 
-/* Caller's end: returns whether the socket is connected, even if the server is not authenticated yet. */
+/* Initiator's end: returns whether the socket is connected, even if the server is not authenticated yet. */
 bool channel_connected(const struct channel *c);
-/* Caller's end: returns whether it is connected and both ends trust each other. There may still be no room for
- * the next request, if a large one is being sent. */
+/* Initiator's end: returns whether it is connected and both ends trust each other. There may still be no room
+ * for the next request, if a large one is being sent. */
 bool channel_ready(struct channel *c);
-/* Caller's end: continues the handshake. channel_send() and channel_ready() do this too. If there is nothing to
- * send, call it about every 100 ms, so that the connection is ready when it is needed. */
+/* Initiator's end: continues the handshake. channel_send() and channel_ready() do this too. If there is nothing
+ * to send, call it about every 100 ms, so that the connection is ready when it is needed. */
 void channel_keep(struct channel *c);
-/* Caller's end: returns why one end does not trust the other; "" if unknown. Valid until the next call on this
- * channel. */
+/* Initiator's end: returns why one end does not trust the other; "" if unknown. Valid until the next call on
+ * this channel. */
 const char *channel_why(const struct channel *c);
-/* Caller's end: the state of the connection. */
+/* Initiator's end: the state of the connection. */
 struct channel_state {
     bool open;       /* both ends trust each other; without encryption: nothing indicates a problem */
     bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
@@ -110,11 +111,12 @@ struct channel_state {
     const uint8_t *key;     /* the server's key, until the next call on this channel; NULL: no open session */
 };
 struct channel_state channel_get_state(const struct channel *c);
-/* Caller's end: call it if the server is silent, or seems to be the wrong one. Looks up the host's name again
- * in the background, at most four times a second, and reconnects only if the name has moved. */
+/* Initiator's end: call it if the server is silent, or seems to be the wrong one. Looks up the host's name
+ * again in the background, at most four times a second, and reconnects only if the name has moved. */
 void channel_check_name(struct channel *c);
-/* Caller's end, directly after channel_dial(): tries the first n addresses of the host's name last. A caller
- * passes the number of its earlier channels to this name, so that each address gets its turn. */
+/* Initiator's end, directly after channel_dial(): tries the first n addresses of the host's name last. An
+ * initiator passes the number of its earlier channels to this name, so that each address is tried first at some
+ * time. */
 void channel_skip_addresses(struct channel *c, unsigned n);
 /* Server's end: ends all encrypted sessions of this key. */
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
@@ -124,8 +126,8 @@ void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
  * parent's nonces and so break the encryption. */
 int channel_send(struct channel *c, uint32_t id, const void *data, size_t len);
 
-/* Answers one request. Returns 0 even if the caller is gone. TX_EBUSY: buffers are full, so the answer is
- * dropped, and the caller will repeat its request. */
+/* Answers one request. Returns 0 even if the initiator is gone. TX_EBUSY: buffers are full, so the answer is
+ * dropped, and the initiator will repeat its request. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len);
 
 /* Receives one message. Returns 1, 0 if none is waiting, or TX_EIO. */

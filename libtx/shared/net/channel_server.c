@@ -1,4 +1,4 @@
-/* channel_server: the server's end of a channel; see channel.h. */
+/* channel_server: the server's end of a channel: receives and decrypts requests, and sends their replies. */
 #include <string.h>
 #include <unistd.h>
 
@@ -19,7 +19,8 @@ static int channel_reply_clear(struct channel *c, const struct reply_to *to, con
     return channel_count_sent(listener_send(c->socket, to->header, to->len, chunk), len);
 }
 
-/* If the caller's encrypted session has ended, sends nothing: the caller repeats its request in a new one. */
+/* If the initiator's encrypted session has ended, sends nothing: the initiator repeats its request in a new
+ * one. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len)
 {
     void *chunk;

@@ -1,4 +1,5 @@
-/* handshake: see handshake.h. */
+/* handshake: the initiator's side of the handshake, and the signatures, encryption and replay window that both
+ * ends use. */
 #include "libtx/shared/net/handshake.h"
 
 #include <stdio.h>
@@ -44,15 +45,15 @@ static size_t write_signed_bytes(uint8_t out[SIGNED_BYTES_MAX], const struct sec
 {
     size_t n = 16;
 
-    memcpy(out, p->caller_key == NULL ? "assent-1 welcome" : "assent-1 auth   ", 16);
-    memcpy(out + n, p->caller_ephemeral, KEY_SIZE);
+    memcpy(out, p->initiator_key == NULL ? "assent-1 welcome" : "assent-1 auth   ", 16);
+    memcpy(out + n, p->initiator_ephemeral, KEY_SIZE);
     n += KEY_SIZE;
     memcpy(out + n, p->server_ephemeral, KEY_SIZE);
     n += KEY_SIZE;
     memcpy(out + n, p->server_key, KEY_SIZE);
     n += KEY_SIZE;
-    if (p->caller_key != NULL) {
-        memcpy(out + n, p->caller_key, KEY_SIZE);
+    if (p->initiator_key != NULL) {
+        memcpy(out + n, p->initiator_key, KEY_SIZE);
         n += KEY_SIZE;
     }
     return n;
@@ -68,7 +69,7 @@ void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const s
 
 bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parties *p)
 {
-    const uint8_t *signer = p->caller_key == NULL ? p->server_key : p->caller_key;
+    const uint8_t *signer = p->initiator_key == NULL ? p->server_key : p->initiator_key;
     uint8_t text[SIGNED_BYTES_MAX];
     size_t n = write_signed_bytes(text, p);
 
@@ -182,20 +183,20 @@ enum secure_opened secure_link_open(struct secure_link *l, uint32_t request, uin
     return SECURE_GENUINE;
 }
 
-/* The caller's end of a connection */
+/* The initiator's end of a connection */
 
-void secure_caller_init(struct secure_caller *c, const struct identity *self,
-                        bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx)
+void secure_initiator_init(struct secure_initiator *c, const struct identity *self,
+                           bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx)
 {
-    *c = (struct secure_caller){.self = self, .accept = accept, .ctx = ctx};
+    *c = (struct secure_initiator){.self = self, .accept = accept, .ctx = ctx};
 }
 
-void secure_caller_wipe(struct secure_caller *c)
+void secure_initiator_wipe(struct secure_initiator *c)
 {
     sodium_memzero(c, sizeof *c);
 }
 
-size_t secure_caller_hello(struct secure_caller *c, uint8_t out[SECURE_HANDSHAKE_MAX])
+size_t secure_initiator_hello(struct secure_initiator *c, uint8_t out[SECURE_HANDSHAKE_MAX])
 {
     crypto_kx_keypair(c->public_key, c->secret_key);
     c->greeting = true;
@@ -205,19 +206,20 @@ size_t secure_caller_hello(struct secure_caller *c, uint8_t out[SECURE_HANDSHAKE
     return HELLO_BYTES;
 }
 
-size_t secure_caller_seal(struct secure_caller *c, uint32_t request, const void *data, size_t len, uint8_t *out)
+size_t secure_initiator_seal(struct secure_initiator *c, uint32_t request, const void *data, size_t len,
+                             uint8_t *out)
 {
     return c->open ? secure_link_seal(&c->link, request, data, len, out) : 0;
 }
 
-static void wipe_handshake(struct secure_caller *c)
+static void wipe_handshake(struct secure_initiator *c)
 {
     sodium_memzero(c->secret_key, sizeof c->secret_key);
     sodium_memzero(c->rx, sizeof c->rx);
     sodium_memzero(c->tx, sizeof c->tx);
 }
 
-static enum secure_event fail_handshake(struct secure_caller *c, const char *why)
+static enum secure_event fail_handshake(struct secure_initiator *c, const char *why)
 {
     c->greeting = c->authenticating = false;
     wipe_handshake(c);
@@ -227,12 +229,12 @@ static enum secure_event fail_handshake(struct secure_caller *c, const char *why
 
 /* Writes the AUTH message. It also asks the server to drop the previous session (`old`), whose answers have
  * arrived by now or never will. */
-static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct secure_result *r)
+static void authenticate(struct secure_initiator *c, const uint8_t *welcome, struct secure_result *r)
 {
-    const struct secure_parties parties = {.caller_ephemeral = c->public_key,
+    const struct secure_parties parties = {.initiator_ephemeral = c->public_key,
                                            .server_ephemeral = welcome + HEAD + 8,
                                            .server_key = c->peer,
-                                           .caller_key = c->self->public_key};
+                                           .initiator_key = c->self->public_key};
     uint8_t secret[AUTH_SECRET];
 
     memcpy(secret, c->self->public_key, KEY_SIZE);
@@ -248,13 +250,13 @@ static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct
 
 /* Handles WELCOME. Ignores it unless it was encrypted for this handshake. Ends the handshake if the server's
  * signature is wrong or its key is not trusted. */
-static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *message, size_t len,
+static enum secure_event take_welcome(struct secure_initiator *c, const uint8_t *message, size_t len,
                                       struct secure_result *r)
 {
     const uint8_t *ephemeral = message + HEAD + 8;
     uint8_t secret[WELCOME_SECRET];
     const struct secure_parties parties = {
-        .caller_ephemeral = c->public_key, .server_ephemeral = ephemeral, .server_key = secret};
+        .initiator_ephemeral = c->public_key, .server_ephemeral = ephemeral, .server_key = secret};
 
     if (!c->greeting || len != WELCOME_BYTES)
         return SECURE_NOTHING;
@@ -275,7 +277,7 @@ static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *me
     return SECURE_ANSWER;
 }
 
-static const char *why_refused(const struct secure_caller *c, const uint8_t secret[READY_SECRET])
+static const char *why_refused(const struct secure_initiator *c, const uint8_t secret[READY_SECRET])
 {
     uint64_t group = secure_get_u64(secret + 1), own = c->group != NULL ? *c->group : 0;
 
@@ -288,7 +290,7 @@ static const char *why_refused(const struct secure_caller *c, const uint8_t secr
     return "it does not know this program's key; an operator can add it: txadmin key add";
 }
 
-static enum secure_event take_ready(struct secure_caller *c, const uint8_t *message, size_t len)
+static enum secure_event take_ready(struct secure_initiator *c, const uint8_t *message, size_t len)
 {
     uint8_t secret[READY_SECRET];
 
@@ -308,8 +310,8 @@ static enum secure_event take_ready(struct secure_caller *c, const uint8_t *mess
     return SECURE_OPENED;
 }
 
-static enum secure_event caller_take_data(struct secure_caller *c, uint32_t request, uint8_t *message,
-                                          size_t len, struct secure_result *r)
+static enum secure_event initiator_take_data(struct secure_initiator *c, uint32_t request, uint8_t *message,
+                                             size_t len, struct secure_result *r)
 {
     uint64_t id = len < DATA_CLEAR ? 0 : secure_get_u64(message + HEAD);
     struct secure_link *l = c->open && c->link.id == id ? &c->link : &c->old;
@@ -320,23 +322,23 @@ static enum secure_event caller_take_data(struct secure_caller *c, uint32_t requ
     return SECURE_DATA;
 }
 
-void secure_caller_end(struct secure_caller *c)
+void secure_initiator_end(struct secure_initiator *c)
 {
     c->open = c->has_old = false;
     sodium_memzero(&c->link, sizeof c->link);
     sodium_memzero(&c->old, sizeof c->old);
 }
 
-static enum secure_event take_reset(struct secure_caller *c, const uint8_t *message, size_t len)
+static enum secure_event take_reset(struct secure_initiator *c, const uint8_t *message, size_t len)
 {
     if (len != RESET_BYTES || !c->open || secure_get_u64(message + HEAD) != c->link.id)
         return SECURE_NOTHING;
-    secure_caller_end(c);
+    secure_initiator_end(c);
     return SECURE_CLOSED;
 }
 
-enum secure_event secure_caller_take(struct secure_caller *c, uint32_t request, uint8_t *message, size_t len,
-                                     struct secure_result *r)
+enum secure_event secure_initiator_take(struct secure_initiator *c, uint32_t request, uint8_t *message,
+                                        size_t len, struct secure_result *r)
 {
     switch (secure_kind_of(message, len)) {
     case SECURE_KIND_WELCOME:
@@ -344,7 +346,7 @@ enum secure_event secure_caller_take(struct secure_caller *c, uint32_t request, 
     case SECURE_KIND_READY:
         return take_ready(c, message, len);
     case SECURE_KIND_DATA:
-        return caller_take_data(c, request, message, len, r);
+        return initiator_take_data(c, request, message, len, r);
     case SECURE_KIND_RESET:
         return take_reset(c, message, len);
     default:

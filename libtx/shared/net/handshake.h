@@ -5,28 +5,28 @@
  * Diffie-Hellman", CRYPTO 2003). It uses libsodium's documented constructions: crypto_kx (X25519, BLAKE2b),
  * crypto_sign (Ed25519), crypto_aead_xchacha20poly1305_ietf, crypto_kdf.
  *
- *     caller                                          server
- *     HELLO    caller's ephemeral key            ──▶
+ *     initiator                                       server
+ *     HELLO    initiator's ephemeral key         ──▶
  *                                                ◀──  WELCOME  server's ephemeral key, handshake;
  *                                                              encrypted: server's key, its signature
  *     AUTH     handshake;                        ──▶
- *              encrypted: caller's key, its
+ *              encrypted: initiator's key, its
  *              signature, session to replace
  *                                                ◀──  READY    encrypted: the session; or a refusal and
  *                                                              the group that refuses
  *     DATA     session, number; encrypted        ◀─▶  DATA
  *                                                ◀──  RESET    session: not known here (any more)
  *
- * A signature covers both ephemeral keys, the signer's role and the server's key; the caller's signature also
- * covers the caller's key. Every handshake has its own keys, with a different one in each direction. So nobody
- * can decrypt recorded messages with the long-term keys. A handshake can be answered only once.
+ * A signature covers both ephemeral keys, the signer's role and the server's key; the initiator's signature
+ * also covers the initiator's key. Every handshake has its own keys, with a different one in each direction. So
+ * nobody can decrypt recorded messages with the long-term keys. A handshake accepts only one answer.
  *
  * DATA messages are numbered in each direction. A window of SECURE_WINDOW numbers (like RFC 6479) accepts each
  * number once, and nothing older. A message is authenticated together with its header and the number of its
  * request. So nobody can attach an answer to another request.
  *
- * RESET and HELLO are not encrypted. Somebody who can drop messages can also forge these, which costs the two
- * ends one more handshake.
+ * RESET and HELLO are not encrypted. So an attacker can forge them, but gains no more than by dropping
+ * messages: the two ends need one more handshake.
  *
  * The first bytes of a message are 'S', version, kind, 0. */
 #ifndef ASSENT_NET_HANDSHAKE_H
@@ -49,10 +49,10 @@ enum {
 enum secure_event {
     SECURE_NOTHING, /* dropped: malformed, forged, a duplicate, or not for this end */
     SECURE_ANSWER,  /* `out` must be sent back */
-    SECURE_OPENED,  /* caller: the session is open */
+    SECURE_OPENED,  /* initiator: the session is open */
     SECURE_DATA,    /* the message has content */
-    SECURE_CLOSED,  /* caller: the other end does not know the session any more */
-    SECURE_REFUSED, /* caller: the other end is not trusted, or refuses; `why` says more */
+    SECURE_CLOSED,  /* initiator: the other end does not know the session any more */
+    SECURE_REFUSED, /* initiator: the other end is not trusted, or refuses; `why` says more */
 };
 
 /* The message numbers received so far, to detect replays. A zeroed struct is an empty window. */
@@ -67,9 +67,9 @@ struct secure_link {
     struct secure_window seen;
 };
 
-/* The caller's end of a connection */
+/* The initiator's end of a connection */
 
-struct secure_caller {
+struct secure_initiator {
     const struct identity *self; /* borrowed */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
@@ -85,17 +85,17 @@ struct secure_caller {
 };
 
 /* The callback `accept` returns whether to trust the key at the other end. */
-void secure_caller_init(struct secure_caller *c, const struct identity *self,
-                        bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx);
-void secure_caller_wipe(struct secure_caller *c);
+void secure_initiator_init(struct secure_initiator *c, const struct identity *self,
+                           bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx);
+void secure_initiator_wipe(struct secure_initiator *c);
 /* Ends the session, if one is open. Call it if the other end does not know it any more. */
-void secure_caller_end(struct secure_caller *c);
+void secure_initiator_end(struct secure_initiator *c);
 /* Begins a handshake; an open session stays open meanwhile. Writes the HELLO to `out` and returns its size. */
-size_t secure_caller_hello(struct secure_caller *c, uint8_t out[SECURE_HANDSHAKE_MAX]);
+size_t secure_initiator_hello(struct secure_initiator *c, uint8_t out[SECURE_HANDSHAKE_MAX]);
 /* Encrypts a message for request number `request`. `out` needs len + SECURE_OVERHEAD bytes. Returns the size;
  * 0: no session is open. */
-size_t secure_caller_seal(struct secure_caller *c, uint32_t request, const void *data, size_t len,
-                          uint8_t *out);
+size_t secure_initiator_seal(struct secure_initiator *c, uint32_t request, const void *data, size_t len,
+                             uint8_t *out);
 
 /* The content of a received message. */
 struct secure_result {
@@ -104,10 +104,10 @@ struct secure_result {
     uint8_t out[SECURE_HANDSHAKE_MAX]; /* SECURE_ANSWER: the message to send back */
     size_t out_len;
     uint64_t session;   /* server, SECURE_DATA: the session */
-    const uint8_t *key; /* server, SECURE_DATA: the caller's key; valid until the next call */
+    const uint8_t *key; /* server, SECURE_DATA: the initiator's key; valid until the next call */
 };
-enum secure_event secure_caller_take(struct secure_caller *c, uint32_t request, uint8_t *message, size_t len,
-                                     struct secure_result *r);
+enum secure_event secure_initiator_take(struct secure_initiator *c, uint32_t request, uint8_t *message,
+                                        size_t len, struct secure_result *r);
 
 /* The server's end of all its connections */
 
@@ -133,7 +133,7 @@ struct secure_server *secure_server_new(const struct identity *self, const struc
                                         bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx);
 void secure_server_free(struct secure_server *s);
 
-/* What a server reports to a caller that it refuses. */
+/* What a server reports to an initiator that it refuses. */
 struct secure_group {
     uint64_t number; /* the group's id; 0: not reported */
     bool young;      /* the group is so new that somebody may have created it by mistake */
@@ -143,7 +143,7 @@ void secure_server_set_group(struct secure_server *s, struct secure_group (*grou
 /* Processes a message that arrived on `connection`. now_ms comes from a monotonic clock. */
 enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, uint32_t connection,
                                      uint32_t request, uint8_t *message, size_t len, struct secure_result *r);
-/* Like secure_caller_seal(). Returns 0 if the session no longer exists. */
+/* Like secure_initiator_seal(). Returns 0 if the session no longer exists. */
 size_t secure_server_seal(struct secure_server *s, uint64_t session, uint32_t request, const void *data,
                           size_t len, uint8_t *out);
 /* Ends every session of this key. */

@@ -11,10 +11,10 @@
 enum { SECURE_VERSION = 1 };
 
 enum secure_kind {
-    SECURE_KIND_HELLO = 1, /* contains the caller's ephemeral key */
+    SECURE_KIND_HELLO = 1, /* contains the initiator's ephemeral key */
     /* Contains the handshake's id, the server's ephemeral key, and its encrypted key and signature. */
     SECURE_KIND_WELCOME,
-    /* Contains the handshake's id and, encrypted, the caller's key, its signature and a session to drop. */
+    /* Contains the handshake's id and, encrypted, the initiator's key, its signature and a session to drop. */
     SECURE_KIND_AUTH,
     /* Contains, encrypted, an enum secure_ready and the id of the session or of the refusing group. */
     SECURE_KIND_READY,
@@ -23,7 +23,7 @@ enum secure_kind {
     SECURE_KIND_MISMATCH, /* one end uses encryption and the other does not; only channel.c sends this */
 };
 
-/* Callers of older releases treat everything except READY_OPEN as a refusal, and ignore the group. */
+/* Initiators of older releases treat everything except READY_OPEN as a refusal, and ignore the group. */
 enum secure_ready { READY_REFUSED = 0, READY_OPEN = 1, READY_REFUSED_YOUNG = 2 };
 
 /* Sizes in bytes. */
@@ -52,9 +52,9 @@ _Static_assert((int)EPHEMERAL == (int)KEY_SIZE && crypto_sign_PUBLICKEYBYTES == 
 
 /* What a signature covers. */
 struct secure_parties {
-    const uint8_t *caller_ephemeral, *server_ephemeral;
+    const uint8_t *initiator_ephemeral, *server_ephemeral;
     const uint8_t *server_key;
-    const uint8_t *caller_key; /* NULL in the server's signature, because the server does not know it yet */
+    const uint8_t *initiator_key; /* NULL in the server's signature, because the server does not know it yet */
 };
 void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const struct identity *self);
 bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parties *p);

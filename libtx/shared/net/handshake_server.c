@@ -1,7 +1,7 @@
 /* handshake_server: the server's end of all connections: handshakes under way, and sessions. See handshake.h.
  *
- * A caller that has not proved its identity costs little: one slot in a ring of fixed size, which later callers
- * reuse, and the work that the limits on handshakes allow. */
+ * An initiator that has not proved its identity costs little: one slot in a ring of fixed size, which later
+ * initiators reuse, and the work that the limits on handshakes allow. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -14,15 +14,15 @@
 #include "libtx/shared/net/handshake_internal.h"
 
 enum {
-    IDLE_MS = 2 * 3600000, /* idle timeout of a session; callers renew theirs every hour */
+    IDLE_MS = 2 * 3600000, /* idle timeout of a session; initiators renew theirs every hour */
     PENDING = 4096,        /* slots for handshakes in progress */
-    BUCKETS = 512,         /* of the table of connections that have sent a HELLO */
+    BUCKETS = 512,         /* buckets in the table of connections that sent a HELLO */
     BUCKET_SIZE = 8,
     /* A connection may begin this many handshakes in a row without opening a session, or a quarter of its limit
      * per second if that is more. */
     UNFINISHED = 5,
-    PAUSE_MS = 750, /* after those, the pause before each HELLO; real callers then wait a second or more */
-    UNFINISHED_SHARE = 20, /* such handshakes together get the total limit divided by this */
+    PAUSE_MS = 750, /* after those, the pause before each HELLO; real initiators then wait a second or more */
+    UNFINISHED_SHARE = 20, /* handshakes after such a pause share the total limit divided by this */
     FIRST_SESSIONS = 64,
     DEFAULT_HANDSHAKES = 1000,
     DEFAULT_PER_CONNECTION = 20,
@@ -31,9 +31,9 @@ enum {
 };
 
 struct pending {
-    uint64_t id;                        /* 0: the slot is free */
-    uint8_t public_key[32], caller[32]; /* both ephemeral keys */
-    uint8_t rx[32], tx[32];             /* the session keys, derived from both ephemeral keys */
+    uint64_t id;                           /* 0: the slot is free */
+    uint8_t public_key[32], initiator[32]; /* both ephemeral keys */
+    uint8_t rx[32], tx[32];                /* the session keys, derived from both ephemeral keys */
 };
 
 /* A trusted key with its sessions. */
@@ -300,7 +300,7 @@ static struct greeter *greeter_get(struct secure_server *s, uint32_t connection)
 
 /* Limits a connection that begins handshakes and never finishes them. Limits per second are not enough: a
  * server with little processor time never reaches them, and spends all that time on the flood. Each request of
- * a real caller then waits for one handshake per flooding connection. */
+ * a real initiator then waits for one handshake per flooding connection. */
 static bool may_begin_again(struct secure_server *s, const struct greeter *g, uint64_t now_ms, uint64_t second)
 {
     return g->unfinished < MAX(UNFINISHED, s->limits.per_connection / 4) ||
@@ -309,7 +309,7 @@ static bool may_begin_again(struct secure_server *s, const struct greeter *g, ui
 }
 
 /* Returns whether the limits allow another handshake. Half of the total limit is reserved for connections that
- * have not begun one in this second. Otherwise a few busy callers could shut out all others. */
+ * have not begun one in this second. Otherwise a few busy initiators could shut out all others. */
 static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connection)
 {
     uint64_t second = now_ms / 1000 + 1;
@@ -327,8 +327,8 @@ static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connect
 }
 
 /* Begins a handshake and derives its keys, so that checking a forged AUTH costs almost nothing. Returns NULL if
- * the caller's ephemeral key is invalid. */
-static struct pending *pending_new(struct secure_server *s, const uint8_t *caller)
+ * the initiator's ephemeral key is invalid. */
+static struct pending *pending_new(struct secure_server *s, const uint8_t *initiator)
 {
     size_t at = s->next_pending++ % PENDING;
     struct pending *p = &s->pending[at];
@@ -336,8 +336,8 @@ static struct pending *pending_new(struct secure_server *s, const uint8_t *calle
     int rc;
 
     crypto_kx_keypair(p->public_key, secret_key);
-    memcpy(p->caller, caller, EPHEMERAL);
-    rc = crypto_kx_server_session_keys(p->rx, p->tx, p->public_key, secret_key, p->caller);
+    memcpy(p->initiator, initiator, EPHEMERAL);
+    rc = crypto_kx_server_session_keys(p->rx, p->tx, p->public_key, secret_key, p->initiator);
     p->id = rc == 0 ? (uint64_t)randombytes_random() << 32 | (at + 1) : 0;
     sodium_memzero(secret_key, sizeof secret_key);
     return rc == 0 ? p : NULL;
@@ -359,7 +359,7 @@ static enum secure_event take_hello(struct secure_server *s, const uint8_t *mess
     s->counts.handshakes++;
     if (p == NULL)
         return SECURE_NOTHING;
-    parties.caller_ephemeral = p->caller;
+    parties.initiator_ephemeral = p->initiator;
     parties.server_ephemeral = p->public_key;
     memcpy(secret, s->self->public_key, KEY_SIZE);
     secure_sign(secret + KEY_SIZE, &parties, s->self);
@@ -371,7 +371,7 @@ static enum secure_event take_hello(struct secure_server *s, const uint8_t *mess
     return SECURE_ANSWER;
 }
 
-/* Ends the old session that the caller's AUTH names, but only if it belongs to the caller's key. */
+/* Ends the old session that the initiator's AUTH names, but only if it belongs to the initiator's key. */
 static void session_replace(struct secure_server *s, const uint8_t key[KEY_SIZE], uint64_t id)
 {
     struct secure_session *n = session_find(s, id);
@@ -399,10 +399,10 @@ static void write_refusal(const struct secure_server *s, struct secure_result *r
     write_ready(r, group.young ? READY_REFUSED_YOUNG : READY_REFUSED, group.number, tx);
 }
 
-/* Opens a session for an authenticated caller, or refuses it if its key is not trusted. */
-static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms, uint32_t connection,
-                                      const uint8_t secret[AUTH_SECRET], const uint8_t rx[32],
-                                      const uint8_t tx[32], struct secure_result *r)
+/* Opens a session for an authenticated initiator, or refuses it if its key is not trusted. */
+static enum secure_event admit_initiator(struct secure_server *s, uint64_t now_ms, uint32_t connection,
+                                         const uint8_t secret[AUTH_SECRET], const uint8_t rx[32],
+                                         const uint8_t tx[32], struct secure_result *r)
 {
     struct secure_session *n;
 
@@ -431,10 +431,10 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, uin
 {
     struct pending *p = pending_find(s, secure_get_u64(message + HEAD)), was;
     uint8_t secret[AUTH_SECRET];
-    const struct secure_parties parties = {.caller_ephemeral = was.caller,
+    const struct secure_parties parties = {.initiator_ephemeral = was.initiator,
                                            .server_ephemeral = was.public_key,
                                            .server_key = s->self->public_key,
-                                           .caller_key = secret};
+                                           .initiator_key = secret};
     enum secure_event event = SECURE_NOTHING;
 
     if (p == NULL)
@@ -443,7 +443,7 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, uin
     if (secure_unwrap(message, AUTH_CLEAR, secret, AUTH_SECRET, was.rx)) {
         sodium_memzero(p, sizeof *p);
         if (secure_verify(secret + KEY_SIZE, &parties))
-            event = admit_caller(s, now_ms, connection, secret, was.rx, was.tx, r);
+            event = admit_initiator(s, now_ms, connection, secret, was.rx, was.tx, r);
     }
     if (event == SECURE_NOTHING)
         s->counts.forged++;

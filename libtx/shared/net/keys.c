@@ -1,4 +1,4 @@
-/* keys: see keys.h. */
+/* keys: reads and writes key pairs and keys files, and checks a program's security settings. */
 #include "libtx/shared/net/keys.h"
 
 #include <arpa/inet.h>

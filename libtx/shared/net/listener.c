@@ -1,4 +1,4 @@
-/* listener: see listener.h. */
+/* listener: binds a raw nanomsg REP socket, and sends and receives messages together with their headers. */
 #include "libtx/shared/net/listener.h"
 
 #include <arpa/inet.h>
@@ -127,8 +127,8 @@ static void listener_look_up(struct endpoint *p)
     close(answer.fd);
 }
 
-/* Callers try all addresses of a name, so this listens on each one that belongs to this machine. If another
- * process uses one of them, that is an error, because callers would reach that process. */
+/* Initiators try all addresses of a name, so this listens on each one that belongs to this machine. If another
+ * process uses one of them, that is an error, because initiators would reach that process. */
 static int bind_to_each(int socket, struct endpoint *p)
 {
     int code = ENODEV, last;

@@ -31,7 +31,7 @@ void *listener_alloc(size_t len);
 void listener_free(void *message);
 
 /* Sends an answer with the header of its request. Always takes over the message's memory. Returns TX_OK even if
- * the caller is gone; TX_EBUSY: buffers are full, so the answer is dropped; TX_EIO. */
+ * the initiator is gone; TX_EBUSY: buffers are full, so the answer is dropped; TX_EIO. */
 int listener_send(int listener, const uint8_t *header, size_t header_len, void *message);
 /* Receives one message. Returns 1, 0 if none is waiting, or TX_EIO. On entry *header_len is the size of
  * `header`. On return it is the length of the received header, or 0 if that is missing or invalid. */

@@ -1,4 +1,5 @@
-/* server_list: see server_list.h. */
+/* server_list: keeps a program's list of coordinators, the state of its connection to each, and the keys that
+ * it trusts. */
 #include "libtx/shared/net/server_list.h"
 
 #include <string.h>

@@ -1,5 +1,6 @@
-/* server_list: the rules by which clients, agents and txadmin keep track of the servers that they call: which
- * addresses they know, when they reconnect, and when they forget a coordinator. Pure: no I/O and no clock.
+/* server_list: the rules by which clients, agents and txadmin keep track of the servers that they connect to:
+ * which addresses they know, when they reconnect, and when they forget a coordinator. Pure: no I/O and no
+ * clock.
  *
  * Clients and txadmin find the leader through libtx/client/rpc.h, which sends the request itself to one
  * coordinator at a time. An agent must find a new leader even without a request, so it probes all at once.

@@ -1,4 +1,5 @@
-/* stream: see stream.h. */
+/* stream: the state machine of an outgoing connection: looks up the host, connects, exchanges nanomsg's
+ * greeting, and frames messages. */
 #include "libtx/shared/net/stream.h"
 
 #include <errno.h>
@@ -100,7 +101,7 @@ static void stream_set_timer(struct stream *s, unsigned ms)
     stream_wake_after(s, ms);
 }
 
-/* Wakes a stream whose connect() hangs in time for the next check of its name. */
+/* While connect() hangs, sets the timer so that the stream wakes up for the next check of its host name. */
 static void stream_plan_check(struct stream *s, uint64_t now)
 {
     if (s->endpoint.host[0] != '\0')
@@ -207,9 +208,9 @@ static void stream_try_next(struct stream *s)
     stream_dial(s);
 }
 
-/* Reconnects. If the connection had lasted, there is no pause, because it may have broken long ago unnoticed.
- * If the connection ended right after the greeting, it counts as a failed attempt, so that the pauses keep
- * growing. */
+/* Reconnects. If the connection had been up for a while, there is no pause, because it may have broken long ago
+ * unnoticed. If the connection ended right after the greeting, it counts as a failed attempt, so that the
+ * pauses keep growing. */
 static void stream_lost(struct stream *s)
 {
     if (clock_now_ms() - s->connected_ms < STREAM_PAUSE_MAX_MS) {
@@ -257,8 +258,9 @@ void stream_check_name(struct stream *s)
         stream_end_check(s);
 }
 
-/* Returns whether the answer would include the address in use if the name still had it. A full answer may be
- * cut off. IPv4 and IPv6 take separate queries, and the resolver does not report that one of them failed. */
+/* Returns whether the answer is complete enough to prove that the name has lost the current address. An answer
+ * of the maximum length may be truncated. IPv4 and IPv6 take separate queries, and the resolver does not report
+ * that one of them failed. */
 static bool stream_is_answer_conclusive(const struct stream *s, const struct endpoint *answer)
 {
     for (size_t i = 0; i < answer->n; i++) {
@@ -268,8 +270,8 @@ static bool stream_is_answer_conclusive(const struct stream *s, const struct end
     return false;
 }
 
-/* Leaves the address in use if the name now has only others. A look-up that finds nothing changes nothing,
- * because the name server may be down. Only a conclusive answer ends an established connection. */
+/* Gives up the current address if the host name no longer resolves to it. A look-up that finds nothing changes
+ * nothing, because the name server may be down. Only a conclusive answer ends an established connection. */
 static void stream_take_check(struct stream *s)
 {
     struct endpoint answer;

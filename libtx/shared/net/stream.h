@@ -1,5 +1,5 @@
-/* stream: a caller's connection to a nanomsg REP socket, over TCP or a Unix socket, in nanomsg's wire format
- * (RFC sp-tcp-mapping-01, sp-ipc-mapping-01).
+/* stream: an initiator's connection to a nanomsg REP socket, over TCP or a Unix socket, in nanomsg's wire
+ * format (RFC sp-tcp-mapping-01, sp-ipc-mapping-01).
  *
  * nanomsg's own sockets need threads and global state that a forked child lacks, so a client could not open
  * them there. A stream has no thread. The functions below connect, and reconnect whenever the connection

@@ -1,4 +1,4 @@
-/* test_impostor: callers and servers that must not be trusted: one side uses clear text and the other
+/* test_impostor: initiators and servers that must not be trusted: one side uses clear text and the other
  * encryption, a man in the middle answers for the coordinators, or a key has been revoked. */
 #include <cjson/cJSON.h>
 #include <pthread.h>
@@ -124,7 +124,7 @@ static void test_clear_text_to_secure_daemons(void **state)
 #define FAR "tcp://233.252.0.1:7401"
 #define REFUSED "insecure works only on this machine, and \"" FAR "\" is not a loopback address"
 
-static void test_secure_callers_of_an_insecure_daemon(void **state)
+static void test_secure_initiators_of_an_insecure_daemon(void **state)
 {
     char listen[64], path[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE];
     struct tx_client_options options = {.coordinators = listen};
@@ -298,7 +298,7 @@ static void *pose(void *arg)
     return NULL;
 }
 
-/* Starts a false coordinator that accepts every caller's key. */
+/* Starts a false coordinator that accepts every initiator's key. */
 static void impostor_open(struct impostor *i)
 {
     struct tx_error e;
@@ -548,7 +548,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_clear_text_to_secure_daemons),
-        TEST(test_secure_callers_of_an_insecure_daemon),
+        TEST(test_secure_initiators_of_an_insecure_daemon),
         TEST(test_insecure_elsewhere),
         TEST(test_answers_in_clear_text),
         TEST(test_an_impostor_with_its_own_keys),

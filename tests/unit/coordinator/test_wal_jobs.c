@@ -10,7 +10,7 @@
 
 static struct kit k;
 static struct {
-    uv_work_t *jobs[8];
+    uv_work_t *tasks[8];
     size_t n;
     uint64_t now_ns, sync_ns;
     unsigned syncs, directory_syncs;
@@ -23,10 +23,10 @@ static struct {
 int uv_queue_work(uv_loop_t *loop, uv_work_t *req, uv_work_cb work, uv_after_work_cb done)
 {
     (void)loop;
-    assert_true(x.n < sizeof x.jobs / sizeof(uv_work_t *));
+    assert_true(x.n < sizeof x.tasks / sizeof(uv_work_t *));
     req->work_cb = work;
     req->after_work_cb = done;
-    x.jobs[x.n++] = req;
+    x.tasks[x.n++] = req;
     return 0;
 }
 
@@ -85,12 +85,12 @@ ssize_t pwrite(int fd, const void *data, size_t len, off_t offset)
     return fails() ? -1 : syscall(SYS_pwrite64, fd, data, len, offset);
 }
 
-static void run_job(void)
+static void run_task(void)
 {
-    uv_work_t *req = x.jobs[0];
+    uv_work_t *req = x.tasks[0];
 
     assert_true(x.n > 0);
-    memmove(x.jobs, x.jobs + 1, --x.n * sizeof(uv_work_t *));
+    memmove(x.tasks, x.tasks + 1, --x.n * sizeof(uv_work_t *));
     req->work_cb(req);
     req->after_work_cb(req, 0);
 }
@@ -98,7 +98,7 @@ static void run_job(void)
 static void run_all(void)
 {
     for (uv_run(&k.loop, UV_RUN_DEFAULT); x.n > 0; uv_run(&k.loop, UV_RUN_DEFAULT))
-        run_job();
+        run_task();
 }
 
 static void append(size_t n)
@@ -244,13 +244,13 @@ static void install_waits_for_other_work(void **state)
     append(3);
     start_install(50);
     assert_int_equal(x.n, 2);
-    run_job();
+    run_task();
     assert_false(start_snapshot(1));
-    run_job();
+    run_task();
     assert_int_equal(k.persisted, 2);
     assert_false(start_snapshot(1));
     x.directory_syncs = 0;
-    run_job();
+    run_task();
     assert_int_equal(x.directory_syncs, 5); /* for two names of the file, segment, metadata, and removals */
     assert_int_equal(k.installed, 50);
     assert_int_equal(kit_count(k.dir, SNAPSHOT_PREFIX), 1);
@@ -281,7 +281,7 @@ static void close_waits_for_each_kind_of_work(void **state)
             start_install(50);
         start_close();
         assert_false(k.closed);
-        run_job();
+        run_task();
         assert_true(k.closed);
         assert_int_equal(k.read_index, 0);
         end();
@@ -402,9 +402,9 @@ static void entry_replaced_in_flight_is_not_reported(void **state)
     append(1);
     k.appended--;
     append(1);
-    run_job();
+    run_task();
     assert_int_equal(k.persisted, 2);
-    run_job();
+    run_task();
     assert_int_equal(k.persisted, 3);
     end();
 }
@@ -434,7 +434,7 @@ static void lack_of_memory_is_reported(void **state)
     end();
 }
 
-static void assert_job_fails(const char *text)
+static void assert_task_fails(const char *text)
 {
     x.failing = 1;
     run_all();
@@ -447,19 +447,19 @@ static void failure_names_the_work_and_the_file(void **state)
     (void)state;
     begin(0);
     append(1);
-    assert_job_fails("log-00000001: ");
+    assert_task_fails("log-00000001: ");
     begin(0);
     assert_true(start_snapshot(1));
-    assert_job_fails("snapshot: snapshot.tmp: ");
+    assert_task_fails("snapshot: snapshot.tmp: ");
     begin(0);
     start_install(50);
-    assert_job_fails("snapshot from the leader: snapshot.tmp: ");
+    assert_task_fails("snapshot from the leader: snapshot.tmp: ");
     begin(0);
     while (x.n == 0) {
         append(1);
-        run_job();
+        run_task();
     }
-    assert_job_fails("prepare a log file: segment.tmp: ");
+    assert_task_fails("prepare a log file: segment.tmp: ");
 }
 
 static void entry_waits_for_a_new_segment(void **state)

@@ -23,9 +23,9 @@ struct message {
 struct both {
     struct identity server_identity, caller_identity;
     struct secure_server *server;
-    struct secure_caller caller;
+    struct secure_initiator initiator;
     bool server_trusts, caller_trusts;
-    bool silent; /* a refused caller gets no answer */
+    bool silent; /* a refused initiator gets no answer */
     unsigned refused;
     uint64_t now_ms;
 };
@@ -61,7 +61,7 @@ static inline void both_limited(struct both *b, const struct secure_limits *limi
     identity_generate(&b->caller_identity);
     b->server = secure_server_new(&b->server_identity, limits, server_accept, on_refused, b);
     assert_non_null(b->server);
-    secure_caller_init(&b->caller, &b->caller_identity, caller_accept, b);
+    secure_initiator_init(&b->initiator, &b->caller_identity, caller_accept, b);
 }
 
 static inline void both_open(struct both *b)
@@ -72,7 +72,7 @@ static inline void both_open(struct both *b)
 static inline void both_close(struct both *b)
 {
     secure_server_free(b->server);
-    secure_caller_wipe(&b->caller);
+    secure_initiator_wipe(&b->initiator);
 }
 
 static inline enum secure_event to_server(struct both *b, struct message *m, struct secure_result *r)
@@ -82,7 +82,7 @@ static inline enum secure_event to_server(struct both *b, struct message *m, str
 
 static inline enum secure_event to_caller(struct both *b, struct message *m, struct secure_result *r)
 {
-    return secure_caller_take(&b->caller, REQUEST, m->bytes, m->len, r);
+    return secure_initiator_take(&b->initiator, REQUEST, m->bytes, m->len, r);
 }
 
 static inline void take_out(struct message *m, const struct secure_result *r)
@@ -106,7 +106,7 @@ static inline void shake_as_far_as_auth(struct both *b, struct handshake *h)
     struct secure_result r;
     struct message m;
 
-    h->hello.len = secure_caller_hello(&b->caller, h->hello.bytes);
+    h->hello.len = secure_initiator_hello(&b->initiator, h->hello.bytes);
     copy_of(&m, &h->hello);
     assert_int_equal(to_server(b, &m, &r), SECURE_ANSWER);
     take_out(&h->welcome, &r);
@@ -133,12 +133,12 @@ static inline void meet(struct both *b)
 
     shake(b, &h);
     assert_int_equal(to_caller(b, &h.ready, &r), SECURE_OPENED);
-    assert_true(key_equal(b->caller.peer, b->server_identity.public_key));
+    assert_true(key_equal(b->initiator.peer, b->server_identity.public_key));
 }
 
 static inline void ask(struct both *b, const char *text, struct message *m)
 {
-    m->len = secure_caller_seal(&b->caller, REQUEST, text, strlen(text), m->bytes);
+    m->len = secure_initiator_seal(&b->initiator, REQUEST, text, strlen(text), m->bytes);
     assert_int_equal(m->len, strlen(text) + SECURE_OVERHEAD);
 }
 
@@ -151,7 +151,7 @@ static inline void assert_content(const struct secure_result *r, const char *tex
 /* Opens another session with the same key. */
 static inline void meet_anew(struct both *b)
 {
-    secure_caller_init(&b->caller, &b->caller_identity, caller_accept, b);
+    secure_initiator_init(&b->initiator, &b->caller_identity, caller_accept, b);
     meet(b);
 }
 

@@ -74,10 +74,10 @@ static void test_no_bit_of_a_greeting_can_be_changed(void **state)
 
     (void)state;
     both_open(&b);
-    m.len = secure_caller_hello(&b.caller, m.bytes);
+    m.len = secure_initiator_hello(&b.initiator, m.bytes);
     assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
     take_out(&welcome, &r);
-    /* Flips each bit of the server's welcome, and then of the caller's reply. */
+    /* Flips each bit of the server's welcome, and then of the initiator's reply. */
     for (size_t bit = 0; bit < welcome.len * 8; bit++) {
         copy_of(&m, &welcome);
         m.bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
@@ -150,7 +150,7 @@ static void test_the_window_after_a_leap(void **state)
         if (i % 2 == 0)
             assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     }
-    b.caller.link.sent += 5 * SECURE_WINDOW;
+    b.initiator.link.sent += 5 * SECURE_WINDOW;
     ask(&b, "late", &late);
     ask(&b, "new", &m);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
@@ -192,12 +192,12 @@ static void test_no_message_serves_elsewhere(void **state)
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     meet(&b); /* another session on the same connection */
     copy_of(&m, &first);
-    secure_put_u64(m.bytes + HEAD, b.caller.link.id);
+    secure_put_u64(m.bytes + HEAD, b.initiator.link.id);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
     both_open(&other);
     meet(&other);
     copy_of(&m, &first);
-    secure_put_u64(m.bytes + HEAD, other.caller.link.id);
+    secure_put_u64(m.bytes + HEAD, other.initiator.link.id);
     assert_int_equal(to_server(&other, &m, &r), SECURE_NOTHING);
     both_close(&b);
     both_close(&other);
@@ -215,12 +215,12 @@ static void test_an_unknown_caller_is_refused(void **state)
     shake(&b, &h);
     assert_int_equal(b.refused, 1);
     assert_int_equal(to_caller(&b, &h.ready, &r), SECURE_REFUSED);
-    assert_non_null(strstr(b.caller.why, "txadmin key add"));
-    assert_int_equal(secure_caller_seal(&b.caller, REQUEST, "x", 1, h.ready.bytes), 0);
+    assert_non_null(strstr(b.initiator.why, "txadmin key add"));
+    assert_int_equal(secure_initiator_seal(&b.initiator, REQUEST, "x", 1, h.ready.bytes), 0);
     both_close(&b);
 }
 
-/* The server stays silent instead of refusing, because it may yet learn the caller's key. */
+/* The server stays silent instead of refusing, because it may yet learn the initiator's key. */
 static void test_a_caller_that_is_not_known_yet(void **state)
 {
     struct secure_result r;
@@ -231,7 +231,7 @@ static void test_a_caller_that_is_not_known_yet(void **state)
     both_open(&b);
     b.server_trusts = false;
     b.silent = true;
-    hello.len = secure_caller_hello(&b.caller, hello.bytes);
+    hello.len = secure_initiator_hello(&b.initiator, hello.bytes);
     assert_int_equal(to_server(&b, &hello, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_ANSWER);
@@ -252,12 +252,12 @@ static void test_an_unknown_server_learns_nothing(void **state)
     (void)state;
     both_open(&b);
     b.caller_trusts = false;
-    m.len = secure_caller_hello(&b.caller, m.bytes);
+    m.len = secure_initiator_hello(&b.initiator, m.bytes);
     assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_REFUSED);
     key_format(b.server_identity.public_key, text);
-    assert_non_null(strstr(b.caller.why, text));
+    assert_non_null(strstr(b.initiator.why, text));
     both_close(&b);
 }
 
@@ -271,20 +271,20 @@ static void test_nobody_gets_between(void **state)
     (void)state;
     both_open(&b);
     both_open(&middle);
-    hello.len = secure_caller_hello(&b.caller, hello.bytes);
+    hello.len = secure_initiator_hello(&b.initiator, hello.bytes);
     copy_of(&m, &hello);
     assert_int_equal(to_server(&middle, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_REFUSED);
-    assert_non_null(strstr(b.caller.why, "keys file"));
+    assert_non_null(strstr(b.initiator.why, "keys file"));
     /* The attacker shows the server's public key, but cannot sign for it. */
     memcpy(middle.server_identity.public_key, b.server_identity.public_key, KEY_SIZE);
-    hello.len = secure_caller_hello(&b.caller, hello.bytes);
+    hello.len = secure_initiator_hello(&b.initiator, hello.bytes);
     copy_of(&m, &hello);
     assert_int_equal(to_server(&middle, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_REFUSED);
-    assert_non_null(strstr(b.caller.why, "signature"));
+    assert_non_null(strstr(b.initiator.why, "signature"));
     both_close(&b);
     both_close(&middle);
 }
@@ -303,7 +303,7 @@ static void test_a_handshake_serves_once(void **state)
     copy_of(&m, &h.auth);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
     copy_of(&m, &h.hello);
-    assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER); /* only the caller could read this answer */
+    assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER); /* only the initiator could read this answer */
     copy_of(&m, &h.auth);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
     assert_int_equal(sessions_of(&b), 1);
@@ -320,7 +320,7 @@ static void test_a_restarted_server_says_so(void **state)
     both_open(&b);
     meet(&b);
     secure_head(forged.bytes, SECURE_KIND_RESET);
-    secure_put_u64(forged.bytes + HEAD, b.caller.link.id + 1);
+    secure_put_u64(forged.bytes + HEAD, b.initiator.link.id + 1);
     forged.len = RESET_BYTES;
     assert_int_equal(to_caller(&b, &forged, &r), SECURE_NOTHING);
     secure_server_free(b.server);
@@ -333,7 +333,7 @@ static void test_a_restarted_server_says_so(void **state)
     both_close(&b);
 }
 
-/* After opening a new session, the caller still accepts answers from the previous one. */
+/* After opening a new session, the initiator still accepts answers from the previous one. */
 static void test_a_session_follows_another(void **state)
 {
     struct secure_result r;
@@ -360,7 +360,7 @@ static void test_a_session_follows_another(void **state)
 /* A handshake can close an old session only if that belongs to the same key. */
 static void test_nobody_ends_anothers_session(void **state)
 {
-    struct secure_caller first;
+    struct secure_initiator first;
     struct secure_result r;
     struct message m;
     struct both b;
@@ -368,19 +368,19 @@ static void test_nobody_ends_anothers_session(void **state)
     (void)state;
     both_open(&b);
     meet(&b);
-    first = b.caller;
+    first = b.initiator;
     identity_generate(&b.caller_identity);
-    secure_caller_init(&b.caller, &b.caller_identity, caller_accept, &b);
-    b.caller.has_old = true;
-    b.caller.old.id = first.link.id;
+    secure_initiator_init(&b.initiator, &b.caller_identity, caller_accept, &b);
+    b.initiator.has_old = true;
+    b.initiator.old.id = first.link.id;
     meet(&b);
     assert_int_equal(sessions_of(&b), 2);
-    m.len = secure_caller_seal(&first, REQUEST, "x", 1, m.bytes);
+    m.len = secure_initiator_seal(&first, REQUEST, "x", 1, m.bytes);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     both_close(&b);
 }
 
-/* The caller ignores truncated and duplicate messages. */
+/* The initiator ignores truncated and duplicate messages. */
 static void test_what_the_caller_does_not_await(void **state)
 {
     struct secure_result r;
@@ -401,7 +401,7 @@ static void test_what_the_caller_does_not_await(void **state)
     copy_of(&m, &h.ready);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     /* Anybody can encrypt for the key of the finished handshake, which is wiped to zeros. */
-    secure_wrap(m.bytes, HEAD, (const uint8_t[READY_SECRET]){READY_OPEN}, READY_SECRET, b.caller.rx);
+    secure_wrap(m.bytes, HEAD, (const uint8_t[READY_SECRET]){READY_OPEN}, READY_SECRET, b.initiator.rx);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     ask(&b, "x", &m);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
@@ -449,7 +449,7 @@ static void test_garbage(void **state)
             secure_head(m.bytes, (enum secure_kind)(1 + i % 8));
         (void)to_server(&b, &m, &r);
         assert_int_not_equal(to_caller(&b, &m, &r), SECURE_DATA);
-        assert_true(b.caller.open);
+        assert_true(b.initiator.open);
     }
     both_close(&b);
 }
@@ -463,7 +463,7 @@ static void test_a_key_of_low_order_is_refused(void **state)
 
     (void)state;
     both_open(&b);
-    hello.len = secure_caller_hello(&b.caller, hello.bytes);
+    hello.len = secure_initiator_hello(&b.initiator, hello.bytes);
     copy_of(&m, &hello);
     memset(m.bytes + HEAD, 0, EPHEMERAL);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);

@@ -7,17 +7,17 @@ static void test_sessions_are_bounded(void **state)
 {
     struct secure_counts counts;
     struct secure_result r;
-    struct secure_caller first;
+    struct secure_initiator first;
     struct message m;
     struct both b;
 
     (void)state;
     both_limited(&b, &(struct secure_limits){.sessions = 3, .handshakes = 1000000, .per_connection = 1000000});
     meet(&b);
-    first = b.caller;
+    first = b.initiator;
     for (int i = 0; i < 500; i++) {
         meet_anew(&b);
-        m.len = secure_caller_seal(&first, REQUEST, "x", 1, m.bytes);
+        m.len = secure_initiator_seal(&first, REQUEST, "x", 1, m.bytes);
         assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     }
     secure_server_count(b.server, &counts);
@@ -50,12 +50,12 @@ static void test_handshakes_are_bounded(void **state)
     (void)state;
     both_limited(&b, &(struct secure_limits){.per_connection = 5, .handshakes = 12});
     for (uint32_t i = 0; i < 100; i++) {
-        m.len = secure_caller_hello(&b.caller, m.bytes);
+        m.len = secure_initiator_hello(&b.initiator, m.bytes);
         answered += to_server(&b, &m, &r) == SECURE_ANSWER;
     }
     assert_int_equal(answered, 5);
     for (uint32_t i = 0; i < 100; i++) {
-        m.len = secure_caller_hello(&b.caller, m.bytes);
+        m.len = secure_initiator_hello(&b.initiator, m.bytes);
         answered +=
             secure_server_take(b.server, b.now_ms, 1000 + i, REQUEST, m.bytes, m.len, &r) == SECURE_ANSWER;
     }
@@ -78,7 +78,7 @@ static void test_a_flood_leaves_room(void **state)
     (void)state;
     both_limited(&b, &(struct secure_limits){.per_connection = 20, .handshakes = 100});
     for (uint32_t i = 0; i < 1000; i++) {
-        m.len = secure_caller_hello(&b.caller, m.bytes);
+        m.len = secure_initiator_hello(&b.initiator, m.bytes);
         answered +=
             secure_server_take(b.server, b.now_ms, 1000 + i % 10, REQUEST, m.bytes, m.len, &r) == SECURE_ANSWER;
     }
@@ -94,7 +94,7 @@ static int greet(struct both *b, uint32_t connection, int n)
     struct message m;
     int answered = 0;
 
-    m.len = secure_caller_hello(&b->caller, m.bytes);
+    m.len = secure_initiator_hello(&b->initiator, m.bytes);
     for (int i = 0; i < n; i++)
         answered +=
             secure_server_take(b->server, b->now_ms, connection, REQUEST, m.bytes, m.len, &r) == SECURE_ANSWER;
@@ -150,7 +150,8 @@ static void test_unfinished_handshakes_share_a_small_limit(void **state)
     both_close(&b);
 }
 
-/* A caller that got no answer in time begins again in the same second. A lasting flood leaves room for that. */
+/* An initiator that got no answer in time begins again in the same second. A lasting flood leaves room for
+ * that. */
 static void test_a_flood_leaves_room_for_a_second_try(void **state)
 {
     struct both b;
@@ -168,7 +169,7 @@ static void test_a_flood_leaves_room_for_a_second_try(void **state)
     both_close(&b);
 }
 
-/* A caller whose handshakes failed is answered after a pause. A session restores its whole limit. */
+/* An initiator whose handshakes failed is answered after a pause. A session restores its whole limit. */
 static void test_a_session_ends_the_pauses(void **state)
 {
     struct both b;
@@ -193,7 +194,7 @@ static void test_greetings_alone_cost_no_memory(void **state)
     (void)state;
     both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .per_connection = 1000000});
     for (int i = 0; i < 5000; i++) {
-        m.len = secure_caller_hello(&b.caller, m.bytes);
+        m.len = secure_initiator_hello(&b.initiator, m.bytes);
         assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
     }
     meet(&b);
@@ -220,17 +221,17 @@ static void test_silent_sessions_end(void **state)
 }
 
 /*
- * Without memory for another session, the caller gets no answer. Existing sessions and the next handshake still
- * work.
+ * Without memory for another session, the initiator gets no answer. Existing sessions and the next handshake
+ * still work.
  */
 static void session_without_memory(struct both *b, size_t there, long n)
 {
-    struct secure_caller first = b->caller;
+    struct secure_initiator first = b->initiator;
     struct secure_result r;
     struct handshake h;
     struct message m;
 
-    secure_caller_init(&b->caller, &b->caller_identity, caller_accept, b);
+    secure_initiator_init(&b->initiator, &b->caller_identity, caller_accept, b);
     shake_as_far_as_auth(b, &h);
     countdown_set(n);
     if (to_server(b, &h.auth, &r) != SECURE_NOTHING)
@@ -239,7 +240,7 @@ static void session_without_memory(struct both *b, size_t there, long n)
         assert_int_equal(sessions_of(b), there);
     countdown_set(0);
     if (there > 0) {
-        m.len = secure_caller_seal(&first, REQUEST, "x", 1, m.bytes);
+        m.len = secure_initiator_seal(&first, REQUEST, "x", 1, m.bytes);
         assert_int_equal(to_server(b, &m, &r), SECURE_DATA);
     }
     meet_anew(b);
