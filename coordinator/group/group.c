@@ -1,4 +1,5 @@
-/* group: see group.h. */
+/* group: tracks the members and which of them are up, exchanges greetings and key lists with them, and explains
+ * why there is no leader. */
 #include "coordinator/group/group.h"
 
 #include <inttypes.h>
@@ -39,8 +40,8 @@ struct group {
     uint64_t impersonated_ms; /* time of the last log line about an impersonated node */
     /* When to warn next that this node has moved and hears no other node; 0: that is not the case. */
     uint64_t lost_ms;
-    /* At the last warning about another group: the leader's count of messages that referred to one, and the
-     * time. */
+    /* How many messages for another group the leader had counted at the last warning about them, and when that
+     * warning was logged. */
     uint64_t foreign_messages, complained_ms;
     bool has_logged_earlier;
 };

@@ -69,7 +69,7 @@ bool group_alive(const struct group *g, const struct group_node *n);
 /* Returns "up", "silent" (it has missed some greetings and is probably down), or "down" (group_alive() is
  * false). */
 const char *group_state(const struct group *g, const struct group_node *n);
-/* If this node has no group, and programs of some group have called it since it started, returns why it must
+/* If this node has no group, and programs of some group have contacted it since it started, returns why it must
  * not create one, with the remedy. Otherwise returns NULL. */
 const char *group_earlier_warning(const struct group *g);
 /* Returns advice for the operator if the group has no leader. */

@@ -1,4 +1,5 @@
-/* restore: see restore.h. */
+/* restore: proposes a backup to a new group's log piece by piece, and keeps the marker file until that is
+ * done. */
 #include "coordinator/group/restore.h"
 
 #include <dirent.h>

@@ -1,4 +1,4 @@
-/* backup: see backup.h. */
+/* backup: writes and reads backup files, and checks that a new backup may replace an old one. */
 #include "coordinator/ledger/backup.h"
 
 #define XXH_INLINE_ALL
@@ -206,7 +206,8 @@ struct coverage {
     const struct decision *dropped;
 };
 
-/* A decision from before a restore has an index of another log. */
+/* Finds an unfinished decision after the confirmed index. Skips decisions from before a restore, because their
+ * indexes belong to another log. */
 static bool find_dropped(void *arg, const struct decision *d)
 {
     struct coverage *c = arg;

@@ -1,6 +1,6 @@
-/* ledger: see ledger.h. This file applies the records. ledger_decide.c makes decisions, ledger_keys.c handles
- * keys, ledger_locks.c handles locks, ledger_table.c has the tables and answers questions, ledger_adopt.c
- * restores a backup, and ledger_snapshot.c writes and reads the whole state.
+/* ledger: applies log records to the state. ledger_decide.c makes decisions, ledger_keys.c handles keys,
+ * ledger_locks.c handles locks, ledger_table.c has the tables and answers questions, ledger_adopt.c restores a
+ * backup, and ledger_snapshot.c writes and reads the whole state.
  *
  * The life of a session:
  *

@@ -66,7 +66,7 @@ static int complete_decisions(struct ledger *l)
 
 /* Sessions, counters and nodes */
 
-/* No backup has positions. */
+/* Backups never contain positions, so a ledger that has one is refused. */
 bool ledger_may_begin(const struct ledger *l)
 {
     return !ledger_has_positions(l) && l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&

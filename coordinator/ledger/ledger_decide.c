@@ -44,8 +44,8 @@ static int decision_make(struct ledger *l, uint64_t index, const struct record *
  *
  * All its branches may be prepared, and txn_commit() may have reported success already. So an ABORT
  * that ignores the state of the branches must fail: one that a leader proposed before it knew of the staged
- * record, or because of the branches' age. The client requests an abort only if it has not reported a commit.
- * An inspection requests one only if a branch can never be prepared. */
+ * record, or because of the branches' age. But the client requests an abort only if it has not reported a
+ * commit. An inspection requests one only if a branch can never be prepared. */
 static bool decides_staged(const struct record *r)
 {
     switch ((enum origin)r->decide.origin) {

@@ -1,8 +1,9 @@
-/* ledger_locks: see ledger_locks.h, and docs/architecture.md, "Locks".
+/* ledger_locks: grants, queues, breaks and releases named locks, and detects deadlocks among their waiters
+ * (docs/architecture.md, "Locks").
  *
  * There is no record type for releasing a lock. A locker with a decision ends when all its branches are
- * finished. Any other ends when it can no longer commit: its client has acknowledged its number, or its session
- * is over. */
+ * finished. Any other locker ends when it can no longer commit: its client has acknowledged its number, or its
+ * session is over. */
 #define HASH_NONFATAL_OOM 1 /* before any header includes uthash.h */
 #include "coordinator/ledger/ledger_locks.h"
 
@@ -344,7 +345,7 @@ static int enqueue_claim(struct lock_table *t, struct locker *k, const struct lo
     return 0;
 }
 
-/* The transaction becomes an owner beside the handle, with the same token. */
+/* Makes the transaction a second owner of the lock that a tx_lock handle holds, with the same token. */
 static int join_handle(struct lock_table *t, struct locker *k, const struct lock_request *r)
 {
     const struct locker *handle = locker_find(t, k->session, r->handle);

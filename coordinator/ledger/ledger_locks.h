@@ -1,8 +1,9 @@
 /* ledger_locks: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock
  * and no I/O.
  *
- * A locker is a transaction or a tx_lock handle. Both have a sequence number of their session. A locker numbers
- * its requests and sends one at a time, so the number of the last one identifies duplicates and late ones.
+ * A locker is a transaction or a tx_lock handle. Each is identified by its session and a sequence number. A
+ * locker numbers its requests and sends one at a time, so the number of the last one identifies duplicates and
+ * late ones.
  *
  * Every node must get the same result from the same records, in every release. So these rules can change only
  * with a new type of record. For the same reason the leader enforces the limits, and this table has none.

@@ -28,8 +28,8 @@ enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSI
 /* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
  * is rewound, and the locks follow the keys. There is no version 5. */
 enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
-/* Version 8 is a frame: magic number, version, a snapshot of an earlier version, and the position of each of
- * its resources. */
+/* Version 8 is a frame around an older snapshot: magic number, version, a snapshot of an earlier version, and
+ * the position of each of its resources. */
 enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in

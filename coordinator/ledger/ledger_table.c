@@ -1,4 +1,4 @@
-/* ledger_table: see ledger_table.h. */
+/* ledger_table: the ledger's hash tables, the rules for removing their entries, and the look-ups in them. */
 #include "coordinator/ledger/ledger_table.h"
 
 #include <assert.h>

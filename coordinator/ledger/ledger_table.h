@@ -72,7 +72,8 @@ struct ledger {
     uint64_t keys_version;
     struct lock_table locks;
     size_t n_heuristic; /* decisions with a heuristic outcome */
-    /* Sessions that continued after the backup, so some of their decisions may be missing. */
+    /* Sessions that may have continued after the restored backup was made, so some of their decisions may be
+     * missing. */
     struct ranges lost;
     struct buf incoming; /* the pieces of a backup that RECORD_RESTORE has delivered so far */
 };

@@ -1,4 +1,4 @@
-/* record: see record.h.
+/* record: encodes, decodes and validates the records of a log entry.
  *
  * An entry is a version (u8) followed by its records. A record is a type (u8), session, sequence and at_ms
  * (u64 each), and a body that depends on the type. Writing and reading use the same check, valid(), because

@@ -1,4 +1,5 @@
-/* salvage: see salvage.h. It reads the log twice: first for the confirmed index, then for the backup. */
+/* salvage: replays a node's unapplied log entries to build a backup from those that are provably committed. It
+ * reads the log twice: first for the confirmed index, then for the backup. */
 #include "coordinator/ledger/salvage.h"
 
 #include <inttypes.h>
@@ -11,7 +12,8 @@
  * itself was never committed.
  *
  * A leader proposes the END of a commit only after it has applied the decision. A decision from before a
- * restore has an index of another log. RESTORE is committed by a single node, before any other can join. */
+ * restore proves nothing, because its index belongs to another log. RESTORE is committed by a single node,
+ * before any other can join. */
 static uint64_t proved_index(const struct ledger *l, uint64_t index, const struct record *r)
 {
     const struct decision *d;
@@ -35,7 +37,8 @@ static int apply_to_whole(struct salvage *s, uint64_t index, const struct record
 }
 
 /* ◆ A revocation expires the key's sessions, which aborts their undecided transactions. An unconfirmed one must
- * not decide that. So the sessions pass to a key that nobody has, and stay open until the restore ends them. */
+ * not decide that. So this gives the sessions an owner key that nobody has. They stay open until the
+ * restore ends them. */
 static void disown_sessions(struct ledger *l, const uint8_t key[KEY_SIZE])
 {
     for (struct session_entry *s = l->sessions; s != NULL; s = s->hh.next) {

@@ -1,4 +1,5 @@
-/* install_snapshot: see install_snapshot.h. */
+/* install_snapshot: sends a snapshot to a follower in acknowledged pieces, and reassembles it on the
+ * follower. */
 #include "coordinator/raft/install_snapshot.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
-/* log_cache: see log_cache.h. */
+/* log_cache: keeps the log's recent entries in an array, and frees replaced ones only when the wal no longer
+ * reads them. */
 #include "coordinator/raft/log_cache.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
-/* membership: see membership.h. */
+/* membership: the state machine that adds, replaces and removes nodes, updates their addresses, and transfers
+ * the leadership. */
 #include "coordinator/raft/membership.h"
 
 #include <inttypes.h>
@@ -156,9 +157,9 @@ void membership_committed(struct replog *r, uint64_t index)
     }
 }
 
-/* Notes the address that a node gives in its messages. The first address heard may be just another spelling of
- * the one that an operator wrote into the configuration. So the configuration is updated only if the node later
- * gives a different one. */
+/* Records the address that a node gives in its messages. The first address heard may be just another spelling
+ * of the one that an operator wrote into the configuration. So the configuration is updated only if the node
+ * later gives a different one. */
 static void note_advertised(struct replog *r, uint64_t id, const char *address)
 {
     struct replog_address *p = &r->addresses[id % REPLOG_MESSAGE_NODES];
@@ -192,8 +193,8 @@ void membership_foreign(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* libraft cannot use any message from a node that has lost its data, until it forgets what that node had
- * acknowledged. Only a removal makes it forget, so the node is removed and added again. */
+/* libraft remembers what a node has acknowledged, and so cannot use its messages after the node has lost that
+ * data. Only removing the node clears this state, so the node is removed and added again. */
 void membership_emptied(struct replog *r, uint64_t from)
 {
     if (r->change.stage != MEMBERSHIP_CATCHING_UP || from != r->change.id || r->change.emptied)

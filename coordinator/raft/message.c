@@ -1,4 +1,4 @@
-/* message: see message.h. */
+/* message: encodes the messages between coordinators, and decodes and validates them for libraft. */
 #include "coordinator/raft/message.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* receive: see receive.h. */
+/* receive: decides which messages of other nodes are accepted, and adapts them to what libraft can handle. */
 #include "coordinator/raft/receive.h"
 
 #include <inttypes.h>

@@ -1,5 +1,4 @@
-/* replog: see replog.h. This file opens and closes the log and takes proposals; step.c runs it in
- * between. */
+/* replog: opens and closes the replicated log, and batches proposals. step.c runs the log while it is open. */
 #include "coordinator/raft/replog.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
-/* replog_internal: see replog_internal.h. */
+/* replog_internal: small helpers that all parts of replog use: fatal errors, abandoned proposals, and the list
+ * of members. */
 #include "coordinator/raft/replog_internal.h"
 
 #include <stdlib.h>

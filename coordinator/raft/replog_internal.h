@@ -135,8 +135,8 @@ void replog_die(struct replog *r, const struct tx_error *e);
 void replog_die_no_memory(struct replog *r);
 void replog_die_raft(struct replog *r, int rv, const char *what);
 
-/* Index of the first log entry that is not applied. While a snapshot is being installed, the log begins after
- * the snapshot.
+/* Index of the first log entry that is not applied. While a snapshot is being installed, that is the first
+ * entry after the snapshot.
  */
 uint64_t replog_unapplied(const struct replog *r);
 /* Ends all proposals that are not applied yet as REPLOG_UNKNOWN: the next leader may or may not commit them. */

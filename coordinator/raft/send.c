@@ -1,4 +1,4 @@
-/* send: see send.h. */
+/* send: fills in and encodes Raft's outgoing messages, and splits long runs of entries over several. */
 #include "coordinator/raft/send.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* step: see step.h. */
+/* step: feeds events to libraft and carries out its updates: stores entries, sends messages, applies commits
+ * and takes snapshots. */
 #include "coordinator/raft/step.h"
 
 #include <assert.h>
@@ -343,8 +344,8 @@ static void handle_update(struct replog *r, const struct raft_update *u)
             return;
         }
     }
-    /* The message that has ended this node's leadership may also replace entries of waiting proposals, and
-     * bring decisions of the next leader. So the program must learn first that this node no longer leads. */
+    /* The message that ends this node's leadership may also replace the entries of waiting proposals, and carry
+     * decisions of the next leader. So the program must learn first that this node no longer leads. */
     check_step_down(r);
     if (u->flags & RAFT_UPDATE_ENTRIES)
         handle_entries(r, u->entries.index, u->entries.batch, u->entries.n);

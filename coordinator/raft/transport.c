@@ -1,4 +1,5 @@
-/* transport: see transport.h.
+/* transport: connects to the other coordinators, queues the messages for them, and checks who sent the incoming
+ * ones.
  *
  * A message begins with 'R', version, kind, newest version (u8 each), the sender's number (u64) and the
  * sender's address. The rest depends on its kind:
@@ -266,7 +267,8 @@ static bool is_trusted_node_key(const struct transport *p, const uint8_t *key)
     return p->options.security->accept(p->options.security->ctx, key);
 }
 
-/* A node that is not a member yet only answers. If it has a new key, this is the only sign of the cause. */
+/* Warns that the node's address leads to another key. A node that is not a member yet never sends first, so if
+ * it has a new key, only this warning shows why it is unreachable. */
 static void report_other_key(struct transport *p, const struct peer_node *n)
 {
     static const char why[] = "its address leads to a node with another key";
@@ -280,9 +282,10 @@ static void report_other_key(struct transport *p, const struct peer_node *n)
     peer_node_refused(p, n->id, why);
 }
 
-/* Returns whether the connection is known to lead to the node. While a name is out of date, it may lead to
- * another member. That member rejects Raft's messages, which name their receiver, but accepts the greetings. So
- * if two members have swapped addresses, nobody seems silent, and nothing else would replace the connections.
+/* Returns whether the connection is known to lead to the node. While a host name is out of date, the connection
+ * may lead to another member. That member rejects Raft's messages, which name their receiver, but accepts the
+ * greetings. So if two members have swapped addresses, nobody seems silent, and nothing else would replace the
+ * connections.
  */
 static bool leads_to_node(struct transport *p, struct peer_node *n)
 {
