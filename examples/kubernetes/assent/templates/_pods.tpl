@@ -156,3 +156,17 @@ volumes:
       secretName: {{ include "assent.secretPrefix" $root }}-operator
       defaultMode: 288 # 0440
 {{- end }}
+
+{{/* (list $ COMPONENT): lets Kubernetes evict one of the component's pods at a time. */}}
+{{- define "assent.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "assent.metadata" . | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      {{- include "assent.selectorLabels" . | nindent 6 }}
+{{- end }}

@@ -95,14 +95,5 @@ spec:
   ports:
     - {name: http, port: 7580, appProtocol: {{ include "assent.httpScheme" . }}}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  {{- include "assent.metadata" $component | nindent 2 }}
-spec:
-  maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      {{- include "assent.selectorLabels" $component | nindent 6 }}
+{{ include "assent.disruptionBudget" $component }}
 {{- end }}

@@ -113,13 +113,4 @@ spec:
     - {name: peer, port: 7402, appProtocol: tcp}
     - {name: http, port: 7480, appProtocol: {{ include "assent.httpScheme" . }}}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  {{- include "assent.metadata" $component | nindent 2 }}
-spec:
-  maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow
-  selector:
-    matchLabels:
-      {{- include "assent.selectorLabels" $component | nindent 6 }}
+{{ include "assent.disruptionBudget" $component }}
