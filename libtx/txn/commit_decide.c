@@ -133,6 +133,16 @@ int commit_answer(struct commit *c, char *reason, struct tx_error *e)
     return rc;
 }
 
+int commit_poll_answer(struct commit *c, char *reason, struct tx_error *e)
+{
+    if (rpc_step(&c->rpc))
+        return commit_answer(c, reason, e);
+    if (clock_now_ms() < c->deadline_ms)
+        return RPC_PENDING;
+    commit_asked(c, TX_ETIMEOUT);
+    return TX_ETIMEOUT;
+}
+
 void commit_keep_resending(struct commit *c, enum verdict verdict)
 {
     struct branch_ref refs[BRANCH_LIMIT];

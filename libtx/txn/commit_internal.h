@@ -55,6 +55,9 @@ int commit_ask(struct commit *c, enum verdict verdict, enum wire_wait wait, bool
 /* Stores the answer to commit_ask() in `c`, and its text in `reason` (TEXT_LIMIT + 1 bytes). Ends the call.
  */
 int commit_answer(struct commit *c, char *reason, struct tx_error *e);
+/* Like commit_answer(), but the answer need not have arrived. Returns RPC_PENDING until it does. At the phase's
+ * deadline it ends the call and returns TX_ETIMEOUT, without setting `e`. */
+int commit_poll_answer(struct commit *c, char *reason, struct tx_error *e);
 /* Ends the call that commit_ask() began. `rc` is the call's result. */
 void commit_asked(struct commit *c, int rc);
 /* Resends this verdict in the background until a coordinator answers it, because the application gets its

@@ -137,14 +137,10 @@ bool commit_step_yield(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
-    int rc = TX_ETIMEOUT;
+    int rc = commit_poll_answer(c, reason, &e);
 
-    if (rpc_step(&c->rpc))
-        rc = commit_answer(c, reason, &e);
-    else if (clock_now_ms() < c->deadline_ms)
+    if (rc == RPC_PENDING)
         return false;
-    else
-        commit_asked(c, rc);
     if (rc == TX_OK && c->wait == WAIT_WRITERS)
         commit_note_writers(c);
     commit_enter(c, rc == TX_OK && c->wait == WAIT_COMPLETED && c->completed ? PHASE_OVER : PHASE_CARRY_OUT);
