@@ -1,4 +1,4 @@
-/* metrics: see metrics.h. */
+/* metrics: answers /metrics and /readyz from the agent's counters and the state of its resources. */
 #include "participant/metrics.h"
 
 #include <math.h>

@@ -116,8 +116,8 @@ static void check_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn 
              c->rm->dialect->may_cancel_sql);
     xa_xid_receipt(c->rm->dialect->shared, &id, branch, insert);
     snprintf(receipt, sizeof receipt, "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; END", insert);
-    /* Without the guard, a receipt remains if XA START fails. It is harmless, because no transaction has this
-     * id. */
+    /* Without compound statements the INSERT is unconditional, so a receipt remains if XA START fails. It is
+     * harmless, because no transaction has this id. */
     if (!c->rm->dialect->shared->has_compounds)
         sql[CHECK_IN_RECEIPT] = insert;
     rm_mariadb_xid(t->gid, xid);

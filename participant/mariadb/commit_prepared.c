@@ -1,5 +1,4 @@
-/* commit_prepared: finds a prepared branch, commits it or rolls it back; see
- * driver.h.
+/* commit_prepared: finds a prepared branch in MariaDB or MySQL, commits it or rolls it back.
  *
  * MariaDB:
  *   its connection is parked here ─▶ XA COMMIT or XA ROLLBACK on it
@@ -284,8 +283,7 @@ static void commit_prepared_is_listed(struct commit_prepared *p, const struct rm
         commit_prepared_end(p, RM_UNKNOWN, "the session that prepared it is still disconnecting");
 }
 
-/* Ends the operation for a branch that still exists although it could not be finished, on a server that
- * detaches. */
+/* MySQL: ends the operation for a branch that could not be finished and still exists. */
 static void commit_prepared_is_busy(struct commit_prepared *p, const struct rm_mariadb_traces *v)
 {
     if (v->listed && p->error != MARIADB_NOTA)

@@ -1,5 +1,4 @@
-/* connection: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
- * driver.h.
+/* connection: opens one MariaDB connection, checks its session, and later cleans, parks or closes it.
  *
  * In MariaDB a prepared branch keeps its connection, which is parked. If the connection breaks, the branch
  * stays prepared. A new branch waits while all unreserved connections are parked. Finishing a branch never
@@ -333,8 +332,8 @@ void rm_mariadb_conn_probe(struct rm_conn *conn)
 }
 
 /* A switchover makes the server a replica while its connections stay open. So the short operations, which find
- * and finish branches, ask for its role again. Under load, RM_MARIADB_ROLE_MS saves most of them that round
- * trip. */
+ * and finish branches, ask for its role again. The answer is valid for RM_MARIADB_ROLE_MS, so under load most
+ * of them skip that round trip. */
 void rm_mariadb_conn_start(struct rm_conn *conn)
 {
     struct rm_mariadb_conn *c = (struct rm_mariadb_conn *)conn;

@@ -20,7 +20,7 @@ struct diagnosis {
     void *arg;
     cJSON *answer;
     bool has_binlog;
-    char prefix[GID_SIZE]; /* of the group's gids */
+    char prefix[GID_SIZE]; /* the prefix of the group's gids */
 };
 
 static void diagnose_end(struct diagnosis *d)
@@ -190,8 +190,9 @@ static void diagnose_engines(struct diagnosis *d, const struct rm_mariadb_reply 
                       "ALTER TABLE ... ENGINE = InnoDB, or leave them alone in transactions");
 }
 
-/* The log has XA PREPARE and XA COMMIT apart. A replay that scans a table in between waits for the prepared
- * branch's row, although the original statement did not. */
+/* Warns of tables without a primary key. XA PREPARE and XA COMMIT are separate events in the binary log. If a
+ * replay scans such a table between the two, it waits for the prepared branch's row, although the original
+ * statement did not. */
 static void diagnose_keys(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     const char *tables = rm_mariadb_value(reply, 2, 2);
@@ -207,7 +208,7 @@ static void diagnose_keys(struct diagnosis *d, const struct rm_mariadb_reply *re
     rm_report_finding(d->answer, "warning", "primary keys", text, "add a primary key, then take a new backup");
 }
 
-/* Continues without the connection. */
+/* Releases the connection, and runs the checks that do not need it. */
 static void diagnose_rest(struct diagnosis *d, struct rm_mariadb_conn *c)
 {
     rm_mariadb_conn_release(c, true);

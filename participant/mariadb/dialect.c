@@ -1,4 +1,4 @@
-/* dialect: see dialect.h. */
+/* dialect: the two tables of the agent's SQL and advice, one for MariaDB and one for MySQL. */
 #include "participant/mariadb/dialect.h"
 
 #include "libtx/shared/db/identity.h"
@@ -25,8 +25,8 @@ const struct rm_mariadb_dialect rm_mariadb_dialect = {
     .shared = &dialect_mariadb,
     .has_returning = true,
     .facts_sql = FACTS(MARIADB_VARIABLES),
-    /* A source proves nothing, because two servers often replicate from each other while one is read-only.
-     * Since MariaDB 12, the value of read_only is a word. */
+    /* Having a replication source does not make the server a replica, because two servers often replicate from
+     * each other while one is read-only. Since MariaDB 12, the value of read_only is a word. */
     .role_sql = "SELECT FALSE, CONCAT(@@read_only) NOT IN ('0', 'OFF')",
     .server_variable = "server_id",
     .restore_sql = RM_MARIADB_SESSION_SQL,

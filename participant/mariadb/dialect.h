@@ -16,7 +16,7 @@ enum rm_mariadb_fact {
     SERVER_FORCES_BINLOG,
     SERVER_IS_GALERA,
     SERVER_STAMP,
-    SERVER_LOCATION, /* the first of four */
+    SERVER_LOCATION, /* the first of the four columns of the server's location */
     /* A dialect may omit the rest, which then count as false. */
     SERVER_DOES_NOT_DETACH = SERVER_LOCATION + 4,
     SERVER_IS_MULTI_PRIMARY,
@@ -48,10 +48,10 @@ struct rm_mariadb_dialect {
      * and the table does not show a role's privileges. */
     const char *may_cancel_sql;
 
-    /* Returns the id of the wait in which a session is, as `waits` reports it. The session's id goes at the
-     * end. NULL: the statement of mariadb_cancel_sql() checks that itself. */
+    /* Returns the id of a session's current wait, as `waits` reports it. Append the session's id. NULL: the
+     * statement of mariadb_cancel_sql() checks that itself. */
     const char *wait_id_sql;
-    unsigned too_late_error, kill_denied_error; /* of that statement */
+    unsigned too_late_error, kill_denied_error; /* errors of mariadb_cancel_sql() */
 
     /* What the operator must do if the agent lacks a privilege */
     const char *receipt_remedy, *process_remedy, *recover_remedy, *cancel_remedy;
@@ -66,8 +66,8 @@ extern const struct rm_mariadb_dialect rm_mariadb_dialect, rm_mysql_dialect;
 /* SQL that gives a session the agent's own settings. */
 #define RM_MARIADB_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
 
-/* MySQL has no id for a statement. This expression for a row of data_lock_waits is one for a wait: it is never
- * 0, and differs for the session's next wait. */
+/* MySQL has no id for a statement, so this expression computes one for a wait, from its row in data_lock_waits.
+ * It is never 0, and differs for the session's next wait. */
 #define MYSQL_WAIT_ID                                                                                          \
     "CRC32(CONCAT_WS(' ', REQUESTING_ENGINE_LOCK_ID, REQUESTING_ENGINE_TRANSACTION_ID, REQUESTING_EVENT_ID)) " \
     "+ 1"

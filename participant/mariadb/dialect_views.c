@@ -1,4 +1,5 @@
-/* dialect_views: see dialect_views.h. */
+/* dialect_views: each database's queries for lock waits, requirements and the binary log, and helpers that read
+ * their results. */
 #include "participant/mariadb/dialect_views.h"
 
 #include <stdio.h>
@@ -108,7 +109,7 @@ static const char mysql_waits_sql[] =
     " FROM information_schema.INNODB_TRX t STRAIGHT_JOIN w ON w.waiter = t.trx_id"
     " WHERE t.trx_wait_started IS NOT NULL ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
 
-/* The receipt's lock must have been revealed. */
+/* RM_MARIADB_REVEAL_BEGIN must have run first, so that the receipt's lock is visible. */
 static void mysql_format_blocked(uint64_t thread, const char *key, char sql[RM_MARIADB_BLOCKED_SQL_SIZE])
 {
     (void)thread;

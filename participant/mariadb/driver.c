@@ -1,4 +1,4 @@
-/* driver: MariaDB and MySQL as resource managers: the tables of operations, opening and closing; see
+/* driver: MariaDB and MySQL as resource managers: the tables of functions, opening and closing; see
  * driver.h. */
 #include "participant/mariadb/driver.h"
 

@@ -19,9 +19,9 @@
  * All these files follow some rules:
  *
  *   - In MariaDB, the session that prepared a branch finishes it, so its connection is parked under the
- * branch's gid. While that session is connected, no other one can finish the branch. If another session's XA
- * COMMIT races with the disconnect, the server can answer OK and commit nothing. So the agent waits until the
- * first session is gone, pauses, and then trusts only the receipt.
+ *     branch's gid. While that session is connected, no other one can finish the branch. If another session's
+ *     XA COMMIT races with the disconnect, the server can answer OK and commit nothing. So the agent waits
+ *     until the first session is gone, pauses, and then trusts only the receipt.
  *   - MySQL detaches a branch when it prepares it. Any session can finish it, and an OK can be trusted. The
  *     former session may be doing other work, so the agent neither waits for it nor ends it.
  *   - A branch writes its receipt (mariadb.h) last of all. Everybody sees the receipt if and only if the
@@ -56,7 +56,7 @@ enum {
     RM_MARIADB_COUNTERS = 6, /* number of rows of RM_MARIADB_COUNTERS_SQL */
     RM_MARIADB_TRACES = 5,   /* number of statements in rm_mariadb_traces_build() */
     RM_MARIADB_TRACES_SQL_SIZE = 768,
-    RM_MARIADB_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
+    RM_MARIADB_SERVER_SIZE = 17, /* the part of a server's identity that fits into evidence */
 };
 
 #define RM_MARIADB_CANCEL_TEXT "the agent cannot cancel a deadlock's victim that uses the step-wise interface"
@@ -155,9 +155,8 @@ struct rm_mariadb_counters {
 struct rm_mariadb_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
     struct rm_mariadb *rm;
-    MYSQL *my; /* NULL while its host name is looked up */
-    struct rm_mariadb_operation
-        *op; /* gets the results of the request in flight: the pool's operation, or `own` */
+    MYSQL *my;                       /* NULL while its host name is looked up */
+    struct rm_mariadb_operation *op; /* gets the current request's results: the pool's operation, or `own` */
     struct rm_mariadb_operation own; /* the operation that opens or cleans the connection */
     bool in_flight;
     char why[TEXT_LIMIT + 1]; /* why the connection broke; "" if unknown */
@@ -190,8 +189,7 @@ void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 void rm_mariadb_conn_start(struct rm_conn *conn);
 void rm_mariadb_conn_probe(struct rm_conn *conn);
 
-/* Returns the operation's connection to the pool. Set `clean` if the operation has changed nothing in the
- * session. */
+/* Returns the operation's connection to the pool. Set `clean` if the session is unchanged. */
 void rm_mariadb_conn_release(struct rm_mariadb_conn *c, bool clean);
 /* The same for an operation that has sent no query, so that a clean session's counters are unchanged. */
 void rm_mariadb_conn_release_counted(struct rm_mariadb_conn *c, bool clean);
@@ -270,7 +268,7 @@ void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 
 /* Receipts: receipts.c */
 
-/* What the server knows of a branch. */
+/* A branch's traces: what XA RECOVER, its receipt and the process list show about it. */
 struct rm_mariadb_traces {
     bool listed;     /* XA RECOVER lists the branch */
     bool written;    /* the branch's receipt row exists, committed or not */
@@ -309,7 +307,8 @@ enum {
  * receipts apart. The reply's last result has the receipt's time, and whether the server forces a one-phase
  * commit. */
 void rm_mariadb_receipt_send_one_phase(struct rm_mariadb_conn *c, char key[RM_MARIADB_RECEIPT_SIZE]);
-/* Ends the evidence of a one-phase commit, followed by rm_mariadb_conn.server. Older agents omit and ignore it.
+/* The evidence of a one-phase commit ends with this and rm_mariadb_conn.server. Older agents omit that part,
+ * and ignore it.
  */
 #define RM_MARIADB_EVIDENCE_SERVER " on="
 /* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the

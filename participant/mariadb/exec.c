@@ -1,5 +1,4 @@
-/* exec: a running branch on its MariaDB connection, from the first statement to the vote; see
- * driver.h.
+/* exec: runs a branch on its MariaDB connection, from the first statement to the vote.
  *
  *   exec … exec ─┬─▶ prepare:  count writes ─▶ none: XA END, XA COMMIT ONE PHASE (read-only)
  *    (XA START)  │                          └▶ receipt, XA END, XA PREPARE; MariaDB's connection is parked

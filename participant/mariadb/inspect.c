@@ -16,8 +16,8 @@ struct inspection {
     rm_json_cb done;
     void *arg;
     cJSON *answer;
-    unsigned n_asked,
-        at_rows; /* statements in the request for the blocked sessions, and which one lists them */
+    unsigned n_asked; /* statements in the request for the blocked sessions */
+    unsigned at_rows; /* the one among them that lists those sessions */
     char gid[GID_SIZE];
 };
 
@@ -44,8 +44,8 @@ static void branch_dropped(struct rm_operation *op, int code, const char *text)
     inspect_end(i, text);
 }
 
-/* A column for a query of the receipt. If its session's number is in use, MariaDB's traces have read InnoDB's
- * tables, which then stay stale for 100 ms. */
+/* A column for a query of the receipt. It waits for InnoDB's tables to be refreshed: if the receipt's session
+ * id is in use, the query for MariaDB's traces has just read them, so they stay stale for 100 ms. */
 #define INSPECT_AWAIT_REFRESH ", SLEEP(IF(thread IN (SELECT ID FROM information_schema.PROCESSLIST), 0.11, 0))"
 
 static void branch_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)

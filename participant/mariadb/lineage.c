@@ -1,9 +1,8 @@
-/* lineage: whether the server has the commits that were finished in the resource; see
- * driver.h.
+/* lineage: checks whether the server has the commits that were finished in the resource.
  *
- * A position is "SERVER TIME GID": a server, and the receipt of a committed branch. SERVER is the value of the
- * dialect's server_variable, which differs between a replica and its primary. A missing receipt counts as
- * present if the server has deleted receipts of that age. */
+ * A position is "SERVER TIME GID": a server, and the receipt of a committed branch, the reference commit.
+ * SERVER is the value of the dialect's server_variable, which differs between a replica and its primary. A
+ * missing receipt counts as present if the server has deleted receipts of that age. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -5,7 +5,8 @@
  * did not prepare it, and it counts as old.
  *
  * MySQL also lists a branch during its XA COMMIT … ONE PHASE, which may wait long for a replica. That branch is
- * not in doubt. If both lists have it, then the process list shows its statement between them.
+ * not in doubt. If the first and the second XA RECOVER both list it, the process list, which is read between
+ * them, shows its statement.
  *
  * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
  * count all further branches as in doubt, without reading their age. */
@@ -23,7 +24,7 @@ struct list_entry {
     uint64_t age_ms;
     /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
     bool written, listed;
-    bool is_committing; /* in one phase */
+    bool is_committing; /* the branch is in its XA COMMIT … ONE PHASE */
 };
 
 struct listing {

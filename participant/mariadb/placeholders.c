@@ -1,4 +1,5 @@
-/* placeholders: see placeholders.h. */
+/* placeholders: splits a statement into tokens, and wraps a cast around each placeholder that MySQL would
+ * misread. */
 #include "participant/mariadb/placeholders.h"
 
 #include <ctype.h>
@@ -25,7 +26,7 @@ struct token {
     size_t len;
 };
 
-/* Skips blanks and comments, but only the markers of an executable comment. */
+/* Skips blanks and comments. Of an executable comment it skips only the markers. */
 static const char *token_skip(const char *s)
 {
     for (;;) {
@@ -77,11 +78,12 @@ static bool token_is_any(struct token t, const char *const *words)
 
 /* Where a placeholder stands */
 
-/* The kind of text that a function would damage, because it takes its placeholder for the other kind. */
+/* The kind of value that a function would misread: a date as a time of day, or a time of day as a date. */
 enum misread { MISREADS_NOTHING, MISREADS_DATE, MISREADS_TIME_OF_DAY };
 
-/* In a list, a placeholder that is no operand stays as it is. Either its column gives it the right type, or the
- * grammar allows no cast, as after LIMIT or for a procedure's OUT parameter. */
+/* The context of the current token. A placeholder that is a whole item of a list gets no cast. Either its
+ * column gives it the right type, or the grammar allows no cast, as after LIMIT or for a procedure's OUT
+ * parameter. */
 struct place {
     struct token previous;
     size_t depth;

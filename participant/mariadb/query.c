@@ -613,8 +613,7 @@ static void io_free_request(struct rm_mariadb_conn *c)
     bind_release(&c->bind);
 }
 
-/* Passes the complete reply to the operation's replied(), which may send again, release the connection or close
- * it. */
+/* Passes the complete reply to replied(), which may send again, release the connection or close it. */
 static void io_complete(struct rm_mariadb_conn *c)
 {
     struct rm_mariadb_reply reply = c->reply;

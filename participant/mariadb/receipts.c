@@ -1,4 +1,4 @@
-/* receipts: what the receipts in a MariaDB server show about branches, and deleting old ones; see driver.h. */
+/* receipts: writes and reads receipts, establishes a branch's outcome from them, and deletes old ones. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* restore_point: see restore_point.h. */
+/* restore_point: reads the binary log's position for a restore point, and checks that the log's filters lose
+ * nothing. */
 #include "participant/mariadb/restore_point.h"
 
 #include <stdio.h>
@@ -113,7 +114,8 @@ static bool position_answer(const struct rm_mariadb_conn *c, const struct rm_mar
     return true;
 }
 
-/* Another session's write can move the log too, but only if a further binlog_do_db lets it in. */
+/* Returns whether the binary log grew during the probe. Another session's write can cause that too, but only if
+ * another binlog_do_db names its database. */
 static bool log_has_moved(const struct rm_mariadb_reply *reply, unsigned last)
 {
     return strcmp(rm_mariadb_text(reply, 0, FILTERS_FILE), rm_mariadb_text(reply, last, FILTERS_FILE)) != 0 ||

@@ -1,4 +1,4 @@
-/* settings: see settings.h. */
+/* settings: parses and checks a MariaDB resource's settings, and finds its password. */
 #include "participant/mariadb/settings.h"
 
 #include <ctype.h>

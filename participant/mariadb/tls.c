@@ -1,4 +1,4 @@
-/* tls: see tls.h.
+/* tls: sets the client library's TLS options, so that a connection never falls back to clear text.
  *
  * Connector/C insists on TLS only if it must verify the certificate. Otherwise it logs in to a server without
  * TLS in clear text, despite MYSQL_OPT_SSL_ENFORCE. So every TLS connection begins with verification on. The

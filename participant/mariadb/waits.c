@@ -88,7 +88,8 @@ static bool has_detached_holders(const cJSON *answer)
     return false;
 }
 
-/* `gids` maps detached holders to gids. One that it lacks is another program's, or has just been finished. */
+/* `gids` maps detached holders to gids. A holder that it lacks belongs to another program, or has just been
+ * finished. */
 static void name_holders(cJSON *wait, const cJSON *gids)
 {
     char *words = cJSON_GetStringValue(cJSON_GetObjectItem(wait, "holders")), *word;

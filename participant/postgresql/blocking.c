@@ -1,5 +1,5 @@
-/* blocking: a PostgreSQL connection for a thread that waits for its answers. It shares nothing with the pool
- * except the settings; see driver.h. */
+/* blocking: a blocking PostgreSQL connection with a deadline, for worker threads. It shares nothing with the
+ * pool except the settings; see driver.h. */
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>

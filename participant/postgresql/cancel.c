@@ -1,7 +1,8 @@
 /* cancel: cancels the statement of a deadlock's victim; see driver.h.
  *
- * One query checks that the session still waits as rm_pg_waits() has reported it, and signals it. The wait's
- * number covers the session's transaction, the lock and the statement's start. So a late request finds nothing.
+ * One query checks that the session is still in the wait that rm_pg_waits() reported, and signals it. The
+ * number that identifies a wait is computed from the session's transaction, the lock and the statement's start.
+ * So a late request finds nothing.
  *
  * If the agent's own role may not signal the session, the agent repeats the query in the session's role. */
 #include <inttypes.h>
@@ -15,8 +16,9 @@
 #define CANCEL_BECOME_OWNER \
     "SELECT set_config('role', usename, true) FROM pg_stat_activity WHERE pid = %" PRIu64 "; "
 
-/* A format that takes the pid, the stamp and the wait's number. Starts are hidden from a role that may not see
- * the session. The session's own role sees them, so the number may have been computed either way. */
+/* A format that takes the pid, the stamp and the wait's number. A role that may not see the session gets no
+ * start times, but the session's own role does. So the query accepts a number that was computed with or without
+ * them. */
 #define CANCEL_SQL                                                                        \
     "WITH given(session, stamp, wait) AS (SELECT %" PRIu64 ", %" PRIu64 ", %" PRIu64 ")," \
     " wanted AS (SELECT pid, virtualtransaction, " PG_LOCK_TAG " AS tag"                  \

@@ -50,8 +50,7 @@ enum pg_commit_prepared_phase {
 /* How the agent chose the role in which it sends the command. */
 enum pg_owner_source {
     OWNER_GUESSED,
-    OWNER_CACHED, /* the role recently owned all applications' branches; this one may be newer, or the agent's
-                   */
+    OWNER_CACHED, /* pg_rm.sole_owner; wrong if the branch is newer than that, or is the agent's own */
     OWNER_READ,
     OWNER_MISSING, /* pg_prepared_xacts did not list the branch */
 };
@@ -66,8 +65,7 @@ struct pg_commit_prepared {
     enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other operations */
     bool sets;           /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;          /* the branch failed in a batch, so it is retried alone */
-    unsigned n_batched;  /* number of operations in `batched`, which this operation owns and sends with its own
-                            command */
+    unsigned n_batched;  /* entries in `batched`; this operation owns them, and sends them with its command */
     struct pg_commit_prepared *batched[PG_BATCH - 1];
     void (*resume)(struct pg_commit_prepared *p); /* the step to run after PHASE_RESET */
     rm_answer_cb done;

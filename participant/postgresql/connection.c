@@ -16,9 +16,8 @@ enum {
     PG_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
     ROW_LARGE = 1 << 20,
     PG_STATEMENT_LARGE_BYTES = 1 << 20,
-    ROW_BEGUN = 4096, /* memory use is measured only after this many bytes of a row */
-    PG_GROWTH_MAX_BYTES =
-        24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
+    ROW_BEGUN = 4096,               /* memory use is measured only after this many bytes of a row */
+    PG_GROWTH_MAX_BYTES = 24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, then doubles */
 };
 
 /* Noticing rows that are too large, or too many at once
@@ -121,8 +120,7 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 
 /* Reading results */
 
-/* Passes the complete reply to the operation's replied(), which may send again, release the connection or close
- * it. */
+/* Passes the complete reply to replied(), which may send again, release the connection or close it. */
 static void conn_complete(struct pg_conn *c)
 {
     struct pg_reply reply = c->reply;
@@ -474,7 +472,7 @@ static void session_connected(struct pg_conn *c)
         rm_conn_lost(&c->base, "cannot be made non-blocking");
         return;
     }
-    rm_conn_heard(&c->base); /* a pooler answers the login even while it has no session to spare */
+    rm_conn_heard(&c->base); /* a pooler answers the login even while it has no free session */
     c->own.replied = session_replied;
     c->op = &c->own;
     rm_pg_send(c, PG_OWN_NAMES

@@ -1,4 +1,4 @@
-/* driver: PostgreSQL as a resource manager: the table of operations, opening and closing; see driver.h. */
+/* driver: PostgreSQL as a resource manager: the table of functions, opening and closing; see driver.h. */
 #include "participant/postgresql/driver.h"
 
 #include <limits.h>

@@ -1,6 +1,6 @@
 /* driver: PostgreSQL (13 or later) as a resource manager. This header declares what the driver's files share.
  *
- *   driver.c            the table of operations, opening and closing
+ *   driver.c            the table of functions, opening and closing
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   statement.c         what the agent learns from a statement's text
  *   commit_prepared.c   a prepared branch: find it, commit it, roll it back, or establish its outcome
@@ -15,7 +15,7 @@
  *   connection.c        one connection on the loop; pipeline.c: several commands in one round trip
  *   result.c            helpers that read results, and the evidence in them
  *   pooler.c            whether a pooler shares sessions between its clients
- *   blocking.c          a connection for a thread that waits for its answers
+ *   blocking.c          a blocking connection, for worker threads
  *
  * An operation waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets
  * the results, and either sends again or gives the connection back. dropped() is called if the connection
@@ -127,8 +127,7 @@ struct pg_request {
 
 struct pg_operation {
     struct rm_operation base;
-    /* The operation runs SET ROLE itself, so it accepts a connection in any role, and may leave it in any role.
-     */
+    /* The operation runs SET ROLE itself, so it accepts and may leave a connection in any role. */
     bool sets_role;
     void (*start)(struct pg_operation *op, struct pg_conn *c);
     void (*replied)(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply);
@@ -179,8 +178,8 @@ struct pg_conn {
     struct pg_pipeline pipeline;
     struct pg_cache cache;
     struct pg_reply reply;
-    /* Bytes received on the connection, from which connection.c measures rows: the total when the statement
-     * began, at its last result, and now (`waited`, kept only for a Unix socket). */
+    /* Totals of the bytes received on the connection, for measuring the size of a row: when the statement
+     * began, at its last result, and now. `waited` is kept only for a Unix socket. */
     uint64_t statement_at, result_at, waited;
     size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
     bool has_large_buffer;           /* libpq's input buffer has grown for a large row */
@@ -291,8 +290,7 @@ struct pg_question {
     bool (*answer)(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg);
 };
 
-/* Sends the question ahead of waiting operations. `question` must be static, and must not change the session.
- */
+/* Sends the question ahead of waiting operations. It must be static, and must not change the session. */
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
 
 /* Results and evidence: result.c */
@@ -355,8 +353,8 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
 
 /* Failover: timeline.c */
 
-/* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
- * Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */
+/* Returns why the vote's xid does not mean the same transaction on this server, or NULL if there is no sign of
+ * that. Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */
 const char *rm_pg_timeline_check(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
                                  char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
@@ -386,7 +384,7 @@ bool rm_pg_statement_spares_cache(const char *sql);
 /* Whether the command tag shows that the statement ended the transaction, although its text looked harmless. */
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
-/* The operations of struct rm_ops */
+/* The functions of struct rm_ops */
 
 struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                      void *arg);

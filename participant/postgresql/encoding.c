@@ -1,4 +1,4 @@
-/* encoding: see encoding.h. */
+/* encoding: converts stored bytes from a database's encoding to UTF-8, with iconv. */
 #include "participant/postgresql/encoding.h"
 
 #include <iconv.h>

@@ -1,4 +1,5 @@
-/* exec: executes a branch's statements; see exec.h. */
+/* exec: runs a branch on its connection: executes its statements, and then prepares it, commits it in one phase
+ * or rolls it back. exec.h shows the order. */
 #include "participant/postgresql/exec.h"
 
 #include <assert.h>
@@ -99,8 +100,8 @@ static const char *pg_branch_refusal(const PGresult *r, char text[TEXT_LIMIT + 1
 
 /* Sets c->gave_up if the PREPARE with this evidence has skipped a new standby. It may be called twice.
  *
- * PG_SYNCHRONOUS is a third of the evidence's cost, so a connection omits it while the server has no standby.
- * If there is one now, this PREPARE may not have waited for it. */
+ * PG_SYNCHRONOUS takes a third of the time of the query for the evidence, so a connection omits it while the
+ * server has no standby. If there is one now, this PREPARE may not have waited for it. */
 static void pg_branch_note_standby(struct pg_conn *c, const PGresult *evidence)
 {
     bool has_standby = rm_pg_level_of_vote(evidence) != PG_LEVEL_UNSTATED;
@@ -430,8 +431,8 @@ static bool pg_values_need_types(const struct rm_statement *s)
     return false;
 }
 
-/* Returns how the server changes the value when it reads it as `type`, or NULL. A user's type may be a domain
- * over the right one, so it passes. */
+/* Returns how the server changes the value when it reads it as `type`, or NULL. A user-defined type is
+ * accepted, because it may be a domain over the right one. */
 static const char *pg_value_find_change(const struct rm_statement *s, int i, Oid type)
 {
     if (!pg_value_needs_type(s, i))
@@ -607,7 +608,7 @@ const char *rm_pg_branch_vote(const struct rm_branch *branch)
     const struct pg_branch *b = (const struct pg_branch *)branch;
     struct pg_xid_info p;
 
-    /* Evidence for a commit in one phase has no position. */
+    /* Evidence for a commit in one phase has no LSN. */
     return pg_xid_info_parse(b->common.evidence, &p) && p.lsn != 0 ? b->common.evidence : "";
 }
 

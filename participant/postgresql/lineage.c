@@ -1,7 +1,8 @@
-/* lineage: whether the server has the commits that were finished in the resource; see driver.h.
+/* lineage: checks whether the server has the commits that were finished in the resource.
  *
- * A position is "SYSTEM TIMELINE EVIDENCE": a server, and the vote's evidence of a committed branch. It does
- * not use the end of the server's log, because a synchronous standby may lack that without lacking a commit. */
+ * A position is "SYSTEM TIMELINE EVIDENCE": a server, and the evidence from the vote of a committed branch, the
+ * reference commit. A position does not use the end of the server's log, because a synchronous standby may lack
+ * that without lacking a commit. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,7 +55,8 @@ static bool is_in_future(const PGresult *r)
     return rm_pg_is_sqlstate(r, "22023");
 }
 
-/* Returns a result whose failure may pass, or NULL. The agent does without what it may never read. */
+/* Returns a result that failed for a reason that may be temporary, or NULL. A missing privilege, function or
+ * history file is permanent, so the check goes on without that result. */
 static const PGresult *lineage_failure(const struct pg_reply *reply)
 {
     for (int i = 0; i < reply->n; i++) {
@@ -67,8 +69,8 @@ static const PGresult *lineage_failure(const struct pg_reply *reply)
     return NULL;
 }
 
-/* Returns whether the server has the log of `timeline` up to `lsn`. Without the history, a later timeline is
- * taken to have it. */
+/* Returns whether the server has the log of `timeline` up to `lsn`. Without the history, it assumes that a
+ * later timeline does. */
 static bool has_log(const struct pg_conn *c, const struct pg_reply *reply, uint32_t timeline, uint64_t lsn)
 {
     const char *history = rm_pg_value(rm_pg_result(reply, RESULT_HISTORY), 0);

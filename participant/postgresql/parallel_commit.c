@@ -1,5 +1,5 @@
-/* parallel_commit: establishes for good whether a branch of a staged transaction is prepared; see driver.h and
- * postgresql.h.
+/* parallel_commit: establishes definitively whether a branch of a staged transaction is prepared; see driver.h
+ * and postgresql.h.
  *
  * If the branch is prepared, there is nothing more to do. If it isn't, and the application's session is in no
  * transaction, the session has left the branch, and the agent leaves it alone. Otherwise the session may still

@@ -1,13 +1,13 @@
-/* pool_size: see pool_size.h. */
+/* pool_size: measures how fast branches are finished, and decides from that whether to open another
+ * connection. */
 #include "participant/postgresql/pool_size.h"
 
 #include <stdbool.h>
 
 enum {
-    POOL_SIZE_FEW = 4,      /* connections that are opened at once if connecting is fast */
-    POOL_SIZE_SLOW_MS = 50, /* connecting is slow if it takes this long */
-    POOL_SIZE_START_PART =
-        3, /* beyond POOL_SIZE_FEW, at most a third of the time is spent on opening connections */
+    POOL_SIZE_FEW = 4,          /* connections that are opened at once if connecting is fast */
+    POOL_SIZE_SLOW_MS = 50,     /* connecting is slow if it takes this long */
+    POOL_SIZE_START_PART = 3,   /* beyond POOL_SIZE_FEW, connecting takes at most a third of the time */
     POOL_SIZE_SAMPLE = 256,     /* the rate is measured over this many branches */
     POOL_SIZE_SAMPLE_MS = 1000, /* a measurement ends after this time, even with fewer branches */
     POOL_SIZE_AGAIN_MS = 10000, /* after this time another connection is tried, even if the last did not help */

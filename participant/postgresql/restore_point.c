@@ -1,4 +1,4 @@
-/* restore_point: see restore_point.h. The server writes most answers as JSON.
+/* restore_point: creates restore points, and holds snapshots open. The server writes most answers as JSON.
  *
  * A snapshot is an operation that keeps its connection from POINT_RESERVE on. Its lease is the operation's
  * deadline, so the pool closes the connection of a snapshot that nobody renews.

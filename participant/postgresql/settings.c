@@ -1,4 +1,4 @@
-/* settings: see settings.h. */
+/* settings: checks a PostgreSQL resource's settings, and separates password_file from those for libpq. */
 #include "participant/postgresql/settings.h"
 
 #include <stdio.h>
@@ -7,7 +7,7 @@
 
 static bool is_keyword(const char *keyword)
 {
-    /* The agent's libpq may be newer than that of txadmin. */
+    /* Keywords that this libpq may not know. The agent's libpq may be newer than that of txadmin. */
     static const char others[] = " password_file sslcrldir sslsni require_auth sslcertmode gssdelegation "
                                  "load_balance_hosts sslnegotiation min_protocol_version max_protocol_version "
                                  "sslkeylogfile oauth_issuer oauth_client_id oauth_scope ";

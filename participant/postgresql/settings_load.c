@@ -41,9 +41,9 @@ static int check_service_files(const PQconninfoOption *given, struct tx_error *e
     return check_file(getenv("PGSERVICEFILE"), ".pg_service.conf", e);
 }
 
-/* Returns the settings together with those of the service and the environment; NULL: out of memory. Only an
- * attempt to connect merges them. This one stops at the invalid value, and its password keeps it from opening
- * the passfile. */
+/* Returns the settings together with those of the service and the environment; NULL: out of memory. libpq
+ * merges them only when it connects. So this begins an attempt with an invalid value, which stops it, and with
+ * a password, which keeps it from opening the passfile. */
 static PQconninfoOption *merge_options(const char *conninfo)
 {
     PGconn *none = PQconnectStartParams((const char *const[]){"dbname", "password", "channel_binding", NULL},

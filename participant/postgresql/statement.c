@@ -1,4 +1,5 @@
-/* statement: what the agent learns from a statement's text; see driver.h. No I/O.
+/* statement: classifies a statement by its text: whether it writes, ends the transaction, or invalidates cached
+ * statements. No I/O.
  *
  * It reads blanks and comments as the server does (PostgreSQL 15 manual, "Lexical Structure"; scan.l): comments
  * can be nested, and both CR and LF end a line. If a statement still gets past this check and ends the

@@ -1,4 +1,4 @@
-/* statement_cache: see statement_cache.h. */
+/* statement_cache: finds a statement in a connection's cache by its text, and adds new ones. */
 #include "participant/postgresql/statement_cache.h"
 
 #include <stdio.h>

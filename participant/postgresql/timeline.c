@@ -1,5 +1,5 @@
-/* timeline: whether the xid of a vote still means the same transaction on the PostgreSQL server that
- * answers now; see driver.h. The agent asks this when a branch that it must finish is missing.
+/* timeline: checks whether the xid of a vote still means the same transaction on the PostgreSQL server that
+ * answers now. The agent asks this when a branch that it must finish is missing.
  *
  *   same system identifier, same timeline   yes
  *   other system identifier                 no: it is another database

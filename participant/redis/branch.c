@@ -1,5 +1,5 @@
-/* branch: running branches; see driver.h. They exist only in the agent's memory, so they survive a reconnect to
- * Redis. */
+/* branch: collects a running branch's commands, and then prepares it, commits it in one phase or drops it.
+ * Running branches exist only in the agent's memory, so they survive a reconnect to Redis. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@ struct redis_branch {
     char gid[GID_SIZE];
     struct redis_words commands;
     unsigned n_commands;
-    uint64_t began_ms;             /* in the server's time, and rather too early; 0: not known yet */
+    uint64_t began_ms;             /* when it began by the server's clock, erring early; 0: not known yet */
     char server[REDIS_TOKEN_SIZE]; /* the server that its evidence names; "": it has no evidence */
     void (*lost)(void *arg, const char *why);
     void *lost_arg;
@@ -29,7 +29,7 @@ struct redis_branch {
     const char *action; /* for prepare.lua, whose reply goes to `replied` */
     redis_reply_cb replied;
     struct wire_cause cause; /* why the action has failed */
-    unsigned references;     /* the agent's, and one for each request */
+    unsigned references;     /* one for the agent, and one for each request under way */
 };
 
 static struct redis_branch *redis_branch_hold(struct rm_branch *handle)
@@ -152,7 +152,8 @@ static void redis_branch_answer(struct redis_branch *b, enum rm_outcome outcome,
     redis_branch_release(b);
 }
 
-/* Whether the server refused a script before it began. An error inside a script ends with its place there. */
+/* Whether the server refused a script before it began. An error from inside a script names its location
+ * ("script:"). */
 static bool redis_is_refusal(const redisReply *reply, const char *error)
 {
     return reply != NULL && error != NULL && strstr(error, "script:") == NULL;
@@ -286,7 +287,8 @@ void redis_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *a
     redis_branch_submit(redis_branch_hold(branch), "commit", redis_committed_in_one_phase, done, arg);
 }
 
-/* The server has nothing of this branch, but it may have an original of which this one is a duplicate. */
+/* This branch never reached the server. But it may be a duplicate of one that is prepared or committed
+ * there. */
 static void redis_abandoned(void *arg, const redisReply *reply, const char *error)
 {
     const char *state = redis_text_at(reply, 2);
@@ -317,5 +319,5 @@ void redis_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg
 
     b->ending.done = done;
     b->ending.arg = arg;
-    redis_await_up(b->rm, redis_abandon_ask, b); /* behind a call of this branch that waits at the gate */
+    redis_await_up(b->rm, redis_abandon_ask, b); /* queues behind the branch's calls that wait at the gate */
 }

@@ -1,4 +1,4 @@
-/* commands: the commands that a branch may contain; see driver.h.
+/* commands: checks a statement against the commands that a branch may contain, and encodes it.
  *
  * None of them needs an existing key, or moves data between keys. So a key that expires or is consumed after
  * the vote cannot make one fail, and prepare.lua can rehearse it without the key's data. */
@@ -15,7 +15,7 @@ enum redis_keys { KEY_FIRST, KEYS_NONE, KEYS_ALL, KEYS_IN_PAIRS };
 
 static const struct redis_command {
     const char *name;
-    int least, most;      /* arguments */
+    int least, most;      /* limits on the number of arguments */
     int step;             /* further arguments come in groups of this size */
     enum redis_keys keys; /* must agree with KEY_STEP in prepare.lua */
 } redis_commands[] = {

@@ -1,4 +1,4 @@
-/* connection: the one connection to the server, and its requests; see driver.h. */
+/* connection: keeps the one connection to the server, queues and sends requests, and delivers their replies. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,9 +13,9 @@ enum { DIGEST_REQUEST_LIMIT = 4096 }; /* bytes; a request by digest stays in mem
 struct redis_request {
     STAILQ_ENTRY(redis_request) next;
     enum redis_need need;
-    bool needs_text;          /* its script must not go by digest */
+    bool needs_text;          /* the script must be sent as text, not as a digest */
     uint64_t queued_ms;       /* only for redis_await_up() */
-    struct redis_words words; /* empty once they are sent, unless by digest; and for redis_await_up() */
+    struct redis_words words; /* emptied when sent, unless a digest was sent; empty for redis_await_up() */
     redisReply *reply;        /* NULL until it has come */
     redis_reply_cb done;
     void *arg;
@@ -173,7 +173,8 @@ static void redis_replied(void *arg, redisReply *reply)
         return;
     }
     r->reply = reply;
-    /* An error promises nothing, so it waits only to keep the order. */
+    /* An error reply needs no confirmation from the replicas. It is held back only to keep the replies in
+     * order. */
     if (rm->sentinels == NULL || r->need == REDIS_CHECKING || (is_first && reply->type == REDIS_REPLY_ERROR)) {
         redis_deliver_first(&rm->sent);
         return;
@@ -276,7 +277,7 @@ void redis_await_up(struct redis_rm *rm, redis_reply_cb done, void *arg)
 
 /* The resource's state */
 
-/* Enters a state, and reports it if that is news. `error` is NULL for REDIS_UP. */
+/* Enters a state, and reports it if it has changed. `error` is NULL for REDIS_UP. */
 static void redis_enter(struct redis_rm *rm, enum redis_state state, const char *error)
 {
     struct tx_error e = {0};

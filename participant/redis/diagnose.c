@@ -1,4 +1,4 @@
-/* diagnose: a Redis resource's problems, for txadmin doctor; see driver.h. */
+/* diagnose: finds a Redis resource's problems, for txadmin doctor. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

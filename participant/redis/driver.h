@@ -1,11 +1,11 @@
 /* driver: Redis and Valkey as a resource manager. This header is shared by the driver's files.
  *
- *   driver.c       the table of operations, opening and closing
+ *   driver.c       the table of functions, opening and closing
  *   connection.c   the one connection, and its requests
  *   link.c, tls.c  its socket
  *   sentinel.c     which server is the primary, if the resource has Sentinels
  *   replicas.c     whether a reply would survive their failover
- *   fitness.c      whether the server can keep a promise
+ *   fitness.c      whether the server is safe to prepare branches on
  *   commands.c     the commands that a branch may contain
  *   branch.c       running branches, which exist only in the agent's memory
  *   prepared.c     finishing and listing prepared branches
@@ -33,7 +33,7 @@ enum {
     REDIS_TICK_MS = 100,      /* also the shortest pause between two attempts to connect */
     REDIS_RECONNECT_MS = 500, /* that pause while no request waits */
     REDIS_CHECK_MS = 1000,    /* time between two checks of the server */
-    REDIS_SILENCE_MS = 10000, /* the agent gives up a connection that owes a reply for this long */
+    REDIS_SILENCE_MS = 10000, /* the agent closes a connection if a reply takes this long */
     /* The server serves nobody else while it applies a branch, so a branch must be small. */
     REDIS_COMMAND_LIMIT = 10000,
     REDIS_BRANCH_BYTES_LIMIT = 8 << 20,
@@ -65,19 +65,19 @@ enum redis_state {
     REDIS_UP,
 };
 
-/* A commit in one phase */
+/* A commit in one phase, which the agent remembers to check that a successor has it (lineage.c). */
 struct redis_one_phase {
     char gid[GID_SIZE], server[REDIS_TOKEN_SIZE];
-    uint64_t began_ms; /* in the server's time; its receipt is not older */
+    uint64_t began_ms; /* by the server's clock; the commit's receipt is not older than this */
 };
 
 /* The replicas of one server. A reconnect must not forget one, because it may have been promoted. */
 struct redis_replicas {
     unsigned n_awaited, n_confirmed;
     uint64_t late_ms;       /* since when a confirmation is overdue; 0: none is */
-    unsigned n_online;      /* counted only while one is overdue */
+    unsigned n_online;      /* online replicas; counted only while a confirmation is overdue */
     uint64_t counted_ms;    /* when `n_online` last changed */
-    uint64_t missed_offset; /* a replica that was given up counts again once it is past this */
+    uint64_t missed_offset; /* a replica that is no longer awaited counts again beyond this offset */
 };
 
 /* A script that this connection has sent, so that the server probably has it in its cache. */
@@ -94,14 +94,14 @@ struct redis_rm {
     enum redis_state state;
     bool is_up;      /* as last reported; it stays true while a retired connection is replaced */
     bool is_retired; /* the connection gets no more requests, and is replaced once it has answered the others */
-    struct redis_requests at_gate; /* from redis_await_up() */
+    struct redis_requests at_gate; /* calls of redis_await_up() that wait */
     char error[TEXT_LIMIT + 1];    /* why the resource is down */
     struct redis_link *link;       /* NULL while disconnected */
     struct redis_address address;
     struct redis_requests waiting, sent;
     struct redis_cached cached[2];
-    bool lacks_evalsha;                /* the user's ACL has forbidden it on this connection */
-    struct redis_requests held;        /* answered, but the replicas have not confirmed that yet */
+    bool lacks_evalsha;                /* the user's ACL has forbidden EVALSHA on this connection */
+    struct redis_requests held;        /* answered requests that wait for the replicas to confirm */
     struct redis_sentinels *sentinels; /* NULL if the resource has none */
     struct redis_replicas replicas;
     uv_timer_t tick, soon;
@@ -142,7 +142,7 @@ struct buf redis_pack(struct redis_words *head, const struct redis_words *tail);
 enum redis_need {
     REDIS_ANY_SERVER,     /* the request also goes to an unfit server */
     REDIS_FIT_SERVER,     /* the request fails while the resource is down */
-    REDIS_CHECKING,       /* the request belongs to the check, so it does not wait for it */
+    REDIS_CHECKING,       /* the request is part of the fitness check, and does not wait for its end */
     REDIS_CHECKING_WRITE, /* the same, but its reply waits for the replicas, like those of the first two */
 };
 
@@ -161,7 +161,7 @@ uint64_t redis_number_at(const redisReply *reply, size_t i);
 /* Returns a value from an array of names and values, or "". */
 const char *redis_text_of(const redisReply *reply, const char *name);
 
-/* The operations of rm.h with these names. */
+/* The functions of struct rm_ops with these names. */
 void redis_resume(struct rm *rm);
 void redis_reconnect(struct rm *rm);
 
@@ -183,8 +183,8 @@ void redis_deliver_held(struct redis_rm *rm);
 
 /* Looks for new replicas in INFO's text. */
 void redis_replicas_discover(struct redis_rm *rm, const char *info);
-/* Begins to wait, which ends with redis_deliver_held() or redis_disconnect(). It also covers the replies that
- * come meanwhile. */
+/* Begins to wait for the replicas. The wait ends with redis_deliver_held() or redis_disconnect(). It also
+ * covers the replies that come meanwhile. */
 void redis_replicas_await(struct redis_rm *rm);
 
 /* Fitness: fitness.c */
@@ -224,7 +224,7 @@ int redis_put_statement(struct redis_words *w, unsigned db, const struct rm_stat
 /* Writes the names of all commands, each followed by a blank. */
 void redis_name_commands(char *out, size_t size);
 
-/* The operations of rm.h: branch.c */
+/* The functions of struct rm_ops: branch.c */
 
 struct rm_branch *redis_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                      void *arg);

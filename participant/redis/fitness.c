@@ -1,4 +1,5 @@
-/* fitness: whether the server can keep a promise; see driver.h.
+/* fitness: checks that the server is safe to prepare branches on: that it is a primary, makes writes durable
+ * and evicts no keys.
  *
  *   AUTH ──▶ SELECT ──▶ INFO ──▶ CONFIG GET ──▶ check.lua
  *
@@ -76,7 +77,7 @@ static void redis_script_checked(void *arg, const redisReply *reply, const char 
         rm->server_time_ms = redis_number_at(reply, 1);
         redis_set_fitness(rm, NULL);
         if (*redis_text_at(reply, 2) != '\0')
-            rm->checked_ms -= REDIS_CHECK_MS; /* more receipts are due, so the next tick goes on */
+            rm->checked_ms -= REDIS_CHECK_MS; /* the next tick deletes more old receipts */
     }
 }
 

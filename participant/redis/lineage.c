@@ -1,7 +1,7 @@
-/* lineage: whether the server has the commits that were finished in the resource; see driver.h.
+/* lineage: checks whether the server has the commits that were finished in the resource.
  *
- * A position is "SERVER TIME GID": the id from check.lua, and the receipt of a committed branch. A missing
- * receipt counts as present if the server has deleted receipts of that age. */
+ * A position is "SERVER TIME GID": the id from check.lua, and the receipt of a committed branch, the reference
+ * commit. A missing receipt counts as present if the server has deleted receipts of that age. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,8 +27,9 @@ struct redis_lineage {
     void *arg;
 };
 
-/* The leader never hears of a commit in one phase, so the agent looks for its own last one on a successor. That
- * ends when an operator accepts the server, because the position then no longer names the old one. */
+/* The leader never learns of a commit in one phase, so the agent itself checks that a successor has its last
+ * one. The check stops when an operator accepts the successor, because the position then no longer names the
+ * old server. */
 static bool redis_lacks_one_phase(const struct redis_lineage *l, const redisReply *reply)
 {
     return strcmp(l->one_phase.server, l->server) == 0 &&

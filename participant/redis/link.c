@@ -1,4 +1,4 @@
-/* link: see link.h.
+/* link: connects a socket to one of a host's addresses, writes queued commands and parses the replies.
  *
  * hiredis only opens the socket and parses the replies. Its own output buffer moves all remaining bytes after
  * each partial write, which takes quadratic time when large requests queue up. */
@@ -330,7 +330,7 @@ static void link_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo 
     link_release(link);
 }
 
-/* The look-up has no timeout of ours, because each further one would block another of the loop's threads. */
+/* The agent does not time the look-up out, because each retry would block another of libuv's threads. */
 static int link_resolve(struct redis_link *link, uv_getaddrinfo_cb done)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};

@@ -21,8 +21,7 @@ struct redis_link *redis_link_open(struct redis_rm *rm, const struct redis_addre
                                    const struct redis_link_owner *owner, void *arg);
 /* Queues one command from redis_pack(), and leaves `command` empty. */
 void redis_link_send(struct redis_link *link, struct buf *command);
-/* Like redis_link_send(), but redis_link_flush() must follow. That writes at once, not in the next loop turn.
- */
+/* Like redis_link_send(), but redis_link_flush() must follow. That writes without waiting for the loop. */
 void redis_link_queue(struct redis_link *link, struct buf *command);
 void redis_link_flush(struct redis_link *link);
 /* Returns whether the host's name has moved away from this connection, according to the last look-up. Also

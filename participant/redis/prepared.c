@@ -1,4 +1,4 @@
-/* prepared: finishing and listing prepared branches; see driver.h.
+/* prepared: commits, rolls back and lists prepared branches, and establishes a branch's outcome.
  *
  * No branch is finished on an unfit server. A commit there could be lost after the ledger has dropped its
  * record, and recovery would then roll the branch back. */

@@ -1,12 +1,12 @@
-/* replicas: waits until the replicas have what the server has answered; see driver.h.
+/* replicas: waits until the replicas have the writes that the server has acknowledged; see driver.h.
  *
  * A Sentinel promotes a replica without stopping the old primary, which accepts writes for some ten seconds
  * more. Following the Sentinels shortens that time, but cannot remove it. So a reply counts only once WAIT
  * shows that every replica has the writes before it. A promoted replica never confirms another write.
  *
- * Neither does a dead one, and only the Sentinels know the difference. The agent goes on without a replica if:
- * - it has disconnected, and after that all Sentinels still support the server; or
- * - REPLICA_PATIENCE_MS have passed, in which Sentinels hear of each other's failovers, and half of them do. */
+ * A dead replica does not confirm either, and only the Sentinels can distinguish the two. The agent goes on
+ * without a replica if: - it has disconnected, and after that all Sentinels still support the server; or -
+ * REPLICA_PATIENCE_MS have passed, in which Sentinels hear of each other's failovers, and half of them do. */
 #include <stdlib.h>
 #include <string.h>
 

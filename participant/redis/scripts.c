@@ -1,7 +1,8 @@
 /* scripts: sends the Lua scripts; see driver.h.
  *
- * The scripts of every commit go by digest. Nothing depends on the server's script cache, which a restart, a
- * failover or SCRIPT FLUSH empties: the connection then repeats the request with the text. */
+ * The scripts that every commit needs are sent as a digest (EVALSHA). Nothing depends on the server's script
+ * cache, which a restart, a failover or SCRIPT FLUSH empties: the connection then repeats the request with the
+ * text. */
 #include <gnutls/crypto.h>
 #include <sodium.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* sentinel: see sentinel.h. */
+/* sentinel: polls a resource's Sentinels, and chooses the primary from their answers. */
 #include "participant/redis/sentinel.h"
 
 #include <inttypes.h>
@@ -22,7 +22,7 @@ struct sentinel_view {
     struct redis_address primary;
     uint64_t epoch;
     bool is_promoting;    /* it leads a failover, and `primary` is still the old one */
-    unsigned n_sentinels; /* that it knows, including itself */
+    unsigned n_sentinels; /* the Sentinels that it knows, including itself */
 };
 
 struct sentinel {
@@ -31,14 +31,14 @@ struct sentinel {
     struct redis_link *link; /* NULL while disconnected */
     enum sentinel_step step;
     uint64_t retry_at_ms;
-    bool has_view; /* a view ends with its connection */
+    bool has_view; /* `view` is valid; cleared when the connection closes */
     struct sentinel_view view, partial;
     struct tx_error error; /* its last failure */
 };
 
 struct redis_sentinels {
     uint64_t opened_ms;
-    uint64_t epoch; /* of `rm->address` */
+    uint64_t epoch; /* the epoch of `rm->address` */
     unsigned n;
     struct sentinel all[REDIS_SENTINEL_LIMIT];
 };

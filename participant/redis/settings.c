@@ -1,4 +1,4 @@
-/* settings: see settings.h. */
+/* settings: parses and checks a Redis resource's settings, and finds its passwords. */
 #include "participant/redis/settings.h"
 
 #include <limits.h>

@@ -20,7 +20,7 @@ struct redis_settings {
     char *ssl_ca, *ssl_cert, *ssl_key;
     unsigned port, db;
     bool tls, ssl_verify; /* TLS is required if any setting is about it */
-    bool assume_durable;  /* the operator vouches for the settings that the server hides */
+    bool assume_durable;  /* the operator confirms that the settings which the server hides are safe */
     unsigned receipts_ms; /* receipts older than this are deleted */
     /* Sentinels take the place of `host` and `port`. The TLS settings apply to them too. */
     struct redis_address sentinels[REDIS_SENTINEL_LIMIT];

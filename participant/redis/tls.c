@@ -1,4 +1,4 @@
-/* tls: see tls.h. */
+/* tls: sets up a GnuTLS session from a resource's settings, and runs it on a non-blocking socket. */
 #include "participant/redis/tls.h"
 
 #include <arpa/inet.h>
@@ -14,7 +14,7 @@
 struct redis_tls {
     gnutls_certificate_credentials_t credentials;
     gnutls_session_t session;
-    gnutls_typed_vdata_st expected[2]; /* of the server's certificate; the session borrows them */
+    gnutls_typed_vdata_st expected[2]; /* what the server's certificate must match; the session borrows it */
 };
 
 /* Without ssl-ca, the system's authorities count. OpenSSL's variables replace them, as they do for redis-cli.

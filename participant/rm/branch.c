@@ -1,4 +1,4 @@
-/* branch: see branch.h. */
+/* branch: collects a running branch's rows and evidence, and passes its results to the agent's callbacks. */
 #include "participant/rm/branch.h"
 
 #include <stdlib.h>

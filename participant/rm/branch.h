@@ -35,7 +35,8 @@ struct rm_branch_common {
     void *lost_arg, *rows_arg, *arg, *evidence_arg;
     bool abandoned;    /* abandon() was called; the rollback follows the request under way */
     bool has_evidence; /* `evidence` is valid for a commit in one phase */
-    /* Goes with every failure. It is a plain refusal, unless the driver has set it since the last exec(). */
+    /* The cause that is reported with a failure. It is a plain refusal, unless the driver has set it since the
+     * last exec(). */
     struct wire_cause cause;
     char evidence[EVIDENCE_LIMIT + 1];
     struct rm_statement statement; /* the copy that rm_branch_keep_statement() made */

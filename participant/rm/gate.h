@@ -1,11 +1,13 @@
-/* gate: a connection gets work only after it is known to lead to the resource's present, writable primary.
+/* gate: keeps work away from a connection until it is known to lead to the resource's current, writable
+ * primary.
  *
- * A driver asks each new connection which server it leads to, and refuses a replica. All its connections lead
- * to one server. Before it uses another one, it closes them, fails the calls that wait, and reports the
+ * A driver checks which server each new connection leads to, and refuses a replica. All its connections lead to
+ * one server. Before it switches to another server, it closes them, fails the calls that wait, and reports the
  * resource as down. Only branches may go on waiting, because the gate holds them back.
  *
- * Each time the resource comes up, a new generation begins. The leader checks the server, and its verdict
- * counts for that generation alone. Until then the agent finishes no branch, and the driver starts none.
+ * Each time the resource comes up, a new generation begins. The leader checks the server, and its verdict is
+ * valid only for that generation. Until the verdict arrives, the agent finishes no branch, and the driver
+ * starts none.
  *
  * The functions for drivers accept NULL, which allows everything. Pure. */
 #ifndef ASSENT_PARTICIPANT_RM_GATE_H
@@ -15,11 +17,12 @@
 
 enum { RM_GATE_WAIT_MS = 5000 /* how long a branch waits for the leader's verdict */ };
 
-/* Why a branch or call has failed. Released clients retry because of the first two words. */
+/* The error of a branch or call whose server was replaced. The first two words must stay, because released
+ * clients match them to decide on a retry. */
 #define RM_REPLACED_TEXT "connection lost: the server has restarted, or another one has taken its place"
 
 struct rm_gate {
-    struct server_id server; /* of the newest connection */
+    struct server_id server; /* the server that the newest connection leads to */
     uint64_t generation;     /* 0 while the resource is down, and for a kind without servers */
     enum standing standing;
 };
@@ -31,7 +34,8 @@ struct rm_gate {
 bool rm_gate_note_server(struct rm_gate *g, struct server_id server);
 /* Whether a branch may use a connection now. rm_ops.resume() is called after each verdict. */
 bool rm_gate_is_open(const struct rm_gate *g);
-/* Returns why a branch that has waited so long must fail with TX_EUNREACHABLE, or NULL. */
+/* For a branch that has waited for `waited_ms`: returns why it must fail with TX_EUNREACHABLE, or NULL if it
+ * may go on waiting. */
 const char *rm_gate_refusal(const struct rm_gate *g, uint64_t waited_ms);
 
 /* For the agent */
@@ -40,7 +44,7 @@ const char *rm_gate_refusal(const struct rm_gate *g, uint64_t waited_ms);
 void rm_gate_begin(struct rm_gate *g, uint64_t generation);
 /* The resource has gone down. */
 void rm_gate_end(struct rm_gate *g);
-/* Takes a verdict. Returns false if it changes nothing, or is for another generation. */
+/* Records the leader's verdict. Returns false if it changes nothing, or is for another generation. */
 bool rm_gate_take_verdict(struct rm_gate *g, uint64_t generation, enum standing standing);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include "participant/rm/pool.h"
 
-/* A look-up runs in the loop's threads, because the client libraries would block. All connections of a pool
+/* A look-up runs in libuv's thread pool, because the client libraries would block. All connections of a pool
  * share one, so a name that hangs holds only one thread. */
 struct rm_name_query {
     uv_getaddrinfo_t request; /* must be first, because it is cast to this struct */

@@ -1,5 +1,5 @@
-/* pool: see pool.h. Queued operations start in pool_turn(), which runs on a timer of 0 ms, and so never from
- * inside a call. */
+/* pool: queues operations, assigns them to connections, and opens, probes and closes those connections. Queued
+ * operations start in pool_dispatch(), which runs on a timer of 0 ms, and so never from inside a call. */
 #include "participant/rm/pool.h"
 
 #include <fcntl.h>
@@ -24,8 +24,7 @@ static void queue_add_rejected(struct rm_queue *q, struct rm_operation *op, int 
     DL_APPEND(q->rejected, op);
 }
 
-/* Queues a short operation. Operations with `first` set go ahead of the others, in the order of their arrival.
- */
+/* Queues a short operation. Those with `first` set go ahead of the others, in order of arrival. */
 static void queue_add_short(struct rm_queue *q, struct rm_operation *op)
 {
     q->n_short++;
@@ -56,12 +55,12 @@ static void queue_add(struct rm_queue *q, struct rm_operation *op)
 /* Returns the next operation without removing it, or NULL. Skips long-running operations unless `allows_long`
  * is set.
  *
- * `waiting` and `short_ops` take turns, so that recovery and applications cannot starve each other. */
+ * `waiting` and `short_ops` alternate, so that recovery and applications cannot starve each other. */
 static struct rm_operation *queue_next(const struct rm_queue *q, bool allows_long)
 {
     struct rm_operation *long_op = allows_long ? q->waiting : NULL;
 
-    return q->short_ops == NULL || (long_op != NULL && q->is_long_turn) ? long_op : q->short_ops;
+    return q->short_ops == NULL || (long_op != NULL && q->is_long_next) ? long_op : q->short_ops;
 }
 
 void rm_queue_remove(struct rm_queue *q, struct rm_operation *op)
@@ -161,7 +160,7 @@ void rm_socket_pause(struct rm_conn *c)
     c->events = 0;
 }
 
-static void pool_turn(uv_timer_t *timer);
+static void pool_dispatch(uv_timer_t *timer);
 
 uint64_t rm_pool_now(const struct rm_pool *p)
 {
@@ -171,7 +170,7 @@ uint64_t rm_pool_now(const struct rm_pool *p)
 static void pool_kick(struct rm_pool *p)
 {
     if (!p->closing)
-        uv_timer_start(&p->kick, pool_turn, 0, 0);
+        uv_timer_start(&p->kick, pool_dispatch, 0, 0);
 }
 
 /* Tracking whether the resource is reachable */
@@ -208,8 +207,7 @@ static bool conn_is_in_branch(const struct rm_conn *c)
     return c->state == RM_CONN_PARKED || (c->op != NULL && c->op->is_long_running);
 }
 
-/* Sets the connection's state and operation, and updates the pool's counts. Nothing else may change the state.
- */
+/* Sets the connection's state and operation, and updates the pool's counts. Only this may change the state. */
 static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct rm_operation *op)
 {
     c->pool->n_opening -= c->state == RM_CONN_OPENING;
@@ -391,7 +389,7 @@ static void pool_start_operations(struct rm_pool *p)
 
     while ((op = queue_next(&p->queue, pool_room_for_branches(p) > 0)) != NULL &&
            (c = pool_idle(p, op)) != NULL) {
-        p->queue.is_long_turn = !op->is_long_running;
+        p->queue.is_long_next = !op->is_long_running;
         rm_queue_remove(&p->queue, op);
         rm_conn_start(c, op);
     }
@@ -448,7 +446,7 @@ static struct rm_conn *pool_broken(const struct rm_pool *p)
     return c;
 }
 
-static void pool_turn(uv_timer_t *timer)
+static void pool_dispatch(uv_timer_t *timer)
 {
     struct rm_pool *p = timer->data;
     struct rm_conn *c;
@@ -524,11 +522,13 @@ static bool conn_is_overdue(const struct rm_conn *c, uint64_t now)
     return c->op != NULL && c->op->deadline_ms != 0 && now >= c->op->deadline_ms;
 }
 
-/* Whether the server has owed a quick answer for too long, and has sent nothing else meanwhile. */
+/* Whether a login, cleaning or probe has timed out, and the server has sent nothing on any connection since it
+ * began. */
 static bool pool_is_silent(const struct rm_pool *p, uint64_t now)
 {
     for (const struct rm_conn *c = p->conns; c != NULL; c = c->next) {
-        /* A login can take less than a millisecond. Cleaning begins in the millisecond of the last answer. */
+        /* An answer in the same millisecond counts for a login, which can be that fast. It does not count for
+         * cleaning, which begins right after the connection's last answer. */
         bool has_heard = c->state == RM_CONN_OPENING ? p->heard_ms >= c->since_ms : p->heard_ms > c->since_ms;
 
         if (c->op == NULL && c->query == NULL && conn_is_overdue(c, now) && !has_heard)

@@ -35,7 +35,8 @@ enum {
     RM_ADDRESS_LIMIT = 64,           /* most addresses that are kept for one host name */
 };
 
-/* Something that needs exclusive use of a connection. It is the first member of each driver's operation struct.
+/* An operation is a unit of a driver's work that needs a connection to itself, such as a running branch or one
+ * commit. This struct is the first member of each driver's operation struct.
  */
 struct rm_operation {
     struct rm_operation *prev, *next;
@@ -59,7 +60,7 @@ struct rm_queue {
     struct rm_operation *last_urgent; /* the last operation in `short_ops` that has `first` set; NULL: none */
     struct rm_operation *rejected;
     unsigned n_waiting, n_short;
-    bool is_long_turn; /* the next free connection goes to an operation in `waiting`, not one in `short_ops` */
+    bool is_long_next; /* the next free connection goes to an operation in `waiting`, not one in `short_ops` */
 };
 
 /* Removes an operation, which must be in `waiting` or at the head of `short_ops`. */
@@ -97,8 +98,9 @@ struct rm_pool_ops {
     void (*connect)(struct rm_conn *c);
     /* Releases what the driver holds for the connection. If it knows a better reason, it overwrites `why`. */
     void (*disconnect)(struct rm_conn *c, char why[TEXT_LIMIT + 1]);
-    /* Whether `op` can use this idle connection without cleaning; if `op` is NULL, whether it can stay idle
-     * uncleaned. On false, the driver has begun to clean it. If the pointer is NULL, every connection suits. */
+    /* Returns whether `op` can use this idle connection without cleaning. If `op` is NULL, returns whether the
+     * connection may stay idle without cleaning. If it returns false, the driver has begun to clean the
+     * connection. May be NULL; then every connection suits. */
     bool (*suits)(struct rm_conn *c, const struct rm_operation *op);
     /* Starts c->op, which has just been given this connection. */
     void (*start)(struct rm_conn *c);
@@ -213,7 +215,7 @@ bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done);
 void rm_resolve_again(struct rm_pool *p);
 
 bool rm_name_is_numeric(const char *host);
-/* Whether the socket is connected to none of a name's addresses. A failed look-up (NULL) shows nothing. */
+/* Whether the socket is connected to none of a name's addresses. False if the look-up failed (NULL). */
 bool rm_name_has_moved(int fd, const struct addrinfo *found);
 
 #endif

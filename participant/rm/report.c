@@ -1,4 +1,4 @@
-/* report: see report.h. */
+/* report: adds findings, checks and lock waits to the drivers' JSON answers. */
 #include "participant/rm/report.h"
 
 #include <stdio.h>

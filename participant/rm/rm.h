@@ -1,9 +1,9 @@
 /* rm: the interface between the agent and a resource manager. Each kind of resource manager implements struct
  * rm_ops in files of its own, and has a line in the table in participant/drivers.c.
  *
- * All operations are asynchronous on the agent's loop. Each call gets one callback, never from inside the
- * call, and never after rm_ops.close() has ended. Strings in an answer are borrowed for the duration of the
- * callback.
+ * All its functions are asynchronous, and run on the agent's loop. Each call gets one callback, never from
+ * inside the call, and never after rm_ops.close() has ended. Strings in an answer are borrowed for the duration
+ * of the callback.
  */
 #ifndef ASSENT_PARTICIPANT_RM_RM_H
 #define ASSENT_PARTICIPANT_RM_RM_H
@@ -76,8 +76,8 @@ static inline enum txn_type rm_value_type(const struct rm_statement *s, int i)
     "the statement may have ended the transaction by itself; the agent could not check that"
 /* Receives a statement's rows, or an error in rows->code and rows->text: TX_ESTATEMENT, TX_EBUSY (no connection
  * is free), TX_EUNREACHABLE, TX_ETOOBIG, TX_EREFUSED, TX_EROLLBACK, TX_EHEURISTIC (the statement itself ended
- * the transaction), TX_EHAZARD (it may have). If `lost` is true, the branch is over and the branch is rolled
- * back; after the last two codes it may be committed instead. */
+ * the transaction), TX_EHAZARD (it may have). If `lost` is true, the branch is over and rolled back; after the
+ * last two codes it may be committed instead. */
 typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 
 /* One branch that the resource lists as prepared. */
@@ -124,24 +124,24 @@ struct rm_find_request {
     struct rm_branch *rm_branch; /* the running branch whose prepare() ended with RM_UNKNOWN, or NULL */
     /* Not NULL if find_prepared() must also resolve the branch, which is a direct branch of a staged
      * transaction. It identifies the database session in which the application runs the branch, as the
-     * application reported it;
-     * "" if the session is unknown. */
+     * application reported it; "" if the session is unknown. */
     const char *backend;
 };
 
-/* The question of rm_ops.lineage(). Everything is borrowed for the call, and may be "". */
+/* The question of rm_ops.lineage(). A position names a server and a reference commit: a committed branch that
+ * every successor of that server must have. Everything is borrowed for the call, and may be "". */
 struct rm_lineage {
-    const char *position; /* from an earlier answer, by any agent */
+    const char *position; /* the old position, from an earlier answer of any agent */
     /* The new reference commit: a branch that was committed recently, and the evidence from its vote. */
     const char *gid, *evidence;
 };
 
 struct rm_lineage_answer {
-    char position[TEXT_LIMIT +
-                  1]; /* names this server, and the new reference commit or else the old position's commit */
-    char lacks[TEXT_LIMIT + 1]; /* why the server does not continue the old position; "": it does */
+    /* The new position: this server, with the new reference commit if it has that, or else the old one. */
+    char position[TEXT_LIMIT + 1];
+    char lacks[TEXT_LIMIT + 1]; /* what the server lacks of the old position; "": nothing */
     bool is_successor;          /* the old position names another server or timeline */
-    bool lacks_reference;
+    bool lacks_reference;       /* the server lacks the new reference commit */
 };
 /* After a failure `answer` is NULL, and `error` says why. */
 typedef void (*rm_lineage_cb)(void *arg, const struct rm_lineage_answer *answer, const char *error);
@@ -176,7 +176,7 @@ struct rm_ops {
      * with end(). */
     void (*close)(struct rm *rm, void (*closed)(void *arg), void *arg);
     /* Starts or fails the branches that wait at the gate, which has a new verdict. NULL: this kind has no
-     * servers to confuse, and gets no gate. */
+     * server that could be replaced, and gets no gate. */
     void (*resume)(struct rm *rm);
     /* Uses new connections for all later calls, without disturbing those under way. The resource stays up if
      * they lead to the same server. NULL if resume() is. */
@@ -278,7 +278,7 @@ struct rm_ops {
      * this kind has no such limit. */
     void (*slots)(struct rm *rm, rm_text_cb done, void *arg);
     /* Takes one step of a restore point or snapshot. `target` is a valid name, borrowed for the call. Unlike
-     * the other operations, this one may answer from inside the call. NULL: this kind cannot take part. */
+     * the other functions, this one may answer from inside the call. NULL: this kind cannot take part. */
     void (*restore_point)(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
 };
 

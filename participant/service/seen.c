@@ -1,4 +1,5 @@
-/* seen: see seen.h. */
+/* seen: a hash table of the branches that the program lists as prepared, with the time when each was first
+ * listed. */
 #include "participant/service/seen.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* service: see service.h. This file has the operations, and the calls into the program. */
+/* service: queues operations, and runs each as a call of one of the program's callbacks. */
 #include "participant/service/service.h"
 
 #include <stdio.h>

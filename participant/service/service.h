@@ -58,7 +58,7 @@ struct service_operation {
 
 TAILQ_HEAD(service_operations, service_operation);
 
-/* The operation queues between the agent and the program. resource_config.context points to this struct.
+/* The queues of operations between the agent and the program. resource_config.context points to this struct.
  * Initialise it with service_init(). */
 struct service {
     struct tx_participant_callbacks callbacks;
