@@ -30,13 +30,6 @@ static const struct kind_row *kind_find(const char *word)
     return NULL;
 }
 
-const char *kind_normalize(const char *word)
-{
-    const struct kind_row *k = kind_find(word);
-
-    return k != NULL ? k->name : word;
-}
-
 int kind_normalize_settings(const char *kind, const char *text, char **out, struct tx_error *e)
 {
     const struct kind_row *k = kind_find(kind);

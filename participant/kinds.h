@@ -2,10 +2,9 @@
 #ifndef ASSENT_PARTICIPANT_KINDS_H
 #define ASSENT_PARTICIPANT_KINDS_H
 
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/err.h"
 
-/* Returns the kind that the word means, such as "redis" for "Valkey". An unknown word is returned as it is. */
-const char *kind_normalize(const char *word);
 /* Checks the settings as the agent will, except for its files, and sets *out to a text that older agents read
  * too. That is the same text if possible, and for an unknown kind. The caller frees it. TX_EINVAL, TX_ENOMEM:
  * *out is NULL. */

@@ -19,6 +19,7 @@
 #include "coordinator/admin/commands.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/view_agents.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -402,7 +403,7 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
     else if (!r->alive)
         add_finding(findings, "error", "agent", start, "its agent %s has been silent for %" PRIu64 " s",
                     r->agent, r->heard_ms / 1000);
-    else if (!r->up && r->kind != NULL && strcmp(r->kind, KIND_REDIS) == 0) /* it may be reachable, but unfit */
+    else if (!r->up && kind_get(r->kind)->can_be_unfit)
         add_finding(findings, "error", "agent", fix, "its agent %s cannot use it: %s", r->agent,
                     r->error != NULL ? r->error : "no reason given");
     else if (!r->up)

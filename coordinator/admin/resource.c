@@ -7,6 +7,7 @@
 #include "coordinator/admin/commands.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/view_agents.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
 
 enum {
@@ -214,11 +215,6 @@ static int declare(struct admin_request *rq, const char *command, struct leader_
                : err_set(e, TX_ENOMEM, "no memory for the answer");
 }
 
-static bool is_service(const char *kind)
-{
-    return strcmp(kind, KIND_SERVICE) == 0;
-}
-
 /* Kinds of the resources that are up, separated by commas. */
 struct kind_list {
     const char *wanted;
@@ -247,7 +243,7 @@ static void warn_kind(struct admin_request *rq, const char *kind)
     char text[TEXT_LIMIT + 1];
 
     leader_each_resource(rq->with->leader, rq->now, add_kind, &l);
-    if (l.known || is_service(kind))
+    if (l.known || kind_get(kind)->is_embedded)
         return;
     snprintf(text, sizeof text,
              "no agent here serves anything of kind \"%s\" (kinds that are served: %s); txadmin "
@@ -274,7 +270,7 @@ int admin_add_resource(struct admin_request *rq, struct tx_error *e)
         rc = check_name(d.kind, "kind of resource", e);
     if (rc == TX_OK)
         rc = declare(rq, "add_resource", &d, e);
-    if (rc == TX_OK && is_service(d.kind) && *d.settings != '\0')
+    if (rc == TX_OK && kind_get(d.kind)->is_embedded && *d.settings != '\0')
         rc = err_set(e, TX_EINVAL, "a service serves itself, and has no settings");
     if (rc != TX_OK)
         return rc;
@@ -296,7 +292,7 @@ int admin_alter_resource(struct admin_request *rq, struct tx_error *e)
     const struct ledger_resource *r =
         rc == TX_OK ? ledger_get_resource(leader_ledger(rq->with->leader), d.name) : NULL;
 
-    if (r != NULL && is_service(r->kind))
+    if (r != NULL && kind_get(r->kind)->is_embedded)
         rc = err_set(e, TX_EREFUSED, "%s is a service: it serves itself, and has no settings", d.name);
     if (rc == TX_OK)
         rc = leader_alter_resource(rq->with->leader, rq->now, rq->wall, &d, on_declared, rq, e);

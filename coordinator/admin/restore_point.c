@@ -9,6 +9,7 @@
 #include "coordinator/leader/commit_pause.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/ledger/backup.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -34,7 +35,7 @@ struct point {
     char target[NAME_LIMIT + 1];
     enum point_step step;
     bool is_partial; /* a restore could split a transaction among resources that are left out */
-    unsigned n_redis;
+    const struct resource_kind *skipped; /* the kind of the last resource that was skipped, or NULL */
     unsigned limit_ms;
     uint64_t pause_id; /* the running commit pause; 0 if there is none */
     uint64_t begun_ms, pause_ms, index;
@@ -345,23 +346,29 @@ bool point_leaves_out(const cJSON *question, const char *resource)
     return false;
 }
 
+/* Only a kind that commits last is safe to leave out. For any other kind, the agent's refusal fails the
+ * attempt. */
 bool point_skips_kind(const char *kind)
 {
-    return kind != NULL && strcmp(kind, KIND_REDIS) == 0;
+    const struct resource_kind *k = kind_get(kind);
+
+    return k->commits_last && !k->has_restore_points && !k->has_snapshots;
 }
 
-/* ◆ One Redis resource does not make the point partial. Rolling back its later branches splits nothing,
+/* ◆ One skipped resource does not make the point partial. Rolling back its later branches splits nothing,
  * because the other branches of those transactions were in the restored databases. */
-static void point_skip_redis(struct point *p, const char *resource)
+static void point_skip(struct point *p, const struct leader_resource *r)
 {
     cJSON *list = cJSON_GetObjectItem(p->request.answer, "skipped"), *o = cJSON_CreateObject();
+    char reason[TEXT_LIMIT + 1];
 
-    p->is_partial = ++p->n_redis > 1 || p->is_partial;
-    cJSON_AddStringToObject(o, "resource", resource);
-    cJSON_AddStringToObject(o, "reason",
-                            p->step == POINT_CHECK ? "Redis has no restore points, so a restore keeps its keys "
-                                                     "and jobs as they are"
-                                                   : "Redis has no snapshots");
+    p->is_partial = p->skipped != NULL || p->is_partial;
+    p->skipped = kind_get(r->kind);
+    snprintf(reason, sizeof reason, "%s has no %s", p->skipped->title,
+             p->step == POINT_CHECK ? "restore points, so a restore keeps its keys and jobs as they are"
+                                    : "snapshots");
+    cJSON_AddStringToObject(o, "resource", r->name);
+    cJSON_AddStringToObject(o, "reason", reason);
     if (!cJSON_AddItemToArray(list != NULL ? list : cJSON_AddArrayToObject(p->request.answer, "skipped"), o))
         cJSON_Delete(o);
 }
@@ -372,7 +379,7 @@ static bool point_consider(void *arg, const struct leader_resource *r)
     struct point_member *m;
 
     if (point_skips_kind(r->kind)) {
-        point_skip_redis(p, r->name);
+        point_skip(p, r);
         return true;
     }
     if (point_leaves_out(p->request.question, r->name)) {
@@ -398,11 +405,16 @@ static void point_gather(struct point *p, uint64_t now)
             (void)member_add(p, json_text(r, "resource"), json_text(r, "agent"));
         }
     }
-    if (p->n == 0)
-        point_fail(p, TX_EREFUSED,
-                   p->n_redis > 0 ? "no resource takes part, because Redis has no restore points or snapshots; "
-                                    "see txadmin resources"
-                                  : "no resource takes part; see txadmin resources");
+    if (p->n == 0 && p->skipped != NULL) {
+        char why[TEXT_LIMIT + 1];
+
+        snprintf(why, sizeof why,
+                 "no resource takes part, because %s has no restore points or snapshots; see txadmin resources",
+                 p->skipped->title);
+        point_fail(p, TX_EREFUSED, why);
+    } else if (p->n == 0) {
+        point_fail(p, TX_EREFUSED, "no resource takes part; see txadmin resources");
+    }
 }
 
 void point_begin(struct point **list, struct leader *ld, uint64_t now, const struct point_request *request)

@@ -23,7 +23,7 @@ struct point_request {
     const char *target;    /* the attempt's unique name; borrowed during point_begin(), like `question` */
     const cJSON *question; /* txadmin's JSON; its "max_pause_ms" limits the pause of commits */
     /* Receives "target", "pause_ms" and "resources". After a failure it receives "problems" instead, a list of
-     * {resource, problem}. If there are Redis resources, "skipped" lists them as {resource, reason}. */
+     * {resource, problem}. "skipped" lists those of point_skips_kind(), if any, as {resource, reason}. */
     cJSON *answer;
     /* Called once, perhaps from inside point_begin(). `backup` is a restore point's ledger; the callee may take
      * its memory. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/commit_pause.h"
+#include "libtx/shared/db/kind.h"
 
 enum {
     CLIENT_PAUSE_LIMIT = PAUSE_LIMIT / 2, /* limit for clients; the other half is kept for operators */
@@ -76,13 +77,15 @@ static int check_request(const struct leader *ld, const struct wire_pause *m, st
 {
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct ledger_resource *r = ledger_get_resource(ld->ledger, m->resources[i]);
+        const struct resource_kind *k;
 
         if (r == NULL)
             return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
                            m->resources[i]);
-        if (strcmp(r->kind, KIND_REDIS) == 0)
-            return err_set(e, TX_EINVAL, "%s is a Redis resource, and Redis has no snapshots; leave it out",
-                           r->name);
+        k = kind_get(r->kind);
+        if (k->commits_last && !k->has_snapshots)
+            return err_set(e, TX_EINVAL, "%s is a %s resource, and %s has no snapshots; leave it out", r->name,
+                           k->title, k->title);
     }
     if (ld->pauses.n_of_clients >= CLIENT_PAUSE_LIMIT)
         return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",

@@ -8,7 +8,7 @@
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/transactions.h"
-#include "libtx/shared/db/mariadb_dialect.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash_point.h"
 
@@ -145,13 +145,6 @@ static bool agents_known(const struct leader *ld)
     return ld->now - ld->leading_since >= ld->options.agent_timeout_ms;
 }
 
-/* Agents of these kinds never end an application's database session, so they cannot resolve a staged branch. */
-static bool cannot_resolve_staged(const char *kind)
-{
-    return mariadb_dialect_of_kind(kind) != NULL || strcmp(kind, KIND_SERVICE) == 0 ||
-           strcmp(kind, KIND_REDIS) == 0;
-}
-
 /* Sets t->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */
 static void decide_check_resources(struct leader *ld, struct leader_txn *t, const struct wire_decide *m)
 {
@@ -169,7 +162,7 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
                    resources_first_agent(ld, resource) == NULL) {
             transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
             transactions_reason(t, "no running agent serves resource %s", resource);
-        } else if (m->verdict == VERDICT_STAGED && cannot_resolve_staged(known->kind)) {
+        } else if (m->verdict == VERDICT_STAGED && !kind_get(known->kind)->can_be_staged) {
             transactions_reason(t, "resource %s is of kind %s, and takes no part in parallel commit", resource,
                                 known->kind);
         }

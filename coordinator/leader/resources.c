@@ -8,7 +8,7 @@
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/task_lists.h"
-#include "libtx/shared/db/mariadb_dialect.h"
+#include "libtx/shared/db/kind.h"
 
 enum {
     /* A definition is identified by its hash. This value stands for "no definition". */
@@ -128,7 +128,7 @@ struct binding *resources_oldest_agent(const struct leader *ld, const struct ser
 
 bool resources_is_service(const struct binding *binding)
 {
-    return strcmp(binding->kind, KIND_SERVICE) == 0;
+    return kind_get(binding->kind)->is_embedded;
 }
 
 /* A resource with an unfinished branch cannot be removed. But a commit may be requested while the removal is on
@@ -139,7 +139,7 @@ enum commit_turn resources_commit_turn(const struct leader *ld, const char *reso
 
     if (r == NULL)
         return TURN_UNKNOWN;
-    return strcmp(r->kind, KIND_REDIS) == 0 ? TURN_LAST : TURN_FIRST;
+    return kind_get(r->kind)->commits_last ? TURN_LAST : TURN_FIRST;
 }
 
 bool resources_is_checked(const struct binding *binding)
@@ -258,8 +258,8 @@ static bool is_kind_corrected(const struct leader *ld, const struct binding *bin
             return false;
     }
     r = ledger_get_resource(ld->ledger, binding->served->name);
-    return r != NULL && !r->declared && mariadb_dialect_of_kind(r->kind) != NULL &&
-           mariadb_dialect_of_kind(binding->kind) != NULL;
+    return r != NULL && !r->declared && kind_get(r->kind)->dialect != NULL &&
+           kind_get(binding->kind)->dialect != NULL;
 }
 
 void resources_correct_kinds(struct leader *ld, const struct known_agent *a)

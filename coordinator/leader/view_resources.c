@@ -8,6 +8,7 @@
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/transactions.h"
+#include "libtx/shared/db/kind.h"
 
 static void count_unfinished(struct leader *ld)
 {
@@ -230,7 +231,7 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
 
 const char *leader_server_of(const char *kind)
 {
-    return kind != NULL && strcmp(kind, KIND_SERVICE) == 0 ? "the service itself" : "txagentd for it";
+    return kind_get(kind)->is_embedded ? "the service itself" : "txagentd for it";
 }
 
 void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,

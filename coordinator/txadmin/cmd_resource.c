@@ -10,6 +10,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/json.h"
@@ -174,7 +175,7 @@ static enum exit_status run_resource_add(const struct arguments *a)
 
     cJSON_AddStringToObject(question, "kind", kind);
     return request_definition(a, question, kind, a->n_operands > 3 ? a->operands[3] : "",
-                              strcmp(kind, KIND_SERVICE) == 0
+                              kind_get(kind)->is_embedded
                                   ? "added; the service that opens a participant of this name serves it"
                                   : "added; agents that are started with --serve open it");
 }

@@ -41,7 +41,7 @@ struct setup_database {
 
 static inline bool setup_is_redis(const struct setup_database *d)
 {
-    return strcmp(d->kind, KIND_REDIS) == 0;
+    return strcmp(d->kind, "redis") == 0;
 }
 
 struct setup_owner {

@@ -6,6 +6,7 @@
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/setup.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 #include "participant/kinds.h"
@@ -36,7 +37,7 @@ static int parse_database(const struct setup *s, struct setup_database *d, const
                        ". NAME has up to %d letters, digits and _ . -",
                        NAME_LIMIT);
     snprintf(d->kind, sizeof d->kind, "%s", kind_normalize(kind));
-    d->dialect = mariadb_dialect_of_kind(d->kind);
+    d->dialect = kind_get(d->kind)->dialect;
     if (d->dialect == NULL && !setup_is_redis(d) && strcmp(d->kind, "postgresql") != 0)
         return err_set(e, TX_EINVAL,
                        "%s: the kind must be postgresql, mariadb, mysql or redis, as in " SETUP_EXAMPLE,
@@ -81,11 +82,11 @@ static int ask_for_database(struct setup *s, const char *name, struct tx_error *
 
     if (ask_operator("  Kind, postgresql, mariadb, mysql or redis", "postgresql", kind, e) != TX_OK)
         return TX_EINVAL;
-    if (strcmp(kind_normalize(kind), KIND_REDIS) == 0)
+    if (strcmp(kind_normalize(kind), "redis") == 0)
         strcpy(text, "host=localhost port=6379");
     else
         snprintf(text, sizeof text, "host=localhost port=%d dbname=%s",
-                 mariadb_dialect_of_kind(kind_normalize(kind)) != NULL ? 3306 : 5432, name);
+                 kind_get(kind_normalize(kind))->dialect != NULL ? 3306 : 5432, name);
     if (ask_operator("  Settings", text, settings, e) != TX_OK)
         return TX_EINVAL;
     snprintf(text, sizeof text, "%s %s %s", name, kind, settings);

@@ -1,11 +1,12 @@
 /* agent_directory: see agent_directory.h. */
 #include "libtx/client/agent_directory.h"
-#include "libtx/shared/db/mariadb_dialect.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <utlist.h>
+
+#include "libtx/shared/db/kind.h"
 
 enum {
     REFRESH_MS = 200,        /* how often the client asks for a list that is in use */
@@ -35,7 +36,7 @@ struct listed_agent {
 struct agent_list {
     struct agent_list *prev, *next; /* the most recently used list is the first */
     char resource[NAME_LIMIT + 1];
-    enum resource_kind kind;
+    const struct resource_kind *kind; /* NULL until a coordinator reports it */
     size_t n;
     struct listed_agent agents[LOCATED_LIMIT];
     size_t fallback;    /* the leader's choice, which gets the branch if no agent is usable */
@@ -136,9 +137,7 @@ static int list_adopt(struct directory *d, struct agent_list *l, const struct wi
     l->fallback = fallback;
     l->listed_ms = l->asked_ms = asked_ms;
     if (located->kind != NULL) /* an older coordinator reports none */
-        l->kind = mariadb_dialect_of_kind(located->kind) != NULL ? RESOURCE_MARIADB
-                  : strcmp(located->kind, "postgresql") == 0     ? RESOURCE_POSTGRESQL
-                                                                 : RESOURCE_OTHER;
+        l->kind = kind_get(located->kind);
     return TX_OK;
 }
 
@@ -394,14 +393,14 @@ void directory_note_declined(struct directory *d, const char *resource, const st
     pthread_mutex_unlock(&d->mutex);
 }
 
-enum resource_kind directory_kind(struct directory *d, const char *resource)
+const struct resource_kind *directory_kind(struct directory *d, const char *resource)
 {
     const struct agent_list *l;
-    enum resource_kind kind;
+    const struct resource_kind *kind;
 
     pthread_mutex_lock(&d->mutex);
     l = list_find(d, resource);
-    kind = l != NULL ? l->kind : RESOURCE_UNKNOWN;
+    kind = l != NULL ? l->kind : NULL;
     pthread_mutex_unlock(&d->mutex);
     return kind;
 }

@@ -13,6 +13,7 @@
 #include <pthread.h>
 
 #include "libtx/client/rpc.h"
+#include "libtx/shared/db/kind.h"
 
 enum { DIRECTORY_LIMIT = 1024 }; /* resources; one more replaces the one that was unused for longest */
 
@@ -21,9 +22,6 @@ enum agent_fact {
     AGENT_SERVES_PG, /* the resource is a PostgreSQL database */
     AGENT_FACTS,
 };
-
-/* The kind is unknown if the coordinator is too old to report it. */
-enum resource_kind { RESOURCE_UNKNOWN, RESOURCE_POSTGRESQL, RESOURCE_MARIADB, RESOURCE_OTHER };
 
 struct agent_list;
 
@@ -75,8 +73,8 @@ void directory_leave(struct directory *d, const char *resource, struct rpc_serve
 /* Skips the agent for a while, because it has declined a branch. */
 void directory_note_declined(struct directory *d, const char *resource, const struct rpc_server *connection);
 
-/* Returns the kind that the leader has reported. */
-enum resource_kind directory_kind(struct directory *d, const char *resource);
+/* Returns the kind that the leader has reported, or NULL if it has not. An older coordinator never does. */
+const struct resource_kind *directory_kind(struct directory *d, const char *resource);
 /* Returns the last epoch that the agent gave out, for a branch that will be prepared together with its first
  * statement. Returns 0 if no epoch came on the present connection, or none recently. An agent that was
  * restarted since then would refuse the statement, and the client may not have noticed the restart yet. */

@@ -244,9 +244,10 @@ static bool remote_change_agent(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
     struct directory *d = &b->txn->client->directory;
+    const struct resource_kind *kind = directory_kind(d, b->resource);
     struct rpc_server *other = NULL;
 
-    if (directory_kind(d, b->resource) == RESOURCE_POSTGRESQL)
+    if (kind != NULL && kind->any_agent_knows_outcome)
         other = directory_join_other(d, b->resource, &b->txn->id, l->agent);
     if (other == NULL)
         return false;
@@ -337,13 +338,13 @@ static const struct branch_driver remote_driver = {
 
 bool remote_can_end_branch(const struct txn_branch *b, const char *statement)
 {
-    enum resource_kind kind;
+    const struct resource_kind *kind;
 
     /* A single word may name a statement whose text only the agent knows. */
     if (strpbrk(statement, " \t\r\n(") != NULL && !mariadb_statement_executes_others(statement))
         return false;
     kind = directory_kind(&b->txn->client->directory, b->resource);
-    return kind == RESOURCE_MARIADB || kind == RESOURCE_UNKNOWN;
+    return kind == NULL || kind->statement_can_end_branch;
 }
 
 /* Returns whether the agent's evidence covers the suspect statement. On a new connection another process may
@@ -370,7 +371,7 @@ static bool abort_judge_unconfirmed(struct txn_branch *b, struct waiter *w)
     const char *identity = NULL;
     struct tx_error e;
 
-    if (rpc_is_open(rpc) || directory_kind(&client->directory, b->resource) == RESOURCE_UNKNOWN) {
+    if (rpc_is_open(rpc) || directory_kind(&client->directory, b->resource) == NULL) {
         int rc = rpc_try(rpc, client->rpcs, w, &m, NULL, WIRE_IDENTITY, clock_now_ms() + REMOTE_ROLLBACK_MS,
                          &reply, NULL);
 

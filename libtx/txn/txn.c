@@ -267,9 +267,12 @@ void txn_note_failed_call(struct txn *t, int code)
 
 struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
 {
-    if (*cause.sqlstate != '\0' && directory_kind(&t->client->directory, cause.resource) == RESOURCE_MARIADB)
-        return cause_for_mariadb(cause);
-    return cause;
+    const struct resource_kind *kind;
+
+    if (*cause.sqlstate == '\0')
+        return cause;
+    kind = directory_kind(&t->client->directory, cause.resource);
+    return kind != NULL && kind->errors == KIND_ERRORS_MARIADB ? cause_for_mariadb(cause) : cause;
 }
 
 /* Returns whether a retry is wrong whatever the latest error was. */

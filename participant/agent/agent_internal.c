@@ -1,6 +1,7 @@
 /* agent_internal: the functions that all parts of the agent use. They call none of those parts. See agent.h. */
 #include <string.h>
 
+#include "libtx/shared/db/kind.h"
 #include "participant/agent/agent.h"
 
 uint64_t agent_now(const struct agent *a)
@@ -39,7 +40,7 @@ const char *agent_why_unchecked(const struct resource *r)
 const char *agent_why_unordered(const struct resource *r)
 {
     if (!coordinator_client_leader_is_older(&r->agent->coordinator, WIRE_ORDER_VERSION) ||
-        strcmp(r->ops->kind, KIND_REDIS) != 0)
+        !kind_get(r->ops->kind)->commits_last)
         return NULL;
     return "the leading coordinator is older than 0.3.0, and would commit a Redis branch before the databases; "
            "upgrade all coordinators";

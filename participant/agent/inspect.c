@@ -9,6 +9,7 @@
 #include <sys/random.h>
 #include <utlist.h>
 
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/log.h"
@@ -427,9 +428,10 @@ static void inspect_restore_point(struct agent *a, const struct txid *id, struct
     if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
         inspect_reply(a, id, r->name, NULL, "not a step and a target");
     } else if (r->ops->restore_point == NULL) {
-        inspect_reply(a, id, r->name, NULL,
-                      strcmp(r->ops->kind, KIND_REDIS) == 0 ? "Redis has no restore points or snapshots"
-                                                            : "a service has no restore points or snapshots");
+        char why[TEXT_LIMIT + 1];
+
+        snprintf(why, sizeof why, "%s has no restore points or snapshots", kind_get(r->ops->kind)->title);
+        inspect_reply(a, id, r->name, NULL, why);
     } else if ((q = inspection_new(a, id, r)) != NULL) {
         snprintf(q->target, sizeof q->target, "%s", target);
         r->ops->restore_point(r->rm, step, target, inspect_done, q);

@@ -40,7 +40,7 @@ static void redis_close(struct rm *handle, void (*closed)(void *arg), void *arg)
 }
 
 const struct rm_ops rm_redis_ops = {
-    .kind = KIND_REDIS,
+    .kind = "redis",
     .by_hand = "docs/redis.md",
     .open = redis_open,
     .close = redis_close,

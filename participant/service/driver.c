@@ -585,7 +585,7 @@ static void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb do
 }
 
 const struct rm_ops service_ops = {
-    .kind = KIND_SERVICE,
+    .kind = "service",
     .by_hand = "the service's own manual",
     .open = rm_open,
     .close = rm_close,

@@ -716,7 +716,7 @@ static const struct rm_ops *ops_of(unsigned server)
         ops->reconnect = sim_reconnect;
     }
     if (sim_is_redis(server)) {
-        ops->kind = KIND_REDIS;
+        ops->kind = "redis";
         ops->look_up = NULL;
         ops->cancel = NULL;
         ops->waits = NULL;

@@ -38,13 +38,6 @@ const struct mariadb_dialect dialect_mysql = {
     .utc_hint = " /*+ SET_VAR(time_zone = '+00:00') */",
 };
 
-const struct mariadb_dialect *mariadb_dialect_of_kind(const char *kind)
-{
-    if (strcmp(kind, dialect_mariadb.kind) == 0)
-        return &dialect_mariadb;
-    return strcmp(kind, dialect_mysql.kind) == 0 ? &dialect_mysql : NULL;
-}
-
 const struct mariadb_dialect *mariadb_dialect_of_version(const char *version)
 {
     return strcasestr(version, "-maria") != NULL ? &dialect_mariadb : &dialect_mysql;

@@ -36,8 +36,6 @@ struct mariadb_dialect {
 
 extern const struct mariadb_dialect dialect_mariadb, dialect_mysql;
 
-/* NULL: the kind is neither. */
-const struct mariadb_dialect *mariadb_dialect_of_kind(const char *kind);
 /* `version` is the value of @@version. */
 const struct mariadb_dialect *mariadb_dialect_of_version(const char *version);
 /* Turns "10.6.12-MariaDB" into 100612. */

@@ -33,11 +33,6 @@ enum {
     ROWS_LIMIT = 16 << 20,     /* bytes of a message between application and agent */
 };
 
-/* The resource kind of a program that embeds libtx's participant. txagentd serves all other kinds. */
-#define KIND_SERVICE "service"
-/* The resource kind of Redis and Valkey. Its branches commit after all others of their transaction. */
-#define KIND_REDIS "redis"
-
 /* Other programs recognize these errors by their text, because earlier releases have no distinct codes for
  * them. So the texts must not change. */
 #define TEXT_NOT_CONNECTED "not connected yet"

@@ -5,8 +5,8 @@ enum { SHOP = 1, JOBS = 2, STOCK = 3, GRACE_MS = 1000 };
 
 static const struct wire_resource resources[] = {
     {.name = "shop", .kind = "postgresql", .up = 1},
-    {.name = "jobs", .kind = KIND_REDIS, .up = 1, .in_doubt = 1, .oldest_ms = 90000},
-    {.name = "stock", .kind = KIND_SERVICE, .up = 1}};
+    {.name = "jobs", .kind = "redis", .up = 1, .in_doubt = 1, .oldest_ms = 90000},
+    {.name = "stock", .kind = "service", .up = 1}};
 static const struct branch_ref direct[] = {
     {.number = SHOP, .kind = BRANCH_DIRECT, .resource = "shop"},
     {.number = JOBS, .kind = BRANCH_REMOTE, .resource = "jobs", .early_vote = "yes"}};

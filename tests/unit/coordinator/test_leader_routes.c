@@ -117,7 +117,7 @@ static void begin(const char *resource_kind)
     memset(agents, 0, sizeof agents);
     for (int agent = A; agent < AGENTS; agent++) {
         agents[agent].availability = (struct wire_availability){.renew_ms = RENEW_MS, .weight = 1};
-        agents[agent].address = strcmp(kind, KIND_SERVICE) != 0 ? addresses[agent] : NULL;
+        agents[agent].address = strcmp(kind, "service") != 0 ? addresses[agent] : NULL;
     }
     k = kit_bare(NULL);
     k->nonce = KIT_NONCE;
@@ -232,7 +232,7 @@ static void test_a_replaced_agent_is_not_listed(void **state)
 static void test_a_service_gets_no_statements_at_a_second_process(void **state)
 {
     tear_down(state);
-    begin(KIND_SERVICE);
+    begin("service");
     agents[A].address = addresses[A];
     agents[B].address = addresses[B];
     pull_all();
@@ -354,7 +354,7 @@ static void test_an_unknown_holder_gets_its_turn(void **state)
 static void test_a_service_keeps_its_oldest_process(void **state)
 {
     tear_down(state);
-    begin(KIND_SERVICE);
+    begin("service");
     agents[A].is_silent = true;
     pass(SILENT_MS);
     for (uint64_t i = 1; i <= 20; i++) {

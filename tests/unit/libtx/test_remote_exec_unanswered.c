@@ -23,7 +23,7 @@ static const struct scene {
     {"update_balance", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
     {"/* CALL */ UPDATE t SET n = 1", "mariadb", NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
     {"@debit", "postgresql", NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
-    {"take bolt", KIND_SERVICE, NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
+    {"take bolt", "service", NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
     {"CALL p()", NULL, PG_IDENTITY, TX_OK, NULL, TX_EROLLBACK},
     {"CALL p()", NULL, MARIADB_IDENTITY, TX_OK, NULL, TX_EHAZARD},
     {"CALL p()", NULL, NULL, TX_OK, NULL, TX_EHAZARD},

@@ -1,0 +1,71 @@
+/* kind: the kinds of resource, and what each can do. Code outside a kind's own driver asks for an ability, and
+ * never compares a kind's name. Pure.
+ *
+ * A kind may be unknown, because an agent can be newer than the coordinator or the client. An unknown kind has
+ * none of the abilities.
+ */
+#ifndef ASSENT_DB_KIND_H
+#define ASSENT_DB_KIND_H
+
+#include <stdbool.h>
+
+#include "libtx/shared/db/mariadb_dialect.h"
+
+/* The kinds that txagentd serves. Each program builds its table of kinds from this list, so it does not link
+ * until a NAME in here has all of these:
+ *
+ *   kind_NAME      its abilities, in kind.c
+ *   rm_NAME_ops    its driver (participant/rm/rm.h)
+ *   settings_NAME  the syntax and the check of its settings (participant/settings/pairs.h)
+ *   setup_NAME     what `txadmin setup` does for it (coordinator/txadmin/setup.h)
+ *
+ * COMMA and OR are the separators for a sentence. A table leaves them empty. */
+#define KIND_DATABASES(X, COMMA, OR) \
+    X(postgresql) COMMA X(mariadb)   \
+    COMMA X(mysql)                   \
+    OR X(redis)
+
+/* String literals for help texts and messages: "a, b, c" and "a, b or c". */
+#define KIND_QUOTE(name) #name
+#define KIND_DATABASE_LIST KIND_DATABASES(KIND_QUOTE, ", ", ", ")
+#define KIND_DATABASE_CHOICE KIND_DATABASES(KIND_QUOTE, ", ", " or ")
+
+enum kind_errors {
+    KIND_ERRORS_SQLSTATE, /* the SQLSTATE, if there is one, identifies an error */
+    KIND_ERRORS_MARIADB,  /* MariaDB's error number does */
+};
+
+struct resource_kind {
+    const char *name;  /* in settings, messages between programs, and the ledger; NULL if the kind is unknown */
+    const char *alias; /* another name that an operator may type, or NULL */
+    const char *title; /* for people, in the middle of a sentence */
+    const struct mariadb_dialect *dialect; /* NULL unless the server speaks MariaDB's protocol */
+    enum kind_errors errors;
+
+    /* Its branches commit after all others of their transaction (docs/architecture.md, "Redis commits last").
+     */
+    bool commits_last;
+    bool has_snapshots, has_restore_points;
+    /* It can take part in parallel commit. To resolve a staged branch, its agent must be able to end the
+     * application's database session. */
+    bool can_be_staged;
+    /* A program that embeds libtx's participant serves it, and not txagentd. So it has no settings, and one
+     * process does all its work. */
+    bool is_embedded;
+    /* Any of its agents can report the outcome of a one-phase commit, not only the one that ran the branch. */
+    bool any_agent_knows_outcome;
+    /* A statement that runs other statements can commit or roll back the branch. */
+    bool statement_can_end_branch;
+    /* Its agent reports it as down also if the server is reachable, but not configured to keep branches safe.
+     */
+    bool can_be_unfit;
+};
+
+/* Returns the kind with exactly this name. Never returns NULL: any other name, and NULL, give the unknown
+ * kind. */
+const struct resource_kind *kind_get(const char *name);
+/* Returns the name of the kind that an operator's word means, such as "redis" for "Valkey". Any other word is
+ * returned as it is. */
+const char *kind_normalize(const char *word);
+
+#endif
