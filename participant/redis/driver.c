@@ -1,4 +1,4 @@
-/* driver: the table of operations, opening and closing; see driver.h. */
+/* driver: Redis as a resource manager: the table of functions, opening and closing; see driver.h. */
 #include "participant/redis/driver.h"
 
 #include <stdio.h>

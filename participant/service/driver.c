@@ -1,4 +1,4 @@
-/* driver: the operations of rm.h, as calls of a program's callbacks; see service.h. */
+/* driver: implements struct rm_ops by queueing operations for a program's callbacks; see service.h. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
