@@ -62,5 +62,12 @@ class Meddler:
             self.before_the_votes(lambda: outage.enter_context(stopped("COORDINATOR")))
             yield
 
+    def is_done(self) -> bool:
+        return not self._due
+
+    def cancel(self) -> None:
+        """Drop the actions that have not run."""
+        self._due.clear()
+
     def check(self):
-        assert not self._due, "the commit never reached the step"
+        assert self.is_done(), "the commit never reached the step"

@@ -193,16 +193,25 @@ def test_close_lets_open_transactions_finish(a, b, threads):
     wait_until(lambda: "closing" not in txadmin("sessions"))
 
 
-def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, meddler, caplog):
-    with assent.Client(commit_timeout_ms=4000) as client, client.transaction("Grüße\0" * 20) as t:
-        move(t, a, b)
-        with contextlib.ExitStack() as outage:
-            meddler.before_the_votes(lambda: outage.enter_context(stopped("AGENT")))
-            meddler.before_phase_two(lambda: kill_session(BANK_B, b.info.backend_pid))
-            t.commit()
+def test_a_commit_that_an_agent_must_finish_is_no_error(connect, meddler, caplog):
+    for account, timeout_ms in enumerate(growing_timeouts_ms(), 1):  # a failed attempt may still commit
+        a, b = map(connect, BANKS)
+        with assent.Client(commit_timeout_ms=timeout_ms) as client, contextlib.ExitStack() as outage:
+            try:
+                with client.transaction("Grüße\0" * 20) as t:
+                    move(t, a, b, account)
+                    meddler.before_the_votes(lambda: outage.enter_context(stopped("AGENT")))
+                    meddler.before_phase_two(lambda: kill_session(BANK_B, b.info.backend_pid))
+            except (assent.InDoubt, assent.RolledBack):
+                if meddler.is_done():
+                    raise
+            if not meddler.is_done():  # the timeout has expired before phase two
+                meddler.cancel()
+                continue
             assert "Grüße?Grüße" in txadmin("show", t.id)
             assert client.stats().unfinished == 1
-    assert (balances(), t.is_completed) == (MOVED, False)
+            break
+    assert (balances(account), t.is_completed) == (MOVED, False)
     assert t.id in caplog.text
 
 

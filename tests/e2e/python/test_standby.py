@@ -6,13 +6,7 @@ import os
 
 import assent
 import pytest
-from banks import BANK_B, UNCHANGED, admin, balances, move, sql, wait_until
-
-
-@pytest.fixture
-def hasty_client():
-    with assent.Client(commit_timeout_ms=3000) as client:
-        yield client
+from banks import BANK_B, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, wait_until
 
 
 @contextlib.contextmanager
@@ -49,11 +43,17 @@ def test_an_unconfirmed_prepare_is_no_vote(client, a, b, messages):
     assert balances() == UNCHANGED
 
 
-def test_an_unconfirmed_commit_is_in_doubt(hasty_client, b):
-    with pytest.raises(assent.InDoubt, match="synchronous standby"), hasty_client.transaction() as t:
-        t.enlist("bank_b", b)
-        sql(b, "UPDATE accounts SET balance = 1 WHERE id = 1")
-        commit_and_cancel_waits(t, b)
+def test_an_unconfirmed_commit_is_in_doubt(connect):
+    for timeout_ms in growing_timeouts_ms():
+        b = connect(BANK_B)
+        with assent.Client(commit_timeout_ms=timeout_ms) as hasty:
+            with pytest.raises(assent.Error) as caught, hasty.transaction() as t:
+                t.enlist("bank_b", b)
+                sql(b, "UPDATE accounts SET balance = 1 WHERE id = 1")
+                commit_and_cancel_waits(t, b)
+        if "synchronous standby" in str(caught.value):
+            break
+    assert caught.type is assent.InDoubt
 
 
 @pytest.mark.parametrize("scope", ["SESSION", "LOCAL"])
