@@ -263,7 +263,8 @@ static void rpc_list(const struct rpc *c, char *list, size_t size)
 }
 
 /* Sets the error of an RPC that has reached its deadline, for example "no coordinator answered within 5000 ms:
- * tcp://a:1 (cannot be reached), tcp://b:1 (no answer)". */
+ * tcp://a:1 (cannot be reached), tcp://b:1 (no answer); check …". The remedy comes last, because the text
+ * may be cut off. */
 static void rpc_give_up(struct rpc *c, uint64_t now)
 {
     const struct rpcs *cs = c->rpcs;
@@ -273,11 +274,14 @@ static void rpc_give_up(struct rpc *c, uint64_t now)
     rpc_list(c, list, sizeof list);
     if (leaderless)
         rpcs_explain_no_majority(cs, majority, sizeof majority);
-    err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s",
+    err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s; %s",
             c->agent != NULL ? "agent answered"
             : leaderless     ? "leader answered"
                              : "coordinator answered",
-            (unsigned long long)(now - c->started_ms), majority, list);
+            (unsigned long long)(now - c->started_ms), majority, list,
+            c->agent != NULL ? "see txadmin resources"
+            : leaderless     ? "see txadmin node list"
+                             : "check that txcoordd runs there, and that no firewall blocks it");
 }
 
 /* Returns true if every server that could take the RPC rejects this program's key or is not trusted. A
