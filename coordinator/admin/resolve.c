@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/leader_internal.h"
 #include "coordinator/ledger/ledger_locks.h"
 
 static void audit_label(void *arg, const struct leader_transaction *transaction)
@@ -57,8 +56,8 @@ static void commit_if_prepared(struct admin_request *rq)
                 "split the transaction; resolve it as abort",
                 branch);
     else
-        (void)admin_act_begin(
-            rq, leader_resolve(ld, ld->now, leader_wall(ld), &id, VERDICT_COMMIT, on_resolved, rq, &rq->error));
+        (void)admin_act_begin(rq, leader_resolve(ld, leader_now(ld), leader_wall(ld), &id, VERDICT_COMMIT,
+                                                 on_resolved, rq, &rq->error));
 }
 
 static void note_unasked(void *arg, const struct leader_transaction *transaction)

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
-#include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
@@ -340,8 +339,8 @@ static void accept_if_scanned(struct admin_request *rq)
     cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "unanswered");
     cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "scan");
     if (rq->error.code == TX_OK)
-        (void)admin_act_begin(
-            rq, leader_accept_resource(ld, ld->now, leader_wall(ld), name, admin_act_done, rq, &rq->error));
+        (void)admin_act_begin(rq, leader_accept_resource(ld, leader_now(ld), leader_wall(ld), name,
+                                                         admin_act_done, rq, &rq->error));
 }
 
 /* Accepting lets recovery roll back the branches that wait for an operator. A new leader, or one whose agent

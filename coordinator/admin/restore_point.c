@@ -7,10 +7,10 @@
 #include <utlist.h>
 
 #include "coordinator/leader/commit_pause.h"
-#include "coordinator/leader/leader_internal.h"
 #include "coordinator/ledger/backup.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -115,7 +115,7 @@ static void member_answered(void *arg, const char *json)
     point_advance(m->point);
 }
 
-static int member_ask(struct point_member *m, leader_answer_cb answered, struct tx_error *e)
+static int member_ask(struct point_member *m, uint64_t now, leader_answer_cb answered, struct tx_error *e)
 {
     const struct point *p = m->point;
     char question[4 * NAME_LIMIT];
@@ -126,10 +126,10 @@ static int member_ask(struct point_member *m, leader_answer_cb answered, struct 
 
     snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
              point_step_name(p->step), m->resource, p->target);
-    return leader_inspect(p->leader, p->leader->now, &q, answered, m, e);
+    return leader_inspect(p->leader, now, &q, answered, m, e);
 }
 
-static void point_ask_all(struct point *p, enum point_step step)
+static void point_ask_all(struct point *p, uint64_t now, enum point_step step)
 {
     struct tx_error e;
 
@@ -137,7 +137,7 @@ static void point_ask_all(struct point *p, enum point_step step)
     for (struct point_member *m = p->members; m < p->members + p->n; m++) {
         if (m->problem[0] != '\0')
             continue;
-        m->is_asked = member_ask(m, member_answered, &e) == TX_OK;
+        m->is_asked = member_ask(m, now, member_answered, &e) == TX_OK;
         if (!m->is_asked)
             member_fail(m, e.code, e.msg);
     }
@@ -211,7 +211,7 @@ static void point_give_up(struct point *p)
         if (m->problem[0] != '\0')
             cJSON_AddStringToObject(member_add_to(m, list), "problem", m->problem);
         if (p->request.step == POINT_RESERVE)
-            (void)member_ask(m, answer_ignore, NULL);
+            (void)member_ask(m, leader_now(p->leader), answer_ignore, NULL);
     }
 }
 
@@ -256,10 +256,10 @@ static void point_end(struct point *p)
 static void point_paused(struct point *p)
 {
     if (p->step == POINT_CHECK) {
-        p->index = p->leader->pauses.applied_index;
+        p->index = leader_applied_index(p->leader);
         ledger_snapshot(leader_ledger(p->leader), &p->ledger);
     }
-    point_ask_all(p, p->step == POINT_CHECK ? POINT_CREATE : POINT_EXPORT);
+    point_ask_all(p, leader_now(p->leader), p->step == POINT_CHECK ? POINT_CREATE : POINT_EXPORT);
 }
 
 static void point_on_pause(void *arg, enum commit_pause_event event, const struct tx_error *e)
@@ -294,7 +294,7 @@ static void point_pause(struct point *p)
 
     for (size_t i = 0; i < p->n; i++)
         resources[i] = p->members[i].resource;
-    p->begun_ms = p->leader->now;
+    p->begun_ms = leader_now(p->leader);
     if (commit_pause_begin(p->leader, p->begun_ms, &request, &p->pause_id, &p->error) != TX_OK)
         point_end(p);
 }
@@ -307,7 +307,7 @@ static void point_advance(struct point *p)
             return;
     }
     if (p->pause_id != 0) {
-        p->pause_ms = p->leader->now - p->begun_ms;
+        p->pause_ms = leader_now(p->leader) - p->begun_ms;
         commit_pause_release(p->leader, p->pause_id);
     } else if (p->error.code == TX_OK && (p->step == POINT_CHECK || p->step == POINT_RESERVE)) {
         point_pause(p);
@@ -396,7 +396,6 @@ static void point_gather(struct point *p, uint64_t now)
 {
     const cJSON *r;
 
-    p->leader->now = now;
     if (p->step == POINT_CHECK || p->step == POINT_RESERVE) {
         leader_each_resource(p->leader, now, point_consider, p);
     } else {
@@ -420,7 +419,7 @@ static void point_gather(struct point *p, uint64_t now)
 void point_begin(struct point **list, struct leader *ld, uint64_t now, const struct point_request *request)
 {
     uint64_t limit_ms = json_number(cJSON_GetObjectItem(request->question, "max_pause_ms"), 0);
-    struct point *p = leader_alloc(1, sizeof *p);
+    struct point *p = memory_require(1, sizeof *p, "a restore point");
 
     p->list = list;
     p->leader = ld;
@@ -433,6 +432,6 @@ void point_begin(struct point **list, struct leader *ld, uint64_t now, const str
     buf_init(&p->ledger);
     DL_APPEND(*list, p);
     point_gather(p, now);
-    point_ask_all(p, p->step);
+    point_ask_all(p, now, p->step);
     point_advance(p);
 }

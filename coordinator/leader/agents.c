@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "coordinator/auth/authorize.h"
+#include "coordinator/leader/denials.h"
 #include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/name_clash.h"
 #include "coordinator/leader/nodes.h"
 #include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/primary.h"
@@ -16,260 +18,22 @@
 #include "libtx/shared/util/crash_point.h"
 
 enum {
-    /* After a restart, late messages of the old process may arrive for this long. They do not count as a
-     * clash. */
-    NAME_CLASH_LATE_MS = 2000,
-    /* A name clash counts as over when the older agent has been silent for this long. */
-    NAME_CLASH_HEARD_MS = 60000,
-    /* The most denials that the leader records. Further ones are reported only to the agent. */
-    DENIAL_LIMIT = 256,
-    DENIAL_LIST = 120, /* bytes for resources' names in a message */
     /* Limit of messages to one agent in one turn of the event loop. */
     ANSWERS_PER_TURN = 16,
     KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without tasks */
 };
 
-/* Two agents under one name.
- *
- * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
- * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
- * from each other forever, and each would get half of the other's tasks. So the leader refuses the older one as
- * long as the newer one is alive.
- */
+/* Storage for the lists in the answer that is being built. */
+struct agents_answer {
+    struct wire_task items[REPORT_LIMIT];
+    struct wire_definition definitions[RESOURCE_LIMIT];
+    struct wire_standing standings[RESOURCE_LIMIT];
+    struct wire_client_key clients[KEY_LIMIT];
+};
 
-static bool name_clash_is_earlier(const struct name_clash *n, uint64_t instance)
+struct agents_answer *agents_answer_new(void)
 {
-    for (size_t i = 0; i < NAME_CLASH_LIMIT; i++) {
-        if (n->earlier[i] == instance)
-            return true;
-    }
-    return false;
-}
-
-static void name_clash_heard(struct leader *ld, struct known_agent *a)
-{
-    struct name_clash *n = &a->name_clash;
-
-    if (ld->now - n->since_ms < NAME_CLASH_LATE_MS)
-        return;
-    if (!agents_has_name_clash(ld, a)) {
-        n->is_unlogged = true;
-        ld->name_clash.has_unlogged = true;
-    }
-    n->heard_ms = ld->now;
-}
-
-/* Handles a PULL that has the name of `a` but comes from another process (instance). Returns true if that
- * instance gets the name, because it was started later. Returns false if it had the name before: then two
- * agents run under one name, and the older one must be refused. */
-static bool name_clash_take_over(struct leader *ld, struct known_agent *a, uint64_t instance)
-{
-    struct name_clash *n = &a->name_clash;
-
-    if (!leader_agent_is_alive(ld, a)) {
-        memset(n, 0, sizeof *n);
-    } else if (name_clash_is_earlier(n, instance)) {
-        name_clash_heard(ld, a);
-        return false;
-    } else {
-        memmove(n->earlier + 1, n->earlier, sizeof n->earlier - sizeof *n->earlier);
-        n->earlier[0] = a->instance;
-    }
-    n->since_ms = ld->now;
-    a->instance = instance;
-    a->introduced = false;
-    return true;
-}
-
-bool agents_has_name_clash(const struct leader *ld, const struct known_agent *a)
-{
-    return a->name_clash.heard_ms != 0 && ld->now - a->name_clash.heard_ms < NAME_CLASH_HEARD_MS;
-}
-
-bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out)
-{
-    struct known_agent *a, *next;
-
-    if (!ld->name_clash.has_unlogged)
-        return false;
-    HASH_ITER(hh, ld->agents, a, next)
-    {
-        if (a->name_clash.is_unlogged) {
-            a->name_clash.is_unlogged = false;
-            *out = (struct leader_name_clash){a->name, a->address};
-            return true;
-        }
-    }
-    ld->name_clash.has_unlogged = false;
-    return false;
-}
-
-/* Denials: resources that agents offer although their keys do not permit it. Such an agent still serves its
- * other resources. Operators see the denials, and the audit gets them through leader_take_denial(). */
-
-static void denial_free(struct leader *ld, struct denied_resource *n)
-{
-    HASH_DEL(ld->denials.by_resource, n);
-    free(n);
-}
-
-static void denials_clear(struct leader *ld)
-{
-    struct denied_resource *n, *next;
-
-    HASH_ITER(hh, ld->denials.by_resource, n, next)
-    {
-        denial_free(ld, n);
-    }
-}
-
-/* Returns whether the agent still offers the resource: agents send their resources every few seconds. */
-static bool is_current(const struct leader *ld, const struct denied_resource *n)
-{
-    return ld->now - n->heard_ms <= ld->options.agent_timeout_ms;
-}
-
-static struct denied_resource *denials_find(const struct leader *ld, const char *resource)
-{
-    struct denied_resource *n;
-
-    HASH_FIND_STR(ld->denials.by_resource, resource, n);
-    return n;
-}
-
-const char *agents_why_denied(const struct leader *ld, const char *resource)
-{
-    const struct denied_resource *n = denials_find(ld, resource);
-
-    return n != NULL && is_current(ld, n) ? n->text : NULL;
-}
-
-static bool denials_make_room(struct leader *ld)
-{
-    struct denied_resource *n, *next;
-
-    if (HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT)
-        return true;
-    HASH_ITER(hh, ld->denials.by_resource, n, next)
-    {
-        if (!is_current(ld, n))
-            denial_free(ld, n);
-    }
-    return HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT;
-}
-
-static void denial_new(struct leader *ld, const struct sender *sender, const char *agent, const char *resource)
-{
-    struct denied_resource *n;
-
-    if (!denials_make_room(ld))
-        return;
-    n = leader_alloc(1, sizeof *n);
-    n->heard_ms = ld->now;
-    n->is_unlogged = ld->denials.has_unlogged = true;
-    memcpy(n->key, sender->key, KEY_SIZE);
-    snprintf(n->resource, sizeof n->resource, "%s", resource);
-    snprintf(n->agent, sizeof n->agent, "%s", agent);
-    snprintf(n->key_name, sizeof n->key_name, "%s", sender->name);
-    snprintf(n->text, sizeof n->text, "agent %s may not serve it: its key \"%s\" does not name this resource",
-             agent, sender->name);
-    HASH_ADD_STR(ld->denials.by_resource, resource, n);
-}
-
-/* Records a denial. A resource has only one: if several agents offer it, the earliest stays on record for as
- * long as that agent offers it. */
-static void denials_note(struct leader *ld, const struct sender *sender, const char *agent,
-                         const char *resource)
-{
-    struct denied_resource *n = denials_find(ld, resource);
-
-    if (n != NULL && is_current(ld, n) && strcmp(n->agent, agent) != 0)
-        return;
-    if (n != NULL && is_current(ld, n) && key_equal(n->key, sender->key)) {
-        n->heard_ms = ld->now;
-        return;
-    }
-    if (n != NULL)
-        denial_free(ld, n);
-    denial_new(ld, sender, agent, resource);
-}
-
-/* Removes the denial, because the agent now has permission to serve the resource. */
-static void denials_lift(struct leader *ld, const char *agent, const char *resource)
-{
-    struct denied_resource *n = denials_find(ld, resource);
-
-    if (n != NULL && strcmp(n->agent, agent) == 0)
-        denial_free(ld, n);
-}
-
-/* Returns true, and records a denial, if the agent's key does not permit the resource. */
-static bool denials_check(struct leader *ld, const struct sender *sender, const char *agent,
-                          const char *resource)
-{
-    if (authorize_serves(sender, resource)) {
-        denials_lift(ld, agent, resource);
-        return false;
-    }
-    denials_note(ld, sender, agent, resource);
-    return true;
-}
-
-/* Names every resource that the agent may not serve, not only the one that it has just offered, so that the
- * text stays the same: the agent logs each distinct text once. */
-static void denials_reply(struct leader *ld, const struct sender *sender, const struct reply_to *from,
-                          const char *agent, const char *resource)
-{
-    struct denied_resource *n, *next;
-    char list[DENIAL_LIST];
-    size_t at = 0;
-
-    HASH_ITER(hh, ld->denials.by_resource, n, next)
-    {
-        if (strcmp(n->agent, agent) == 0 && is_current(ld, n) && at < sizeof list)
-            at += (size_t)snprintf(list + at, sizeof list - at, "%s%s", at > 0 ? ", " : "", n->resource);
-    }
-    leader_reply_error(ld, from, TX_EDENIED,
-                       "agent \"%s\" may not serve resource %s; an operator grants it: "
-                       "txadmin key add %s agent KEY RESOURCE",
-                       sender->name, at > 0 ? list : resource, sender->name);
-}
-
-/* Records the offered resources that the agent may not serve, and sends it an error that names them. */
-static void denials_take(struct leader *ld, const struct sender *sender, const struct reply_to *from,
-                         const struct wire_pull *m)
-{
-    const char *denied = NULL;
-
-    for (size_t i = 0; i < m->n_resources; i++) {
-        if (denials_check(ld, sender, m->name, m->resources[i].name))
-            denied = m->resources[i].name;
-    }
-    for (size_t i = 0; i < m->n_reports; i++) {
-        if (denials_check(ld, sender, m->name, m->reports[i].resource))
-            denied = m->reports[i].resource;
-    }
-    /* This answer does not end the PULL: tasks for the agent's other resources follow in later answers. */
-    if (denied != NULL)
-        denials_reply(ld, sender, from, m->name, denied);
-}
-
-bool leader_take_denial(struct leader *ld, struct leader_denial *out)
-{
-    struct denied_resource *n, *next;
-
-    if (!ld->denials.has_unlogged)
-        return false;
-    HASH_ITER(hh, ld->denials.by_resource, n, next)
-    {
-        if (n->is_unlogged) {
-            n->is_unlogged = false;
-            *out = (struct leader_denial){n->resource, n->key_name, n->text, n->key};
-            return true;
-        }
-    }
-    ld->denials.has_unlogged = false;
-    return false;
+    return leader_alloc(1, sizeof(struct agents_answer));
 }
 
 /* Answers to PULLs */
@@ -279,6 +43,7 @@ static void agent_free(struct leader *ld, struct known_agent *a)
     open_branches_forget(ld, a);
     resources_unbind_agent(a);
     HASH_DEL(ld->agents, a);
+    free(a->name_clash);
     free(a);
 }
 
@@ -325,32 +90,32 @@ static void add_clients(struct leader *ld, struct known_agent *a, struct wire_wo
         return;
     a->keys_sent = version;
     work->keys_version = version;
-    work->n_clients = trust_clients(ld);
-    work->clients = ld->out.clients;
+    work->n_clients = trust_clients(ld, ld->answer->clients);
+    work->clients = ld->answer->clients;
 }
 
 static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
 {
     struct wire_message m = {.type = WIRE_WORK};
 
-    add_owners(ld, ld->out.items, n);
+    add_owners(ld, ld->answer->items, n);
     m.work = (struct wire_work){.group = ld->group,
                                 .received = a->number,
                                 .introduce = !a->introduced,
                                 .n_items = n,
-                                .items = ld->out.items,
-                                .n_definitions = resources_take_definitions(ld, a),
-                                .definitions = ld->out.definitions,
+                                .items = ld->answer->items,
+                                .n_definitions = resources_take_definitions(ld, a, ld->answer->definitions),
+                                .definitions = ld->answer->definitions,
                                 .nodes = nodes_list(ld),
                                 .abandoned = open_branches_abandoned(ld, a),
-                                .n_standings = primary_take_verdicts(ld, a),
-                                .standings = ld->out.standings};
-    a->node_keys_sent = ld->trust.node_keys_version;
+                                .n_standings = primary_take_verdicts(a, ld->answer->standings),
+                                .standings = ld->answer->standings};
+    a->node_keys_sent = trust_nodes_version(ld);
     add_clients(ld, a, &m.work);
     a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
     a->due_ms = ld->now + KEEPALIVE_MS;
     leader_reply(ld, &a->to, &m);
-    pass_crash_points(ld->out.items, n);
+    pass_crash_points(ld->answer->items, n);
 }
 
 /* Sends as many messages as the agent's tasks fill, up to a limit. The others wait for the next turn. */
@@ -359,7 +124,7 @@ static void send_tasks(struct leader *ld, struct known_agent *a)
     size_t n = REPORT_LIMIT;
 
     for (int i = 0; i < ANSWERS_PER_TURN && n == REPORT_LIMIT && a->parked; i++) {
-        n = tasks_take(ld, a, ld->out.items);
+        n = tasks_take(ld, a, ld->answer->items);
         if (n > 0 || !a->introduced || resources_definitions_due(a) || keys_due(ld, a) ||
             primary_verdicts_due(a))
             answer_pull(ld, a, n);
@@ -433,7 +198,7 @@ void agents_tick(struct leader *ld)
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (a->parked && ld->now >= a->due_ms)
-            answer_pull(ld, a, tasks_take(ld, a, ld->out.items));
+            answer_pull(ld, a, tasks_take(ld, a, ld->answer->items));
     }
 }
 
@@ -466,7 +231,7 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
     a = leader_alloc(1, sizeof *a);
     snprintf(a->name, sizeof a->name, "%s", m->name);
     a->instance = m->instance;
-    a->joined_awake_ms = ld->loop.awake_ms;
+    a->joined_awake_ms = ld->awake_ms;
     HASH_ADD_STR(ld->agents, name, a);
     return a;
 }
@@ -548,7 +313,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct sender *sender,
     a->keys_version = m->keys_version;
     a->availability = m->availability;
     a->heard_ms = ld->now;
-    a->heard_awake_ms = ld->loop.awake_ms;
+    a->heard_awake_ms = ld->awake_ms;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, sender, from, m);
     resources_bind_agent(ld, a, sender, m);
@@ -572,7 +337,7 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
     a->parked = true;
     ld->tasks_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
-        answer_pull(ld, a, tasks_take(ld, a, ld->out.items));
+        answer_pull(ld, a, tasks_take(ld, a, ld->answer->items));
 }
 
 /* End of this node's leadership */
@@ -587,7 +352,4 @@ void agents_clear(struct leader *ld, bool notify)
             leader_reply_deposed(ld, &a->to);
         agent_free(ld, a);
     }
-    buf_release(&ld->out.abandoned);
-    resources_clear(ld);
-    denials_clear(ld);
 }

@@ -7,6 +7,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct agents_answer *agents_answer_new(void);
+
 /* Records who sent this PULL and which resources it serves. Returns NULL if the PULL is outdated, or after
  * answering it with an error. */
 struct known_agent *agents_heard(struct leader *ld, const struct sender *sender, const struct reply_to *from,
@@ -28,20 +30,5 @@ void agents_tick(struct leader *ld);
 /* Answers the open PULLs of agents that have tasks. */
 void agents_flush(struct leader *ld);
 void agents_clear(struct leader *ld, bool notify);
-
-/* Returns whether two agents were heard under this name recently. */
-bool agents_has_name_clash(const struct leader *ld, const struct known_agent *a);
-
-/* A resource that an agent offers without permission. */
-struct denied_resource {
-    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
-    uint8_t key[KEY_SIZE];
-    uint64_t heard_ms;
-    bool is_unlogged; /* leader_take_denial() has not returned this denial yet */
-    UT_hash_handle hh;
-};
-
-/* Returns why an agent that offers the resource may not serve it; NULL if there is no such agent. */
-const char *agents_why_denied(const struct leader *ld, const char *resource);
 
 #endif

@@ -1,6 +1,8 @@
 /* balance: see balance.h. */
 #include "coordinator/leader/balance.h"
 
+#include "coordinator/leader/leader_internal.h"
+
 enum { MISSED_PULLS = 3 /* an agent is silent once it has missed this many */ };
 
 unsigned balance_weight(const struct known_agent *a)
@@ -10,7 +12,7 @@ unsigned balance_weight(const struct known_agent *a)
 
 uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a)
 {
-    return ld->loop.awake_ms - a->heard_awake_ms;
+    return ld->awake_ms - a->heard_awake_ms;
 }
 
 static bool is_silent(const struct leader *ld, const struct known_agent *a)

@@ -2,7 +2,10 @@
 #ifndef ASSENT_LEADER_BALANCE_H
 #define ASSENT_LEADER_BALANCE_H
 
-#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/leader.h"
+
+struct binding;
+struct known_agent;
 
 /* An agent's state for one resource, from best to worst. New tasks go to the agents in the best state that any
  * of them has. */

@@ -26,6 +26,16 @@ struct client_pause {
     UT_hash_handle hh;
 };
 
+struct client_pauses {
+    struct client_pause *by_token; /* oldest first */
+    size_t n_running;              /* those that have not ended */
+};
+
+struct client_pauses *client_pause_new(void)
+{
+    return leader_alloc(1, sizeof(struct client_pauses));
+}
+
 static void reply_paused(struct leader *ld, const struct reply_to *to, int code, const char *text,
                          uint64_t index)
 {
@@ -45,10 +55,10 @@ static void on_pause_event(void *arg, enum commit_pause_event event, const struc
     bool is_awaited = c->index == 0 || c->is_released;
 
     if (event == PAUSE_READY) {
-        c->index = c->leader->pauses.applied_index;
+        c->index = c->leader->applied_index;
     } else {
         c->id = 0;
-        c->leader->pauses.n_of_clients--;
+        c->leader->client_pauses->n_running--;
     }
     if (e != NULL)
         c->result = *e;
@@ -58,13 +68,13 @@ static void on_pause_event(void *arg, enum commit_pause_event event, const struc
 
 static void client_pause_free(struct leader *ld, struct client_pause *c)
 {
-    HASH_DEL(ld->pauses.of_clients, c);
+    HASH_DEL(ld->client_pauses->by_token, c);
     free(c);
 }
 
 static void forget_oldest_ended(struct leader *ld)
 {
-    struct client_pause *c = ld->pauses.of_clients;
+    struct client_pause *c = ld->client_pauses->by_token;
 
     while (c != NULL && c->id != 0)
         c = c->hh.next;
@@ -87,7 +97,7 @@ static int check_request(const struct leader *ld, const struct wire_pause *m, st
             return err_set(e, TX_EINVAL, "%s is a %s resource, and %s has no snapshots; leave it out", r->name,
                            k->title, k->title);
     }
-    if (ld->pauses.n_of_clients >= CLIENT_PAUSE_LIMIT)
+    if (ld->client_pauses->n_running >= CLIENT_PAUSE_LIMIT)
         return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",
                        CLIENT_PAUSE_LIMIT);
     return TX_OK;
@@ -109,9 +119,9 @@ static void client_pause_begin(struct leader *ld, const struct reply_to *from, c
         free(c);
         return;
     }
-    ld->pauses.n_of_clients++;
-    HASH_ADD(hh, ld->pauses.of_clients, token, sizeof c->token, c);
-    if (HASH_COUNT(ld->pauses.of_clients) > CLIENT_PAUSE_MEMORY)
+    ld->client_pauses->n_running++;
+    HASH_ADD(hh, ld->client_pauses->by_token, token, sizeof c->token, c);
+    if (HASH_COUNT(ld->client_pauses->by_token) > CLIENT_PAUSE_MEMORY)
         forget_oldest_ended(ld);
 }
 
@@ -147,7 +157,7 @@ void client_pause_request(struct leader *ld, const struct sender *sender, const 
 {
     struct client_pause *c;
 
-    HASH_FIND(hh, ld->pauses.of_clients, &m->token, sizeof m->token, c);
+    HASH_FIND(hh, ld->client_pauses->by_token, &m->token, sizeof m->token, c);
     if (sender->key != NULL && !grant_has(ld->options.snapshot_clients, sender->name))
         leader_reply_error(ld, from, TX_EDENIED,
                            "client \"%s\" may not open snapshots, which pause commits; add its name to "
@@ -167,9 +177,9 @@ void client_pause_clear(struct leader *ld)
 {
     struct client_pause *c, *next;
 
-    HASH_ITER(hh, ld->pauses.of_clients, c, next)
+    HASH_ITER(hh, ld->client_pauses->by_token, c, next)
     {
         client_pause_free(ld, c);
     }
-    ld->pauses.n_of_clients = 0;
+    ld->client_pauses->n_running = 0;
 }

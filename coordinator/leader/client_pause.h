@@ -4,6 +4,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct client_pauses *client_pause_new(void);
+
 void client_pause_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                           const struct wire_pause *m);
 /* Frees the clients' pauses. Call it after commit_pause_clear(). */

@@ -16,6 +16,38 @@ enum {
     PAUSE_GRACE_MS = 100,
 };
 
+/* A pause of the commits in some resources. */
+struct commit_pause {
+    size_t n_resources; /* 0: the pause covers all resources */
+    char (*resources)[NAME_LIMIT + 1];
+    bool staged_may_commit; /* transactions that the ledger has as staged need not wait */
+    bool overruled;         /* an operator's COMMIT has bypassed the pause */
+    struct commit_pause *prev, *next;
+};
+
+/* A transaction whose verdict waits for the end of a pause. */
+struct delayed_txn {
+    struct leader_txn *txn;
+    struct delayed_txn *prev, *next;
+};
+
+struct commit_pauses {
+    struct pause_attempt *attempts;
+    size_t n_attempts;
+    uint64_t last_id; /* of the newest attempt */
+    struct commit_pause *active;
+    struct delayed_txn *delayed;
+    uint64_t paused_ms;      /* when the leader began the present pauses */
+    bool has_delayed;        /* the present pauses have delayed a commit */
+    uint64_t rest_until_ms;  /* no pause begins before this */
+    uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */
+};
+
+struct commit_pauses *commit_pause_new(void)
+{
+    return leader_alloc(1, sizeof(struct commit_pauses));
+}
+
 /* Delaying transactions */
 
 bool commit_pause_covers(const struct commit_pause *p, const char *resource)
@@ -28,13 +60,13 @@ bool commit_pause_covers(const struct commit_pause *p, const char *resource)
 
 static void activate(struct leader *ld, struct commit_pause *p)
 {
-    DL_APPEND(ld->pauses.active, p);
+    DL_APPEND(ld->pauses->active, p);
 }
 
 /* Ends the pause. The caller must follow up with resume_delayed(). */
 static void deactivate(struct leader *ld, struct commit_pause *p)
 {
-    DL_DELETE(ld->pauses.active, p);
+    DL_DELETE(ld->pauses->active, p);
 }
 
 static bool pause_stops(const struct leader *ld, const struct commit_pause *p, const struct leader_txn *t)
@@ -49,7 +81,7 @@ static bool pause_stops(const struct leader *ld, const struct commit_pause *p, c
 
 static bool is_stopped(const struct leader *ld, const struct leader_txn *t)
 {
-    for (const struct commit_pause *p = ld->pauses.active; p != NULL; p = p->next)
+    for (const struct commit_pause *p = ld->pauses->active; p != NULL; p = p->next)
         if (pause_stops(ld, p, t))
             return true;
     return false;
@@ -57,16 +89,23 @@ static bool is_stopped(const struct leader *ld, const struct leader_txn *t)
 
 void commit_pause_forget(struct leader *ld, struct leader_txn *t)
 {
-    if (t->delayed_prev != NULL)
-        DL_DELETE2(ld->pauses.delayed, t, delayed_prev, delayed_next);
-    t->delayed_prev = NULL;
+    if (t->delayed == NULL)
+        return;
+    DL_DELETE(ld->pauses->delayed, t->delayed);
+    free(t->delayed);
+    t->delayed = NULL;
+}
+
+bool commit_pause_hurries(const struct leader *ld)
+{
+    return ld->now < ld->pauses->hurry_until_ms;
 }
 
 /* ◆ Marks all pauses as overruled. An operator's COMMIT names only the branches that scans have seen, so it may
  * affect the resources of any pause. */
 static void overrule_all(struct leader *ld)
 {
-    for (struct commit_pause *p = ld->pauses.active; p != NULL; p = p->next)
+    for (struct commit_pause *p = ld->pauses->active; p != NULL; p = p->next)
         p->overruled = true;
 }
 
@@ -80,18 +119,22 @@ bool commit_pause_delay(struct leader *ld, struct leader_txn *t)
     if (t->origin == ORIGIN_OPERATOR || !is_stopped(ld, t))
         return false;
     t->proposal_id = 0;
-    ld->pauses.has_delayed = true;
-    DL_APPEND2(ld->pauses.delayed, t, delayed_prev, delayed_next);
+    ld->pauses->has_delayed = true;
+    t->delayed = leader_alloc(1, sizeof *t->delayed);
+    t->delayed->txn = t;
+    DL_APPEND(ld->pauses->delayed, t->delayed);
     return true;
 }
 
 /* Proposes the verdicts of the delayed transactions that no pause covers any more. */
 static void resume_delayed(struct leader *ld)
 {
-    struct leader_txn *t, *next;
+    struct delayed_txn *d, *next;
 
-    DL_FOREACH_SAFE2(ld->pauses.delayed, t, next, delayed_next)
+    DL_FOREACH_SAFE(ld->pauses->delayed, d, next)
     {
+        struct leader_txn *t = d->txn;
+
         if (t->commit.state != COMMIT_STAGING && t->commit.state != COMMIT_DECIDING)
             commit_pause_forget(ld, t); /* an earlier proposal has reached the log meanwhile */
         else if (!is_stopped(ld, t))
@@ -147,8 +190,8 @@ static void end_pause(struct leader *ld, struct pause_attempt *a)
 {
     deactivate(ld, &a->pause);
     resume_delayed(ld);
-    if (ld->pauses.active == NULL && ld->pauses.has_delayed)
-        ld->pauses.rest_until_ms = ld->now + (ld->now - ld->pauses.paused_ms);
+    if (ld->pauses->active == NULL && ld->pauses->has_delayed)
+        ld->pauses->rest_until_ms = ld->now + (ld->now - ld->pauses->paused_ms);
 }
 
 static void attempt_enter(struct leader *ld, struct pause_attempt *a, enum attempt_state state)
@@ -180,8 +223,8 @@ static void attempt_notify(struct leader *ld, struct pause_attempt *a, enum comm
 
 static void attempt_free(struct leader *ld, struct pause_attempt *a)
 {
-    DL_DELETE(ld->pauses.attempts, a);
-    ld->pauses.n_attempts--;
+    DL_DELETE(ld->pauses->attempts, a);
+    ld->pauses->n_attempts--;
     free(a->pause.resources);
     free(a);
 }
@@ -192,14 +235,14 @@ static struct pause_attempt *attempt_new(struct leader *ld, const struct commit_
 {
     struct pause_attempt *a = leader_alloc(1, sizeof *a);
 
-    a->id = ++ld->pauses.last_id;
+    a->id = ++ld->pauses->last_id;
     a->asked_ms = ld->now;
     a->request = *request;
     a->request.resources = NULL;
     if (request->limit_ms == 0)
         a->request.limit_ms = PAUSE_DEFAULT_MS;
-    DL_APPEND(ld->pauses.attempts, a);
-    ld->pauses.n_attempts++;
+    DL_APPEND(ld->pauses->attempts, a);
+    ld->pauses->n_attempts++;
     a->pause.n_resources = request->n_resources;
     a->pause.resources = leader_alloc(request->n_resources + 1, sizeof *a->pause.resources);
     for (size_t i = 0; i < request->n_resources; i++)
@@ -216,7 +259,7 @@ int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_paus
     if (request->limit_ms > PAUSE_MOST_MS)
         return err_set(e, TX_EINVAL, "commits can be held for %d ms at most, not for %u ms", PAUSE_MOST_MS,
                        request->limit_ms);
-    if (ld->pauses.n_attempts >= PAUSE_LIMIT)
+    if (ld->pauses->n_attempts >= PAUSE_LIMIT)
         return err_set(e, TX_EBUSY, "%d snapshots and restore points are being made, and that is the limit",
                        PAUSE_LIMIT);
     *id = attempt_new(ld, request)->id;
@@ -225,7 +268,7 @@ int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_paus
 
 static struct pause_attempt *attempt_find(const struct leader *ld, uint64_t id)
 {
-    struct pause_attempt *a = ld->pauses.attempts;
+    struct pause_attempt *a = ld->pauses->attempts;
 
     while (a != NULL && a->id != id)
         a = a->next;
@@ -275,7 +318,7 @@ static int attempt_check(const struct leader *ld, const struct pause_attempt *a,
                        "an operator committed a transaction while commits were held; try again");
     if (a->state == ATTEMPT_ANNOUNCED && ld->now - a->asked_ms >= PAUSE_BACKLOG_MS)
         return explain_timeout(a, PAUSE_BACKLOG_MS, e);
-    if (is_pausing(a) && ld->now - ld->pauses.paused_ms >= a->request.limit_ms)
+    if (is_pausing(a) && ld->now - ld->pauses->paused_ms >= a->request.limit_ms)
         return explain_timeout(a, a->request.limit_ms, e);
     return TX_OK;
 }
@@ -287,7 +330,7 @@ static bool has_backlog(struct leader *ld, struct pause_attempt *a, uint64_t unt
     if (a->request.strength == PAUSE_APPLIED || is_left_out())
         return false;
     t = backlog_find(ld, &a->pause, until_ms, &a->backlog);
-    if (t != NULL && is_pausing(a) && ld->now - ld->pauses.paused_ms >= PAUSE_GRACE_MS)
+    if (t != NULL && is_pausing(a) && ld->now - ld->pauses->paused_ms >= PAUSE_GRACE_MS)
         transactions_agents_finish(ld, t);
     return t != NULL;
 }
@@ -297,7 +340,7 @@ static void attempt_step(struct leader *ld, struct pause_attempt *a)
     struct tx_error e;
 
     if (a->request.strength == PAUSE_FINISHED)
-        ld->pauses.hurry_until_ms = ld->now + PAUSE_HURRY_MS;
+        ld->pauses->hurry_until_ms = ld->now + PAUSE_HURRY_MS;
     if (a->state != ATTEMPT_GONE && attempt_check(ld, a, &e) != TX_OK)
         attempt_notify(ld, a, PAUSE_FAILED, &e);
     if (a->state == ATTEMPT_ANNOUNCED && !has_backlog(ld, a, a->asked_ms))
@@ -314,9 +357,9 @@ static void attempt_step(struct leader *ld, struct pause_attempt *a)
  * commits waiting forever. */
 static void begin_pause(struct leader *ld)
 {
-    ld->pauses.paused_ms = ld->now;
-    ld->pauses.has_delayed = false;
-    for (struct pause_attempt *a = ld->pauses.attempts; a != NULL; a = a->next)
+    ld->pauses->paused_ms = ld->now;
+    ld->pauses->has_delayed = false;
+    for (struct pause_attempt *a = ld->pauses->attempts; a != NULL; a = a->next)
         if (a->state == ATTEMPT_QUEUED)
             attempt_enter(ld, a, ATTEMPT_APPLYING);
 }
@@ -325,19 +368,19 @@ void commit_pause_flush(struct leader *ld)
 {
     struct pause_attempt *a, *next;
 
-    for (a = ld->pauses.attempts; a != NULL; a = next) {
+    for (a = ld->pauses->attempts; a != NULL; a = next) {
         attempt_step(ld, a);
         next = a->next;
         if (a->state == ATTEMPT_GONE)
             attempt_free(ld, a);
     }
-    if (ld->pauses.active == NULL && ld->now >= ld->pauses.rest_until_ms)
+    if (ld->pauses->active == NULL && ld->now >= ld->pauses->rest_until_ms)
         begin_pause(ld);
 }
 
 void commit_pause_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
-    for (struct pause_attempt *a = ld->pauses.attempts; a != NULL; a = a->next)
+    for (struct pause_attempt *a = ld->pauses->attempts; a != NULL; a = a->next)
         if (a->proposal_id == proposal_id)
             a->entry = committed ? ATTEMPT_ENTRY_COMMITTED : ATTEMPT_ENTRY_LOST;
 }
@@ -348,7 +391,7 @@ void commit_pause_clear(struct leader *ld, bool notify)
     struct tx_error e;
 
     err_set(&e, TX_ENOTLEADER, "this coordinator has lost the lead");
-    DL_FOREACH_SAFE(ld->pauses.attempts, a, next)
+    DL_FOREACH_SAFE(ld->pauses->attempts, a, next)
     {
         if (notify && a->state != ATTEMPT_GONE)
             attempt_notify(ld, a, PAUSE_FAILED, &e);

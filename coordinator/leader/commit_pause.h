@@ -16,7 +16,8 @@
 #define ASSENT_LEADER_COMMIT_PAUSE_H
 
 #include "coordinator/leader/leader.h"
-#include "coordinator/leader/leader_internal.h"
+
+struct leader_txn;
 
 enum {
     PAUSE_LIMIT = 256, /* attempts at a time, including those that wait */
@@ -68,6 +69,7 @@ void commit_pause_cancel(struct leader *ld, uint64_t id);
 
 /* For leader.c */
 
+struct commit_pauses *commit_pause_new(void);
 /* Advances all attempts, and reports their events. Must run before the gathered entry is proposed. */
 void commit_pause_flush(struct leader *ld);
 void commit_pause_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
@@ -75,14 +77,8 @@ void commit_pause_clear(struct leader *ld, bool notify);
 
 /* Delaying transactions. A delayed transaction stays in its state, as if the log were slow. */
 
-/* A pause of the commits in some resources. The caller owns the struct. */
-struct commit_pause {
-    size_t n_resources; /* 0: the pause covers all resources */
-    char (*resources)[NAME_LIMIT + 1];
-    bool staged_may_commit; /* transactions that the ledger has as staged need not wait */
-    bool overruled;         /* an operator's COMMIT has bypassed the pause */
-    struct commit_pause *prev, *next;
-};
+/* A pause of the commits in some resources. */
+struct commit_pause;
 
 bool commit_pause_covers(const struct commit_pause *p, const char *resource);
 /* Call it before proposing the transaction's verdict. Returns true if a pause delays it. The verdict is then
@@ -90,5 +86,7 @@ bool commit_pause_covers(const struct commit_pause *p, const char *resource);
 bool commit_pause_delay(struct leader *ld, struct leader_txn *t);
 /* Removes the transaction from those that a pause delays. Call it before freeing the transaction. */
 void commit_pause_forget(struct leader *ld, struct leader_txn *t);
+/* Returns whether clients must report finished branches at once, because a snapshot may wait for them. */
+bool commit_pause_hurries(const struct leader *ld);
 
 #endif

@@ -26,14 +26,44 @@ enum {
     ROUND_ANSWER_MS = 5000,
 };
 
+struct resource_waits {
+    uint64_t asked_ms; /* when a round last asked for the resource's lock waits */
+};
+
+struct deadlocks {
+    struct open_txn *open;
+    size_t n_open_branches;
+    struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
+    struct deadlock *history;
+    struct buf victims; /* the list that deadlock_answer() has last returned */
+};
+
+struct deadlocks *deadlock_new(void)
+{
+    return leader_alloc(1, sizeof(struct deadlocks));
+}
+
 /* Clients' reports */
 
-struct open_txn *deadlock_find_txn(const struct leader *ld, const struct txid *id)
+bool deadlock_view_txn(const struct leader *ld, const struct txid *id, struct open_txn_view *out)
 {
-    struct open_txn *t;
+    const struct open_txn *t = open_txn_find(ld->deadlocks->open, id);
 
-    HASH_FIND(hh, ld->deadlocks.open, id, sizeof *id, t);
-    return t;
+    if (t == NULL)
+        return false;
+    *out = (struct open_txn_view){.age_ms = t->age_ms,
+                                  .heard_ms = t->heard_ms,
+                                  .label = *t->name != '\0' ? t->name : NULL,
+                                  .reason = t->choices > 0 ? t->reason : NULL,
+                                  .n_branches = t->n_branches,
+                                  .branches = t->branches};
+    return true;
+}
+
+void deadlock_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg)
+{
+    for (const struct open_txn *t = ld->deadlocks->open; t != NULL; t = t->hh.next)
+        f(arg, &t->id);
 }
 
 static struct open_txn *open_txn_add(struct leader *ld, struct client_session *cs, const struct txid *id)
@@ -42,18 +72,18 @@ static struct open_txn *open_txn_add(struct leader *ld, struct client_session *c
 
     t->id = *id;
     t->client_session = cs;
-    ld->deadlocks.n_open_branches += wire_open_weight(0);
+    ld->deadlocks->n_open_branches += wire_open_weight(0);
     t->heard_ms = ld->now;
-    HASH_ADD(hh, ld->deadlocks.open, id, sizeof t->id, t);
+    HASH_ADD(hh, ld->deadlocks->open, id, sizeof t->id, t);
     DL_APPEND(cs->open, t);
     return t;
 }
 
 static void open_txn_free(struct leader *ld, struct client_session *cs, struct open_txn *t)
 {
-    ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
+    ld->deadlocks->n_open_branches -= wire_open_weight(t->n_branches);
     DL_DELETE(cs->open, t);
-    HASH_DEL(ld->deadlocks.open, t);
+    HASH_DEL(ld->deadlocks->open, t);
     free(t->branches);
     free(t);
 }
@@ -62,8 +92,8 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
 {
     free(t->branches);
     t->branches = leader_alloc(wire_open_weight(o->n_branches), sizeof *t->branches);
-    ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
-    ld->deadlocks.n_open_branches += wire_open_weight(o->n_branches);
+    ld->deadlocks->n_open_branches -= wire_open_weight(t->n_branches);
+    ld->deadlocks->n_open_branches += wire_open_weight(o->n_branches);
     t->n_branches = o->n_branches;
     for (size_t i = 0; i < o->n_branches; i++) {
         snprintf(t->branches[i].resource, sizeof t->branches[i].resource, "%s", o->branches[i].resource);
@@ -91,8 +121,8 @@ static void open_txn_take(struct leader *ld, struct client_session *cs, const st
 {
     const struct txid id = {ld->group, d->session, d->sequence, d->nonce};
     const struct wire_open *o = &d->open;
-    struct open_txn *t = deadlock_find_txn(ld, &id);
-    size_t others = ld->deadlocks.n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
+    struct open_txn *t = open_txn_find(ld->deadlocks->open, &id);
+    size_t others = ld->deadlocks->n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
 
     if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
         !(t != NULL ? t->client_session == cs : may_report(ld, cs, &id)))
@@ -149,7 +179,8 @@ void deadlock_take_report(struct leader *ld, struct client_session *cs, const st
 static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct client_session *cs,
                                              uint64_t sequence)
 {
-    struct open_txn *t = deadlock_find_txn(ld, &(struct txid){ld->group, cs->id, sequence, cs->nonce});
+    struct open_txn *t =
+        open_txn_find(ld->deadlocks->open, &(struct txid){ld->group, cs->id, sequence, cs->nonce});
 
     for (struct open_txn *other = cs->open; t == NULL && other != NULL; other = other->next)
         t = other->reported_sequence == sequence ? other : NULL;
@@ -176,14 +207,14 @@ uint32_t deadlock_pace_ms(const struct leader *ld)
 {
     size_t ms = ld->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
 
-    if (ms < ld->deadlocks.n_open_branches / BRANCHES_PER_MS)
-        ms = ld->deadlocks.n_open_branches / BRANCHES_PER_MS;
+    if (ms < ld->deadlocks->n_open_branches / BRANCHES_PER_MS)
+        ms = ld->deadlocks->n_open_branches / BRANCHES_PER_MS;
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
 struct wire_detection deadlock_answer(struct leader *ld, const struct client_session *cs)
 {
-    struct buf *list = &ld->out.victims;
+    struct buf *list = &ld->deadlocks->victims;
 
     buf_reset(list);
     for (const struct open_txn *t = cs != NULL ? cs->open : NULL; t != NULL; t = t->next) {
@@ -196,18 +227,29 @@ struct wire_detection deadlock_answer(struct leader *ld, const struct client_ses
 
 /* Victims */
 
+bool deadlock_find_victim(const struct leader *ld, const struct txid *id, struct deadlock_victim *out)
+{
+    const struct open_txn *t = open_txn_find(ld->deadlocks->open, id);
+
+    if (t == NULL || t->victim_branch.backend == 0)
+        return false;
+    *out = (struct deadlock_victim){t->client_session->id, t->victim.statement, t->victim_branch};
+    return true;
+}
+
 const struct deadlock *deadlock_history(const struct leader *ld)
 {
-    return ld->deadlocks.history;
+    return ld->deadlocks->history;
 }
 
 /* Forgets all deadlocks but the latest n. */
 static void history_keep(struct leader *ld, size_t n)
 {
-    while (ld->deadlocks.history != NULL && ld->counters.deadlocks - ld->deadlocks.history->prev->number >= n) {
-        struct deadlock *oldest = ld->deadlocks.history->prev;
+    while (ld->deadlocks->history != NULL &&
+           ld->counters.deadlocks - ld->deadlocks->history->prev->number >= n) {
+        struct deadlock *oldest = ld->deadlocks->history->prev;
 
-        DL_DELETE(ld->deadlocks.history, oldest);
+        DL_DELETE(ld->deadlocks->history, oldest);
         free(oldest);
     }
 }
@@ -283,7 +325,7 @@ static void deadlock_note(struct leader *ld, const struct lock_round *round, con
     deadlock_explain(k, round->nodes[path[0]]->txn->reason);
     if (ld->ops.deadlock != NULL)
         ld->ops.deadlock(ld->ops.ctx, k);
-    DL_PREPEND(ld->deadlocks.history, k);
+    DL_PREPEND(ld->deadlocks->history, k);
     history_keep(ld, DEADLOCKS_KEPT);
 }
 
@@ -319,11 +361,12 @@ static void victims_choose(struct leader *ld, struct lock_round *round)
 
 static void round_evaluate(struct leader *ld)
 {
-    wait_graph_build(ld, ld->deadlocks.current, ld->deadlocks.previous);
-    victims_choose(ld, ld->deadlocks.current);
-    wait_graph_free(ld->deadlocks.previous);
-    ld->deadlocks.previous = ld->deadlocks.current;
-    ld->deadlocks.current = NULL;
+    ld->deadlocks->current->txns = ld->deadlocks->open;
+    wait_graph_build(ld, ld->deadlocks->current, ld->deadlocks->previous);
+    victims_choose(ld, ld->deadlocks->current);
+    wait_graph_free(ld->deadlocks->previous);
+    ld->deadlocks->previous = ld->deadlocks->current;
+    ld->deadlocks->current = NULL;
 }
 
 static void round_answered(void *arg, const char *json)
@@ -333,14 +376,14 @@ static void round_answered(void *arg, const char *json)
 
     q->answer = json != NULL ? json_parse(json) : NULL;
     if (json != NULL)
-        ld->deadlocks.current->slowest_ms = ld->now - ld->deadlocks.current->begun_ms;
-    if (--ld->deadlocks.current->n_unanswered == 0 && ld->leading)
+        ld->deadlocks->current->slowest_ms = ld->now - ld->deadlocks->current->begun_ms;
+    if (--ld->deadlocks->current->n_unanswered == 0 && ld->leading)
         round_evaluate(ld);
 }
 
 static void round_ask_agent(struct leader *ld, const struct binding *binding)
 {
-    struct waits_question *q = &ld->deadlocks.current->questions[ld->deadlocks.current->n_questions++];
+    struct waits_question *q = &ld->deadlocks->current->questions[ld->deadlocks->current->n_questions++];
     char text[NAME_LIMIT + 32];
     const struct leader_inspection inspection = {.resource = q->resource,
                                                  .question = text,
@@ -350,7 +393,7 @@ static void round_ask_agent(struct leader *ld, const struct binding *binding)
     q->leader = ld;
     memcpy(q->resource, binding->served->name, sizeof q->resource);
     snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
-    ld->deadlocks.current->n_unanswered++;
+    ld->deadlocks->current->n_unanswered++;
     pending_add_inspection(ld, &inspection, round_answered, q);
 }
 
@@ -359,20 +402,22 @@ static void round_ask_resource(struct leader *ld, const char *resource)
 {
     struct served_resource *s = resources_find(ld, resource);
 
-    if (s == NULL || s->waits_asked_ms == ld->now)
+    if (s == NULL || (s->waits != NULL && s->waits->asked_ms == ld->now))
         return;
-    s->waits_asked_ms = ld->now;
+    if (s->waits == NULL)
+        s->waits = leader_alloc(1, sizeof *s->waits);
+    s->waits->asked_ms = ld->now;
     for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->resource_next) {
         bool can_answer = balance_is_responsive(ld, binding) && !resources_is_service(binding);
 
-        if (can_answer && ld->deadlocks.current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
+        if (can_answer && ld->deadlocks->current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
             round_ask_agent(ld, binding);
     }
 }
 
 static bool has_named_wait(const struct leader *ld)
 {
-    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+    for (const struct open_txn *t = ld->deadlocks->open; t != NULL; t = t->hh.next) {
         if (t->lock_request != 0)
             return true;
     }
@@ -384,13 +429,13 @@ static void round_begin(struct leader *ld)
 {
     size_t least_branches = has_named_wait(ld) ? 1 : 2;
 
-    ld->deadlocks.current = leader_alloc(1, sizeof *ld->deadlocks.current);
-    ld->deadlocks.current->begun_ms = ld->now;
-    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+    ld->deadlocks->current = leader_alloc(1, sizeof *ld->deadlocks->current);
+    ld->deadlocks->current->begun_ms = ld->now;
+    for (const struct open_txn *t = ld->deadlocks->open; t != NULL; t = t->hh.next) {
         for (size_t i = 0; t->n_branches >= least_branches && i < t->n_branches; i++)
             round_ask_resource(ld, t->branches[i].resource);
     }
-    if (ld->deadlocks.current->n_questions == 0)
+    if (ld->deadlocks->current->n_questions == 0)
         round_evaluate(ld);
 }
 
@@ -405,22 +450,22 @@ static bool round_must_wait(const struct leader *ld, const struct lock_round *la
 
 void deadlock_tick(struct leader *ld)
 {
-    if (ld->deadlocks.current != NULL ||
-        (ld->deadlocks.previous != NULL && round_must_wait(ld, ld->deadlocks.previous)))
+    if (ld->deadlocks->current != NULL ||
+        (ld->deadlocks->previous != NULL && round_must_wait(ld, ld->deadlocks->previous)))
         return;
-    if (ld->deadlocks.open != NULL) {
+    if (ld->deadlocks->open != NULL) {
         round_begin(ld);
     } else {
-        wait_graph_free(ld->deadlocks.previous);
-        ld->deadlocks.previous = NULL;
+        wait_graph_free(ld->deadlocks->previous);
+        ld->deadlocks->previous = NULL;
     }
 }
 
 void deadlock_clear(struct leader *ld)
 {
-    wait_graph_free(ld->deadlocks.current);
-    wait_graph_free(ld->deadlocks.previous);
-    ld->deadlocks.current = ld->deadlocks.previous = NULL;
+    wait_graph_free(ld->deadlocks->current);
+    wait_graph_free(ld->deadlocks->previous);
+    ld->deadlocks->current = ld->deadlocks->previous = NULL;
     history_keep(ld, 0);
-    buf_release(&ld->out.victims);
+    buf_release(&ld->deadlocks->victims);
 }

@@ -4,9 +4,12 @@
 #ifndef ASSENT_LEADER_DEADLOCK_H
 #define ASSENT_LEADER_DEADLOCK_H
 
-#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/leader.h"
 #include "libtx/shared/protocol/wire_list.h"
 
+struct client_session;
+
+struct deadlocks *deadlock_new(void);
 void deadlock_tick(struct leader *ld);
 /* Call pending_clear() first, because pending inspections point into the detector's memory. */
 void deadlock_clear(struct leader *ld);
@@ -21,36 +24,32 @@ struct open_txn_branch {
     uint16_t number;
 };
 
-struct open_txn {
-    struct txid id;
-    /* The session that reports it; another one if its own has ended. */
-    const struct client_session *client_session;
-    uint64_t reported_sequence;    /* how that session's client names it */
-    uint64_t thread, lock_request; /* see struct wire_detail */
-    char name[NAME_LIMIT + 1];
-    enum open_state state;
-    uint64_t heard_ms, age_ms; /* when the transaction was last reported, and its age then */
+/* A reported transaction, valid until the next call into the leader. */
+struct open_txn_view {
+    uint64_t age_ms, heard_ms; /* its age at its latest report, and the time of that report */
+    const char *label;         /* its business name; may be NULL */
+    const char *reason;        /* why it is a victim; NULL if it is none */
     size_t n_branches;
-    struct open_txn_branch *branches;
-    unsigned choices;   /* how often this leader has chosen the transaction as a victim */
-    uint64_t chosen_ms; /* when the transaction was last chosen as a victim */
-    struct wire_victim victim;
-    /* The direct branch that runs the victim's statement; zero if there is none. It is a copy, because the
-     * client can report other sessions afterwards. */
-    struct open_txn_branch victim_branch;
-    char reason[TEXT_LIMIT + 1]; /* the text that `victim` points to */
-    struct lock_wait *waits;     /* the transaction's lock waits; valid only while a round is evaluated */
-    bool is_listed; /* set only during deadlock_take_report(): the new list contains this transaction */
-    struct open_txn *prev, *next; /* links in client_session.open */
-    UT_hash_handle hh;
+    const struct open_txn_branch *branches;
+};
+
+/* The statement that a victim was running when the leader chose it. */
+struct deadlock_victim {
+    uint64_t session; /* the session that has reported the transaction */
+    uint64_t statement;
+    struct open_txn_branch branch;
 };
 
 /* Replaces the session's transactions by those in the heartbeat. */
 void deadlock_take_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m);
 /* Adds the stamps to the branches that the same heartbeat has reported. */
 void deadlock_take_stamps(struct leader *ld, const struct client_session *cs, const struct wire_list *list);
-/* Returns NULL if no client has reported the transaction. */
-struct open_txn *deadlock_find_txn(const struct leader *ld, const struct txid *id);
+/* Returns false if no client has reported the transaction. */
+bool deadlock_view_txn(const struct leader *ld, const struct txid *id, struct open_txn_view *out);
+/* Calls f with the id of each reported transaction. */
+void deadlock_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg);
+/* Returns false unless the transaction was chosen as a victim while it waited in a direct branch. */
+bool deadlock_find_victim(const struct leader *ld, const struct txid *id, struct deadlock_victim *out);
 /* The time between two reports of a client, and between two rounds of detection. */
 uint32_t deadlock_pace_ms(const struct leader *ld);
 /* Returns the reporting intervals and the victims for this session's client, valid until the next call.

@@ -43,6 +43,16 @@ struct leader_job {
     struct leader_job *prev, *next;
 };
 
+struct jobs {
+    struct leader_job *open; /* each has one pending inspection */
+    uint64_t n_begun;
+};
+
+struct jobs *jobs_new(void)
+{
+    return leader_alloc(1, sizeof(struct jobs));
+}
+
 static void job_reply(struct leader *ld, const struct reply_to *to, int code, const char *text)
 {
     const struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, NULL, .cause = {0}}};
@@ -52,7 +62,7 @@ static void job_reply(struct leader *ld, const struct reply_to *to, int code, co
 
 static void job_free(struct leader_job *j)
 {
-    DL_DELETE(j->leader->jobs.open, j);
+    DL_DELETE(j->leader->jobs->open, j);
     cJSON_free(j->question);
     free(j);
 }
@@ -201,7 +211,7 @@ static bool job_agent_responds(const struct leader_job *j)
 
 void jobs_tick(struct leader *ld)
 {
-    for (struct leader_job *j = ld->jobs.open; j != NULL; j = j->next) {
+    for (struct leader_job *j = ld->jobs->open; j != NULL; j = j->next) {
         if (j->is_answered || job_agent_responds(j))
             continue;
         job_reply(ld, &j->to, TX_EINDOUBT, "the agent has stopped responding; run txadmin doctor");
@@ -213,7 +223,7 @@ void jobs_clear(struct leader *ld)
 {
     struct leader_job *j, *next;
 
-    DL_FOREACH_SAFE(ld->jobs.open, j, next)
+    DL_FOREACH_SAFE(ld->jobs->open, j, next)
     {
         job_free(j);
     }
@@ -221,21 +231,22 @@ void jobs_clear(struct leader *ld)
 
 /* Requests */
 
-/* Returns the branch whose statement the caller may have cancelled, as it was when the leader chose the victim.
- * NULL: the leader has not chosen this statement, or another client has reported the transaction. */
-static const struct open_txn_branch *job_find_victim(const struct leader *ld, const struct sender *sender,
-                                                     const struct wire_job *m)
+/* Returns whether the leader has chosen the statement to cancel as a victim, and the sender's own client has
+ * reported its transaction. Then it sets *stamp to the one that the branch had at the choice. */
+static bool job_find_victim(const struct leader *ld, const struct sender *sender, const struct wire_job *m,
+                            uint64_t *stamp)
 {
-    const struct open_txn *t = deadlock_find_txn(ld, &m->id);
-    const struct open_txn_branch *b = t != NULL ? &t->victim_branch : NULL;
-    const struct session *reporter = t != NULL ? ledger_session(ld->ledger, t->client_session->id) : NULL;
+    struct deadlock_victim v;
+    const struct session *reporter =
+        deadlock_find_victim(ld, &m->id, &v) ? ledger_session(ld->ledger, v.session) : NULL;
 
-    if (reporter == NULL || !authorize_owns(ld->ledger, sender, reporter) || b->backend == 0)
-        return NULL;
-    if (b->number != m->branch || b->backend != m->backend || t->victim.statement != m->statement ||
-        strcmp(b->resource, m->resource) != 0)
-        return NULL;
-    return b;
+    if (reporter == NULL || !authorize_owns(ld->ledger, sender, reporter))
+        return false;
+    if (v.branch.number != m->branch || v.branch.backend != m->backend || v.statement != m->statement ||
+        strcmp(v.branch.resource, m->resource) != 0)
+        return false;
+    *stamp = v.branch.stamp;
+    return true;
 }
 
 /* The session may have ended, because a one-phase commit does not need it. But only while the ledger has it can
@@ -252,7 +263,7 @@ static bool jobs_have_room(const struct leader *ld, const struct wire_job *m)
     bool is_cancel = m->op == JOB_OP_CANCEL;
     size_t n = 0, n_of_resource = 0;
 
-    for (const struct leader_job *j = ld->jobs.open; j != NULL; j = j->next) {
+    for (const struct leader_job *j = ld->jobs->open; j != NULL; j = j->next) {
         n += j->is_cancel == is_cancel;
         n_of_resource += j->is_cancel == is_cancel && strcmp(j->resource, m->resource) == 0;
     }
@@ -295,24 +306,24 @@ static void job_begin(struct leader *ld, const struct reply_to *from, const stru
     j->leader = ld;
     j->to = *from;
     j->is_cancel = m->op == JOB_OP_CANCEL;
-    j->number = ld->jobs.n_begun++;
+    j->number = ld->jobs->n_begun++;
     j->deadline_ms = ld->now + JOB_ANSWER_MS;
     snprintf(j->resource, sizeof j->resource, "%s", m->resource);
     snprintf(j->token, sizeof j->token, "%" PRIx64 "-%" PRIx64 "-%" PRIx64, ld->options.node_id,
              leader_wall(ld), j->number);
     j->question = job_format_question(m, stamp, j->token);
-    DL_APPEND(ld->jobs.open, j);
+    DL_APPEND(ld->jobs->open, j);
     job_ask_next(j);
 }
 
 void jobs_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                   const struct wire_job *m)
 {
-    const struct open_txn_branch *victim = m->op == JOB_OP_CANCEL ? job_find_victim(ld, sender, m) : NULL;
+    uint64_t stamp = m->stamp;
 
     if (!leader_check_group(ld, &m->id))
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
-    else if (m->op == JOB_OP_CANCEL && victim == NULL)
+    else if (m->op == JOB_OP_CANCEL && !job_find_victim(ld, sender, m, &stamp))
         job_reply(ld, from, TX_EHAZARD, "the leader has not chosen this statement as a deadlock's victim");
     else if (m->op != JOB_OP_CANCEL && !job_has_known_session(ld, &m->id))
         job_reply(ld, from, TX_EHAZARD,
@@ -320,5 +331,5 @@ void jobs_request(struct leader *ld, const struct sender *sender, const struct r
     else if (!jobs_have_room(ld, m))
         job_reply(ld, from, TX_EINDOUBT, "too many such questions wait for agents; run txadmin doctor");
     else
-        job_begin(ld, from, m, victim != NULL ? victim->stamp : m->stamp);
+        job_begin(ld, from, m, stamp);
 }

@@ -7,6 +7,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct jobs *jobs_new(void);
+
 /* Answers within JOB_ANSWER_MS. authorize_request() must have accepted the request. */
 void jobs_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                   const struct wire_job *m);

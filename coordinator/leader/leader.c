@@ -9,6 +9,7 @@
 #include "coordinator/leader/commit_pause.h"
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/decide.h"
+#include "coordinator/leader/denials.h"
 #include "coordinator/leader/identify.h"
 #include "coordinator/leader/jobs.h"
 #include "coordinator/leader/leader_internal.h"
@@ -16,9 +17,12 @@
 #include "coordinator/leader/locate.h"
 #include "coordinator/leader/locks.h"
 #include "coordinator/leader/lookups.h"
+#include "coordinator/leader/name_clash.h"
 #include "coordinator/leader/nodes.h"
+#include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/primary.h"
+#include "coordinator/leader/quota.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/reports.h"
 #include "coordinator/leader/resources.h"
@@ -57,6 +61,50 @@ static void set_defaults(struct leader_options *o)
         o->max_agents = 1000;
 }
 
+static void parts_new(struct leader *ld)
+{
+    ld->answer = agents_answer_new();
+    ld->client_pauses = client_pause_new();
+    ld->pauses = commit_pause_new();
+    ld->deadlocks = deadlock_new();
+    ld->denials = denials_new();
+    ld->jobs = jobs_new();
+    ld->lineages = lineage_new();
+    ld->locks = locks_new();
+    ld->lookups = lookups_new();
+    ld->name_clashes = name_clash_new();
+    ld->nodes = nodes_new();
+    ld->open_branches = open_branches_new();
+    ld->pending = pending_new();
+    ld->quotas = quota_new();
+    ld->recovery = recovery_new();
+    ld->restore_xids = restore_xid_new();
+    ld->sessions = sessions_new();
+    ld->trust = trust_new();
+}
+
+static void parts_free(struct leader *ld)
+{
+    free(ld->answer);
+    free(ld->client_pauses);
+    free(ld->pauses);
+    free(ld->deadlocks);
+    free(ld->denials);
+    free(ld->jobs);
+    free(ld->lineages);
+    free(ld->locks);
+    free(ld->lookups);
+    free(ld->name_clashes);
+    free(ld->nodes);
+    free(ld->open_branches);
+    free(ld->pending);
+    free(ld->quotas);
+    free(ld->recovery);
+    free(ld->restore_xids);
+    free(ld->sessions);
+    free(ld->trust);
+}
+
 int leader_new(struct leader **out, uint64_t group, const struct leader_options *options,
                const struct leader_ops *ops, struct tx_error *e)
 {
@@ -75,6 +123,7 @@ int leader_new(struct leader **out, uint64_t group, const struct leader_options 
     ld->ops = *ops;
     ld->batch.proposal_id = 1;
     buf_init(&ld->batch.entry);
+    parts_new(ld);
     *out = ld;
     return 0;
 }
@@ -94,6 +143,9 @@ static void leader_clear(struct leader *ld, bool notify)
     deadlock_clear(ld);
     lookups_clear(ld, notify);
     agents_clear(ld, notify);
+    open_branches_clear(ld);
+    resources_clear(ld);
+    denials_clear(ld);
     trust_clear(ld);
     buf_reset(&ld->batch.entry);
     ld->batch.n_records = 0;
@@ -111,6 +163,7 @@ void leader_free(struct leader *ld)
     if (ld == NULL)
         return;
     leader_clear(ld, false);
+    parts_free(ld);
     buf_release(&ld->batch.entry);
     ledger_free(ld->ledger);
     free(ld);
@@ -268,12 +321,12 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     set_time(ld, now, wall);
     if (!ld->leading)
         return;
-    if (now - ld->loop.ticked_ms > STANDSTILL_MS) {
+    if (now - ld->ticked_ms > STANDSTILL_MS) {
         sessions_refresh(ld);
         agents_refresh(ld);
     }
-    ld->loop.awake_ms += now - ld->loop.ticked_ms < LATE_TICK_MS ? now - ld->loop.ticked_ms : LATE_TICK_MS;
-    ld->loop.ticked_ms = now;
+    ld->awake_ms += now - ld->ticked_ms < LATE_TICK_MS ? now - ld->ticked_ms : LATE_TICK_MS;
+    ld->ticked_ms = now;
     sessions_tick(ld);
     transactions_tick(ld);
     recovery_tick(ld);
@@ -301,8 +354,7 @@ void leader_flush(struct leader *ld, uint64_t now)
     }
     if (ld->batch.n_records > 0)
         leader_propose(ld);
-    if (ld->sessions.nodes_changed)
-        sessions_list_nodes(ld);
+    sessions_list_nodes(ld);
     agents_flush(ld);
 }
 
@@ -424,17 +476,18 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
-        ld->sessions.nodes_changed = true;
+        sessions_nodes_changed(ld);
         break;
     case RECORD_ADD_KEY:
-        ld->sessions.nodes_changed = ld->sessions.nodes_changed || (r->key.roles & ROLE_COORDINATOR) != 0;
+        if ((r->key.roles & ROLE_COORDINATOR) != 0)
+            sessions_nodes_changed(ld);
         agents_keys_changed(ld);
         break;
     case RECORD_GRANT_KEY:
         agents_granted(ld, r->key.name);
         break;
     case RECORD_REVOKE_KEY:
-        ld->sessions.nodes_changed = true;
+        sessions_nodes_changed(ld);
         sessions_revoked(ld);
         agents_revoked(ld, r->key.key);
         break;
@@ -457,11 +510,11 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
 
     ld->now = now;
     ld->counters.entries++;
-    ld->pauses.applied_index = index;
-    rc = record_open(&ld->loop.reader, data, len, e);
+    ld->applied_index = index;
+    rc = record_open(&ld->reader, data, len, e);
     if (rc != 0)
         return rc;
-    while ((rc = record_next(&ld->loop.reader, &r, e)) > 0) {
+    while ((rc = record_next(&ld->reader, &r, e)) > 0) {
         if (ledger_apply(ld->ledger, index, &r, &result) != 0)
             return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
         count_applied_record(ld, &r, &result);
@@ -513,7 +566,7 @@ void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leadin
         leader_clear(ld, true);
         return;
     }
-    ld->leading_since = ld->loop.ticked_ms = now;
+    ld->leading_since = ld->ticked_ms = now;
     sessions_begin(ld);
     ledger_each_decision(ld->ledger, adopt_one, ld);
     nodes_begin(ld);
@@ -530,6 +583,11 @@ const struct ledger *leader_ledger(const struct leader *ld)
 bool leader_is_active(const struct leader *ld)
 {
     return ld->leading;
+}
+
+uint64_t leader_applied_index(const struct leader *ld)
+{
+    return ld->applied_index;
 }
 
 uint64_t leader_node_id(const struct leader *ld)

@@ -115,6 +115,11 @@ const struct ledger *leader_ledger(const struct leader *ld);
 bool leader_is_active(const struct leader *ld);
 /* Returns the current leader's address for clients; "" if unknown. */
 const char *leader_address(const struct leader *ld);
+/* The two clocks, as of the newest call that passed `now`. For callbacks, which get no time. */
+uint64_t leader_now(const struct leader *ld);
+uint64_t leader_wall(const struct leader *ld);
+/* Returns the index of the last entry that leader_apply() got. */
+uint64_t leader_applied_index(const struct leader *ld);
 /* Returns the current leader's node id; 0 if unknown. */
 uint64_t leader_node_id(const struct leader *ld);
 

@@ -35,6 +35,11 @@ void *leader_alloc(size_t n, size_t size)
     return memory_require(n, size, "the leader's state");
 }
 
+uint64_t leader_now(const struct leader *ld)
+{
+    return ld->now;
+}
+
 uint64_t leader_wall(const struct leader *ld)
 {
     return ld->wall + (ld->now - ld->wall_seen);

@@ -1,13 +1,16 @@
-/* leader_internal: the state that the leader's parts share, apart from the ledger, and the functions that they
- * all use.
+/* leader_internal: what all parts of the leader share, apart from the ledger: transactions, sessions, agents,
+ * resources, the clock and the next log entry.
+ *
+ * A part's own state is a struct that only its .c file defines. The structs here merely point to it.
  *
  * leader.c calls the parts through functions with these suffixes:
  *
+ *   _new        allocates the part's state; leader_free() passes it to free() after _clear
  *   _tick       handles timeouts, at each leader_tick()
  *   _flush      runs at the end of each turn of the event loop
  *   _proposed   the proposal of a log entry has ended; its `proposal_id` is the number from leader_log()
  *   _lost       likewise, but the entry may not have reached the log
- *   _clear      frees the part's state; with `notify`, waiting callers get an error
+ *   _clear      empties the part's state; with `notify`, waiting requests get an error
  *
  * All this state is lost when the node stops leading (leader_set_role()). The next leader gets it from clients
  * and agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
@@ -112,7 +115,7 @@ struct leader_txn {
     struct quota_client *client;           /* the client whose quota the transaction uses */
     /* One bit for each branch that counts in its resource's quota, see quota.h. */
     uint64_t counted;
-    /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
+    /* Its last commit that waits for a check of a server (lineage.h), by its number; 0: none. */
     uint64_t unchecked;
     bool ending_queued; /* the transaction waits in leader.ends for its end record */
     bool seldom;        /* the transaction is in leader.due_seldom instead of leader.due */
@@ -121,8 +124,7 @@ struct leader_txn {
     struct leader_txn *prev, *next;                 /* links in leader.due or leader.due_seldom */
     struct leader_txn *end_prev, *end_next;         /* links in leader.ends */
     struct leader_txn *session_prev, *session_next; /* links in client_session.txns */
-    /* Links in leader.pauses.delayed; delayed_prev is NULL unless a pause delays the transaction. */
-    struct leader_txn *delayed_prev, *delayed_next;
+    struct delayed_txn *delayed; /* NULL unless a pause delays the transaction; see commit_pause.h */
     UT_hash_handle hh;
 };
 
@@ -140,7 +142,7 @@ struct client_session {
     struct open_txn *open; /* transactions that the client has reported for deadlock detection */
     /* Transaction numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges acks;
-    bool has_acks; /* the session is in leader.sessions.with_acks */
+    bool has_acks; /* `acks` waits for the next log entry */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
     uint64_t proposal_id; /* identifies the log entry that expires or closes the session */
     /* Identifies the log entry with the heartbeat's acknowledgements. Valid only if heartbeat_sent is set. */
@@ -150,36 +152,15 @@ struct client_session {
     struct reply_to listed;
     bool listed_at_opening; /* the request in `listed` opened the session */
     struct client_session *ack_prev, *ack_next;
-    struct client_session *beat_prev, *beat_next; /* links in leader.sessions.heartbeats */
+    struct client_session *beat_prev, *beat_next; /* links among the sessions whose heartbeat waits */
     UT_hash_handle hh;
 };
 
-/* A client, identified by the name of its keys, with the counts of its sessions and transactions. */
-struct quota_client {
-    char name[NAME_LIMIT + 1];
-    size_t n;    /* sessions that are open or being opened */
-    size_t txns; /* transactions under way, including those of ended sessions */
-    struct quota *quotas;
-    UT_hash_handle hh;
-};
-
-/* What the checks have shown about the server that one agent reaches; see lineage.h. */
-struct server_check {
-    uint64_t passed, passed_ms; /* the last check that it passed, and when; 0: none */
-    unsigned changes;           /* served->changes when that check began */
-    /* The check that its commits wait for, or 0; and the number of the oldest of those commits. */
-    uint64_t needed, oldest;
-};
-
-/* The server that one agent reaches, and the verdict on it; see primary.h. */
-struct agent_server_state {
+/* The server that one agent reaches, and the verdict on it. Only primary.c changes it. */
+struct agent_server {
     struct server_id id;
-    uint64_t generation;               /* see struct wire_resource */
-    uint64_t instance;                 /* the agent's process that reported the server */
-    enum standing standing, confirmed; /* the verdict, and the one that the agent says it has */
-    bool is_unsent;                    /* no message has carried the verdict yet */
-    bool is_barred;                    /* the last verdict was STANDING_OTHER, perhaps before a reconnect */
-    uint64_t retry_ms;                 /* the agent is not asked about its server before this time */
+    uint64_t generation; /* see struct wire_resource */
+    enum standing standing;
 };
 
 /* Links an agent to a resource that it serves. */
@@ -205,23 +186,12 @@ struct binding {
         bool is_known;
         unsigned state, weight;
     } routed; /* as routes_refresh() last saw them */
-    struct agent_server_state server;
-    struct server_check check;
-    struct binding *prev, *next; /* links in agent.bindings */
+    struct agent_server server;
+    struct server_verdict *verdict; /* see primary.h */
+    struct server_check *check;     /* see lineage.h */
+    struct binding *prev, *next;    /* links in agent.bindings */
     /* Links in served.bindings, in the order in which the agents connected. */
     struct binding *resource_prev, *resource_next;
-};
-
-enum { NAME_CLASH_LIMIT = 4 };
-
-/* The processes that have used one agent name; see agents.c. */
-struct name_clash {
-    /* Processes (known_agent.instance) that used the name before, the newest first; 0: none. */
-    uint64_t earlier[NAME_CLASH_LIMIT];
-    uint64_t since_ms; /* when the present instance took the name */
-    uint64_t heard_ms; /* when an earlier instance was last heard; 0: never */
-    /* An earlier instance is still running, and leader_take_name_clash() has not reported the clash yet. */
-    bool is_unlogged;
 };
 
 struct known_agent {
@@ -234,18 +204,16 @@ struct known_agent {
     uint64_t keys_version, keys_sent;
     uint64_t node_keys_sent; /* version of the coordinators' keys that the agent was last sent */
     uint64_t heard_ms;
-    uint64_t joined_awake_ms;              /* leader.loop.awake_ms at the first PULL under this name */
-    uint64_t heard_awake_ms;               /* leader.loop.awake_ms at its newest PULL */
+    uint64_t joined_awake_ms;              /* leader.awake_ms at the first PULL under this name */
+    uint64_t heard_awake_ms;               /* leader.awake_ms at its newest PULL */
     struct wire_availability availability; /* from its newest PULL */
     bool introduced;                       /* the agent has sent its list of resources */
     bool parked;                           /* the agent's PULL waits for tasks */
     struct reply_to to;
     uint64_t due_ms; /* when the waiting PULL is answered even without tasks */
     struct binding *bindings;
-    struct unprepared_branch *unprepared; /* the open branches that the agent has reported */
-    enum wire_listing listing;            /* whether `unprepared` has them all */
-    uint64_t unprepared_checked_ms;       /* when the leader last checked for abandoned ones */
-    struct name_clash name_clash;
+    struct unprepared_list *unprepared; /* see open_branches.h; NULL until the agent lists its resources */
+    struct name_clash *name_clash;      /* see name_clash.h; NULL until a second process uses the name */
     UT_hash_handle hh;
 };
 
@@ -259,39 +227,18 @@ struct served_resource {
     struct {
         unsigned changes;
         bool is_new_leader;
-    } routed;                         /* as routes_refresh() last saw them */
-    size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
-    size_t n_discovered;              /* branches that scans have discovered in the resource */
-    size_t txns;                      /* transactions with an unfinished branch in the resource */
-    unsigned changes;                 /* grows when the resource's agents change; invalidates `identity` */
-    uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
-    struct served_identity *identity; /* which database this is; NULL until a client asks */
-    /* The database's xid after a restore (restore_xid.h); NULL until the leader asks. */
+    } routed;          /* as routes_refresh() last saw them */
+    size_t unfinished; /* unfinished branches; recounted whenever resources are listed */
+    unsigned changes;  /* grows when the resource's agents change; invalidates what is known of its server */
+    /* The parts' own state. Each is NULL until its part needs it; resources_clear() passes it to free(). */
+    struct served_identity *identity;
     struct restore_xid *restore_xid;
-    struct primary *primary; /* NULL until an agent reports a server */
-    struct lineage *lineage; /* NULL until the server is checked */
+    struct primary *primary;
+    struct lineage *lineage;
+    struct resource_quota *quota;
+    struct resource_recovery *recovery;
+    struct resource_waits *waits;
     UT_hash_handle hh;
-};
-
-/* A transaction with prepared branches that scans have discovered. */
-struct discovered_txn {
-    struct txid id;
-    uint64_t since_ms; /* when this leader first heard of the transaction */
-    char *label;       /* the business name, or NULL; a copy, since it must outlive the session */
-    struct discovered_branch *branches;
-    UT_hash_handle hh;
-};
-
-/* An operator's change that waits for the log. */
-struct pending_proposal {
-    uint64_t proposal_id;
-    bool changes_keys;
-    bool resolve; /* `done` gets the verdict that the ledger has for `key`; `verdict` is unused */
-    struct leader_txn_key key;
-    enum verdict verdict;
-    leader_done_cb done;
-    void *arg;
-    struct pending_proposal *prev, *next;
 };
 
 /* A node of the group, whether it is up or not. */
@@ -299,29 +246,6 @@ struct group_member {
     uint64_t id;
     /* The newest version of log records that the node can read; 0: it has not reported that yet. */
     unsigned reads;
-};
-
-/* The state of commit pauses; see commit_pause.h and client_pause.h. */
-struct leader_pauses {
-    struct pause_attempt *attempts;
-    struct client_pause *of_clients;
-    size_t n_attempts, n_of_clients; /* n_of_clients does not count pauses that have ended */
-    uint64_t last_id, applied_index;
-    struct commit_pause *active;
-    struct leader_txn *delayed;
-    uint64_t paused_ms;      /* when the leader began the present pauses */
-    bool has_delayed;        /* the present pauses have delayed a commit */
-    uint64_t rest_until_ms;  /* no pause begins before this */
-    uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */
-};
-
-/* Unanswered requests about named locks; see locks.h. */
-struct leader_locks {
-    /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
-    struct pending_lock *logged, *watches;
-    struct pending_lock *suspects; /* watches of requests whose deadlock is not confirmed yet */
-    size_t n_pending;
-    uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
 };
 
 struct leader {
@@ -339,6 +263,11 @@ struct leader {
     size_t n_members;
     uint64_t leading_since;
     uint64_t now, wall, wall_seen; /* wall_seen: the value of `now` when `wall` was read */
+    uint64_t ticked_ms;            /* `now` at the last leader_tick() */
+    uint64_t awake_ms; /* a clock that advances with each tick, and stands still while the leader stalls */
+
+    uint64_t applied_index; /* of the last log entry that was applied */
+    struct record_reader reader;
 
     struct {
         struct buf entry; /* the log entry that is being gathered */
@@ -354,88 +283,25 @@ struct leader {
     struct served_resource *served;
     bool tasks_dirty; /* there are new tasks, or a new PULL that waits for them */
 
-    /* Each struct below belongs to one part of the leader. */
-    struct {
-        uint64_t ticked_ms;
-        uint64_t awake_ms; /* a clock that advances with each tick, and stands still while the leader stalls */
-        struct record_reader reader;
-    } loop; /* leader.c */
-    struct {
-        struct quota_client *by_name;
-        /* Stand-in clients: `recovery` for transactions that recovery began, `nobody` for clients without a
-         * key. */
-        struct quota_client recovery, nobody;
-    } quota;
-    struct {
-        /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
-        struct discovered_branch *branches, *by_age;
-        struct discovered_txn *txns;
-        size_t n_unchecked; /* branches that wait for a `check` */
-    } recovery;
-    struct {
-        struct unprepared_txn *txns;
-        size_t n_branches;
-    } unprepared;
-    struct {
-        struct denied_resource *by_resource;
-        bool has_unlogged; /* saves a search of the table if there is nothing new to log */
-    } denials;
-    struct {
-        bool has_unlogged; /* saves a search of the agents if there is nothing new to log */
-    } name_clash;
-    struct {
-        struct opening *openings;
-        struct client_session *with_acks;  /* sessions whose acknowledgements are not proposed yet */
-        struct client_session *heartbeats; /* sessions whose heartbeat waits for the log */
-        uint64_t retention_checked_ms;
-        /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
-        bool nodes_changed;
-    } sessions;
-    struct {
-        uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
-        size_t n_node_keys;
-        uint64_t node_keys_version; /* ledger_keys_version() when node_keys was filled; 0: never */
-        bool is_due;                /* the ledger may lack keys from this node's keys file */
-        uint64_t first_proposal_id,
-            last_proposal_id; /* the proposed entries that add the file's keys; 0: none */
-    } trust;
-    struct {
-        struct pending_proposal *proposals;
-        struct pending_inspection *inspections;
-        uint64_t last_number;
-    } pending;
-    struct {
-        struct lookup *waiting;
-        size_t n;
-    } lookups;
-    struct {
-        struct leader_job *open; /* each has one pending inspection */
-        uint64_t n_begun;
-    } jobs;
-    struct {
-        uint64_t n_unchecked; /* numbers the commits that wait for a check of their server */
-    } lineage;
-    struct {
-        struct later_txns *later; /* transactions aborted because they began after the restore; may be NULL */
-    } restore_xids;
-    struct {
-        struct open_txn *open;
-        size_t n_open_branches;
-        struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
-        struct deadlock *history;
-    } deadlocks;
-    struct leader_pauses pauses;
-    struct leader_locks locks;
-
-    /* Storage for the lists in the message that is being built. */
-    struct {
-        const char *nodes[NODE_LIMIT];
-        struct wire_task items[REPORT_LIMIT];
-        struct wire_definition definitions[RESOURCE_LIMIT];
-        struct wire_standing standings[RESOURCE_LIMIT];
-        struct wire_client_key clients[KEY_LIMIT];
-        struct buf victims, abandoned;
-    } out;
+    /* Each part's own state. */
+    struct agents_answer *answer;
+    struct client_pauses *client_pauses;
+    struct commit_pauses *pauses;
+    struct deadlocks *deadlocks;
+    struct denials *denials;
+    struct jobs *jobs;
+    struct lineages *lineages;
+    struct locks *locks;
+    struct lookups *lookups;
+    struct name_clashes *name_clashes;
+    struct nodes *nodes;
+    struct open_branches *open_branches;
+    struct pending *pending;
+    struct quotas *quotas;
+    struct recovery *recovery;
+    struct restore_xids *restore_xids;
+    struct sessions *sessions;
+    struct trust *trust;
 };
 
 /* For all parts of the leader */
@@ -460,8 +326,6 @@ uint64_t leader_barrier(struct leader *ld);
 void leader_propose(struct leader *ld);
 /* Makes sure that the queued end records and acknowledgements are proposed after a short wait. */
 void leader_propose_soon(struct leader *ld);
-/* The wall clock at ld->now. */
-uint64_t leader_wall(const struct leader *ld);
 void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m);
 void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));

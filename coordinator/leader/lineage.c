@@ -37,6 +37,15 @@ struct witness {
     char evidence[EVIDENCE_LIMIT + 1];
 };
 
+/* What the checks have shown about the server that one agent reaches. */
+struct server_check {
+    uint64_t passed, passed_ms; /* the last check that it passed, and when; 0: none */
+    unsigned changes;           /* served->changes when that check began */
+    /* The check that its commits wait for, or 0; and the number of the oldest of those commits. */
+    uint64_t needed, oldest;
+};
+
+/* The checks of one resource. */
 struct lineage {
     struct leader *leader;
     struct served_resource *served;
@@ -59,6 +68,20 @@ struct lineage {
     struct witness newest, asked;           /* for the next check, and in the present one */
     char problem[TEXT_LIMIT + 1];
 };
+
+struct lineages {
+    uint64_t n_unchecked; /* numbers the commits that wait for a check of their server */
+};
+
+struct lineages *lineage_new(void)
+{
+    return leader_alloc(1, sizeof(struct lineages));
+}
+
+struct server_check *lineage_check_new(void)
+{
+    return leader_alloc(1, sizeof(struct server_check));
+}
 
 static void check_ask(struct lineage *g);
 
@@ -120,6 +143,17 @@ static bool is_unchanged(const struct lineage *g)
 
 /* Agents may reach different servers, so a check counts only for the agent that ran it. */
 
+bool lineage_is_checked(const struct binding *binding)
+{
+    return binding->check->passed != 0 && binding->check->changes == binding->served->changes && binding->up &&
+           binding->instance == binding->agent->instance;
+}
+
+bool lineage_agent_has_passed(const struct binding *binding, uint64_t check)
+{
+    return binding->check->passed >= check && lineage_is_checked(binding);
+}
+
 static bool can_check(const struct lineage *g, const struct binding *binding)
 {
     return binding->checks_lineage && balance_is_responsive(g->leader, binding);
@@ -140,7 +174,8 @@ static const struct binding *needy_binding(const struct lineage *g)
     const struct binding *needy = NULL;
 
     for (const struct binding *b = g->served->bindings; b != NULL; b = b->resource_next) {
-        if (b->check.needed != 0 && can_check(g, b) && (needy == NULL || b->check.oldest < needy->check.oldest))
+        if (b->check->needed != 0 && can_check(g, b) &&
+            (needy == NULL || b->check->oldest < needy->check->oldest))
             needy = b;
     }
     return needy;
@@ -170,7 +205,7 @@ static void release_ends(struct lineage *g)
         return;
     g->for_ends = 0;
     for (struct binding *b = g->served->bindings; b != NULL; b = b->resource_next)
-        b->check.needed = 0;
+        b->check->needed = 0;
     flush_ends(g);
 }
 
@@ -201,7 +236,7 @@ static void release_covered_ends(struct lineage *g)
         release_ends(g);
     } else {
         g->first_waiting =
-            needy != NULL && needy->check.oldest < g->first_later ? needy->check.oldest : g->first_later;
+            needy != NULL && needy->check->oldest < g->first_later ? needy->check->oldest : g->first_later;
         flush_ends(g);
     }
 }
@@ -218,7 +253,7 @@ static void check_pass(struct lineage *g)
     g->passed = g->begun;
     g->passed_changes = g->asked_changes;
     if (binding != NULL)
-        vouch_for(g, &binding->check);
+        vouch_for(g, binding->check);
     release_covered_ends(g);
     check_end(g, false);
 }
@@ -247,8 +282,7 @@ static void check_log(struct lineage *g, const char *text, const char *problem)
         check_pass(g); /* a node went back to an older version before the first position */
         return;
     }
-    (void)pending_add_proposal(g->leader, log_position(g->leader, g->served->name, text, problem), check_logged,
-                               g);
+    pending_add_proposal(g->leader, log_position(g->leader, g->served->name, text, problem), check_logged, g);
 }
 
 static void check_refuse(struct lineage *g, const char *problem, bool is_lasting)
@@ -307,7 +341,7 @@ static void check_scan(struct lineage *g)
 static void check_judge(struct lineage *g, const struct binding *binding, const struct position_answer *a)
 {
     const char *old = position_of(g).text;
-    bool is_same = !a->is_successor && resources_is_checked(binding);
+    bool is_same = !a->is_successor && lineage_is_checked(binding);
 
     if (a->lacks != NULL)
         check_refuse(g, a->lacks, !a->is_successor);
@@ -374,7 +408,7 @@ static void check_begin_if_due(struct lineage *g)
         pending_is_full(g->leader))
         return;
     g->begun++;
-    g->first_later = g->leader->lineage.n_unchecked + 1;
+    g->first_later = g->leader->lineages->n_unchecked + 1;
     memcpy(g->agent, binding->agent->name, sizeof g->agent);
     g->generation = binding->server.generation;
     g->is_busy = true;
@@ -402,8 +436,8 @@ static bool is_vouched_for(const struct lineage *g, const struct binding *bindin
 {
     if (binding == NULL || !binding->checks_lineage)
         binding = checking_binding(g->leader, g->served);
-    return binding != NULL && resources_is_checked(binding) &&
-           g->leader->now - binding->check.passed_ms < LINEAGE_VALID_MS;
+    return binding != NULL && lineage_is_checked(binding) &&
+           g->leader->now - binding->check->passed_ms < LINEAGE_VALID_MS;
 }
 
 /* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
@@ -423,12 +457,12 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
     g->is_used = g->problem[0] != '\0';
     if (by == NULL || (!g->is_used && is_vouched_for(g, binding)))
         return;
-    t->unchecked = ++ld->lineage.n_unchecked;
+    t->unchecked = ++ld->lineages->n_unchecked;
     g->for_ends = g->begun + 1;
-    if (binding != NULL && binding->check.needed == 0)
-        binding->check.oldest = t->unchecked;
+    if (binding != NULL && binding->check->needed == 0)
+        binding->check->oldest = t->unchecked;
     if (binding != NULL)
-        binding->check.needed = g->for_ends;
+        binding->check->needed = g->for_ends;
     check_begin_if_due(g);
 }
 
@@ -510,6 +544,6 @@ void lineage_reset(struct leader *ld, const char *resource)
     g->is_used = false;
     g->passed = g->for_branches = 0;
     for (struct binding *b = g->served->bindings; b != NULL; b = b->resource_next)
-        b->check.passed = 0;
+        b->check->passed = 0;
     release_ends(g);
 }

@@ -13,6 +13,15 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct lineages *lineage_new(void);
+/* Returns the state for a new agent's resource, which the caller frees with free(). */
+struct server_check *lineage_check_new(void);
+
+/* Returns whether the agent's server has passed a check, and no agent has reconnected since. */
+bool lineage_is_checked(const struct binding *binding);
+/* Likewise, for the check with this number or a later one. */
+bool lineage_agent_has_passed(const struct binding *binding, uint64_t check);
+
 /* Notes that a branch of the transaction is committed, according to the agent `by`, or to its client if that is
  * NULL. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/agents.h"
 #include "coordinator/leader/balance.h"
+#include "coordinator/leader/denials.h"
 #include "coordinator/leader/resources.h"
 #include "libtx/shared/protocol/wire_cause.h"
 
@@ -73,7 +73,7 @@ static void refuse_without_listener(struct leader *ld, const struct reply_to *fr
 {
     const struct binding *binding = resources_first_agent(ld, resource);
     const struct binding *wrong = find_on_wrong_server(ld, resource);
-    const char *denied = agents_why_denied(ld, resource);
+    const char *denied = denials_explain(ld, resource);
 
     if (binding != NULL)
         reply_not_found(ld, from, WIRE_CAUSE_REFUSED,

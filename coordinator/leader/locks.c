@@ -24,6 +24,20 @@ struct pending_lock {
     struct pending_lock *prev, *next;
 };
 
+/* The unanswered requests. */
+struct locks {
+    /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
+    struct pending_lock *logged, *watches;
+    struct pending_lock *suspects; /* watches of requests whose deadlock is not confirmed yet */
+    size_t n_pending;
+    uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
+};
+
+struct locks *locks_new(void)
+{
+    return leader_alloc(1, sizeof(struct locks));
+}
+
 static const struct locker *locker_of_request(const struct leader *ld, const struct pending_lock *c)
 {
     return locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
@@ -46,7 +60,7 @@ static struct wire_locked state_of_request(const struct leader *ld, const struct
 
 static bool is_waiting_watch(const struct leader *ld, const struct pending_lock *w)
 {
-    for (const struct pending_lock *c = ld->locks.logged; c != NULL; c = c->next)
+    for (const struct pending_lock *c = ld->locks->logged; c != NULL; c = c->next)
         if (c->session == w->session && c->sequence == w->sequence && c->op >= LOCK_WITHDRAW)
             return false;
     return w->op == LOCK_AWAIT_GRANT && state_of_request(ld, w).state == LOCK_QUEUED;
@@ -56,7 +70,7 @@ static bool is_waiting_watch(const struct leader *ld, const struct pending_lock 
 static void reach_watches(const struct leader *ld, const struct locker *owner, uint64_t due_ms,
                           struct pending_lock **todo)
 {
-    for (struct pending_lock *w = owner->home->waiting != NULL ? ld->locks.watches : NULL; w != NULL;
+    for (struct pending_lock *w = owner->home->waiting != NULL ? ld->locks->watches : NULL; w != NULL;
          w = w->next) {
         if (w->is_reached || w->session != owner->session || w->due_ms < due_ms || !is_waiting_watch(ld, w) ||
             !locker_is_stalled_by(owner, locker_of_request(ld, w)))
@@ -74,7 +88,7 @@ static bool closes_watched_cycle(const struct leader *ld, const struct pending_l
     struct pending_lock *todo = NULL;
     bool is_closed = false;
 
-    for (struct pending_lock *w = ld->locks.watches; w != NULL; w = w->next)
+    for (struct pending_lock *w = ld->locks->watches; w != NULL; w = w->next)
         w->is_reached = false;
     for (const struct pending_lock *c = suspect; c != NULL;) {
         const struct named_lock *lock = lock_table_find(ledger_locks(ld->ledger), c->name);
@@ -132,13 +146,13 @@ static void keep_request(struct leader *ld, struct pending_lock **list, const st
 
     *c = *from;
     DL_APPEND(*list, c);
-    ld->locks.n_pending++;
+    ld->locks->n_pending++;
 }
 
 static void drop_request(struct leader *ld, struct pending_lock **list, struct pending_lock *c)
 {
     DL_DELETE(*list, c);
-    ld->locks.n_pending--;
+    ld->locks->n_pending--;
     free(c);
 }
 
@@ -147,7 +161,7 @@ void locks_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
     struct pending_lock *c, *next;
 
     locks_flush(ld); /* answer the lock's new owner before the one that released it */
-    DL_FOREACH_SAFE(ld->locks.logged, c, next)
+    DL_FOREACH_SAFE(ld->locks->logged, c, next)
     {
         if (c->proposal_id != proposal_id)
             continue;
@@ -155,7 +169,7 @@ void locks_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
             answer_request(ld, c);
         else
             leader_reply_unknown(ld, &c->to);
-        drop_request(ld, &ld->locks.logged, c);
+        drop_request(ld, &ld->locks->logged, c);
     }
 }
 
@@ -171,26 +185,26 @@ static void keep_suspect(struct leader *ld, const struct pending_lock *suspect)
     struct pending_lock *c, *next;
 
     (void)closes_watched_cycle(ld, suspect, 0);
-    DL_FOREACH_SAFE(ld->locks.watches, c, next)
+    DL_FOREACH_SAFE(ld->locks->watches, c, next)
     {
         if (!c->is_reached || c->due_ms >= suspect->due_ms)
             continue;
         answer_request(ld, c);
-        drop_request(ld, &ld->locks.watches, c);
+        drop_request(ld, &ld->locks->watches, c);
     }
-    keep_request(ld, &ld->locks.suspects, suspect);
+    keep_request(ld, &ld->locks->suspects, suspect);
 }
 
 static void flush_suspects(struct leader *ld)
 {
     struct pending_lock *c, *next;
 
-    DL_FOREACH_SAFE(ld->locks.suspects, c, next)
+    DL_FOREACH_SAFE(ld->locks->suspects, c, next)
     {
         if (ld->now < c->due_ms && is_suspect(ld, c))
             continue;
         answer_request(ld, c);
-        drop_request(ld, &ld->locks.suspects, c);
+        drop_request(ld, &ld->locks->suspects, c);
     }
 }
 
@@ -200,16 +214,16 @@ void locks_flush(struct leader *ld)
     struct pending_lock *c, *next;
 
     flush_suspects(ld);
-    DL_FOREACH_SAFE(ld->locks.watches, c, next)
+    DL_FOREACH_SAFE(ld->locks->watches, c, next)
     {
-        if (wakeups == ld->locks.wakeups && ld->now < c->due_ms)
+        if (wakeups == ld->locks->wakeups && ld->now < c->due_ms)
             break;
         if (keeps_watching(ld, c))
             continue;
         answer_request(ld, c);
-        drop_request(ld, &ld->locks.watches, c);
+        drop_request(ld, &ld->locks->watches, c);
     }
-    ld->locks.wakeups = wakeups;
+    ld->locks->wakeups = wakeups;
 }
 
 static void drop_requests(struct leader *ld, struct pending_lock **list, bool notify)
@@ -226,9 +240,9 @@ static void drop_requests(struct leader *ld, struct pending_lock **list, bool no
 
 void locks_clear(struct leader *ld, bool notify)
 {
-    drop_requests(ld, &ld->locks.logged, notify);
-    drop_requests(ld, &ld->locks.watches, notify);
-    drop_requests(ld, &ld->locks.suspects, notify);
+    drop_requests(ld, &ld->locks->logged, notify);
+    drop_requests(ld, &ld->locks->watches, notify);
+    drop_requests(ld, &ld->locks->suspects, notify);
 }
 
 /* Requests */
@@ -247,7 +261,7 @@ static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t sess
     struct lock_usage used = {MAX(t->n_claims, n_lockers), s != NULL ? MAX(s->n_claims, s->n_lockers) : 0,
                               lock != NULL ? lock->n_claims : 0};
 
-    for (const struct pending_lock *c = ld->locks.logged; c != NULL; c = c->next) {
+    for (const struct pending_lock *c = ld->locks->logged; c != NULL; c = c->next) {
         if (!c->will_claim)
             continue;
         used.of_group++;
@@ -263,7 +277,7 @@ static bool adds_nothing(const struct leader *ld, const struct pending_lock *c)
 {
     const struct locker *k = locker_of_request(ld, c);
 
-    for (const struct pending_lock *o = ld->locks.logged; o != NULL; o = o->next)
+    for (const struct pending_lock *o = ld->locks->logged; o != NULL; o = o->next)
         if (o->session == c->session && o->sequence == c->sequence && o->number == c->number)
             return true;
     return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
@@ -312,7 +326,7 @@ static void log_lock_request(struct leader *ld, struct pending_lock *c, const st
     } else {
         transactions_flush(ld); /* finished transactions release their locks first */
         c->proposal_id = leader_log(ld, &r);
-        keep_request(ld, &ld->locks.logged, c);
+        keep_request(ld, &ld->locks->logged, c);
     }
 }
 
@@ -324,7 +338,7 @@ static void log_lock_release(struct leader *ld, struct client_session *cs, struc
     if (c->op == LOCK_FINISHED)
         transactions_resolved(ld, cs, &number);
     c->proposal_id = leader_log(ld, &r);
-    keep_request(ld, &ld->locks.logged, c);
+    keep_request(ld, &ld->locks->logged, c);
 }
 
 int locks_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e)
@@ -358,14 +372,14 @@ void locks_request(struct leader *ld, struct client_session *cs, const struct re
                              .due_ms = ld->now + LOCK_WATCH_MS};
 
     snprintf(c.name, sizeof c.name, "%s", m->request.name != NULL ? m->request.name : "");
-    if (ld->locks.n_pending >= 2 * LOCK_GROUP_LIMIT)
+    if (ld->locks->n_pending >= 2 * LOCK_GROUP_LIMIT)
         leader_reply_error(ld, from, TX_EBUSY, "too many requests for locks are under way");
     else if (c.op <= LOCK_WITHDRAW)
         log_lock_request(ld, &c, m);
     else if (c.op >= LOCK_RELEASE)
         log_lock_release(ld, cs, &c);
     else if (keeps_watching(ld, &c))
-        keep_request(ld, &ld->locks.watches, &c);
+        keep_request(ld, &ld->locks->watches, &c);
     else if (c.op == LOCK_AWAIT_GRANT && is_suspect(ld, &c))
         keep_suspect(ld, &c);
     else

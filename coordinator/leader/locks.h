@@ -5,6 +5,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct locks *locks_new(void);
+
 /* `cs` belongs to the request's session. */
 void locks_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
                    const struct wire_lock *m);

@@ -17,6 +17,16 @@ struct lookup {
     struct lookup *prev, *next;
 };
 
+struct lookups {
+    struct lookup *waiting;
+    size_t n;
+};
+
+struct lookups *lookups_new(void)
+{
+    return leader_alloc(1, sizeof(struct lookups));
+}
+
 /* Answers with the outcome that the ledger has now. */
 static void answer_outcome(struct leader *ld, const struct reply_to *to, const struct txid *id)
 {
@@ -43,7 +53,7 @@ static void lookups_add(struct leader *ld, const struct reply_to *from, const st
 {
     struct lookup *l;
 
-    if (ld->lookups.n >= LOOKUP_LIMIT) {
+    if (ld->lookups->n >= LOOKUP_LIMIT) {
         leader_reply_error(ld, from, TX_EBUSY, "%d look-ups of outcomes are under way, and that is the limit",
                            LOOKUP_LIMIT);
         return;
@@ -52,14 +62,14 @@ static void lookups_add(struct leader *ld, const struct reply_to *from, const st
     l->to = *from;
     l->id = *id;
     l->proposal_id = leader_barrier(ld);
-    DL_APPEND(ld->lookups.waiting, l);
-    ld->lookups.n++;
+    DL_APPEND(ld->lookups->waiting, l);
+    ld->lookups->n++;
 }
 
 static void lookup_free(struct leader *ld, struct lookup *l)
 {
-    DL_DELETE(ld->lookups.waiting, l);
-    ld->lookups.n--;
+    DL_DELETE(ld->lookups->waiting, l);
+    ld->lookups->n--;
     free(l);
 }
 
@@ -67,7 +77,7 @@ void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     struct lookup *l, *next;
 
-    DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
+    DL_FOREACH_SAFE(ld->lookups->waiting, l, next)
     {
         if (l->proposal_id != proposal_id)
             continue;
@@ -83,7 +93,7 @@ void lookups_clear(struct leader *ld, bool notify)
 {
     struct lookup *l, *next;
 
-    DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
+    DL_FOREACH_SAFE(ld->lookups->waiting, l, next)
     {
         if (notify)
             leader_reply_deposed(ld, &l->to);

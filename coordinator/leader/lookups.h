@@ -9,6 +9,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct lookups *lookups_new(void);
+
 void lookups_request(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
 
 /* Answers if the applied log contains the decision, which never changes; any node may do so. Otherwise it

@@ -1,17 +1,18 @@
 /* named_waits: who waits for whom among named locks. It joins the ledger's queues with the clients' reports,
- * because a queued request may have been given up. */
+ * because a queued request may have been given up. `txns` is the table of reported transactions. */
 #ifndef ASSENT_LEADER_NAMED_WAITS_H
 #define ASSENT_LEADER_NAMED_WAITS_H
 
-#include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/open_txn.h"
 #include "coordinator/ledger/ledger_locks.h"
 
 /* Returns the queued claim that the client of `t` reports to be waiting for, or NULL. */
 const struct lock_claim *named_waits_claim(const struct leader *ld, const struct open_txn *t);
 /* Returns whether the queued claim must wait for the lock's owners, according to the reports since since_ms. */
-bool named_waits_is_blocked(const struct leader *ld, const struct lock_claim *c, uint64_t since_ms);
+bool named_waits_is_blocked(const struct leader *ld, struct open_txn *txns, const struct lock_claim *c,
+                            uint64_t since_ms);
 /* Returns the reported transaction of the locker, or NULL. */
-struct open_txn *named_waits_txn(const struct leader *ld, const struct locker *k);
+struct open_txn *named_waits_txn(const struct leader *ld, struct open_txn *txns, const struct locker *k);
 /* Returns whether the locker cannot end because its thread is blocked for `t`, another entry of its client. */
 bool named_waits_stalls(const struct leader *ld, const struct open_txn *t, const struct locker *k);
 /* Returns whether the owner is a handle, or shares the lock with one. A rollback does not free such a lock. */

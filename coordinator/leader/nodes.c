@@ -5,6 +5,15 @@
 
 #include "coordinator/leader/trust.h"
 
+struct nodes {
+    const char *addresses[NODE_LIMIT]; /* the list that nodes_list() has last returned */
+};
+
+struct nodes *nodes_new(void)
+{
+    return leader_alloc(1, sizeof(struct nodes));
+}
+
 static bool is_member(const struct leader *ld, uint64_t id)
 {
     for (size_t i = 0; i < ld->n_members; i++) {
@@ -79,7 +88,7 @@ static bool list_node(void *arg, const struct ledger_node *n)
 {
     struct node_listing *l = arg;
 
-    l->ld->out.nodes[l->n++] = n->address;
+    l->ld->nodes->addresses[l->n++] = n->address;
     return l->n < NODE_LIMIT;
 }
 
@@ -89,7 +98,7 @@ struct wire_nodes nodes_list(struct leader *ld)
     struct wire_nodes nodes;
 
     ledger_each_node(ld->ledger, list_node, &l);
-    nodes = (struct wire_nodes){.n = l.n, .addresses = ld->out.nodes};
+    nodes = (struct wire_nodes){.n = l.n, .addresses = ld->nodes->addresses};
     trust_nodes(ld, &nodes);
     return nodes;
 }

@@ -9,6 +9,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct nodes *nodes_new(void);
+
 /* Updates the ledger's list of nodes. Call it when this node becomes the leader. */
 void nodes_begin(struct leader *ld);
 /* Returns the coordinators' addresses and keys for a message, valid until the next call. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/resources.h"
 #include "libtx/shared/protocol/wire_list.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -13,11 +14,50 @@ enum {
     UNPREPARED_CHECK_MS = 100, /* pause between two checks of one agent's branches */
 };
 
+struct unprepared_branch {
+    struct unprepared_txn *parent;
+    const struct known_agent *agent;
+    uint16_t number;
+    uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
+    char resource[NAME_LIMIT + 1], label[NAME_LIMIT + 1];
+    struct unprepared_branch *prev, *next; /* links in parent.branches */
+    struct unprepared_branch *next_of_agent;
+};
+
+struct unprepared_txn {
+    struct txid id;
+    struct unprepared_branch *branches;
+    UT_hash_handle hh;
+};
+
+/* One agent's newest list. */
+struct unprepared_list {
+    struct unprepared_branch *branches;
+    enum wire_listing listing; /* whether `branches` has them all */
+    uint64_t checked_ms;       /* when the leader last checked for abandoned ones */
+};
+
+struct open_branches {
+    struct unprepared_txn *txns;
+    size_t n_branches;
+    struct buf abandoned; /* the list that open_branches_abandoned() has last returned */
+};
+
+struct open_branches *open_branches_new(void)
+{
+    return leader_alloc(1, sizeof(struct open_branches));
+}
+
+void open_branches_clear(struct leader *ld)
+{
+    buf_release(&ld->open_branches->abandoned);
+}
+
 static struct unprepared_txn *unprepared_find(const struct leader *ld, const struct txid *id)
 {
     struct unprepared_txn *t;
 
-    HASH_FIND(hh, ld->unprepared.txns, id, sizeof *id, t);
+    HASH_FIND(hh, ld->open_branches->txns, id, sizeof *id, t);
     return t;
 }
 
@@ -28,6 +68,22 @@ const struct unprepared_branch *open_branches_of(const struct leader *ld, const 
     return t == NULL ? NULL : t->branches;
 }
 
+const struct unprepared_branch *open_branches_next(const struct unprepared_branch *b)
+{
+    return b->next;
+}
+
+struct unprepared_view open_branches_view(const struct unprepared_branch *b)
+{
+    return (struct unprepared_view){b->agent, b->number, b->age_ms, b->heard_ms, b->resource, b->label};
+}
+
+void open_branches_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg)
+{
+    for (const struct unprepared_txn *t = ld->open_branches->txns; t != NULL; t = t->hh.next)
+        f(arg, &t->id);
+}
+
 static void unprepared_add(struct leader *ld, struct known_agent *a, const struct wire_unprepared *u)
 {
     struct unprepared_branch *b = leader_alloc(1, sizeof *b);
@@ -36,7 +92,7 @@ static void unprepared_add(struct leader *ld, struct known_agent *a, const struc
     if (t == NULL) {
         t = leader_alloc(1, sizeof *t);
         t->id = u->id;
-        HASH_ADD(hh, ld->unprepared.txns, id, sizeof t->id, t);
+        HASH_ADD(hh, ld->open_branches->txns, id, sizeof t->id, t);
     }
     b->parent = t;
     b->agent = a;
@@ -47,34 +103,33 @@ static void unprepared_add(struct leader *ld, struct known_agent *a, const struc
     utf8_format(b->label, sizeof b->label, "%s", u->label);
     utf8_make_line(b->label);
     DL_APPEND(t->branches, b);
-    b->next_of_agent = a->unprepared;
-    a->unprepared = b;
-    ld->unprepared.n_branches++;
+    b->next_of_agent = a->unprepared->branches;
+    a->unprepared->branches = b;
+    ld->open_branches->n_branches++;
+}
+
+static void drop_branches(struct leader *ld, struct known_agent *a)
+{
+    while (a->unprepared->branches != NULL) {
+        struct unprepared_branch *b = a->unprepared->branches;
+
+        a->unprepared->branches = b->next_of_agent;
+        DL_DELETE(b->parent->branches, b);
+        if (b->parent->branches == NULL) {
+            HASH_DEL(ld->open_branches->txns, b->parent);
+            free(b->parent);
+        }
+        free(b);
+        ld->open_branches->n_branches--;
+    }
 }
 
 void open_branches_forget(struct leader *ld, struct known_agent *a)
 {
-    while (a->unprepared != NULL) {
-        struct unprepared_branch *b = a->unprepared;
-
-        a->unprepared = b->next_of_agent;
-        DL_DELETE(b->parent->branches, b);
-        if (b->parent->branches == NULL) {
-            HASH_DEL(ld->unprepared.txns, b->parent);
-            free(b->parent);
-        }
-        free(b);
-        ld->unprepared.n_branches--;
-    }
-}
-
-static bool is_bound(const struct known_agent *a, const char *resource)
-{
-    const struct binding *binding = a->bindings;
-
-    while (binding != NULL && strcmp(binding->served->name, resource) != 0)
-        binding = binding->next;
-    return binding != NULL;
+    if (a->unprepared != NULL)
+        drop_branches(ld, a);
+    free(a->unprepared);
+    a->unprepared = NULL;
 }
 
 void open_branches_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
@@ -84,18 +139,20 @@ void open_branches_take(struct leader *ld, struct known_agent *a, const struct w
 
     if (m->n_resources == 0)
         return;
-    open_branches_forget(ld, a);
-    a->listing = (enum wire_listing)m->listing;
+    if (a->unprepared == NULL)
+        a->unprepared = leader_alloc(1, sizeof *a->unprepared);
+    drop_branches(ld, a);
+    a->unprepared->listing = (enum wire_listing)m->listing;
     if (m->unprepared.len == 0)
         return;
     cur_init(&entries, m->unprepared.data, m->unprepared.len);
     while (wire_unprepared_next(&entries, &u)) {
-        if (ld->unprepared.n_branches == UNPREPARED_LIMIT ||
+        if (ld->open_branches->n_branches == UNPREPARED_LIMIT ||
             (size_t)(entries.p - m->unprepared.data) > UNPREPARED_BYTES) {
-            a->listing = LISTING_CUT;
+            a->unprepared->listing = LISTING_CUT;
             return;
         }
-        if (u.id.group == ld->group && is_bound(a, u.resource))
+        if (u.id.group == ld->group && resources_find_binding(a, u.resource) != NULL)
             unprepared_add(ld, a, &u);
     }
 }
@@ -110,13 +167,14 @@ static bool is_abandoned(const struct leader *ld, const struct txid *id)
 
 struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *a)
 {
-    struct buf *list = &ld->out.abandoned;
+    struct buf *list = &ld->open_branches->abandoned;
 
-    if (a->unprepared == NULL || ld->now - a->unprepared_checked_ms < UNPREPARED_CHECK_MS)
+    if (a->unprepared == NULL || a->unprepared->branches == NULL ||
+        ld->now - a->unprepared->checked_ms < UNPREPARED_CHECK_MS)
         return (struct wire_list){0};
-    a->unprepared_checked_ms = ld->now;
+    a->unprepared->checked_ms = ld->now;
     buf_reset(list);
-    for (const struct unprepared_branch *b = a->unprepared; b != NULL; b = b->next_of_agent) {
+    for (const struct unprepared_branch *b = a->unprepared->branches; b != NULL; b = b->next_of_agent) {
         if (is_abandoned(ld, &b->parent->id))
             (void)wire_unprepared_put(list, &(struct wire_unprepared){b->parent->id, b->number, 0, "", ""});
     }
@@ -126,9 +184,11 @@ struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *
 /* Returns what keeps a live agent from reporting all branches of the resource, or NULL. */
 static const char *why_unreported(const struct binding *binding)
 {
-    if (binding->agent->listing == LISTING_NONE)
+    const struct unprepared_list *list = binding->agent->unprepared;
+
+    if (list == NULL || list->listing == LISTING_NONE)
         return "is older than 0.3.0, and reports no open branches";
-    if (binding->agent->listing == LISTING_CUT)
+    if (list->listing == LISTING_CUT)
         return "has too many open branches to report them all";
     return binding->up ? NULL : "cannot reach it";
 }

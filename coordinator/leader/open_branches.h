@@ -5,30 +5,33 @@
 #ifndef ASSENT_LEADER_OPEN_BRANCHES_H
 #define ASSENT_LEADER_OPEN_BRANCHES_H
 
-#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/leader.h"
 
-struct unprepared_branch {
-    struct unprepared_txn *parent;
-    const struct known_agent *agent;
+struct known_agent;
+struct unprepared_branch;
+
+/* An open branch, valid until the next call into the leader. */
+struct unprepared_view {
+    const struct known_agent *agent; /* the agent that has reported it */
     uint16_t number;
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
-    char resource[NAME_LIMIT + 1], label[NAME_LIMIT + 1];
-    struct unprepared_branch *prev, *next; /* links in parent.branches */
-    struct unprepared_branch *next_of_agent;
+    const char *resource, *label;
 };
 
-struct unprepared_txn {
-    struct txid id;
-    struct unprepared_branch *branches;
-    UT_hash_handle hh;
-};
+struct open_branches *open_branches_new(void);
+/* Call agents_clear() first, which forgets the agents' branches. */
+void open_branches_clear(struct leader *ld);
 
 /* Replaces the agent's branches by those in the PULL, if that lists its resources. Call it after
  * resources_bind_agent(): branches in other resources are ignored. */
 void open_branches_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m);
 void open_branches_forget(struct leader *ld, struct known_agent *a);
-/* Returns the transaction's branches, linked by `next`; may be NULL. */
+/* Return the transaction's first branch, and the one after `b`; NULL if there is none. */
 const struct unprepared_branch *open_branches_of(const struct leader *ld, const struct txid *id);
+const struct unprepared_branch *open_branches_next(const struct unprepared_branch *b);
+struct unprepared_view open_branches_view(const struct unprepared_branch *b);
+/* Calls f with the id of each transaction that has an open branch. */
+void open_branches_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg);
 /* Returns the branches that the agent must roll back, valid until the next call. The list is empty if the
  * agent's branches were checked a moment ago. */
 struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *a);

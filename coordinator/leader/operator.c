@@ -83,14 +83,15 @@ static int may_resolve_staged(const struct leader *ld, const struct txid *id, st
     return TX_OK;
 }
 
-/* Returns a branch that its agent has reported as open, and that no scan has seen prepared; or NULL. */
-static const struct unprepared_branch *find_open_branch(const struct leader *ld, const struct txid *id)
+/* Finds a branch that its agent has reported as open, and that no scan has seen prepared. */
+static bool find_open_branch(const struct leader *ld, const struct txid *id, struct unprepared_view *out)
 {
-    const struct unprepared_branch *u = open_branches_of(ld, id);
-
-    while (u != NULL && recovery_find_branch(ld, id, u->number, u->resource) != NULL)
-        u = u->next;
-    return u;
+    for (const struct unprepared_branch *u = open_branches_of(ld, id); u != NULL; u = open_branches_next(u)) {
+        *out = open_branches_view(u);
+        if (!recovery_has_branch(ld, id, out->number, out->resource))
+            return true;
+    }
+    return false;
 }
 
 /* An operator may decide a transaction that has no decision, if nobody is committing it and agents see a branch
@@ -100,7 +101,8 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     enum ledger_status status = ledger_branch_status(ld->ledger, id);
-    const struct unprepared_branch *open = status == STATUS_ABORT ? NULL : find_open_branch(ld, id);
+    struct unprepared_view open;
+    bool has_open = status != STATUS_ABORT && find_open_branch(ld, id, &open);
 
     if (status == STATUS_FOREIGN)
         return err_set(e, TX_ENOTFOUND, "no such transaction was ever begun in this group");
@@ -117,12 +119,12 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
         return err_set(e, TX_EREFUSED,
                        "its session is over or has acknowledged it, so it is aborted: its agents "
                        "roll back what is prepared");
-    if (open != NULL && verdict == VERDICT_COMMIT)
+    if (has_open && verdict == VERDICT_COMMIT)
         return err_set(e, TX_EREFUSED,
                        "branch %u in %s is not prepared, so a commit would lose its work and split the "
                        "transaction; resolve it as abort",
-                       (unsigned)open->number, open->resource);
-    if (n_discovered == 0 && (open == NULL || status != STATUS_OPEN))
+                       (unsigned)open.number, open.resource);
+    if (n_discovered == 0 && (!has_open || status != STATUS_OPEN))
         return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
     return transactions_full(ld)
                ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
@@ -136,13 +138,12 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
     struct leader_txn_start start = {
         .id = *id, .verdict = verdict, .origin = ORIGIN_OPERATOR, .agents_finish = true, .branches = branches};
     struct leader_txn *t;
-    struct pending_proposal *a;
     int rc = operator_admit(ld, now, wall, e);
 
     if (rc != 0)
         return rc;
     if (recovery_choose(ld, id, verdict)) {
-        pending_add_proposal(ld, leader_barrier(ld), done, arg)->verdict = verdict;
+        pending_add_verdict(ld, leader_barrier(ld), verdict, done, arg);
         return 0;
     }
     start.n = recovery_collect_branches(ld, id, branches);
@@ -159,9 +160,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
         transactions_reason(t, "%s", safe ? REASON_SAFE_ABORT : "decided by the operator");
         transactions_step(ld, t, COMMIT_CHOSEN);
     }
-    a = pending_add_proposal(ld, t->proposal_id, done, arg);
-    a->resolve = true;
-    a->key = (struct leader_txn_key){t->id.session, t->id.sequence};
+    pending_add_decision(ld, t, done, arg);
     return 0;
 }
 
@@ -202,12 +201,12 @@ int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct t
     if (decision == NULL || ledger_branch_status(ld->ledger, id) == STATUS_FOREIGN)
         return err_set(e, TX_ENOTFOUND, "the ledger has no decision for this transaction");
     if (is_leftover(ld, id, decision)) {
-        (void)pending_add_proposal(ld, drop_leftover(ld, id), done, arg);
+        pending_add_proposal(ld, drop_leftover(ld, id), done, arg);
         return 0;
     }
     if (decision->heuristic == HEURISTIC_NONE)
         return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
-    pending_add_proposal(ld, leader_log(ld, &r), done, arg)->verdict = decision->verdict;
+    pending_add_verdict(ld, leader_log(ld, &r), decision->verdict, done, arg);
     return 0;
 }
 
@@ -222,7 +221,7 @@ int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char
     if (rc == TX_OK)
         rc = locks_may_break(ld, name, token, e);
     if (rc == TX_OK)
-        (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+        pending_add_proposal(ld, leader_log(ld, &r), done, arg);
     return rc;
 }
 
@@ -282,19 +281,14 @@ static const struct binding *blocking_binding(const struct leader *ld, const cha
     return NULL;
 }
 
-/* Returns the resource's most recently discovered branch, since older ones may be finished and not yet
- * forgotten. Returns NULL if a live agent serves the resource and no agent sees a prepared branch. */
-static const struct discovered_branch *discovered_in(const struct leader *ld, const char *resource)
+/* Returns the transaction of the resource's most recently discovered branch, since older ones may be finished
+ * and not yet forgotten. Returns NULL if a live agent serves the resource and no agent sees a prepared branch.
+ */
+static const struct txid *discovered_in(const struct leader *ld, const char *resource)
 {
-    const struct discovered_branch *last = NULL;
-
     if (resources_first_agent(ld, resource) != NULL && blocking_binding(ld, resource, true) == NULL)
         return NULL;
-    for (const struct discovered_branch *f = ld->recovery.branches; f != NULL; f = f->hh.next) {
-        if (strcmp(f->key.resource, resource) == 0 && (last == NULL || f->heard_ms > last->heard_ms))
-            last = f;
-    }
-    return last;
+    return recovery_newest_in(ld, resource);
 }
 
 /* Returns a transaction with an unfinished branch in the resource: one that is decided, being decided, or
@@ -303,14 +297,13 @@ static const struct txid *unfinished_in(const struct leader *ld, const char *res
 {
     struct unfinished_search search = {.ledger = ld->ledger, .resource = resource};
     const struct leader_txn *undecided = undecided_txn_in(ld, resource);
-    const struct discovered_branch *branch = discovered_in(ld, resource);
 
     ledger_each_decision(ld->ledger, search_unfinished, &search);
     if (search.seen != NULL)
         return &search.seen->id;
     if (undecided != NULL)
         return &undecided->id;
-    return branch != NULL ? &branch->key.id : NULL;
+    return discovered_in(ld, resource);
 }
 
 /* The registry */
@@ -339,7 +332,7 @@ int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
     r.resource.name = declaration->name;
     r.resource.kind = declaration->kind;
     r.resource.settings = declaration->settings;
-    (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    pending_add_proposal(ld, leader_log(ld, &r), done, arg);
     return 0;
 }
 
@@ -356,7 +349,7 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
         return not_registered(declaration->name, e);
     r.resource.name = declaration->name;
     r.resource.settings = declaration->settings;
-    (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    pending_add_proposal(ld, leader_log(ld, &r), done, arg);
     return 0;
 }
 
@@ -402,7 +395,7 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
     if (rc != 0)
         return rc;
     r.resource.name = name;
-    (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    pending_add_proposal(ld, leader_log(ld, &r), done, arg);
     return 0;
 }
 
@@ -410,6 +403,7 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
     const struct binding *binding = resources_first_agent(ld, name), *other;
+    const struct txid *id;
     char text[TXID_TEXT_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
@@ -424,18 +418,14 @@ static int may_accept_resource(const struct leader *ld, const char *name, struct
     if (other != NULL)
         return err_set(e, TX_EREFUSED, "agents %s and %s reach different servers: stop the wrong one first",
                        binding->agent->name, other->agent->name);
-    if (blocking_binding(ld, name, true) == NULL)
+    id = blocking_binding(ld, name, true) != NULL ? recovery_forgotten_in(ld, name) : NULL;
+    if (id == NULL)
         return TX_OK;
-    for (const struct discovered_branch *b = ld->recovery.branches; b != NULL; b = b->hh.next) {
-        if (strcmp(b->key.resource, name) != 0 || (b->check == 0 && b->choice == VERDICT_NONE))
-            continue;
-        txid_format(&b->key.id, text);
-        return err_set(e, TX_EREFUSED,
-                       "transaction %s is still prepared in %s, and may be committed elsewhere: run txadmin "
-                       "resolve --all first",
-                       text, name);
-    }
-    return TX_OK;
+    txid_format(id, text);
+    return err_set(e, TX_EREFUSED,
+                   "transaction %s is still prepared in %s, and may be committed elsewhere: run txadmin "
+                   "resolve --all first",
+                   text, name);
 }
 
 int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
@@ -446,7 +436,7 @@ int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const
     if (rc == 0)
         rc = may_accept_resource(ld, name, e);
     if (rc == 0)
-        (void)pending_add_proposal(ld, lineage_accept(ld, name), done, arg);
+        pending_add_proposal(ld, lineage_accept(ld, name), done, arg);
     return rc;
 }
 

@@ -198,7 +198,7 @@ static void log_key_change(struct leader *ld, struct record *r, const uint8_t ke
                            leader_done_cb done, void *arg)
 {
     memcpy(r->key.key, key, KEY_SIZE);
-    pending_add_proposal(ld, leader_log(ld, r), done, arg)->changes_keys = true;
+    pending_add_key_change(ld, leader_log(ld, r), done, arg);
 }
 
 int leader_add_key(struct leader *ld, uint64_t now, uint64_t wall, const struct key_entry *entry,

@@ -12,6 +12,18 @@ enum {
     INSPECTION_MS = 3000, /* how long an agent may take to answer a question */
 };
 
+/* An operator's change that waits for the log. */
+struct pending_proposal {
+    uint64_t proposal_id;
+    bool changes_keys;
+    bool resolve; /* `done` gets the verdict that the ledger has for `key`; `verdict` is unused */
+    struct leader_txn_key key;
+    enum verdict verdict;
+    leader_done_cb done;
+    void *arg;
+    struct pending_proposal *prev, *next;
+};
+
 struct pending_inspection {
     uint64_t number, since_ms, generation;
     /* An empty `agent` selects the resource's first agent. */
@@ -24,29 +36,73 @@ struct pending_inspection {
     struct pending_inspection *prev, *next;
 };
 
+struct pending {
+    struct pending_proposal *proposals;
+    struct pending_inspection *inspections;
+    uint64_t last_number; /* of the newest inspection */
+};
+
+struct pending *pending_new(void)
+{
+    return leader_alloc(1, sizeof(struct pending));
+}
+
 bool pending_is_full(const struct leader *ld)
 {
     const struct pending_proposal *a;
     const struct pending_inspection *i;
     size_t n_proposals, n_inspections;
 
-    DL_COUNT(ld->pending.proposals, a, n_proposals);
-    DL_COUNT(ld->pending.inspections, i, n_inspections);
+    DL_COUNT(ld->pending->proposals, a, n_proposals);
+    DL_COUNT(ld->pending->inspections, i, n_inspections);
     return n_proposals + n_inspections >= PENDING_LIMIT;
 }
 
 /* Proposals */
 
-struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done,
-                                              void *arg)
+static struct pending_proposal *proposal_add(struct leader *ld, uint64_t proposal_id, leader_done_cb done,
+                                             void *arg)
 {
     struct pending_proposal *a = leader_alloc(1, sizeof *a);
 
     a->proposal_id = proposal_id;
     a->done = done;
     a->arg = arg;
-    DL_APPEND(ld->pending.proposals, a);
+    DL_APPEND(ld->pending->proposals, a);
     return a;
+}
+
+void pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done, void *arg)
+{
+    (void)proposal_add(ld, proposal_id, done, arg);
+}
+
+void pending_add_verdict(struct leader *ld, uint64_t proposal_id, enum verdict verdict, leader_done_cb done,
+                         void *arg)
+{
+    proposal_add(ld, proposal_id, done, arg)->verdict = verdict;
+}
+
+void pending_add_decision(struct leader *ld, const struct leader_txn *t, leader_done_cb done, void *arg)
+{
+    struct pending_proposal *a = proposal_add(ld, t->proposal_id, done, arg);
+
+    a->resolve = true;
+    a->key = (struct leader_txn_key){t->id.session, t->id.sequence};
+}
+
+void pending_add_key_change(struct leader *ld, uint64_t proposal_id, leader_done_cb done, void *arg)
+{
+    proposal_add(ld, proposal_id, done, arg)->changes_keys = true;
+}
+
+bool pending_has_key_change(const struct leader *ld)
+{
+    for (const struct pending_proposal *a = ld->pending->proposals; a != NULL; a = a->next) {
+        if (a->changes_keys)
+            return true;
+    }
+    return false;
 }
 
 /* Returns the verdict for the proposal's callback. If a proposed decision left no record in the ledger, its
@@ -64,10 +120,10 @@ void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     struct pending_proposal *a, *next, *ended = NULL;
 
-    DL_FOREACH_SAFE(ld->pending.proposals, a, next)
+    DL_FOREACH_SAFE(ld->pending->proposals, a, next)
     {
         if (a->proposal_id == proposal_id) {
-            DL_DELETE(ld->pending.proposals, a);
+            DL_DELETE(ld->pending->proposals, a);
             DL_APPEND(ended, a);
         }
     }
@@ -113,7 +169,7 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
 {
     struct pending_inspection *i = leader_alloc(1, sizeof *i);
 
-    i->number = ++ld->pending.last_number;
+    i->number = ++ld->pending->last_number;
     i->since_ms = ld->now;
     i->generation = q->generation;
     i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INSPECTION_MS;
@@ -123,14 +179,14 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
     strcpy(i->question, q->question);
     i->answer = answer;
     i->arg = arg;
-    DL_APPEND(ld->pending.inspections, i);
+    DL_APPEND(ld->pending->inspections, i);
     queue_inspection(ld, i);
 }
 
 static void inspection_end(struct leader *ld, struct pending_inspection *i, bool notify, const char *json)
 {
     tasks_cancel(&i->task);
-    DL_DELETE(ld->pending.inspections, i);
+    DL_DELETE(ld->pending->inspections, i);
     if (notify)
         i->answer(i->arg, json);
     free(i->question);
@@ -148,7 +204,7 @@ void pending_answered(struct leader *ld, const struct known_agent *a, const stru
 {
     struct pending_inspection *i, *next;
 
-    DL_FOREACH_SAFE(ld->pending.inspections, i, next)
+    DL_FOREACH_SAFE(ld->pending->inspections, i, next)
     {
         if (i->number == r->id.sequence && (i->generation == 0 || r->id.nonce == inspection_nonce(i)) &&
             was_asked(i, a, r)) {
@@ -162,7 +218,7 @@ void pending_tick(struct leader *ld)
 {
     struct pending_inspection *i, *next;
 
-    DL_FOREACH_SAFE(ld->pending.inspections, i, next)
+    DL_FOREACH_SAFE(ld->pending->inspections, i, next)
     {
         if (ld->now - i->since_ms >= i->timeout_ms)
             inspection_end(ld, i, true, NULL);
@@ -173,15 +229,15 @@ void pending_tick(struct leader *ld)
 
 void pending_clear(struct leader *ld, bool notify)
 {
-    struct pending_proposal *proposals = ld->pending.proposals, *a, *next;
+    struct pending_proposal *proposals = ld->pending->proposals, *a, *next;
 
-    ld->pending.proposals = NULL;
+    ld->pending->proposals = NULL;
     DL_FOREACH_SAFE(proposals, a, next)
     {
         if (notify)
             a->done(a->arg, TX_EUNKNOWN, VERDICT_NONE);
         free(a);
     }
-    while (ld->pending.inspections != NULL)
-        inspection_end(ld, ld->pending.inspections, notify, NULL);
+    while (ld->pending->inspections != NULL)
+        inspection_end(ld, ld->pending->inspections, notify, NULL);
 }

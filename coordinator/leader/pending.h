@@ -5,12 +5,21 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct pending *pending_new(void);
+
 /* Returns whether PENDING_LIMIT is reached. */
 bool pending_is_full(const struct leader *ld);
-/* Calls `done` when the entry `proposal_id` is applied or lost. The caller may set the verdict for `done` in
- * the returned struct. */
-struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done,
-                                              void *arg);
+
+/* Calls `done` when the entry `proposal_id` is applied or lost, with VERDICT_NONE. */
+void pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done, void *arg);
+/* Likewise, but `done` gets `verdict` if the entry is applied. */
+void pending_add_verdict(struct leader *ld, uint64_t proposal_id, enum verdict verdict, leader_done_cb done,
+                         void *arg);
+/* Waits for the transaction's last proposal. `done` gets the verdict that the ledger has then. */
+void pending_add_decision(struct leader *ld, const struct leader_txn *t, leader_done_cb done, void *arg);
+/* Like pending_add_proposal(). Until the proposal ends, pending_has_key_change() returns true. */
+void pending_add_key_change(struct leader *ld, uint64_t proposal_id, leader_done_cb done, void *arg);
+bool pending_has_key_change(const struct leader *ld);
 void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 
 /* Sends the question to the agent that it names, or else to the resource's first agent

@@ -36,7 +36,21 @@ struct primary {
     uint64_t waiting, asked;
 };
 
+/* How the verdict on one agent's server came about, and whether the agent has it. */
+struct server_verdict {
+    uint64_t instance;       /* the agent's process that reported the server */
+    enum standing confirmed; /* the verdict that the agent says it has */
+    bool is_unsent;          /* no message has carried the verdict yet */
+    bool is_barred;          /* the last verdict was STANDING_OTHER, perhaps before a reconnect */
+    uint64_t retry_ms;       /* the agent is not asked about its server before this time */
+};
+
 static void judge_all(struct primary *p);
+
+struct server_verdict *primary_verdict_new(void)
+{
+    return leader_alloc(1, sizeof(struct server_verdict));
+}
 
 static struct primary *primary_get(struct leader *ld, struct served_resource *s)
 {
@@ -72,7 +86,7 @@ static struct binding *find_on_primary(const struct primary *p, struct server_id
     for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
         if (b->server.standing == STANDING_PRIMARY && is_connected(p->leader, b) &&
             !server_id_is_same(b->server.id, other) &&
-            (found == NULL || b->server.retry_ms < found->server.retry_ms))
+            (found == NULL || b->verdict->retry_ms < found->verdict->retry_ms))
             found = b;
     }
     return found;
@@ -90,9 +104,9 @@ static void set_standing(struct leader *ld, struct binding *b, enum standing sta
     if (standing == b->server.standing)
         return;
     b->server.standing = standing;
-    b->server.is_unsent = ld->tasks_dirty = true;
+    b->verdict->is_unsent = ld->tasks_dirty = true;
     if (standing != STANDING_UNCHECKED)
-        b->server.is_barred = standing == STANDING_OTHER;
+        b->verdict->is_barred = standing == STANDING_OTHER;
 }
 
 /* ◆ Agents on any other server lose their work in the same turn. */
@@ -170,7 +184,7 @@ static void question_answered(void *arg, const char *json)
 
     p->waiting = p->asked = 0;
     if (asked != NULL)
-        asked->server.retry_ms = p->leader->now + PRIMARY_RETRY_MS;
+        asked->verdict->retry_ms = p->leader->now + PRIMARY_RETRY_MS;
     if (waiting != NULL && asked != NULL && position_read_answer(p->leader, asked, answer, &a)) {
         take_answer(p, waiting, asked, &a);
         judge_all(p);
@@ -185,7 +199,7 @@ static void question_ask(struct primary *p, const struct binding *waiting, const
     cJSON *question;
     char *json = NULL;
 
-    if (p->asked != 0 || p->leader->now < asked->server.retry_ms || pending_is_full(p->leader))
+    if (p->asked != 0 || p->leader->now < asked->verdict->retry_ms || pending_is_full(p->leader))
         return;
     question = position_write_question(p->leader, p->served->name);
     if (cJSON_AddBoolToObject(question, "reconnect", asked != waiting) != NULL)
@@ -210,7 +224,7 @@ static void question_ask(struct primary *p, const struct binding *waiting, const
 static bool is_known_complete(const struct primary *p, const struct binding *b)
 {
     return lineage_problem(p->leader, p->served->name) == NULL &&
-           (*ledger_get_position(p->leader->ledger, p->served->name).text == '\0' || resources_is_checked(b));
+           (*ledger_get_position(p->leader->ledger, p->served->name).text == '\0' || lineage_is_checked(b));
 }
 
 static void judge(struct primary *p, struct binding *b)
@@ -221,7 +235,7 @@ static void judge(struct primary *p, struct binding *b)
     if (server_id_is_same(b->server.id, p->server)) {
         set_primary(p, p->server);
         p->is_inherited = is_inherited;
-    } else if (b->server.is_barred) {
+    } else if (b->verdict->is_barred) {
         set_standing(p->leader, b, STANDING_OTHER);
     } else if (on_primary != NULL) {
         set_standing(p->leader, b, STANDING_UNCHECKED);
@@ -269,20 +283,20 @@ void primary_tick(struct leader *ld)
  * successor. A wrong database stays wrong. */
 static bool stays_barred(const struct primary *p, const struct binding *b, struct server_id now)
 {
-    return b->server.is_barred && b->server.instance == b->instance && now.database == b->server.id.database &&
+    return b->verdict->is_barred && b->verdict->instance == b->instance &&
+           now.database == b->server.id.database &&
            (now.run == b->server.id.run || server_id_databases_differ(now.database, p->server.database));
 }
 
 /* If the agent has a verdict for a generation that is new to this leader, an earlier leader gave it. */
 static void take_generation(struct primary *p, struct binding *b, const struct wire_resource *r)
 {
-    b->server = (struct agent_server_state){
-        .id = r->server,
-        .generation = r->generation,
+    *b->verdict = (struct server_verdict){
         .instance = b->instance,
         .is_barred = r->standing == STANDING_OTHER || stays_barred(p, b, r->server),
         .is_unsent = true,
     };
+    b->server = (struct agent_server){.id = r->server, .generation = r->generation};
     b->up = false;
     if (r->standing == STANDING_PRIMARY && p->server.run == 0 && b->kind_matches) {
         p->server = r->server;
@@ -299,7 +313,7 @@ static void take_resource(struct leader *ld, struct binding *b, const struct wir
     }
     if (r->generation != b->server.generation)
         take_generation(primary_get(ld, b->served), b, r);
-    b->server.confirmed = (enum standing)r->standing;
+    b->verdict->confirmed = (enum standing)r->standing;
     judge_all(b->served->primary);
 }
 
@@ -315,26 +329,26 @@ void primary_take_pull(struct leader *ld, struct known_agent *a, const struct wi
 
 static bool is_unconfirmed(const struct binding *b)
 {
-    return b->server.generation != 0 && (b->server.standing != b->server.confirmed || b->server.is_unsent);
+    return b->server.generation != 0 && (b->server.standing != b->verdict->confirmed || b->verdict->is_unsent);
 }
 
 bool primary_verdicts_due(const struct known_agent *a)
 {
     for (const struct binding *b = a->bindings; b != NULL; b = b->next) {
-        if (b->server.generation != 0 && b->server.is_unsent)
+        if (b->server.generation != 0 && b->verdict->is_unsent)
             return true;
     }
     return false;
 }
 
-size_t primary_take_verdicts(struct leader *ld, struct known_agent *a)
+size_t primary_take_verdicts(struct known_agent *a, struct wire_standing out[RESOURCE_LIMIT])
 {
     size_t n = 0;
 
     for (struct binding *b = a->bindings; b != NULL && n < RESOURCE_LIMIT; b = b->next) {
         if (is_unconfirmed(b))
-            ld->out.standings[n++] = (struct wire_standing){b->server.generation, (uint8_t)b->server.standing};
-        b->server.is_unsent = false;
+            out[n++] = (struct wire_standing){b->server.generation, (uint8_t)b->server.standing};
+        b->verdict->is_unsent = false;
     }
     return n;
 }

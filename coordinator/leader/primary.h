@@ -8,12 +8,15 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+/* Returns the state for a new agent's resource, which the caller frees with free(). */
+struct server_verdict *primary_verdict_new(void);
+
 /* Takes the servers in a PULL, after resources_bind_agent(), and sets `up` in the agent's bindings. */
 void primary_take_pull(struct leader *ld, struct known_agent *a, const struct wire_pull *m);
 /* Returns whether the agent has not been sent a new verdict yet. */
 bool primary_verdicts_due(const struct known_agent *a);
-/* Writes the verdicts that the agent has not confirmed to ld->out.standings, and returns their number. */
-size_t primary_take_verdicts(struct leader *ld, struct known_agent *a);
+/* Writes the verdicts that the agent has not confirmed to `out`, and returns their number. */
+size_t primary_take_verdicts(struct known_agent *a, struct wire_standing out[RESOURCE_LIMIT]);
 
 /* Returns another agent that finishes branches on a different server than this one does, or NULL. */
 const struct binding *primary_find_disagreeing(const struct leader *ld, const struct binding *binding);

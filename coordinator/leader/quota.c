@@ -13,13 +13,37 @@ enum {
     SMALL_PART = 16,
 };
 
+struct resource_quota {
+    size_t txns; /* all clients' transactions with an unfinished branch in the resource */
+};
+
 /* Counts a client's transactions in one resource. */
 struct quota {
     const char *name; /* the resource's name */
-    struct served_resource *served;
+    struct resource_quota *total;
     size_t n; /* the client's transactions with an unfinished branch in the resource; never 0 */
     UT_hash_handle hh;
 };
+
+/* A client, identified by the name of its keys, with the counts of its sessions and transactions. */
+struct quota_client {
+    char name[NAME_LIMIT + 1];
+    size_t n;    /* sessions that are open or being opened */
+    size_t txns; /* transactions under way, including those of ended sessions */
+    struct quota *quotas;
+    UT_hash_handle hh;
+};
+
+struct quotas {
+    struct quota_client *by_name;
+    /* Stand-in clients: `recovery` for transactions that recovery began, `nobody` for clients without a key. */
+    struct quota_client recovery, nobody;
+};
+
+struct quotas *quota_new(void)
+{
+    return leader_alloc(1, sizeof(struct quotas));
+}
 
 _Static_assert(BRANCH_LIMIT <= 64, "leader_txn.counted has a bit for each branch");
 
@@ -41,19 +65,11 @@ static struct quota_client *quota_client_find_by_name(const struct leader *ld, c
 {
     struct quota_client *client;
 
-    HASH_FIND_STR(ld->quota.by_name, name, client);
+    HASH_FIND_STR(ld->quotas->by_name, name, client);
     return client;
 }
 
-struct quota_client *quota_client_find(const struct leader *ld, const uint8_t key[KEY_SIZE])
-{
-    char name[NAME_LIMIT + 1];
-
-    name_key(ld, key, name);
-    return quota_client_find_by_name(ld, name);
-}
-
-struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_SIZE])
+static struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_SIZE])
 {
     char name[NAME_LIMIT + 1];
     struct quota_client *client;
@@ -64,19 +80,56 @@ struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_S
         return client;
     client = leader_alloc(1, sizeof *client);
     strcpy(client->name, name);
-    HASH_ADD_STR(ld->quota.by_name, name, client);
+    HASH_ADD_STR(ld->quotas->by_name, name, client);
     return client;
 }
 
-void quota_client_free_if_unused(struct leader *ld, struct quota_client *client)
+static void quota_client_free_if_unused(struct leader *ld, struct quota_client *client)
 {
-    if (client->n > 0 || client->txns > 0 || client == &ld->quota.recovery || client == &ld->quota.nobody)
+    if (client->n > 0 || client->txns > 0 || client == &ld->quotas->recovery || client == &ld->quotas->nobody)
         return;
-    HASH_DEL(ld->quota.by_name, client);
+    HASH_DEL(ld->quotas->by_name, client);
     free(client);
 }
 
+int quota_check_session(const struct leader *ld, const uint8_t key[KEY_SIZE], struct tx_error *e)
+{
+    char name[NAME_LIMIT + 1];
+    const struct quota_client *client;
+
+    name_key(ld, key, name);
+    client = quota_client_find_by_name(ld, name);
+    if (client == NULL || client->n < ld->options.max_sessions_per_key)
+        return TX_OK;
+    return err_set(e, TX_EBUSY,
+                   "%zu sessions of client %s are open, and that is the limit for one (max_sessions_per_key)",
+                   ld->options.max_sessions_per_key, client->name);
+}
+
+struct quota_client *quota_add_session(struct leader *ld, const uint8_t key[KEY_SIZE])
+{
+    struct quota_client *client = quota_client_get(ld, key);
+
+    client->n++;
+    return client;
+}
+
+void quota_remove_session(struct leader *ld, struct quota_client *client)
+{
+    if (client == NULL)
+        return;
+    client->n--;
+    quota_client_free_if_unused(ld, client);
+}
+
 /* A client's quota of one resource */
+
+static struct resource_quota *resource_quota_get(struct served_resource *s)
+{
+    if (s->quota == NULL)
+        s->quota = leader_alloc(1, sizeof *s->quota);
+    return s->quota;
+}
 
 static struct quota *quota_find(const struct quota_client *client, const char *resource)
 {
@@ -90,19 +143,21 @@ static struct quota *quota_find(const struct quota_client *client, const char *r
 static struct quota *quota_get(struct leader *ld, struct quota_client *client, const char *resource)
 {
     struct quota *s = quota_find(client, resource);
+    struct served_resource *served;
 
     if (s != NULL || ledger_get_resource(ld->ledger, resource) == NULL)
         return s;
     s = leader_alloc(1, sizeof *s);
-    s->served = resources_get(ld, resource);
-    s->name = s->served->name;
+    served = resources_get(ld, resource);
+    s->name = served->name;
+    s->total = resource_quota_get(served);
     HASH_ADD_STR(client->quotas, name, s);
     return s;
 }
 
 static void quota_release(struct quota_client *client, struct quota *s)
 {
-    s->served->txns--;
+    s->total->txns--;
     if (--s->n > 0)
         return;
     HASH_DEL(client->quotas, s);
@@ -139,7 +194,7 @@ static void quota_count_branch(struct leader *ld, struct leader_txn *t, size_t i
         return;
     t->counted |= 1ULL << i;
     s->n++;
-    s->served->txns++;
+    s->total->txns++;
 }
 
 static void quota_uncount_branch(struct leader_txn *t, size_t i)
@@ -185,9 +240,9 @@ void quota_join(struct leader *ld, struct leader_txn *t)
     const struct session *s = ledger_session(ld->ledger, t->id.session);
 
     if (t->origin == ORIGIN_RECOVERY)
-        t->client = &ld->quota.recovery;
+        t->client = &ld->quotas->recovery;
     else if (s == NULL || !ledger_session_owned(s))
-        t->client = &ld->quota.nobody;
+        t->client = &ld->quotas->nobody;
     else
         t->client = t->client_session != NULL ? t->client_session->client : quota_client_get(ld, s->owner);
     t->client->txns++;
@@ -213,7 +268,7 @@ static size_t quota_free_slots(const struct leader *ld)
  * own. */
 static size_t quota_size(const struct leader *ld, const struct quota_client *client, const char *resource)
 {
-    const struct quota *s = client != &ld->quota.nobody ? quota_find(client, resource) : NULL;
+    const struct quota *s = client != &ld->quotas->nobody ? quota_find(client, resource) : NULL;
 
     return s != NULL ? s->n : 0;
 }
@@ -224,7 +279,7 @@ static size_t quota_size(const struct leader *ld, const struct quota_client *cli
 static int quota_check_resource(struct leader *ld, const struct quota_client *client, const char *resource,
                                 struct tx_error *e)
 {
-    size_t all = resources_get(ld, resource)->txns;
+    size_t all = resource_quota_get(resources_get(ld, resource))->txns;
 
     if (all + (RESOURCE_PART - 1) * quota_size(ld, client, resource) < RESOURCE_PART * quota_free_slots(ld))
         return TX_OK;
@@ -251,8 +306,8 @@ int quota_check(struct leader *ld, const struct quota_client *client, const stru
     int rc = TX_OK;
 
     if (client == NULL)
-        client = &ld->quota.nobody;
-    if (client != &ld->quota.nobody && client->txns >= quota_free_slots(ld) &&
+        client = &ld->quotas->nobody;
+    if (client != &ld->quotas->nobody && client->txns >= quota_free_slots(ld) &&
         !fits_small_quota(ld, client, branches, n))
         return err_set(e, TX_EBUSY,
                        "%zu transactions of client %s are under way, and the remaining slots are reserved for "
@@ -262,6 +317,11 @@ int quota_check(struct leader *ld, const struct quota_client *client, const stru
         if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
             rc = quota_check_resource(ld, client, branches[i].resource, e);
     return rc;
+}
+
+bool quota_admits_recovery(struct leader *ld, const struct branch_ref *branches, size_t n)
+{
+    return quota_check(ld, &ld->quotas->recovery, branches, n, NULL) == TX_OK;
 }
 
 bool quota_keep_heuristic(const struct leader *ld, const char *resource)

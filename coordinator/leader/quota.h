@@ -13,6 +13,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct quotas *quota_new(void);
+
 void quota_join(struct leader *ld, struct leader_txn *t);
 void quota_leave(struct leader *ld, struct leader_txn *t);
 /* Updates the counts after a step of the transaction's commit: finished branches no longer count. */
@@ -24,16 +26,19 @@ void quota_forget(struct leader_txn *t);
  * without a key, which has no quota of its own. TX_EBUSY: the message names the limit. */
 int quota_check(struct leader *ld, const struct quota_client *client, const struct branch_ref *branches,
                 size_t n, struct tx_error *e);
+/* Returns whether recovery may begin another abort of these branches. */
+bool quota_admits_recovery(struct leader *ld, const struct branch_ref *branches, size_t n);
 /* Returns whether another heuristic outcome in this resource can be kept for an operator. */
 bool quota_keep_heuristic(const struct leader *ld, const char *resource);
 
 /* Clients. All keys of one name are one client. */
 
-/* Returns the client that this key belongs to; NULL if it has no sessions or transactions. */
-struct quota_client *quota_client_find(const struct leader *ld, const uint8_t key[KEY_SIZE]);
-/* Returns the client that this key belongs to, and creates it if it is new. */
-struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_SIZE]);
-/* Frees the client if it has no sessions or transactions left. */
-void quota_client_free_if_unused(struct leader *ld, struct quota_client *client);
+/* Checks whether the key's client may open another session. TX_EBUSY: the message names the limit. */
+int quota_check_session(const struct leader *ld, const uint8_t key[KEY_SIZE], struct tx_error *e);
+/* Counts a session that is open or being opened. Returns the key's client, which is valid until the matching
+ * quota_remove_session(). */
+struct quota_client *quota_add_session(struct leader *ld, const uint8_t key[KEY_SIZE]);
+/* `client` may be NULL. */
+void quota_remove_session(struct leader *ld, struct quota_client *client);
 
 #endif

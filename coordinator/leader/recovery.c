@@ -19,6 +19,69 @@ enum {
     DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
 };
 
+/* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
+ * one on a branch of the same number in another resource. */
+struct discovered_key {
+    struct txid id;
+    uint64_t branch;
+    char resource[NAME_LIMIT + 1]; /* padded with zeros */
+};
+
+/* A branch that an agent's scan saw prepared. */
+struct discovered_branch {
+    struct discovered_key key;
+    struct discovered_txn *parent;
+    struct discovered_branch *prev, *next;             /* links in parent.branches */
+    struct discovered_branch *heard_prev, *heard_next; /* links in leader.recovery.by_age */
+    uint64_t age_ms, heard_ms;     /* the branch's age at its latest report, and the time of that report */
+    char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
+    char *problem;
+    uint8_t began; /* enum began; only for a session from before a restore */
+    uint8_t kind;  /* enum task_kind */
+    /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
+    uint64_t check;      /* the check of its server that it waits for; 0: none */
+    bool is_doubted;     /* its server had a problem */
+    enum verdict choice; /* an operator's verdict, which is not logged */
+    /* A copy of the branch's evidence, because the ledger's record may be gone when the task is sent. */
+    char evidence[EVIDENCE_LIMIT + 1];
+    struct task task; /* used if no transaction handles the branch */
+    UT_hash_handle hh;
+};
+
+/* A transaction with prepared branches that scans have discovered. */
+struct discovered_txn {
+    struct txid id;
+    uint64_t since_ms; /* when this leader first heard of the transaction */
+    char *label;       /* the business name, or NULL; a copy, since it must outlive the session */
+    struct discovered_branch *branches;
+    UT_hash_handle hh;
+};
+
+struct resource_recovery {
+    size_t n_discovered; /* branches that scans have discovered in the resource */
+};
+
+struct recovery {
+    /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
+    struct discovered_branch *branches, *by_age;
+    struct discovered_txn *txns;
+    size_t n_unchecked; /* branches that wait for a `check` */
+};
+
+struct recovery *recovery_new(void)
+{
+    return leader_alloc(1, sizeof(struct recovery));
+}
+
+static struct resource_recovery *resource_recovery_get(struct leader *ld, const char *resource)
+{
+    struct served_resource *s = resources_get(ld, resource);
+
+    if (s->recovery == NULL)
+        s->recovery = leader_alloc(1, sizeof *s->recovery);
+    return s->recovery;
+}
+
 static struct discovered_key key_of(const struct txid *id, uint16_t branch, const char *resource)
 {
     struct discovered_key key = {.id = *id, .branch = branch};
@@ -27,13 +90,13 @@ static struct discovered_key key_of(const struct txid *id, uint16_t branch, cons
     return key;
 }
 
-struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id, uint16_t branch,
-                                               const char *resource)
+static struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id,
+                                                      uint16_t branch, const char *resource)
 {
     struct discovered_key key = key_of(id, branch, resource);
     struct discovered_branch *discovered;
 
-    HASH_FIND(hh, ld->recovery.branches, &key, sizeof key, discovered);
+    HASH_FIND(hh, ld->recovery->branches, &key, sizeof key, discovered);
     return discovered;
 }
 
@@ -41,11 +104,11 @@ static struct discovered_txn *discovered_txn_find(const struct leader *ld, const
 {
     struct discovered_txn *t;
 
-    HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, t);
+    HASH_FIND(hh, ld->recovery->txns, id, sizeof *id, t);
     return t;
 }
 
-struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id)
+static struct discovered_branch *branches_of(const struct leader *ld, const struct txid *id)
 {
     const struct discovered_txn *t = discovered_txn_find(ld, id);
 
@@ -60,7 +123,7 @@ static void discovered_txn_join(struct leader *ld, struct discovered_branch *dis
         t = leader_alloc(1, sizeof *t);
         t->id = discovered->key.id;
         t->since_ms = ld->now;
-        HASH_ADD(hh, ld->recovery.txns, id, sizeof t->id, t);
+        HASH_ADD(hh, ld->recovery->txns, id, sizeof t->id, t);
     }
     discovered->parent = t;
     DL_APPEND(t->branches, discovered);
@@ -71,7 +134,7 @@ static void discovered_txn_leave(struct leader *ld, struct discovered_branch *di
     DL_DELETE(discovered->parent->branches, discovered);
     if (discovered->parent->branches != NULL)
         return;
-    HASH_DEL(ld->recovery.txns, discovered->parent);
+    HASH_DEL(ld->recovery->txns, discovered->parent);
     free(discovered->parent->label);
     free(discovered->parent);
 }
@@ -81,10 +144,10 @@ static void discovered_txn_leave(struct leader *ld, struct discovered_branch *di
  * end cannot keep those of other agents from being finished. The next scan reports a skipped branch again. */
 static bool recovery_has_room(struct leader *ld, const char *resource)
 {
-    size_t n = HASH_COUNT(ld->recovery.branches);
+    size_t n = HASH_COUNT(ld->recovery->branches);
 
     return n < ld->options.max_transactions &&
-           resources_get(ld, resource)->n_discovered < ld->options.max_transactions - n;
+           resource_recovery_get(ld, resource)->n_discovered < ld->options.max_transactions - n;
 }
 
 static struct discovered_branch *recovery_note_branch(struct leader *ld, const struct wire_report *r)
@@ -94,15 +157,15 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
     if (discovered == NULL) {
         if (!recovery_has_room(ld, r->resource))
             return NULL;
-        resources_get(ld, r->resource)->n_discovered++;
+        resource_recovery_get(ld, r->resource)->n_discovered++;
         discovered = leader_alloc(1, sizeof *discovered);
         discovered->key = key_of(&r->id, r->branch, r->resource);
-        HASH_ADD(hh, ld->recovery.branches, key, sizeof discovered->key, discovered);
+        HASH_ADD(hh, ld->recovery->branches, key, sizeof discovered->key, discovered);
         discovered_txn_join(ld, discovered);
     } else {
-        DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+        DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     }
-    DL_APPEND2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+    DL_APPEND2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     txn_name_keep(ld, &r->id, &discovered->parent->label);
     discovered->age_ms = r->age_ms;
     discovered->heard_ms = ld->now;
@@ -111,19 +174,19 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
 
 static void discovered_set_check(struct leader *ld, struct discovered_branch *discovered, uint64_t check)
 {
-    ld->recovery.n_unchecked -= discovered->check != 0;
+    ld->recovery->n_unchecked -= discovered->check != 0;
     discovered->check = check;
-    ld->recovery.n_unchecked += discovered->check != 0;
+    ld->recovery->n_unchecked += discovered->check != 0;
 }
 
 static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
 {
     discovered_set_check(ld, discovered, 0);
     tasks_cancel(&discovered->task);
-    resources_get(ld, discovered->key.resource)->n_discovered--;
+    resource_recovery_get(ld, discovered->key.resource)->n_discovered--;
     discovered_txn_leave(ld, discovered);
-    DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
-    HASH_DEL(ld->recovery.branches, discovered);
+    DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
+    HASH_DEL(ld->recovery->branches, discovered);
     free(discovered->problem);
     free(discovered);
 }
@@ -149,7 +212,7 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
 {
     size_t n = 0;
 
-    for (const struct discovered_branch *discovered = recovery_branches_of(ld, id);
+    for (const struct discovered_branch *discovered = branches_of(ld, id);
          discovered != NULL && n < BRANCH_LIMIT; discovered = discovered->next)
         out[n++] = (struct branch_ref){.number = (uint16_t)discovered->key.branch,
                                        .kind = BRANCH_DIRECT,
@@ -160,7 +223,7 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
 const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
                              enum commit_turn turn)
 {
-    for (const struct discovered_branch *b = recovery_branches_of(ld, id); b != NULL; b = b->next) {
+    for (const struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
         if (resources_commit_turn(ld, b->key.resource) < turn &&
             (listed == NULL || commit_fsm_find(listed, (uint16_t)b->key.branch, b->key.resource) == NULL))
             return b->key.resource;
@@ -226,7 +289,7 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
                                            .branches = branches};
     struct leader_txn *t;
 
-    if (quota_check(ld, &ld->quota.recovery, start.branches, start.n, NULL) != TX_OK)
+    if (!quota_admits_recovery(ld, start.branches, start.n))
         return;
     t = transactions_add(ld, &start);
     transactions_reason(t, "%s", reason);
@@ -298,7 +361,8 @@ static void take_forgotten(struct leader *ld, struct discovered_branch *discover
         tasks_cancel(&discovered->task);
 }
 
-bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered)
+/* Returns whether the branch waits for an operator, because its server lacks commits. */
+static bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered)
 {
     return discovered->check != 0 && lineage_problem(ld, discovered->key.resource) != NULL;
 }
@@ -307,7 +371,7 @@ bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verd
 {
     bool has_chosen = false;
 
-    for (struct discovered_branch *b = recovery_branches_of(ld, id); b != NULL; b = b->next) {
+    for (struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
         if (!recovery_needs_choice(ld, b))
             continue;
         has_chosen = true;
@@ -325,7 +389,7 @@ static void release_checked(struct leader *ld)
 {
     struct discovered_branch *b, *next;
 
-    HASH_ITER(hh, ld->recovery.branches, b, next)
+    HASH_ITER(hh, ld->recovery->branches, b, next)
     {
         if (b->check == 0)
             continue;
@@ -382,11 +446,21 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     }
 }
 
+void recovery_take_stuck(struct leader *ld, const struct wire_report *r)
+{
+    struct discovered_branch *discovered = recovery_find_branch(ld, &r->id, r->branch, r->resource);
+
+    if (discovered == NULL)
+        return;
+    tasks_stuck(&discovered->task);
+    transactions_set_text(&discovered->problem, r->text);
+}
+
 void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_ms)
 {
     struct discovered_branch *discovered, *next;
 
-    DL_FOREACH_SAFE2(ld->recovery.by_age, discovered, next, heard_next)
+    DL_FOREACH_SAFE2(ld->recovery->by_age, discovered, next, heard_next)
     {
         if (discovered->heard_ms >= asked_ms)
             return;
@@ -398,18 +472,101 @@ void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_m
 
 void recovery_tick(struct leader *ld)
 {
-    if (ld->recovery.n_unchecked > 0)
+    if (ld->recovery->n_unchecked > 0)
         release_checked(ld);
-    while (ld->recovery.by_age != NULL && ld->now - ld->recovery.by_age->heard_ms > DISCOVERED_MS)
-        discovered_free(ld, ld->recovery.by_age);
+    while (ld->recovery->by_age != NULL && ld->now - ld->recovery->by_age->heard_ms > DISCOVERED_MS)
+        discovered_free(ld, ld->recovery->by_age);
 }
 
 void recovery_clear(struct leader *ld)
 {
     struct discovered_branch *discovered, *next;
 
-    HASH_ITER(hh, ld->recovery.branches, discovered, next)
+    HASH_ITER(hh, ld->recovery->branches, discovered, next)
     {
         discovered_free(ld, discovered);
     }
+}
+
+/* For operators */
+
+const struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id)
+{
+    return branches_of(ld, id);
+}
+
+const struct discovered_branch *recovery_next_branch(const struct discovered_branch *b)
+{
+    return b->next;
+}
+
+struct discovered_view recovery_view_branch(const struct leader *ld, const struct discovered_branch *b)
+{
+    return (struct discovered_view){.number = (uint16_t)b->key.branch,
+                                    .resource = b->key.resource,
+                                    .problem = b->problem,
+                                    .age_ms = b->age_ms,
+                                    .heard_ms = b->heard_ms,
+                                    .needs_choice = recovery_needs_choice(ld, b),
+                                    .choice = b->choice};
+}
+
+bool recovery_has_branch(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)
+{
+    return recovery_find_branch(ld, id, branch, resource) != NULL;
+}
+
+void recovery_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg)
+{
+    for (const struct discovered_txn *t = ld->recovery->txns; t != NULL; t = t->hh.next)
+        f(arg, &t->id);
+}
+
+const char *recovery_label(const struct leader *ld, const struct txid *id)
+{
+    const struct discovered_txn *t = discovered_txn_find(ld, id);
+
+    return t != NULL ? t->label : NULL;
+}
+
+const struct txid *recovery_newest_in(const struct leader *ld, const char *resource)
+{
+    const struct discovered_branch *last = NULL;
+
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        if (strcmp(b->key.resource, resource) == 0 && (last == NULL || b->heard_ms > last->heard_ms))
+            last = b;
+    }
+    return last != NULL ? &last->key.id : NULL;
+}
+
+const struct txid *recovery_forgotten_in(const struct leader *ld, const char *resource)
+{
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        if (strcmp(b->key.resource, resource) == 0 && (b->check != 0 || b->choice != VERDICT_NONE))
+            return &b->key.id;
+    }
+    return NULL;
+}
+
+bool recovery_has_waiting(const struct leader *ld, const struct served_resource *s, uint64_t *oldest_ms)
+{
+    enum commit_turn turn = resources_commit_turn(ld, s->name);
+    bool has_waiting = false;
+
+    if (turn != TURN_LAST || s->recovery == NULL || s->recovery->n_discovered == 0)
+        return false;
+    *oldest_ms = 0;
+    for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
+        const struct leader_txn *t;
+
+        if (strcmp(b->key.resource, s->name) != 0)
+            continue;
+        t = transactions_find(ld, b->key.id.session, b->key.id.sequence);
+        if (t != NULL && transactions_awaited(ld, t, turn) != NULL)
+            has_waiting = true;
+        else if (b->age_ms > *oldest_ms)
+            *oldest_ms = b->age_ms;
+    }
+    return has_waiting;
 }

@@ -5,47 +5,30 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
- * one on a branch of the same number in another resource. */
-struct discovered_key {
-    struct txid id;
-    uint64_t branch;
-    char resource[NAME_LIMIT + 1]; /* padded with zeros */
+/* A branch that an agent's scan saw prepared. */
+struct discovered_branch;
+
+/* Such a branch, valid until the next call into the leader. */
+struct discovered_view {
+    uint16_t number;
+    const char *resource;
+    const char *problem;       /* the last error that an agent reported; may be NULL */
+    uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
+    bool needs_choice;         /* it waits for an operator, because its server lacks commits */
+    enum verdict choice;       /* what the operator has chosen; VERDICT_NONE: nothing */
 };
 
-/* A branch that an agent's scan saw prepared. */
-struct discovered_branch {
-    struct discovered_key key;
-    struct discovered_txn *parent;
-    struct discovered_branch *prev, *next;             /* links in parent.branches */
-    struct discovered_branch *heard_prev, *heard_next; /* links in leader.recovery.by_age */
-    uint64_t age_ms, heard_ms;     /* the branch's age at its latest report, and the time of that report */
-    char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
-    char *problem;
-    uint8_t began; /* enum began; only for a session from before a restore */
-    uint8_t kind;  /* enum task_kind */
-    /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
-    uint64_t check;      /* the check of its server that it waits for; 0: none */
-    bool is_doubted;     /* its server had a problem */
-    enum verdict choice; /* an operator's verdict, which is not logged */
-    /* A copy of the branch's evidence, because the ledger's record may be gone when the task is sent. */
-    char evidence[EVIDENCE_LIMIT + 1];
-    struct task task; /* used if no transaction handles the branch */
-    UT_hash_handle hh;
-};
+struct recovery *recovery_new(void);
 
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
-/* Returns NULL if no scan saw the branch. */
-struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id, uint16_t branch,
-                                               const char *resource);
+/* Handles a report that an agent cannot finish the branch now. Ignores it if no scan saw the branch. */
+void recovery_take_stuck(struct leader *ld, const struct wire_report *r);
 /* Forgets a finished branch. Returns whether a scan had seen it. */
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
 /* Forgets all branches of the transaction that this RECORD_END ends. Call it before transactions_ended(). */
 void recovery_forget_ended(struct leader *ld, const struct record *r);
-/* Returns all branches of the transaction, linked by `next`; may be NULL. */
-struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id);
 /* Lists the branches of the transaction that scans saw, as direct ones, at most BRANCH_LIMIT. Returns how
  * many there are. Their strings are borrowed until one of the branches is finished. */
 size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out);
@@ -54,12 +37,31 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
 const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
                              enum commit_turn turn);
 
-/* Returns whether the branch waits for an operator, because its server lacks commits. */
-bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered);
-/* Has agents finish those branches of the transaction as an operator says. Returns false if there are none. */
+/* Has agents finish those branches of the transaction that wait for an operator, as the operator says. Returns
+ * false if there are none. */
 bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict);
 
 void recovery_tick(struct leader *ld);
 void recovery_clear(struct leader *ld);
+
+/* For operators */
+
+/* Return the transaction's first branch, and the one after `b`; NULL if there is none. */
+const struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id);
+const struct discovered_branch *recovery_next_branch(const struct discovered_branch *b);
+struct discovered_view recovery_view_branch(const struct leader *ld, const struct discovered_branch *b);
+bool recovery_has_branch(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
+/* Calls f with the id of each transaction that has a discovered branch. */
+void recovery_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg);
+/* Returns the business name that was known when the transaction's branches were reported, or NULL. */
+const char *recovery_label(const struct leader *ld, const struct txid *id);
+/* Returns the transaction of the resource's most recently reported branch, or NULL. */
+const struct txid *recovery_newest_in(const struct leader *ld, const char *resource);
+/* Returns a transaction whose outcome the ledger has forgotten, and whose branch in the resource waits for a
+ * check of the server or is finished by an operator's choice. NULL if there is none. */
+const struct txid *recovery_forgotten_in(const struct leader *ld, const char *resource);
+/* Returns whether a branch in the resource waits for another resource's commit. If so, sets *oldest_ms to the
+ * age of the oldest branch there that does not. */
+bool recovery_has_waiting(const struct leader *ld, const struct served_resource *s, uint64_t *oldest_ms);
 
 #endif

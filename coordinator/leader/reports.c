@@ -164,7 +164,6 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
 {
     struct commit_branch *b;
     struct leader_txn *t = finishing_txn(ld, r, &b);
-    struct discovered_branch *seen = recovery_find_branch(ld, &r->id, r->branch, r->resource);
 
     if (t != NULL)
         tasks_stuck(&transactions_get_task(t, b)->task);
@@ -172,10 +171,7 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
         t = txn_in_state(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
     if (t != NULL)
         transactions_problem(t, b, r->text);
-    if (seen == NULL)
-        return;
-    tasks_stuck(&seen->task);
-    transactions_set_text(&seen->problem, r->text);
+    recovery_take_stuck(ld, r);
 }
 
 static void reports_dispatch(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

@@ -7,6 +7,8 @@
 
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/balance.h"
+#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/primary.h"
 #include "coordinator/leader/task_lists.h"
 #include "libtx/shared/db/kind.h"
 
@@ -71,7 +73,8 @@ bool resources_definitions_due(const struct known_agent *a)
     return false;
 }
 
-size_t resources_take_definitions(struct leader *ld, struct known_agent *a)
+size_t resources_take_definitions(const struct leader *ld, struct known_agent *a,
+                                  struct wire_definition out[RESOURCE_LIMIT])
 {
     struct binding *binding;
     size_t n = 0;
@@ -80,7 +83,7 @@ size_t resources_take_definitions(struct leader *ld, struct known_agent *a)
     {
         if (!binding->define || n == RESOURCE_LIMIT)
             continue;
-        ld->out.definitions[n++] = definition_for(ld, binding);
+        out[n++] = definition_for(ld, binding);
         binding->define = false;
     }
     return n;
@@ -142,12 +145,6 @@ enum commit_turn resources_commit_turn(const struct leader *ld, const char *reso
     return kind_get(r->kind)->commits_last ? TURN_LAST : TURN_FIRST;
 }
 
-bool resources_is_checked(const struct binding *binding)
-{
-    return binding->check.passed != 0 && binding->check.changes == binding->served->changes && binding->up &&
-           binding->instance == binding->agent->instance;
-}
-
 const char *resources_error(const struct binding *binding)
 {
     if (binding->error[0] != '\0')
@@ -184,6 +181,8 @@ static void binding_free(struct binding *binding)
     DL_DELETE(binding->agent->bindings, binding);
     DL_DELETE2(binding->served->bindings, binding, resource_prev, resource_next);
     task_lists_merge(&binding->served->lists, &binding->lists);
+    free(binding->verdict);
+    free(binding->check);
     free(binding);
 }
 
@@ -204,6 +203,8 @@ static struct binding *binding_get(struct leader *ld, struct known_agent *a, con
         return binding;
     binding = leader_alloc(1, sizeof *binding);
     binding->agent = a;
+    binding->verdict = primary_verdict_new();
+    binding->check = lineage_check_new();
     binding->served = resources_get(ld, resource);
     DL_APPEND(a->bindings, binding);
     DL_APPEND2(binding->served->bindings, binding, resource_prev, resource_next);
@@ -384,6 +385,9 @@ void resources_clear(struct leader *ld)
         free(s->restore_xid);
         free(s->primary);
         free(s->lineage);
+        free(s->quota);
+        free(s->recovery);
+        free(s->waits);
         free(s);
     }
 }

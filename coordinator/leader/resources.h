@@ -21,8 +21,6 @@ struct binding *resources_find_binding(const struct known_agent *a, const char *
 bool resources_is_service(const struct binding *binding);
 /* Returns when the resource's branches commit, by its kind in the registry. */
 enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource);
-/* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
-bool resources_is_checked(const struct binding *binding);
 /* Returns what is wrong with the resource at this agent, or NULL. */
 const char *resources_error(const struct binding *binding);
 
@@ -52,8 +50,9 @@ void resources_clear(struct leader *ld);
  * of resources. The leader also checks that they have opened each resource as that kind. */
 
 bool resources_definitions_due(const struct known_agent *a);
-/* Puts the definitions that the agent must be sent into ld->out.definitions, and returns how many there are. If
+/* Puts the definitions that the agent must be sent into `out`, and returns how many there are. If
  * the message is lost, they are due again when the agent next sends its resources. */
-size_t resources_take_definitions(struct leader *ld, struct known_agent *a);
+size_t resources_take_definitions(const struct leader *ld, struct known_agent *a,
+                                  struct wire_definition out[RESOURCE_LIMIT]);
 
 #endif

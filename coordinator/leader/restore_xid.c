@@ -21,10 +21,16 @@ struct restore_xid {
     struct pg_xid_info xid_info;
 };
 
-struct later_txns {
+/* The transactions that were aborted because they began after the restore. */
+struct restore_xids {
     struct txid ids[LATER_LIMIT];
     size_t n; /* number of transactions noted so far; may exceed LATER_LIMIT */
 };
+
+struct restore_xids *restore_xid_new(void)
+{
+    return leader_alloc(1, sizeof(struct restore_xids));
+}
 
 /* Takes the agent's answer, whose field "moment" has the current xid. The field is missing if the agent is of
  * an older release, or if this kind of resource does not number its transactions. */
@@ -76,17 +82,14 @@ void restore_xid_decided(struct leader *ld, const struct txid *id, const struct 
     if (decision->verdict != VERDICT_ABORT || decision->origin != ORIGIN_INSPECTION ||
         !ledger_session_lost(ld->ledger, id->session))
         return;
-    if (ld->restore_xids.later == NULL)
-        ld->restore_xids.later = leader_alloc(1, sizeof *ld->restore_xids.later);
     if (!restore_xid_has_aborted(ld, id))
-        ld->restore_xids.later->ids[ld->restore_xids.later->n++ % LATER_LIMIT] = *id;
+        ld->restore_xids->ids[ld->restore_xids->n++ % LATER_LIMIT] = *id;
 }
 
 bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
 {
-    for (size_t i = 0; ld->restore_xids.later != NULL && i < ld->restore_xids.later->n && i < LATER_LIMIT;
-         i++) {
-        if (txid_equal(&ld->restore_xids.later->ids[i], id))
+    for (size_t i = 0; i < ld->restore_xids->n && i < LATER_LIMIT; i++) {
+        if (txid_equal(&ld->restore_xids->ids[i], id))
             return true;
     }
     return false;
@@ -108,6 +111,5 @@ enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
 
 void restore_xid_clear(struct leader *ld)
 {
-    free(ld->restore_xids.later);
-    ld->restore_xids.later = NULL;
+    ld->restore_xids->n = 0;
 }

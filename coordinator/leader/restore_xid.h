@@ -21,6 +21,8 @@ enum began {
     BEGAN_LATER,
 };
 
+struct restore_xids *restore_xid_new(void);
+
 void restore_xid_tick(struct leader *ld);
 /* Returns whether the reported branch began to write before or after its resource's restore xid. */
 enum began restore_xid_compare(struct leader *ld, const struct wire_report *r);

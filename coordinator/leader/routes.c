@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "coordinator/leader/balance.h"
+#include "coordinator/leader/lineage.h"
 #include "coordinator/leader/rendezvous.h"
 #include "coordinator/leader/resources.h"
 
@@ -44,7 +45,7 @@ static struct binding *find_checked(const struct served_resource *s, uint64_t ch
 {
     struct binding *b = s->bindings;
 
-    while (b != NULL && !(b->check.passed >= check && resources_is_checked(b)))
+    while (b != NULL && !lineage_agent_has_passed(b, check))
         b = b->resource_next;
     return b;
 }

@@ -10,6 +10,7 @@
 #include "coordinator/leader/nodes.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/transactions.h"
+#include "coordinator/leader/trust.h"
 #include "coordinator/leader/txn_name.h"
 #include "libtx/shared/util/crash_point.h"
 
@@ -27,13 +28,18 @@ struct opening {
     UT_hash_handle hh;
 };
 
-/* Removes one session from the client's count. `o` may be NULL. */
-static void client_leave(struct leader *ld, struct quota_client *o)
+struct sessions {
+    struct opening *openings;
+    struct client_session *with_acks;  /* sessions whose acknowledgements are not proposed yet */
+    struct client_session *heartbeats; /* sessions whose heartbeat waits for the log */
+    uint64_t retention_checked_ms;
+    /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
+    bool nodes_changed;
+};
+
+struct sessions *sessions_new(void)
 {
-    if (o == NULL)
-        return;
-    o->n--;
-    quota_client_free_if_unused(ld, o);
+    return leader_alloc(1, sizeof(struct sessions));
 }
 
 static void client_session_add(struct leader *ld, const struct session *s)
@@ -44,10 +50,8 @@ static void client_session_add(struct leader *ld, const struct session *s)
     cs->nonce = s->nonce;
     cs->timeout_ms = s->session_timeout_ms;
     cs->heard_ms = ld->now;
-    if (ledger_session_owned(s)) {
-        cs->client = quota_client_get(ld, s->owner);
-        cs->client->n++;
-    }
+    if (ledger_session_owned(s))
+        cs->client = quota_add_session(ld, s->owner);
     ranges_init(&cs->acks);
     HASH_ADD(hh, ld->client_sessions, id, sizeof cs->id, cs);
 }
@@ -65,7 +69,7 @@ static bool covered(const struct ranges *set, const struct range *r)
 static void unqueue_acks(struct leader *ld, struct client_session *cs)
 {
     if (cs->has_acks)
-        DL_DELETE2(ld->sessions.with_acks, cs, ack_prev, ack_next);
+        DL_DELETE2(ld->sessions->with_acks, cs, ack_prev, ack_next);
     cs->has_acks = false;
 }
 
@@ -100,7 +104,7 @@ bool sessions_take_acks(struct leader *ld, struct client_session *cs, const stru
             log_acks(ld, cs);
         if (ranges_add(&cs->acks, r->from, r->to) && !cs->has_acks) {
             cs->has_acks = true;
-            DL_APPEND2(ld->sessions.with_acks, cs, ack_prev, ack_next);
+            DL_APPEND2(ld->sessions->with_acks, cs, ack_prev, ack_next);
             leader_propose_soon(ld);
         }
     }
@@ -109,8 +113,8 @@ bool sessions_take_acks(struct leader *ld, struct client_session *cs, const stru
 
 void sessions_flush(struct leader *ld)
 {
-    while (ld->sessions.with_acks != NULL)
-        log_acks(ld, ld->sessions.with_acks);
+    while (ld->sessions->with_acks != NULL)
+        log_acks(ld, ld->sessions->with_acks);
 }
 
 /* Requests */
@@ -141,7 +145,7 @@ static struct wire_message alive_message(struct leader *ld, const struct client_
 static void note_listed(const struct leader *ld, struct client_session *cs, const struct reply_to *to,
                         bool opening)
 {
-    cs->node_keys_sent = ld->trust.node_keys_version;
+    cs->node_keys_sent = trust_nodes_version(ld);
     cs->listed = *to;
     cs->listed_at_opening = opening;
 }
@@ -164,6 +168,11 @@ static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct
     leader_reply(ld, to, &ok);
 }
 
+void sessions_nodes_changed(struct leader *ld)
+{
+    ld->sessions->nodes_changed = true;
+}
+
 /* Sends the list of coordinators as a second answer to each client's last opening or heartbeat. A client that
  * does not expect it treats it as a duplicate. The answer may be lost, so the client counts as informed only
  * after its next request. */
@@ -171,7 +180,9 @@ void sessions_list_nodes(struct leader *ld)
 {
     struct client_session *cs, *next;
 
-    ld->sessions.nodes_changed = false;
+    if (!ld->sessions->nodes_changed)
+        return;
+    ld->sessions->nodes_changed = false;
     HASH_ITER(hh, ld->client_sessions, cs, next)
     {
         struct wire_message m = cs->listed_at_opening ? opened_message(ld, cs->id) : alive_message(ld, cs);
@@ -206,38 +217,34 @@ static void propose_open(struct leader *ld, const struct sender *sender, const s
     if (sender->key != NULL) {
         memcpy(r.open_session.owner, sender->key, KEY_SIZE);
         memcpy(o->key, sender->key, KEY_SIZE);
-        o->client = quota_client_get(ld, sender->key);
-        o->client->n++;
+        o->client = quota_add_session(ld, sender->key);
     }
     o->nonce = m->nonce;
     o->to = *from;
     o->proposal_id = leader_log(ld, &r);
-    HASH_ADD(hh, ld->sessions.openings, nonce, sizeof o->nonce, o);
+    HASH_ADD(hh, ld->sessions->openings, nonce, sizeof o->nonce, o);
 }
 
 static void opening_free(struct leader *ld, struct opening *o)
 {
-    client_leave(ld, o->client);
-    HASH_DEL(ld->sessions.openings, o);
+    quota_remove_session(ld, o->client);
+    HASH_DEL(ld->sessions->openings, o);
     free(o);
 }
 
 /* If a limit forbids another session, answers TX_EBUSY and returns true. */
 static bool refuse_at_limit(struct leader *ld, const struct sender *sender, const struct reply_to *from)
 {
-    const struct quota_client *o = sender->key != NULL ? quota_client_find(ld, sender->key) : NULL;
+    struct tx_error e;
 
-    if (HASH_COUNT(ld->client_sessions) + HASH_COUNT(ld->sessions.openings) >= ld->options.max_sessions) {
+    if (HASH_COUNT(ld->client_sessions) + HASH_COUNT(ld->sessions->openings) >= ld->options.max_sessions) {
         leader_reply_error(ld, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
                            ld->options.max_sessions);
         return true;
     }
-    if (o == NULL || o->n < ld->options.max_sessions_per_key)
+    if (sender->key == NULL || quota_check_session(ld, sender->key, &e) == TX_OK)
         return false;
-    leader_reply_error(
-        ld, from, TX_EBUSY,
-        "%zu sessions of client %s are open, and that is the limit for one (max_sessions_per_key)",
-        ld->options.max_sessions_per_key, o->name);
+    leader_reply_error(ld, from, e.code, "%s", e.msg);
     return true;
 }
 
@@ -263,7 +270,7 @@ void sessions_open(struct leader *ld, const struct sender *sender, const struct 
     struct client_session *cs = client_session_of_nonce(ld, m->nonce);
     struct opening *o;
 
-    HASH_FIND(hh, ld->sessions.openings, &m->nonce, sizeof m->nonce, o);
+    HASH_FIND(hh, ld->sessions->openings, &m->nonce, sizeof m->nonce, o);
     if (is_nonce_taken(ld, sender, cs, o)) {
         reply_nonce_taken(ld, from);
     } else if (cs != NULL) {
@@ -290,7 +297,7 @@ void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t se
 static void stop_heartbeat(struct leader *ld, struct client_session *cs)
 {
     if (cs->heartbeat_waits)
-        DL_DELETE2(ld->sessions.heartbeats, cs, beat_prev, beat_next);
+        DL_DELETE2(ld->sessions->heartbeats, cs, beat_prev, beat_next);
     cs->heartbeat_waits = cs->heartbeat_sent = false;
 }
 
@@ -312,7 +319,7 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
         return;
     }
     if (!cs->heartbeat_waits)
-        DL_APPEND2(ld->sessions.heartbeats, cs, beat_prev, beat_next);
+        DL_APPEND2(ld->sessions->heartbeats, cs, beat_prev, beat_next);
     cs->heartbeat_waits = true;
     cs->heartbeat_sent = false;
     cs->heartbeat = *from;
@@ -363,7 +370,7 @@ void sessions_opened(struct leader *ld, const struct record *r, uint64_t session
 
     if (s != NULL && leader_find_session(ld, session) == NULL)
         client_session_add(ld, s);
-    HASH_FIND(hh, ld->sessions.openings, &r->open_session.nonce, sizeof r->open_session.nonce, o);
+    HASH_FIND(hh, ld->sessions->openings, &r->open_session.nonce, sizeof r->open_session.nonce, o);
     if (o == NULL)
         return;
     crash_point(CRASH_COORD_SESSION_OPENED);
@@ -383,7 +390,7 @@ static void client_session_free(struct leader *ld, struct client_session *cs)
     stop_heartbeat(ld, cs);
     deadlock_take_report(ld, cs, &(struct wire_heartbeat){0});
     ranges_release(&cs->acks);
-    client_leave(ld, cs->client);
+    quota_remove_session(ld, cs->client);
     HASH_DEL(ld->client_sessions, cs);
     free(cs->labels);
     free(cs);
@@ -428,7 +435,7 @@ void sessions_proposed(struct leader *ld, uint64_t proposal_id)
 {
     struct client_session *cs, *next;
 
-    DL_FOREACH_SAFE2(ld->sessions.heartbeats, cs, next, beat_next)
+    DL_FOREACH_SAFE2(ld->sessions->heartbeats, cs, next, beat_next)
     {
         if (!cs->heartbeat_sent || cs->heartbeat_proposal_id != proposal_id)
             continue;
@@ -454,7 +461,7 @@ void sessions_lost(struct leader *ld, uint64_t proposal_id)
             stop_heartbeat(ld, cs);
         }
     }
-    HASH_ITER(hh, ld->sessions.openings, o, next_opening)
+    HASH_ITER(hh, ld->sessions->openings, o, next_opening)
     {
         if (o->proposal_id != proposal_id)
             continue;
@@ -527,15 +534,14 @@ void sessions_tick(struct leader *ld)
         cs->expiring = true;
         cs->proposal_id = leader_log(ld, &r);
     }
-    if (ld->now - ld->sessions.retention_checked_ms >= RETENTION_CHECK_MS) {
-        ld->sessions.retention_checked_ms = ld->now;
+    if (ld->now - ld->sessions->retention_checked_ms >= RETENTION_CHECK_MS) {
+        ld->sessions->retention_checked_ms = ld->now;
         drop_ended_sessions(ld);
     }
 }
 
 void sessions_clear(struct leader *ld, bool notify)
 {
-
     struct client_session *cs, *next;
     struct opening *o, *next_opening;
 
@@ -547,7 +553,7 @@ void sessions_clear(struct leader *ld, bool notify)
             leader_reply_deposed(ld, &cs->heartbeat);
         client_session_free(ld, cs);
     }
-    HASH_ITER(hh, ld->sessions.openings, o, next_opening)
+    HASH_ITER(hh, ld->sessions->openings, o, next_opening)
     {
         if (notify)
             leader_reply_deposed(ld, &o->to);

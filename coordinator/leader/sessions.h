@@ -8,6 +8,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct sessions *sessions_new(void);
+
 void sessions_open(struct leader *ld, const struct sender *sender, const struct reply_to *from,
                    const struct wire_open_session *m);
 void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m);
@@ -31,7 +33,9 @@ void sessions_ended(struct leader *ld, uint64_t session);
 void sessions_revoked(struct leader *ld);
 /* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
 bool sessions_ending(const struct leader *ld, uint64_t session);
-/* Sends every client the list of the group's coordinators, because these or their keys have changed. */
+/* Notes that the group's coordinators or their keys have changed. */
+void sessions_nodes_changed(struct leader *ld);
+/* Sends every client the list of the coordinators, if it has changed since the last call. */
 void sessions_list_nodes(struct leader *ld);
 /* Restarts the timeout of every session. */
 void sessions_refresh(struct leader *ld);

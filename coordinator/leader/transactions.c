@@ -367,8 +367,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
 
     m.decided.verdict = (uint8_t)transactions_final_verdict(decision, t);
     m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
-    m.decided.report_at_once =
-        ld->now < ld->pauses.hurry_until_ms || (t != NULL && commit_fsm_awaits_client(&t->commit));
+    m.decided.report_at_once = commit_pause_hurries(ld) || (t != NULL && commit_fsm_awaits_client(&t->commit));
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
         m.decided.reason =

@@ -3,6 +3,22 @@
 
 #include <string.h>
 
+#include "coordinator/leader/pending.h"
+
+struct trust {
+    uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
+    size_t n_node_keys;
+    uint64_t node_keys_version; /* ledger_keys_version() when node_keys was filled; 0: never */
+    bool is_due;                /* the ledger may lack keys from this node's keys file */
+    /* The first and the last proposed entry that add the file's keys; 0: none. */
+    uint64_t first_proposal_id, last_proposal_id;
+};
+
+struct trust *trust_new(void)
+{
+    return leader_alloc(1, sizeof(struct trust));
+}
+
 /* Keys from this node's file */
 
 /* Proposes adding the key. Returns false if the ledger has it, or if its name belongs to a key with other
@@ -16,9 +32,9 @@ static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
         !ledger_key_fits(ld->ledger, entry->name, entry->roles, entry->grant))
         return false;
     memcpy(r.key.key, entry->key, KEY_SIZE);
-    ld->trust.last_proposal_id = leader_log(ld, &r);
-    if (ld->trust.first_proposal_id == 0)
-        ld->trust.first_proposal_id = ld->trust.last_proposal_id;
+    ld->trust->last_proposal_id = leader_log(ld, &r);
+    if (ld->trust->first_proposal_id == 0)
+        ld->trust->first_proposal_id = ld->trust->last_proposal_id;
     return true;
 }
 
@@ -28,7 +44,7 @@ void trust_begin(struct leader *ld)
 {
     const struct keyring *file = ld->options.bootstrap;
 
-    ld->trust.is_due = false;
+    ld->trust->is_due = false;
     for (size_t i = 0; file != NULL && i < file->n; i++)
         if (file->entries[i].roles & ROLE_COORDINATOR)
             (void)trust_propose_key(ld, &file->entries[i]);
@@ -45,48 +61,36 @@ bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry
 
 void trust_tick(struct leader *ld)
 {
-    if (ld->trust.is_due && ld->trust.last_proposal_id == 0)
+    if (ld->trust->is_due && ld->trust->last_proposal_id == 0)
         trust_begin(ld);
 }
 
 void trust_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
-    if (ld->trust.last_proposal_id == 0 || proposal_id < ld->trust.first_proposal_id ||
-        proposal_id > ld->trust.last_proposal_id)
+    if (ld->trust->last_proposal_id == 0 || proposal_id < ld->trust->first_proposal_id ||
+        proposal_id > ld->trust->last_proposal_id)
         return;
     if (!committed)
-        ld->trust.is_due = true;
-    if (proposal_id == ld->trust.last_proposal_id)
-        ld->trust.first_proposal_id = ld->trust.last_proposal_id = 0;
+        ld->trust->is_due = true;
+    if (proposal_id == ld->trust->last_proposal_id)
+        ld->trust->first_proposal_id = ld->trust->last_proposal_id = 0;
 }
 
 void trust_clear(struct leader *ld)
 {
-    ld->trust.is_due = false;
-    ld->trust.first_proposal_id = ld->trust.last_proposal_id = 0;
+    ld->trust->is_due = false;
+    ld->trust->first_proposal_id = ld->trust->last_proposal_id = 0;
 }
 
 void trust_restored(struct leader *ld)
 {
-    ld->trust.is_due = true;
+    ld->trust->is_due = true;
     ld->tasks_dirty = true;
-}
-
-static bool has_pending_key_change(const struct leader *ld)
-{
-    const struct pending_proposal *a;
-
-    DL_FOREACH(ld->pending.proposals, a)
-    {
-        if (a->changes_keys)
-            return true;
-    }
-    return false;
 }
 
 bool trust_busy(const struct leader *ld)
 {
-    return ld->trust.last_proposal_id != 0 || has_pending_key_change(ld);
+    return ld->trust->last_proposal_id != 0 || pending_has_key_change(ld);
 }
 
 /* Keys that clients and agents are sent */
@@ -97,19 +101,24 @@ static bool take_node(void *arg, const struct ledger_key *k)
 
     if (k->revoked || (k->roles & ROLE_COORDINATOR) == 0)
         return true;
-    memcpy(ld->trust.node_keys + ld->trust.n_node_keys++ * KEY_SIZE, k->key, KEY_SIZE);
-    return ld->trust.n_node_keys < NODE_KEY_LIMIT;
+    memcpy(ld->trust->node_keys + ld->trust->n_node_keys++ * KEY_SIZE, k->key, KEY_SIZE);
+    return ld->trust->n_node_keys < NODE_KEY_LIMIT;
 }
 
 void trust_nodes(struct leader *ld, struct wire_nodes *nodes)
 {
-    if (ld->trust.node_keys_version != ledger_keys_version(ld->ledger)) {
-        ld->trust.n_node_keys = 0;
+    if (ld->trust->node_keys_version != ledger_keys_version(ld->ledger)) {
+        ld->trust->n_node_keys = 0;
         ledger_each_key(ld->ledger, take_node, ld);
-        ld->trust.node_keys_version = ledger_keys_version(ld->ledger);
+        ld->trust->node_keys_version = ledger_keys_version(ld->ledger);
     }
-    nodes->n_keys = ld->trust.n_node_keys;
-    nodes->keys = ld->trust.node_keys;
+    nodes->n_keys = ld->trust->n_node_keys;
+    nodes->keys = ld->trust->node_keys;
+}
+
+uint64_t trust_nodes_version(const struct leader *ld)
+{
+    return ld->trust->node_keys_version;
 }
 
 void leader_each_stale_caller(struct leader *ld, uint64_t now, uint64_t version,
@@ -134,7 +143,7 @@ void leader_each_stale_caller(struct leader *ld, uint64_t now, uint64_t version,
 }
 
 struct client_list {
-    struct leader *ld;
+    struct wire_client_key *keys;
     size_t n;
 };
 
@@ -143,13 +152,13 @@ static bool take_client(void *arg, const struct ledger_key *k)
     struct client_list *c = arg;
 
     if (!k->revoked && (k->roles & ROLE_CLIENT) != 0)
-        c->ld->out.clients[c->n++] = (struct wire_client_key){k->key, k->name};
+        c->keys[c->n++] = (struct wire_client_key){k->key, k->name};
     return c->n < KEY_LIMIT;
 }
 
-size_t trust_clients(struct leader *ld)
+size_t trust_clients(const struct leader *ld, struct wire_client_key out[KEY_LIMIT])
 {
-    struct client_list c = {.ld = ld};
+    struct client_list c = {.keys = out};
 
     ledger_each_key(ld->ledger, take_client, &c);
     return c.n;

@@ -5,6 +5,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
+struct trust *trust_new(void);
+
 /* Proposes the new keys of this node's keys file. Call it when this node becomes the leader. */
 void trust_begin(struct leader *ld);
 void trust_tick(struct leader *ld);
@@ -18,8 +20,10 @@ bool trust_busy(const struct leader *ld);
 
 /* Adds the coordinators' keys to the message. They are borrowed until the ledger's keys change. */
 void trust_nodes(struct leader *ld, struct wire_nodes *nodes);
-/* Puts all clients' keys into ld->out.clients and returns how many there are. They are borrowed until the next
+/* Returns the ledger_keys_version() of the keys that trust_nodes() has last added; 0: none. */
+uint64_t trust_nodes_version(const struct leader *ld);
+/* Puts all clients' keys into `out` and returns how many there are. They are borrowed until the next
  * record is applied. */
-size_t trust_clients(struct leader *ld);
+size_t trust_clients(const struct leader *ld, struct wire_client_key out[KEY_LIMIT]);
 
 #endif

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "coordinator/leader/decision_facts.h"
+#include "coordinator/leader/recovery.h"
 #include "libtx/shared/util/utf8.h"
 
 /* Marks a label at the start of a decision's text. This is unambiguous, because no abort reason begins this way
@@ -65,15 +66,13 @@ static const char *label_in_memory(const struct leader *ld, const struct txid *i
 {
     const struct leader_txn_key key = {id->session, id->sequence};
     const struct leader_txn *t;
-    const struct discovered_txn *discovered;
     const char *label;
 
     HASH_FIND(hh, ld->txns, &key, sizeof key, t);
     if (t != NULL && t->label != NULL)
         return t->label;
     label = label_in_session(ld, id);
-    HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, discovered);
-    return label == NULL && discovered != NULL ? discovered->label : label;
+    return label != NULL ? label : recovery_label(ld, id);
 }
 
 const char *txn_name_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])

@@ -229,7 +229,7 @@ void view_next(struct view *v)
         next_forgotten(v);
     else if (state == COMMIT_PREPARING)
         next_vote(v);
-    else if (v->txn != NULL && v->txn->delayed_prev != NULL)
+    else if (v->txn != NULL && v->txn->delayed != NULL)
         say(v, "the leader logs it when a snapshot or restore point stops holding commits");
     else if (state == COMMIT_STAGING)
         say(v, "a majority of the coordinators logs that it is staged");

@@ -2,12 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/agents.h"
 #include "coordinator/leader/balance.h"
+#include "coordinator/leader/denials.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
-#include "coordinator/leader/transactions.h"
 #include "libtx/shared/db/kind.h"
 
 static void count_unfinished(struct leader *ld)
@@ -75,25 +74,9 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
  * this age, and such a branch is no fault of its resource. */
 static uint64_t view_oldest_ms(const struct leader *ld, const struct binding *binding)
 {
-    const struct served_resource *s = binding->served;
-    enum commit_turn turn = resources_commit_turn(ld, s->name);
-    uint64_t oldest_ms = 0;
-    bool has_waiting = false;
+    uint64_t oldest_ms;
 
-    if (turn != TURN_LAST || s->n_discovered == 0)
-        return binding->oldest_ms;
-    for (const struct discovered_branch *b = ld->recovery.branches; b != NULL; b = b->hh.next) {
-        const struct leader_txn *t;
-
-        if (strcmp(b->key.resource, s->name) != 0)
-            continue;
-        t = transactions_find(ld, b->key.id.session, b->key.id.sequence);
-        if (t != NULL && transactions_awaited(ld, t, turn) != NULL)
-            has_waiting = true;
-        else if (b->age_ms > oldest_ms)
-            oldest_ms = b->age_ms;
-    }
-    return has_waiting ? oldest_ms : binding->oldest_ms;
+    return recovery_has_waiting(ld, binding->served, &oldest_ms) ? oldest_ms : binding->oldest_ms;
 }
 
 static bool view_emit_resource(const struct resource_walk *w, struct leader_resource *r)
@@ -102,7 +85,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     const struct served_resource *s;
     char lacks[TEXT_LIMIT + 64];
 
-    r->denied = r->error = agents_why_denied(w->ld, r->name);
+    r->denied = r->error = denials_explain(w->ld, r->name);
     r->lacks = lineage_problem(w->ld, r->name);
     if (r->lacks != NULL && r->error == NULL) {
         snprintf(lacks, sizeof lacks, "its server lacks commits: %s; see txadmin doctor", r->lacks);
@@ -163,23 +146,15 @@ static void walk_undeclared(struct resource_walk *w)
     }
 }
 
-/* Lists resources that agents offer without permission, unless they were listed already. */
-static void walk_denied(struct resource_walk *w)
+/* Lists a resource that an agent offers without permission, unless it was listed already. */
+static bool walk_denied(void *arg, const char *resource)
 {
-    const struct denied_resource *n, *next;
-    const struct served_resource *s;
+    const struct resource_walk *w = arg;
+    const struct served_resource *s = resources_find(w->ld, resource);
 
-    HASH_ITER(hh, w->ld->denials.by_resource, n, next)
-    {
-        struct leader_resource r = {.name = n->resource};
-
-        s = resources_find(w->ld, n->resource);
-        if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, n->resource) != NULL ||
-            agents_why_denied(w->ld, n->resource) == NULL)
-            continue;
-        if (!view_emit_resource(w, &r))
-            return;
-    }
+    if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, resource) != NULL)
+        return true;
+    return view_emit_resource(w, &(struct leader_resource){.name = resource});
 }
 
 void leader_each_resource(struct leader *ld, uint64_t now,
@@ -192,7 +167,7 @@ void leader_each_resource(struct leader *ld, uint64_t now,
     ledger_each_resource(ld->ledger, walk_resource, &w);
     if (ld->leading) {
         walk_undeclared(&w);
-        walk_denied(&w);
+        denials_each(ld, walk_denied, &w);
     }
 }
 
@@ -202,19 +177,6 @@ void leader_each_listed_resource(struct leader *ld, uint64_t now,
     ld->now = now;
     ledger_each_resource(ld->ledger, walk_resource,
                          &(struct resource_walk){.ld = ld, .now = now, .f = f, .arg = arg});
-}
-
-const char *leader_clashing_name(struct leader *ld, uint64_t now)
-{
-    struct known_agent *a, *next;
-
-    ld->now = now;
-    HASH_ITER(hh, ld->agents, a, next)
-    {
-        if (agents_has_name_clash(ld, a))
-            return a->name;
-    }
-    return NULL;
 }
 
 uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session)

@@ -131,23 +131,24 @@ static enum view_branch_state discovered_state(const struct view *v)
  * finished branches, because the scan saw them before they were finished. */
 static void add_discovered_branches(struct view *v)
 {
-    for (const struct discovered_branch *f = recovery_branches_of(v->ld, &v->t.id); f != NULL; f = f->next) {
-        uint16_t number = (uint16_t)f->key.branch;
-        struct leader_branch *b = branch_find(v, number, f->key.resource);
+    for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
+         d = recovery_next_branch(d)) {
+        const struct discovered_view f = recovery_view_branch(v->ld, d);
+        struct leader_branch *b = branch_find(v, f.number, f.resource);
 
-        if (is_finished(v, number, f->key.resource))
+        if (is_finished(v, f.number, f.resource))
             continue;
         if (b == NULL) {
             if (v->t.n_branches == BRANCH_LIMIT)
                 return;
-            b = branch_add(v, number, BRANCH_DIRECT, f->key.resource);
+            b = branch_add(v, f.number, BRANCH_DIRECT, f.resource);
             b->state = discovered_state(v);
         }
-        b->prepared_ms = f->age_ms + (v->now - f->heard_ms);
+        b->prepared_ms = f.age_ms + (v->now - f.heard_ms);
         if (v->status == STATUS_LOST)
             b->state = discovered_state(v);
         if (b->problem == NULL)
-            b->problem = f->problem;
+            b->problem = f.problem;
     }
 }
 
@@ -172,27 +173,30 @@ static void add_unprepared_branches(struct view *v)
 
     if (!is_aborted && v->status != STATUS_OPEN && (v->status != STATUS_LOST || v->t.n_branches == 0))
         return;
-    for (const struct unprepared_branch *u = open_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
-        bool is_alive = leader_agent_is_alive(v->ld, u->agent);
+    for (const struct unprepared_branch *o = open_branches_of(v->ld, &v->t.id); o != NULL;
+         o = open_branches_next(o)) {
+        const struct unprepared_view u = open_branches_view(o);
+        bool is_alive = leader_agent_is_alive(v->ld, u.agent);
         enum view_branch_state state = is_aborted ? VIEW_BRANCH_ROLLING_BACK
                                        : is_alive ? VIEW_BRANCH_OPEN
                                                   : VIEW_BRANCH_UNKNOWN;
-        struct leader_branch *b = is_aborted && !is_alive
-                                      ? NULL
-                                      : add_reported_branch(v, u->number, BRANCH_REMOTE, u->resource, state);
+        struct leader_branch *b =
+            is_aborted && !is_alive ? NULL : add_reported_branch(v, u.number, BRANCH_REMOTE, u.resource, state);
 
         if (b != NULL)
-            b->owning_agent = u->agent->name;
+            b->owning_agent = u.agent->name;
     }
 }
 
 /* Adds the branches that the client has reported for deadlock detection. */
 static void add_client_branches(struct view *v, enum view_branch_state state)
 {
-    const struct open_txn *t = deadlock_find_txn(v->ld, &v->t.id);
+    struct open_txn_view t;
 
-    for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
-        const struct open_txn_branch *b = &t->branches[i];
+    if (!deadlock_view_txn(v->ld, &v->t.id, &t))
+        return;
+    for (size_t i = 0; i < t.n_branches; i++) {
+        const struct open_txn_branch *b = &t.branches[i];
 
         (void)add_reported_branch(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource,
                                   state);
@@ -281,20 +285,22 @@ static void set_undecided(struct view *v)
 /* Shows a transaction whose record is dropped, and whose branches are not simply rolled back (lineage.h). */
 static void set_forgotten(struct view *v)
 {
-    for (const struct discovered_branch *f = recovery_branches_of(v->ld, &v->t.id); f != NULL; f = f->next) {
-        struct leader_branch *b = branch_find(v, f->key.branch, f->key.resource);
+    for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
+         d = recovery_next_branch(d)) {
+        const struct discovered_view f = recovery_view_branch(v->ld, d);
+        struct leader_branch *b = branch_find(v, f.number, f.resource);
 
-        if (b != NULL && recovery_needs_choice(v->ld, f)) {
+        if (b != NULL && f.needs_choice) {
             b->state = VIEW_BRANCH_PREPARED;
             v->t.state = VIEW_TXN_IN_DOUBT;
             v->t.verdict = VERDICT_NONE;
             v->t.reason = NULL;
             v->t.left_to_operator = v->t.is_incomplete = true;
-            v->t.lacking_resource = f->key.resource;
-        } else if (b != NULL && f->choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
-            b->state = f->choice == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
-            v->t.state = f->choice == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
-            v->t.verdict = f->choice;
+            v->t.lacking_resource = f.resource;
+        } else if (b != NULL && f.choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
+            b->state = f.choice == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
+            v->t.state = f.choice == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
+            v->t.verdict = f.choice;
             v->t.origin = ORIGIN_OPERATOR;
             v->t.reason = NULL;
         }
@@ -304,20 +310,23 @@ static void set_forgotten(struct view *v)
 /* Shows a transaction that has no prepared branch, and has not asked for a decision. */
 static void set_open(struct view *v)
 {
-    const struct open_txn *t = deadlock_find_txn(v->ld, &v->t.id);
+    struct open_txn_view t;
 
     v->t.state = VIEW_TXN_OPEN;
     v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
-    if (t != NULL) {
-        v->t.age_ms = t->age_ms + (v->now - t->heard_ms);
-        v->t.label = *t->name != '\0' ? t->name : NULL;
-        v->t.reason = t->choices > 0 ? t->reason : NULL;
+    if (deadlock_view_txn(v->ld, &v->t.id, &t)) {
+        v->t.age_ms = t.age_ms + (v->now - t.heard_ms);
+        v->t.label = t.label;
+        v->t.reason = t.reason;
     }
-    for (const struct unprepared_branch *u = open_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
-        if (u->age_ms + (v->now - u->heard_ms) > v->t.age_ms)
-            v->t.age_ms = u->age_ms + (v->now - u->heard_ms);
-        if (v->t.label == NULL && *u->label != '\0')
-            v->t.label = u->label;
+    for (const struct unprepared_branch *o = open_branches_of(v->ld, &v->t.id); o != NULL;
+         o = open_branches_next(o)) {
+        const struct unprepared_view u = open_branches_view(o);
+
+        if (u.age_ms + (v->now - u.heard_ms) > v->t.age_ms)
+            v->t.age_ms = u.age_ms + (v->now - u.heard_ms);
+        if (v->t.label == NULL && *u.label != '\0')
+            v->t.label = u.label;
         v->t.next = "waits for its application to commit or roll back, and keeps its locks until then; agents "
                     "roll its remote branches back when its session ends";
     }
@@ -385,8 +394,10 @@ struct txid_list {
     size_t n, cap;
 };
 
-static void list_add(struct txid_list *l, const struct txid *id)
+static void list_add(void *arg, const struct txid *id)
 {
+    struct txid_list *l = arg;
+
     if (l->n == l->cap) {
         struct txid *more = leader_alloc(l->cap * 2 + 64, sizeof *more);
 
@@ -414,10 +425,10 @@ static int compare_txid(const void *pa, const void *pb)
     return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
 }
 
+/* Lists the ids in order. A transaction may appear more than once. */
 static void list_all(struct leader *ld, struct txid_list *l)
 {
     struct leader_txn *running, *next;
-    struct discovered_txn *discovered, *next_discovered;
 
     ledger_each_decision(ld->ledger, list_decision, l);
     HASH_ITER(hh, ld->txns, running, next)
@@ -425,16 +436,9 @@ static void list_all(struct leader *ld, struct txid_list *l)
         if (ledger_decision(ld->ledger, running->id.session, running->id.sequence) == NULL)
             list_add(l, &running->id);
     }
-    HASH_ITER(hh, ld->recovery.txns, discovered, next_discovered)
-    {
-        if (ledger_decision(ld->ledger, discovered->id.session, discovered->id.sequence) == NULL &&
-            transactions_find(ld, discovered->id.session, discovered->id.sequence) == NULL)
-            list_add(l, &discovered->id);
-    }
-    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next)
-        list_add(l, &t->id);
-    for (const struct unprepared_txn *t = ld->unprepared.txns; t != NULL; t = t->hh.next)
-        list_add(l, &t->id);
+    recovery_each_txn(ld, list_add, l);
+    deadlock_each_txn(ld, list_add, l);
+    open_branches_each_txn(ld, list_add, l);
     if (l->n > 0)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);
 }

@@ -99,8 +99,7 @@ static void backend_owner_add(struct lock_round *round, const struct backend_own
     }
 }
 
-static void claim_remote(const struct leader *ld, struct lock_round *round, const struct waits_question *q,
-                         const cJSON *branch)
+static void claim_remote(struct lock_round *round, const struct waits_question *q, const cJSON *branch)
 {
     struct backend_owner claim = {.key = backend_of(q, branch), .is_proved = true};
     struct txid id;
@@ -109,7 +108,7 @@ static void claim_remote(const struct leader *ld, struct lock_round *round, cons
     if (!gid_parse(waits_json_text(branch, "gid"), &id, &number) ||
         backend_is_other(round, &claim.key, json_number(json_member(branch, "stamp"), 0)))
         return;
-    claim.txn = deadlock_find_txn(ld, &id);
+    claim.txn = open_txn_find(round->txns, &id);
     claim.branch = (uint16_t)number;
     backend_owner_add(round, &claim);
 }
@@ -236,7 +235,7 @@ static void named_wait_add(const struct leader *ld, struct lock_round *round, co
         lock_wait_assign(w, &(struct backend_owner){.txn = if_reported_since(t, before->ended_ms)});
 }
 
-static void read_waits_answer(const struct leader *ld, struct lock_round *round, struct waits_question *q)
+static void read_waits_answer(struct lock_round *round, struct waits_question *q)
 {
     const char *server = waits_json_text(q->answer, "server");
     const cJSON *branches = cJSON_GetObjectItem(q->answer, "branches");
@@ -254,7 +253,7 @@ static void read_waits_answer(const struct leader *ld, struct lock_round *round,
     }
     cJSON_ArrayForEach(o, branches)
     {
-        claim_remote(ld, round, q, o);
+        claim_remote(round, q, o);
     }
     cJSON_ArrayForEach(o, waits)
     {
@@ -318,10 +317,10 @@ static void edges_to_thread(const struct leader *ld, struct lock_round *round, c
 static void edges_to_owners(const struct leader *ld, struct lock_round *round, const struct lock_round *before,
                             const struct lock_wait *w)
 {
-    if (!named_waits_is_blocked(ld, w->claim, before->ended_ms))
+    if (!named_waits_is_blocked(ld, round->txns, w->claim, before->ended_ms))
         return;
     for (const struct lock_claim *o = w->claim->lock->owners; o != NULL; o = o->next) {
-        const struct open_txn *t = named_waits_txn(ld, o->locker);
+        const struct open_txn *t = named_waits_txn(ld, round->txns, o->locker);
 
         if (o->locker == w->claim->locker || o->token >= before->next_token)
             continue;
@@ -338,7 +337,7 @@ static void edges_to_holder(const struct leader *ld, struct lock_round *round, c
     const struct backend_owner *o = backend_owner_find(round, &key);
     const struct lock_wait *itself = lock_wait_find(round, &key);
     const struct open_txn *t =
-        if_reported_since(o != NULL ? o->txn : deadlock_find_txn(ld, &h->prepared), h->since_ms);
+        if_reported_since(o != NULL ? o->txn : open_txn_find(round->txns, &h->prepared), h->since_ms);
 
     edge_add(&round->graph, w, itself, 0);
     for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->txn_next) {
@@ -368,14 +367,14 @@ void wait_graph_build(struct leader *ld, struct lock_round *round, const struct 
     round->ended_ms = ld->now;
     round->next_token = ledger_locks(ld->ledger)->next_token;
     for (size_t i = 0; i < round->n_questions; i++)
-        read_waits_answer(ld, round, &round->questions[i]);
-    for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+        read_waits_answer(round, &round->questions[i]);
+    for (struct open_txn *t = round->txns; t != NULL; t = t->hh.next) {
         t->waits = NULL;
         named_wait_add(ld, round, before, t);
     }
     if (before == NULL || round->waits == NULL)
         return;
-    for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+    for (struct open_txn *t = round->txns; t != NULL; t = t->hh.next) {
         for (size_t i = 0; i < t->n_branches; i++)
             claim_direct(round, t, &t->branches[i]);
     }

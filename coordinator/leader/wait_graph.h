@@ -17,7 +17,7 @@
 #include <cjson/cJSON.h>
 
 #include "coordinator/leader/cycles.h"
-#include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/open_txn.h"
 
 enum {
     ROUND_QUESTIONS = PENDING_LIMIT / 2,
@@ -65,7 +65,8 @@ struct lock_round {
     struct waits_question questions[ROUND_QUESTIONS];
     size_t n_questions, n_unanswered;
     uint64_t begun_ms, ended_ms;
-    uint64_t slowest_ms; /* how long the round's slowest answer took */
+    uint64_t slowest_ms;   /* how long the round's slowest answer took */
+    struct open_txn *txns; /* the table of reported transactions; borrowed while the round is evaluated */
     struct backend_stamp *stamps;
     uint64_t next_token; /* named locks with a lower token were granted before the round ended */
     struct backend_owner *owners;
@@ -73,7 +74,8 @@ struct lock_round {
     struct cycle_graph graph;
 };
 
-/* Builds the graph, when all questions have ended. `before` is the previous round, or NULL. */
+/* Builds the graph, when all questions have ended and round->txns is set. Changes nothing in those transactions
+ * but `waits`. `before` is the previous round, or NULL. */
 void wait_graph_build(struct leader *ld, struct lock_round *round, const struct lock_round *before);
 /* `round` may be NULL. */
 void wait_graph_free(struct lock_round *round);

@@ -12,9 +12,9 @@ const struct lock_claim *__wrap_named_waits_claim(const struct leader *ld, const
     return sim_options.sabotage == SABOTAGE_MIXED_UNSEEN ? NULL : __real_named_waits_claim(ld, t);
 }
 
-static void outdate_expired(const struct leader *ld)
+static void outdate_expired(struct lock_round *round)
 {
-    for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+    for (struct open_txn *t = round->txns; t != NULL; t = t->hh.next) {
         if (t->id.session != t->client_session->id)
             t->heard_ms = 0;
     }
@@ -24,7 +24,7 @@ static void outdate_expired(const struct leader *ld)
 void __wrap_wait_graph_build(struct leader *ld, struct lock_round *round, const struct lock_round *before)
 {
     if (sim_options.sabotage == SABOTAGE_EXPIRED_UNSEEN)
-        outdate_expired(ld);
+        outdate_expired(round);
     if (sim_options.sabotage == SABOTAGE_ONE_LOOK) {
         __real_wait_graph_build(ld, round, NULL);
         for (struct lock_wait *w = round->waits; w != NULL; w = w->hh.next) {

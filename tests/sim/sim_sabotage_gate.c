@@ -1,5 +1,8 @@
 /* sim_sabotage_gate: breaks the rules that keep work on the right server. See sim_sabotage.c. */
+#include <stdlib.h>
+
 #include "coordinator/leader/position.h"
+#include "coordinator/leader/primary.h"
 #include "participant/rm/gate.h"
 #include "tests/sim/sim.h"
 
@@ -79,8 +82,10 @@ bool __wrap_position_read_answer(const struct leader *ld, const struct binding *
 static void break_verdicts(const struct binding *of)
 {
     for (struct binding *b = of->served->bindings; b != NULL; b = b->resource_next) {
-        if (sim_options.sabotage == SABOTAGE_BAR_FORGOTTEN)
-            b->server.is_barred = false;
+        if (sim_options.sabotage == SABOTAGE_BAR_FORGOTTEN && b->server.standing == STANDING_OTHER) {
+            free(b->verdict);
+            b->verdict = primary_verdict_new();
+        }
         if (sim_options.sabotage == SABOTAGE_SECOND_SERVER && b->server.standing == STANDING_PRIMARY &&
             !server_id_is_same(b->server.id, of->server.id))
             b->server.generation = 0;
