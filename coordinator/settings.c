@@ -1,4 +1,4 @@
-/* settings: see settings.h. */
+/* settings: the table of txcoordd's settings, with their defaults and help texts. */
 #include "coordinator/settings.h"
 
 #include <string.h>

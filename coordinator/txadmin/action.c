@@ -1,4 +1,4 @@
-/* action: see action.h. */
+/* action: looks up a command's action, checks the number of its operands, and runs it. */
 #include "coordinator/txadmin/action.h"
 
 #include <string.h>

@@ -224,13 +224,13 @@ static void add_numbers(struct table *table, const cJSON *numbers)
 }
 
 /* Prints what the databases and their agents know about a transaction whose decision is lost. */
-static void print_witnesses(const cJSON *witnesses)
+static void print_recollections(const cJSON *recollections)
 {
     struct table table;
     const cJSON *w;
 
     table_init(&table, "RESOURCE|BEGUN BY AGENT|PREPARED|COMMITTED|DECISION AT AGENT|PROBLEM");
-    cJSON_ArrayForEach(w, witnesses)
+    cJSON_ArrayForEach(w, recollections)
     {
         const cJSON *trace = json_member(w, "trace");
 
@@ -267,7 +267,7 @@ void show_print(const cJSON *transaction)
     {
         print_commands(b);
     }
-    print_witnesses(json_member(transaction, "witnesses"));
+    print_recollections(json_member(transaction, "witnesses"));
     if (*json_text(transaction, "next") != '\0')
         printf("\nNext: %s\n", json_text(transaction, "next"));
     if (json_is_true(transaction, "left_to_operator"))

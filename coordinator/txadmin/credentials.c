@@ -1,4 +1,4 @@
-/* credentials: see credentials.h. */
+/* credentials: finds txadmin's key files, and reads them once. */
 #include "coordinator/txadmin/credentials.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* descendants: see descendants.h. */
+/* descendants: finds a process's descendants in /proc, and signals them. */
 #include "coordinator/txadmin/descendants.h"
 
 #include <dirent.h>

@@ -1,4 +1,4 @@
-/* list: see list.h. */
+/* list: joins the pages of a coordinator's list, and prints them as a table or as JSON. */
 #include "coordinator/txadmin/list.h"
 
 #include <inttypes.h>

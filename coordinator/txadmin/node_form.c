@@ -343,7 +343,8 @@ static const cJSON *form_find_voter(const struct form *f, const struct listed_no
     return NULL;
 }
 
-/* The leader counts a node as a voter that was empty a moment before. Another run may have added it since. */
+/* Handles a node that the leader lists as a voter, although it has just reported that it is in no group.
+ * Another run may have added it in between. */
 static enum progress form_check_empty_voter(struct form *f, struct listed_node *n, const cJSON *member)
 {
     enum progress progress = form_ask_status(f, n->address, &n->status);
@@ -437,7 +438,7 @@ static enum progress form_run(struct form *f)
         uint64_t now = clock_now_ms();
 
         if (progress == FORM_STEPPED && now < f->deadline_ms + FORM_PROGRESS_MS)
-            continue; /* even a late step may have been the last one */
+            continue; /* check again even after the deadline: this step may have completed the group */
         if (progress == FORM_STEPPED)
             return form_report(f, FORM_WAITING, "the last change has not been checked");
         if (now >= f->deadline_ms)
@@ -525,7 +526,7 @@ static void form_warn_of_added(const struct form *f)
     for (size_t i = 0; i < f->n; i++) {
         if (f->added[i] != 0)
             complain("node %" PRIu64 " has joined, and counts for the majority. Keep it running, or run "
-                                     "txadmin node remove %" PRIu64,
+                     "txadmin node remove %" PRIu64,
                      f->added[i], f->added[i]);
     }
 }

@@ -1,4 +1,4 @@
-/* output: see output.h. */
+/* output: writes txadmin's errors, formats durations and counts, and reads confirmations from the terminal. */
 #include "coordinator/txadmin/output.h"
 
 #include <errno.h>
@@ -89,7 +89,7 @@ const char *or_dash(const char *text)
     return *text != '\0' ? text : "-";
 }
 
-/* Returns one of eight buffers in turn, so that one printf can use several results. */
+/* Cycles through eight buffers, so that one printf can use several results. */
 static char *scratch(size_t *size)
 {
     static char texts[8][64];

@@ -1,4 +1,4 @@
-/* request: see request.h. */
+/* request: sends txadmin's question, repeats it while the failure is temporary, and reports the result. */
 #include "coordinator/txadmin/request.h"
 
 #include <poll.h>
@@ -22,7 +22,7 @@ struct asking {
     const char *question, *probe;
     uint64_t deadline_ms;
     bool may_have_acted; /* the outcome of an earlier copy of the question is unknown */
-    bool is_passing;     /* the latest answer reflects a state that passes by itself */
+    bool is_passing;     /* the latest answer reports a temporary state */
     cJSON *unsure;       /* the latest earlier answer with TX_EUNKNOWN, or NULL */
     cJSON *answer;
     struct tx_error error;
@@ -65,8 +65,8 @@ static bool is_unknown(const cJSON *answer)
     return cJSON_IsNumber(code) && code->valueint == TX_EUNKNOWN;
 }
 
-/* Returns false if the answer reflects a state that passes by itself, and there is time to ask again. A change
- * that is refused as already made is a success if an earlier copy of this question may have made it. */
+/* Returns false if the answer reports a temporary state, and there is time to ask again. A change that is
+ * refused as already made is a success if an earlier copy of this question may have made it. */
 static bool accept_answer(struct asking *q, const struct rpc *rpc)
 {
     q->may_have_acted = q->may_have_acted || is_unknown(q->answer) || rpc->unanswered > 1;

@@ -1,4 +1,4 @@
-/* resolve_all: see resolve_all.h. */
+/* resolve_all: the commands resolve --all and forget --all. Each makes a plan, shows it, and carries it out. */
 #include "coordinator/txadmin/resolve_all.h"
 
 #include <stdio.h>

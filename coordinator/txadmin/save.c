@@ -1,4 +1,4 @@
-/* save: see save.h. */
+/* save: fetches a ledger piece by piece, and replaces a file atomically. */
 #include "coordinator/txadmin/save.h"
 
 #include <errno.h>
@@ -21,7 +21,8 @@
 
 enum {
     PIECE_COUNT_LIMIT = 1 << 16, /* most pieces that one backup may have */
-    /* The longest pause before a new start. It is random, so that two backups stop replacing each other. */
+    /* The longest pause before a fetch starts again. The pause is random, so that two concurrent backups do not
+     * keep displacing each other's ledger at the coordinator. */
     RESTART_PAUSE_MS = 500,
 };
 

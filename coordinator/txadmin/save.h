@@ -8,8 +8,8 @@
 
 /* Lets `fill` write a temporary file, forces it to disk and renames it, so that a file with the given name is
  * always complete. Only its owner can read it. Prints an error if it fails. If only the final sync of the
- * directory fails, the file exists. Processes that save the same file take turns, so `fill` may examine the
- * file that it replaces. */
+ * directory fails, the file exists. Processes that save the same file do so one at a time, so `fill` may
+ * examine the file that it replaces. */
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
 
 struct saved_bytes {

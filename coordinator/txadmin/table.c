@@ -1,4 +1,4 @@
-/* table: see table.h. */
+/* table: measures the cells of a table, and prints them to fit the terminal. */
 #include "coordinator/txadmin/table.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* tar: see tar.h. */
+/* tar: writes the headers and padding of a ustar archive. */
 #include "coordinator/txadmin/tar.h"
 
 #include <stdint.h>

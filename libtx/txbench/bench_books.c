@@ -1,4 +1,4 @@
-/* bench_books: see bench_books.h. */
+/* bench_books: fills the table of accounts, and sums the balances after a run. */
 #include "libtx/txbench/bench_books.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* bench_counts: see bench_counts.h. */
+/* bench_counts: collects the counters from txadmin status and from PostgreSQL's statistics. */
 #include "libtx/txbench/bench_counts.h"
 
 #include <cjson/cJSON.h>

@@ -1,4 +1,4 @@
-/* bench_cpu: see bench_cpu.h, and proc(5). */
+/* bench_cpu: sums the processor time of each kind of process; see proc(5). */
 #include "libtx/txbench/bench_cpu.h"
 
 #include <dirent.h>

@@ -1,4 +1,4 @@
-/* bench_journal: see bench_journal.h. */
+/* bench_journal: writes decisions to a ring file, with one sync for all that wait. */
 #include "libtx/txbench/bench_journal.h"
 
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-/* bench_large: see bench_large.h. */
+/* bench_large: the thread that reads large rows during a run. */
 #include "libtx/txbench/bench_large.h"
 
 #include <pthread.h>

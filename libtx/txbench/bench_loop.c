@@ -1,4 +1,4 @@
-/* bench_loop: see bench_loop.h. */
+/* bench_loop: drives the transfers of all clients from one epoll loop. */
 #include "libtx/txbench/bench_loop.h"
 
 #include <errno.h>

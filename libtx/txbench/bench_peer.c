@@ -1,4 +1,4 @@
-/* bench_peer: see bench_peer.h. */
+/* bench_peer: starts the other transaction manager, and exchanges lines with it. */
 #include "libtx/txbench/bench_peer.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* bench_profile: see bench_profile.h. */
+/* bench_profile: runs single transfers, and turns their times and counters into a profile. */
 #include "libtx/txbench/bench_profile.h"
 
 #include <cjson/cJSON.h>

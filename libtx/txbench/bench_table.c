@@ -1,4 +1,4 @@
-/* bench_table: see bench_table.h. */
+/* bench_table: takes the medians of the rounds, and prints txbench's result table. */
 #include "libtx/txbench/bench_table.h"
 
 #include <cjson/cJSON.h>

@@ -1,4 +1,4 @@
-/* branch: see branch.h. */
+/* branch: the table of a branch's states, and helpers that record why a branch cannot go on. */
 #include "libtx/txn/branch.h"
 
 #include <assert.h>

@@ -122,7 +122,7 @@ struct txn_branch {
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
     struct tx_error cause;
-    struct tx_cause detail; /* of `cause`, without the resource; zero if there is nothing to add */
+    struct tx_cause detail; /* more about `cause`, except the resource; zero if nothing more is known */
     char evidence[EVIDENCE_LIMIT + 1];
     /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.
      */

@@ -1,4 +1,5 @@
-/* cause: see cause.h, and libtx_step.h for tx_is_temporary(). */
+/* cause: classifies errors as temporary or final, from their codes or from the texts of older programs. It also
+ * has tx_is_temporary() of libtx_step.h. */
 #include "libtx/txn/cause.h"
 
 #include <stdio.h>
@@ -11,8 +12,8 @@
 _Static_assert(NAME_LIMIT == 63 && sizeof((struct tx_cause){0}).resource == 64, "the patterns read a name");
 
 /* The errors that a retry can get past. PostgreSQL 15 manual, Appendix A; MariaDB manual, "MariaDB Error Code
- * Reference"; MySQL manual, "Server Error Message Reference". Whole classes will not do: 08007 and 40003 mean
- * an unknown outcome. */
+ * Reference"; MySQL manual, "Server Error Message Reference". The table lists single codes, because the classes
+ * 08 and 40 also contain 08007 and 40003, which mean that the outcome is unknown. */
 static const struct {
     int codes[4];
     const char *sqlstates[5];
@@ -32,10 +33,11 @@ static const struct {
     {{TX_EBUSY}, {"53300"}, {1040}},
 };
 
-/* How an older agent's text begins if it has lost the branch through no fault of the transaction. Add
- * nothing here: a new failure states its cause (struct wire_cause). */
+/* Older agents state no cause. If their text begins with one of these, the agent has lost the branch and the
+ * transaction is not to blame, so a retry can succeed. Add nothing here: a new failure states its cause (struct
+ * wire_cause). */
 static const char *const agent_losses[] = {
-    "the server has rolled the branch back", /* MariaDB's deadlock, which a procedure has hidden */
+    "the server has rolled the branch back", /* a MariaDB procedure has caught a deadlock error */
     "its transaction was aborted, or its session has ended",
     /* The agent has stopped or restarted. */
     "the agent stops",
@@ -43,7 +45,7 @@ static const char *const agent_losses[] = {
     "the agent was restarted",
     "the branch is not known here",
     "a statement is under way or missing",
-    /* It has lost its connection. */
+    /* The agent has lost its connection to the database. */
     "connection lost",
     "the server closed the connection",
     "the agent or its connection was lost",
@@ -86,7 +88,8 @@ static bool cause_is_listed(int code, const char *sqlstate, unsigned number)
     return is_listed;
 }
 
-/* MariaDB's SQLSTATEs are too coarse, so its number counts if a driver passes both. */
+/* MariaDB's SQLSTATEs are too coarse, so if a driver passes an error number too, only the number is looked
+ * up. */
 int tx_is_temporary(const char *sqlstate, unsigned number)
 {
     return cause_is_listed(TX_OK, sqlstate != NULL && number == 0 ? sqlstate : "", number);

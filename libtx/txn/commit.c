@@ -1,4 +1,5 @@
-/* commit: see commit.h. This file has the state machine itself, the operations on branches, and rollback. */
+/* commit: the state machine that ends a transaction. It runs the operations on branches, and has the phases of
+ * a rollback. */
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
@@ -125,7 +126,8 @@ static bool commit_holds_locks(const struct commit *c)
     return commit_is_attached(c, RANK_LOCKER);
 }
 
-/* The pool's sessions may wait for such locks. So pooled branches are left to a second run of the phase. */
+/* All sessions of a pooler may be waiting for the locks of the other branches. So while those locks are held,
+ * the pooled branches wait for a second run of this phase. */
 static void commit_enter_rollback(struct commit *c)
 {
     bool skips_pooled = commit_holds_locks(c);

@@ -57,8 +57,9 @@ struct commit {
     enum wire_wait wait;   /* when the coordinator must answer the request in `rpc` */
     uint64_t again_ms;     /* PHASE_AWAIT: when to ask again; 0: never */
     struct txn_branch *identifying; /* the branch about whose resource `rpc` asks, or NULL */
-    enum { WRITERS_UNASKED, WRITERS_AWAITED, WRITERS_FINISHED } writers; /* the progress of WAIT_WRITERS */
-    bool has_avoided_pooler; /* PHASE_YIELD has given the agents their time for pooled branches */
+    /* How far the client is in waiting for agents to commit the branches of RANK_WRITER. */
+    enum { WRITERS_UNASKED, WRITERS_AWAITED, WRITERS_FINISHED } writers;
+    bool has_avoided_pooler; /* PHASE_YIELD has already waited for agents to commit pooled branches */
     bool waits_for_order;    /* `when` was TXN_DECISION_LOGGED, but the client must keep an order */
     size_t n_prepared, n_committed;
     struct rpc rpc;
@@ -77,8 +78,8 @@ bool commit_step(struct commit *c);
  * number) and *until_ms. Sets *calling if the transaction also waits for a coordinator or an agent. */
 size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bool *calling);
 
-/* Makes the state machine skip what only serves a caller who waits for the result. A decision that was
- * requested still counts. To prevent one, call txn_fail() first. */
+/* Makes the state machine skip the waits that only improve the result, because the caller no longer wants it. A
+ * decision that was requested still counts. To prevent one, call txn_fail() first. */
 void commit_give_up(struct commit *c);
 
 /* Lets go of the connections, ends any open call, and acknowledges the transaction unless it is in doubt. */

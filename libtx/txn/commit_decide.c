@@ -318,8 +318,9 @@ static void commit_leave_rest(struct commit *c)
 
 /* Commits the direct branches of the next rank.
  *
- * If the leader waits for the direct branches, the request for completion is left to PHASE_AWAIT, so that it
- * can report them. Unlike WIRE_RESOLVED it is resent, also to a new leader. */
+ * If the leader is waiting for the direct branches, the client asks for completion only in PHASE_AWAIT, so that
+ * this request can also report them as finished. Unlike WIRE_RESOLVED, that request is resent, also to a new
+ * leader. */
 void commit_enter_carry_out(struct commit *c)
 {
     enum branch_rank rank = commit_next_rank(c);

@@ -1,11 +1,11 @@
-/* commit_order: see commit_order.h. */
+/* commit_order: ranks a transaction's branches, and waits for agents when their branches must commit first. */
 #include "libtx/txn/commit_order.h"
 
 #include <sys/param.h>
 
 #include "libtx/txn/commit_internal.h"
 
-enum { POOLED_MS = 250 }; /* after this time the client tries its pooler, because no agent may be running */
+enum { POOLED_MS = 250 }; /* then the client commits through its pooler, in case no agent is running */
 
 enum branch_rank commit_rank(const struct txn_branch *b)
 {
@@ -86,8 +86,9 @@ bool commit_is_attached(const struct commit *c, enum branch_rank rank)
 
 /* PHASE_YIELD */
 
-/* The client waits for the agents to commit pooled branches, because the loser of a race leaves an error in the
- * server's log. If an attached branch has yet to commit, it can wait only for the writers. */
+/* Returns whether the client should first let the agents commit its pooled branches. If both tried at once, the
+ * slower one would leave an error in the server's log. If a branch that only its own session can finish is
+ * still prepared, the client waits only for the branches of RANK_WRITER. */
 static bool commit_avoids_pooler(const struct commit *c)
 {
     enum branch_rank rank = commit_is_attached(c, RANK_LOCKER) ? RANK_WRITER : RANK_LOCKER;
@@ -120,7 +121,8 @@ void commit_enter_yield(struct commit *c)
         commit_enter(c, PHASE_CARRY_OUT);
 }
 
-/* ◆ The direct writers count as left, not as committed, because an older leader answers without waiting. */
+/* Handles the leader's answer to WAIT_WRITERS. ◆ It marks the prepared branches of RANK_WRITER as left to the
+ * agents, not as committed, because an older leader answers before they have committed. */
 static void commit_note_writers(struct commit *c)
 {
     c->writers = WRITERS_FINISHED;

@@ -119,8 +119,9 @@ static bool commit_ready(struct commit *c)
 }
 
 /* Starts the vote of each direct branch. Known or expected writers skip OP_ASK and prepare at once, which saves
- * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase.
- * A guess never causes a decision, because a prepare can fail where a commit would not. */
+ * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase. A
+ * guess alone never leads to two-phase commit, because PREPARE can fail in cases in which COMMIT would
+ * succeed. */
 static void commit_begin_vote(struct commit *c)
 {
     struct txn *t = c->txn;

@@ -1,4 +1,4 @@
-/* conn: see conn.h. */
+/* conn: keeps the open request and its reply for each connection of the step-wise interface. */
 #include "libtx/txn/conn.h"
 
 #include <assert.h>

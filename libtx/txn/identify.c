@@ -1,4 +1,5 @@
-/* identify: see identify.h. */
+/* identify: asks which database each resource's agent serves, caches the answer, and compares connections with
+ * it. */
 #include "libtx/txn/identify.h"
 
 #include <stdio.h>
@@ -23,7 +24,7 @@ struct known_identity {
 
 struct identify_memory {
     struct known_identity known[IDENTIFY_LIMIT];
-    size_t next; /* next entry to overwrite, in turn */
+    size_t next; /* the entry to overwrite next; it wraps around */
 };
 
 /* The caller must hold the client's mutex. NULL: out of memory. */

@@ -1,4 +1,5 @@
-/* locking: see locking.h, and libtx_lock.h for the public functions. */
+/* locking: sends a transaction's requests for named locks. It has txn_lock() and txn_require_lock() of
+ * libtx_lock.h. */
 #include "libtx/txn/locking.h"
 
 #include <sys/param.h>

@@ -1,4 +1,5 @@
-/* parallel_commit: see parallel_commit.h. */
+/* parallel_commit: the phases that stage a transaction, confirm that it is committed, or abort it after a lost
+ * vote. */
 #include "libtx/txn/parallel_commit.h"
 
 #include "libtx/shared/util/crash_point.h"

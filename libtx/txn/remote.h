@@ -12,7 +12,7 @@ enum { REMOTE_ROLLBACK_MS = 2000, REMOTE_ROLLBACK_LOST_MS = 100 /* for an agent 
 /* Watches the agent while a request has no answer. */
 struct remote_watch {
     uint64_t due_ms;   /* when to call remote_watch_step() again */
-    uint64_t heard_ms; /* from the last check */
+    uint64_t heard_ms; /* when the agent was last heard, as of the previous check */
     unsigned silent_checks;
 };
 
@@ -26,7 +26,7 @@ struct remote_link {
     bool exported;
     struct remote_watch watch;
     bool is_lost; /* the watch has given up on the agent */
-    /* The newest statement may have committed the branch, and no answer has shown that it did not. */
+    /* A branch is suspect if its newest statement may have committed it, and no answer has ruled that out. */
     bool is_suspect;
     unsigned generation; /* rpcs_generation() of the connection on which that statement was first sent */
     uint64_t sent_ms;    /* it was not sent before this time */

@@ -1,4 +1,5 @@
-/* remote_exec: see remote_exec.h, and libtx.h for the public functions.
+/* remote_exec: chooses an agent for each statement, sends it, and interprets the answer. It has txn_exec() and
+ * its variants.
  *
  *   exec_place ──▶ under way ──▶ answered
  *       ▲              │
@@ -24,7 +25,7 @@
 enum {
     EXEC_CHECK_MS = 50,    /* how often a waiting statement checks whether it is a deadlock's victim */
     EXEC_LOCATE_MS = 250,  /* if an agent is unreachable this long, a new branch looks for another one */
-    EXEC_DECLINED_MS = 50, /* the pause before a branch is offered again, if its last resort is stopping */
+    EXEC_DECLINED_MS = 50, /* the pause before a branch is offered again, if the last agent left is stopping */
 };
 
 /* Why a statement waits for the leader's answer to remote_link.question. Its own call is over meanwhile. */
@@ -352,7 +353,7 @@ static void exec_send_untyped(struct execution *x)
         exec_send(x);
 }
 
-/* Follows TX_EUNREACHABLE and TX_EDENIED. */
+/* Handles a call that has ended with TX_EUNREACHABLE or TX_EDENIED. */
 static void exec_move_if_unsent(struct execution *x)
 {
     if (x->first && !x->rpc.sent && !exec_link(x)->is_suspect && (!x->has_left || x->request.exec.epoch == 0))
@@ -374,7 +375,7 @@ static void exec_renew_key(struct execution *x)
         exec_move_if_unsent(x);
 }
 
-/* Calls the function again that waits for the leader. */
+/* Resumes a statement that waits for the leader's answer, at the step that needed it. */
 static void exec_resume(struct execution *x)
 {
     static void (*const functions[])(struct execution *) = {[NEED_AGENT] = exec_place,
@@ -489,8 +490,8 @@ static void exec_place_all(struct remote_exec *r)
     }
 }
 
-/* Returns true when all are over. The times come last, because exec_place() may read another statement's
- * answer. */
+/* Returns true when all statements are over. It computes when they are due only after it has advanced them all,
+ * because exec_place() may read another statement's answer. */
 static bool exec_step_all(struct remote_exec *r, uint64_t *due_ms)
 {
     bool are_over = true;
@@ -577,7 +578,7 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
         }
         if (x[i].rc == TX_OK)
             continue;
-        if (x[i].rc == TX_EINVAL) /* that code would promise a usable transaction */
+        if (x[i].rc == TX_EINVAL) /* TX_EINVAL would mean that the transaction is still usable */
             x[i].rc = x[i].error.code = TX_EREFUSED;
         txn_fail_with(x[i].branch->txn, &x[i].error, exec_cause(&x[i]));
         if (rc == TX_OK)

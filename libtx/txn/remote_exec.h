@@ -26,7 +26,7 @@ struct remote_exec {
     size_t n_placed;
     struct execution *asking; /* waits for the leader; NULL: none does */
     struct waiter *waiter;
-    size_t n_aborted; /* counts the transaction's branches */
+    size_t n_aborted; /* how many of the transaction's branches remote_abort() has dealt with */
     int rc;
     struct tx_error error; /* set if rc is not 0 */
 };

@@ -1,4 +1,5 @@
-/* remote_values: see remote_values.h. */
+/* remote_values: checks and encodes a statement's values, and decides whether an older agent may get them as
+ * text. */
 #include "libtx/txn/remote_values.h"
 
 #include <stdlib.h>

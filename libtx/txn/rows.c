@@ -1,6 +1,5 @@
-/* rows: see rows.h, and libtx.h for the public functions. The values stay in the message; `cells` points into
- * it.
- */
+/* rows: indexes the rows in an agent's answer, and has the accessors of txn_rows. The values stay in the
+ * message; `cells` points into it. */
 #include "libtx/txn/rows.h"
 
 #include <limits.h>

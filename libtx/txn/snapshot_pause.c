@@ -1,4 +1,4 @@
-/* snapshot_pause: see snapshot_pause.h. */
+/* snapshot_pause: sends the requests that pause and resume commits for a snapshot. */
 #include "libtx/txn/snapshot_pause.h"
 
 #include <sys/random.h>

@@ -1,4 +1,5 @@
-/* snapshot_step: see snapshot_step.h, and libtx_step.h for the public functions. */
+/* snapshot_step: runs a snapshot's blocking code in a worker thread, and hands its SQL to the caller of
+ * tx_snapshot_step(). */
 #include "libtx/txn/snapshot_step.h"
 
 #include <semaphore.h>
@@ -10,17 +11,17 @@
 #include "libtx/shared/util/thread.h"
 #include "libtx/txn/conn.h"
 
-enum snapshot_turn {
-    TURN_NONE,   /* no operation is in progress */
-    TURN_WORKER, /* only the worker may change the turn, and the tx_snapshot */
-    TURN_START,  /* the worker sleeps; the caller's thread must start `round` */
-    TURN_ROUND,
-    TURN_DONE, /* the worker has set `result`, and ends */
+enum snapshot_state {
+    STEPS_NONE,   /* no operation is in progress */
+    STEPS_WORKER, /* the worker runs; only it may change the state and the tx_snapshot */
+    STEPS_START,  /* the worker sleeps; the caller's thread must start `round` */
+    STEPS_ROUND,  /* the worker sleeps; the caller's thread runs `round` */
+    STEPS_DONE,   /* the worker has set `result`, and ends */
 };
 
 struct snapshot_steps {
     struct waiter *waiter; /* see poller.h */
-    _Atomic enum snapshot_turn turn;
+    _Atomic enum snapshot_state state;
     pthread_t worker;
     int (*call)(tx_snapshot *s, struct tx_error *e);
     struct snapshot_round *round;
@@ -47,7 +48,7 @@ static int snapshot_steps_prepare(tx_snapshot *s, struct tx_error *e)
 
 static bool snapshot_has_operation(const tx_snapshot *s)
 {
-    return s->steps != NULL && s->steps->turn != TURN_NONE;
+    return s->steps != NULL && s->steps->state != STEPS_NONE;
 }
 
 static int snapshot_check_ready(const tx_snapshot *s, struct tx_error *e)
@@ -98,16 +99,16 @@ int tx_snapshot_add(tx_snapshot *s, const char *resource, tx_conn *conn, struct 
 
 /* The worker */
 
-static void snapshot_pass_turn(struct snapshot_steps *steps, enum snapshot_turn turn)
+static void snapshot_hand_over(struct snapshot_steps *steps, enum snapshot_state state)
 {
-    steps->turn = turn;
+    steps->state = state;
     poller_wake(steps->waiter);
 }
 
 void snapshot_steps_run(struct snapshot_steps *steps, struct snapshot_round *round)
 {
     steps->round = round;
-    snapshot_pass_turn(steps, TURN_START);
+    snapshot_hand_over(steps, STEPS_START);
     while (sem_wait(&steps->round_over) != 0)
         continue; /* interrupted */
 }
@@ -119,7 +120,7 @@ static void *snapshot_work(void *arg)
 
     if (s->steps->call(s, &e) != TX_OK)
         s->steps->result = e;
-    snapshot_pass_turn(s->steps, TURN_DONE);
+    snapshot_hand_over(s->steps, STEPS_DONE);
     return NULL;
 }
 
@@ -131,10 +132,10 @@ static int snapshot_start(tx_snapshot *s, int (*call)(tx_snapshot *s, struct tx_
         return rc;
     s->steps->call = call;
     s->steps->result = (struct tx_error){.code = TX_OK};
-    s->steps->turn = TURN_WORKER;
+    s->steps->state = STEPS_WORKER;
     if (thread_start(&s->steps->worker, snapshot_work, s) == 0)
         return TX_OK;
-    s->steps->turn = TURN_NONE;
+    s->steps->state = STEPS_NONE;
     return err_set(e, TX_ENOMEM, "cannot start a thread");
 }
 
@@ -171,20 +172,21 @@ void snapshot_steps_abandon(struct snapshot_conn *p)
     (void)conn_receive(p->conn);
 }
 
-/* Does the work of the caller's thread, if it is its turn. Returns the time of the next call. */
+/* Advances the round in the caller's thread, if the worker has handed one over. Returns the time of the next
+ * call. */
 static uint64_t snapshot_advance(struct snapshot_steps *steps)
 {
     struct pollfd none[BRANCH_LIMIT];
 
-    if (steps->turn == TURN_START) {
+    if (steps->state == STEPS_START) {
         snapshot_round_start(steps->round);
-        steps->turn = TURN_ROUND;
+        steps->state = STEPS_ROUND;
     }
-    if (steps->turn != TURN_ROUND)
+    if (steps->state != STEPS_ROUND)
         return UINT64_MAX;
     if (snapshot_round_step(steps->round, none) > 0)
         return steps->round->deadline_ms;
-    steps->turn = TURN_WORKER;
+    steps->state = STEPS_WORKER;
     sem_post(&steps->round_over);
     return UINT64_MAX;
 }
@@ -207,9 +209,9 @@ static void snapshot_next(tx_snapshot *s, struct tx_request *r)
         r->wait_ms = rpcs_poll_ms(snapshot_advance(steps));
         if (snapshot_take_request(s, r))
             return;
-        if (steps->turn == TURN_DONE) {
+        if (steps->state == STEPS_DONE) {
             pthread_join(steps->worker, NULL); /* it has nothing left to wait for */
-            steps->turn = TURN_NONE;
+            steps->state = STEPS_NONE;
             *r = (struct tx_request){.action = TX_DONE, .result = steps->result};
             return;
         }

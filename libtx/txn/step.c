@@ -1,4 +1,4 @@
-/* step: see step.h, and libtx_step.h for the public functions. */
+/* step: advances a transaction's step-wise operation, hands out its SQL, and takes the replies. */
 #include "libtx/txn/step.h"
 
 #include <limits.h>
@@ -91,8 +91,8 @@ static int steps_patience_ms(const struct steps *s)
     return s->deadline_ms > now ? (int)MIN(s->deadline_ms - now, INT_MAX) : 0;
 }
 
-/* Hands out commits in the reverse order of enlisting. If the caller executes them in turn, the branches then
- * end as nested transaction blocks do. */
+/* Hands out commits in the reverse order of enlisting. If the caller executes them one by one, the branches
+ * then end as nested transaction blocks do. */
 static bool steps_take_request(struct txn *t, struct tx_request *r)
 {
     const struct commit *c = t->steps->has_begun_end ? t->steps->end.commit : NULL;

@@ -1,4 +1,4 @@
-/* txn: see txn.h, and libtx.h for the public functions. */
+/* txn: begins a transaction, adds its branches, and records the errors that forbid its commit. */
 #include "libtx/txn/txn.h"
 
 #include <assert.h>
@@ -256,7 +256,7 @@ void txn_note_cause(struct txn *t, struct tx_cause cause)
 int txn_note_code(const struct txn *t, int code)
 {
     if (code != TX_OK)
-        *(atomic_int *)(uintptr_t)&t->bare_code = code; /* txn_check() has always taken a constant */
+        *(atomic_int *)(uintptr_t)&t->bare_code = code; /* txn_check() takes a const pointer */
     return code;
 }
 

@@ -1,4 +1,5 @@
-/* txn_end: see txn_end.h, and libtx.h for txn_commit(), txn_rollback() and txn_free(). */
+/* txn_end: runs the state machine of commit.h to its end. It has txn_commit(), txn_rollback() and
+ * txn_free(). */
 #include "libtx/txn/txn_end.h"
 
 #include <stdlib.h>

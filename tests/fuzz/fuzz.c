@@ -1,4 +1,5 @@
-/* fuzz: see fuzz.h. */
+/* fuzz: helpers that write seeds, cut inputs into pieces, and give targets files and repeatable random
+ * numbers. */
 #include "tests/fuzz/fuzz.h"
 
 #include <dirent.h>

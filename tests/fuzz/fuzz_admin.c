@@ -1,11 +1,11 @@
 /*
- * fuzz_admin: fuzzes the JSON requests of admin.h, from operators, observers, clients and callers without a
+ * fuzz_admin: fuzzes the JSON requests of admin.h, from operators, observers, clients and senders without a
  * key. The node may or may not lead, agents answer inspections, membership changes succeed or fail, and the log
  * loses entries.
  *
  * Input: the initial state, then steps: requests, agents' answers, time, log entries and membership changes.
  * Checks: every request gets exactly one answer, which decodes. A JSON answer is an object that reports
- * success, or an error's code and text. A caller without permission changes nothing and learns nothing.
+ * success, or an error's code and text. A sender without permission changes nothing and learns nothing.
  */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@
 #include "tests/fuzz/targets.h"
 
 enum { NODE = 1, STEPS = 64, ENTRIES = 64, INSPECTIONS = 16, TICK_MS = 50, LAST_MS = 60000 };
-enum { NOBODY, OPERATOR, OBSERVER, CLIENT, CALLERS };
+enum { NOBODY, OPERATOR, OBSERVER, CLIENT, SENDERS };
 enum { AGENT = STEPS /* request numbers from this one on are the agent's PULLs */ };
 #define WALL 1700000000000ULL
 
@@ -45,7 +45,7 @@ static struct {
 } world;
 
 static struct wire_scratch scratch;
-static const uint8_t key[CALLERS][KEY_SIZE] = {[OPERATOR] = {6}, [OBSERVER] = {7}, [CLIENT] = {8}};
+static const uint8_t key[SENDERS][KEY_SIZE] = {[OPERATOR] = {6}, [OBSERVER] = {7}, [CLIENT] = {8}};
 
 /* answers */
 
@@ -193,7 +193,7 @@ static char *text_of(struct cur *c)
 static void step_question(struct cur *c)
 {
     static const struct keyring no_file;
-    uint8_t who = cur_u8(c) % CALLERS;
+    uint8_t who = cur_u8(c) % SENDERS;
     struct sender sender = {.key = NULL};
     uint32_t number = world.asked++;
     struct reply_to from = {.len = sizeof number};

@@ -1,4 +1,4 @@
-/* fuzz_admin_group: see fuzz_admin_group.h. */
+/* fuzz_admin_group: a simulated log and group, whose membership changes end as the input says. */
 #include "tests/fuzz/fuzz_admin_group.h"
 
 #include <stdio.h>

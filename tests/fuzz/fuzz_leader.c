@@ -16,7 +16,7 @@
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
 
-enum { NODE = 1, STEPS = 64, ENTRIES = 256, SESSIONS = 4, SEQUENCES = 8, CALLERS = 6 };
+enum { NODE = 1, STEPS = 64, ENTRIES = 256, SESSIONS = 4, SEQUENCES = 8, SENDERS = 6 };
 enum { WALL = 1700000000 };
 
 struct entry {
@@ -251,14 +251,14 @@ static void check_permitted(const struct world *w, const struct sender *sender, 
 static void serve(struct world *w, uint8_t who, const struct wire_message *m)
 {
     static const struct keyring no_file;
-    const uint8_t key[KEY_SIZE] = {[0] = (uint8_t)(1 + who % CALLERS)};
+    const uint8_t key[KEY_SIZE] = {[0] = (uint8_t)(1 + who % SENDERS)};
     struct sender sender = {.key = NULL};
     struct reply_to from = {.len = sizeof w->asked};
     uint32_t number = w->asked++;
 
     w->about[number] = about(m);
     memcpy(from.header, &number, sizeof number);
-    if (who % CALLERS != 0 && !authorize_sender(leader_ledger(w->d), &no_file, key, &sender))
+    if (who % SENDERS != 0 && !authorize_sender(leader_ledger(w->d), &no_file, key, &sender))
         return;
     if (authorize_request(leader_ledger(w->d), &sender, m, NULL) != TX_OK)
         return;
@@ -267,7 +267,7 @@ static void serve(struct world *w, uint8_t who, const struct wire_message *m)
 }
 
 /*
- * Reads a byte (the caller, whether to map ids, whether the loop iteration ends), then length, type and body.
+ * Reads a byte (the sender, whether to map ids, whether the loop iteration ends), then length, type and body.
  */
 static void step_request(struct world *w, struct cur *c)
 {
@@ -323,7 +323,7 @@ static void step(struct world *w, struct cur *c)
 }
 
 /*
- * Sets up two clients, two agents and an operator. One agent is limited to one resource. Caller 0 has no key.
+ * Sets up two clients, two agents and an operator. One agent is limited to one resource. Sender 0 has no key.
  */
 static void begin(struct world *w)
 {

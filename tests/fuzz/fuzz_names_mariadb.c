@@ -1,4 +1,4 @@
-/* fuzz_names_mariadb: see fuzz_names.h. */
+/* fuzz_names_mariadb: checks which proofs of a one-phase commit the MariaDB driver accepts. */
 #include <string.h>
 
 #include "participant/mariadb/driver.h"

@@ -1,4 +1,4 @@
-/* fuzz_net: see fuzz_net.h. */
+/* fuzz_net: simulates connections, libuv's handles, the clock and a background thread for the targets. */
 #include "tests/fuzz/fuzz_net.h"
 
 #include <poll.h>

@@ -1,4 +1,4 @@
-/* mutate: see mutate.h. */
+/* mutate: truncates, deletes, replaces and inserts bytes, as a number selects. */
 #include "tests/fuzz/mutate.h"
 
 /* xorshift64* (Marsaglia, Vigna) */

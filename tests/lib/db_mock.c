@@ -1,4 +1,4 @@
-/* db_mock: see db_mock.h. This file handles connections; pg_mock.c and mariadb_mock.c implement the
+/* db_mock: accepts and serves the connections of a mock database. pg_mock.c and mariadb_mock.c implement the
  * protocols. */
 #include "tests/lib/db_mock.h"
 

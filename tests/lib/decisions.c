@@ -1,5 +1,5 @@
-/* decisions: see decisions.h. Each thread has its own client, and keeps open as many calls as a connection
- * allows. */
+/* decisions: requests commits from several threads. Each has its own client, and keeps open as many calls as a
+ * connection allows. */
 #include "tests/lib/decisions.h"
 
 #include <pthread.h>

@@ -1,4 +1,4 @@
-/* deployment: see deployment.h. */
+/* deployment: starts the servers, coordinators and agents of a deployment. */
 #include "tests/lib/deployment.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* doubts: see doubts.h. */
+/* doubts: prepares branches in batches, and has the coordinator decide some of them. */
 #include "tests/lib/doubts.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* etcd: see etcd.h. */
+/* etcd: starts etcd servers, and finds their leader. */
 #include "tests/lib/etcd.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
-/* job_load: see job_load.h. An attempt's number is both its row and its job. */
+/* job_load: the clients that queue jobs, the workers that take them, and the final check. An attempt's number
+ * is both its row and its job. */
 #include "tests/lib/job_load.h"
 
 #include <fcntl.h>

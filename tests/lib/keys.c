@@ -1,4 +1,4 @@
-/* keys: see keys.h. */
+/* keys: a growing, sortable list of transfer keys. */
 #include "tests/lib/keys.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* kit: see kit.h. */
+/* kit: starts and resets the kit's servers and daemons, and checks the banks. */
 #include "tests/lib/kit.h"
 
 #include <cjson/cJSON.h>

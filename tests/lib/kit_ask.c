@@ -1,4 +1,4 @@
-/* kit_ask: see kit.h. Queries one node directly, because libtx would go on to ask the others. */
+/* kit_ask: asks one node directly for an outcome, because libtx would go on to ask the others. */
 #include <stdlib.h>
 
 #include "libtx/shared/protocol/wire.h"

@@ -1,5 +1,5 @@
-/* kit_client: see kit.h. The program that transfers money, and the checks of its results. For each transfer it
- * prints "try ID" before the commit and "told RC ID message" after it. */
+/* kit_client: the program that transfers money, and the checks of its results. For each transfer it prints "try
+ * ID" before the commit and "told RC ID message" after it. */
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* kit_load: see kit.h. */
+/* kit_load: runs the client that makes transfers in the background, and reads its reports. */
 #include "tests/lib/kit.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* manual: see manual.h. */
+/* manual: cuts a block of commands out of a page, and runs it in a shell. */
 #include "tests/lib/manual.h"
 
 #include <assert.h>

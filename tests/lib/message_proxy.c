@@ -1,5 +1,5 @@
-/* message_proxy: see message_proxy.h. Each proxy has one thread, which holds the proxy's mutex except while it
- * waits. */
+/* message_proxy: forwards whole messages, and injects faults into them. Each proxy has one thread, which holds
+ * the proxy's mutex except while it waits. */
 #include "tests/lib/message_proxy.h"
 
 #include <assert.h>
@@ -96,19 +96,19 @@ static void connection_end(struct connection *c)
 
 static void connection_begin(struct message_proxy *p)
 {
-    int caller = accept4(p->listener, NULL, NULL, SOCK_CLOEXEC), server;
+    int initiator = accept4(p->listener, NULL, NULL, SOCK_CLOEXEC), server;
     struct connection *c = NULL;
 
     for (size_t i = 0; i < CONNECTIONS && c == NULL; i++)
         c = p->connections[i].connection == 0 ? &p->connections[i] : NULL;
     server = c != NULL ? sp_socket_connect(p->target) : -1;
     if (server < 0) {
-        close(caller);
+        close(initiator);
         return;
     }
     c->connection = ++p->n_connections;
-    c->flow[PROXY_TO_SERVER] = (struct flow){.from = caller, .to = server};
-    c->flow[PROXY_TO_CALLER] = (struct flow){.from = server, .to = caller};
+    c->flow[PROXY_TO_SERVER] = (struct flow){.from = initiator, .to = server};
+    c->flow[PROXY_TO_CALLER] = (struct flow){.from = server, .to = initiator};
 }
 
 static bool write_all(int fd, const uint8_t *data, size_t len)
@@ -294,7 +294,7 @@ static bool flow_pass(struct message_proxy *p, struct connection *c, enum proxy_
     return goes;
 }
 
-static void connection_turn(struct message_proxy *p, unsigned connection, enum proxy_direction way)
+static void connection_serve(struct message_proxy *p, unsigned connection, enum proxy_direction way)
 {
     struct connection *c = connection_find(p, connection);
 
@@ -350,7 +350,7 @@ static void *work(void *arg)
             connection_begin(p);
         for (size_t i = 2; n > 0 && i < w.n; i++) {
             if (w.fds[i].revents != 0)
-                connection_turn(p, w.connections[i], w.ways[i]);
+                connection_serve(p, w.connections[i], w.ways[i]);
         }
         send_late(p);
     }

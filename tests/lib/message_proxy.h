@@ -1,6 +1,7 @@
-/* message_proxy: a man in the middle between a daemon and its callers, on a thread of the test. It can record,
- * corrupt, drop, duplicate, delay, misdirect and inject whole messages. It treats them as bytes, and knows only
- * that each starts with a request number. For delays, limited rates and broken connections, use tcp_proxy.h. */
+/* message_proxy: a man in the middle between a daemon and the programs that connect to it, on a thread of the
+ * test. It can record, corrupt, drop, duplicate, delay, misdirect and inject whole messages. It treats them as
+ * bytes, and knows only that each starts with a request number. For delays, limited rates and broken
+ * connections, use tcp_proxy.h. */
 #ifndef ASSENT_TESTS_MESSAGE_PROXY_H
 #define ASSENT_TESTS_MESSAGE_PROXY_H
 
@@ -58,7 +59,7 @@ bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, en
                                 const void *body, size_t len);
 /* Returns the number of the newest open connection, or 0 if there is none. */
 unsigned message_proxy_connection(struct message_proxy *p);
-/* Closes all connections, so that the callers must reconnect. */
+/* Closes all connections, so that their initiators must reconnect. */
 void message_proxy_cut(struct message_proxy *p);
 
 #endif

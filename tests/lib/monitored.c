@@ -1,4 +1,4 @@
-/* monitored: see monitored.h. */
+/* monitored: starts daemons with an HTTP endpoint, and sends them raw requests. */
 #include "tests/lib/monitored.h"
 
 #include <errno.h>

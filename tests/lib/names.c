@@ -1,4 +1,4 @@
-/* names: see names.h. */
+/* names: enters private namespaces, and mounts a hosts file and a resolver configuration of its own. */
 #include "tests/lib/names.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-/* proxied_kit: see proxied_kit.h. */
+/* proxied_kit: puts a proxy in front of each node and agent of a kit. */
 #include "tests/lib/proxied_kit.h"
 
 #include <stdio.h>

@@ -8,8 +8,8 @@
 
 enum {
     PROXIED_NODES = 3,
-    /* Index of the first agent's proxy. Each node has two proxies before it: one for callers, then one for
-     * peers. */
+    /* Index of the first agent's proxy. Each node has two proxies before it: one for clients and agents, then
+     * one for peers. */
     PROXIED_FIRST_AGENT = 2 * PROXIED_NODES,
     PROXIED_ADDRESSES = PROXIED_FIRST_AGENT + 2,
 };

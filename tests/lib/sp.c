@@ -1,4 +1,4 @@
-/* sp: see sp.h. */
+/* sp: writes and reads nanomsg's frames on a plain socket. */
 #include "tests/lib/sp.h"
 
 #include <arpa/inet.h>

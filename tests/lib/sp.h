@@ -26,7 +26,7 @@ uint64_t sp_frame_length(const char *address, const uint8_t *frame);
 int sp_socket_listen(const char *address);
 int sp_socket_connect(const char *address);
 
-/* The caller's end of a connection. */
+/* The initiator's end of a connection. */
 struct sp {
     int fd; /* -1: closed */
     const char *address;

@@ -1,4 +1,4 @@
-/* step_kit: see step_kit.h. */
+/* step_kit: executes the SQL that txn_step() hands out, with libpq or libmariadb. */
 #include "tests/lib/step_kit.h"
 
 #include <errmsg.h>

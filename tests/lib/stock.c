@@ -1,4 +1,4 @@
-/* stock: see stock.h. */
+/* stock: starts the example service, sends it requests, and reads its journal. */
 #include "tests/lib/stock.h"
 
 #include <arpa/inet.h>

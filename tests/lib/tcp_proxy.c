@@ -1,4 +1,5 @@
-/* tcp_proxy: see tcp_proxy.h. Each read becomes a packet, which waits in a queue until it is due. */
+/* tcp_proxy: forwards bytes between connections. Each read becomes a packet, which waits in a queue until it is
+ * due. */
 #include "tests/lib/tcp_proxy.h"
 
 #include <errno.h>
@@ -40,15 +41,15 @@ struct tcp_proxy {
     atomic_bool is_over, is_broken;
     atomic_uint connections, target_port;
     const void *trigger;
-    atomic_size_t trigger_len;    /* set after `trigger`; 0 if no break is planned */
-    atomic_uint turns, held_turn; /* `held_turn` is 0 if no hold is planned */
+    atomic_size_t trigger_len;        /* set after `trigger`; 0 if no break is planned */
+    atomic_uint flights, held_flight; /* `held_flight` is 0 if no hold is planned */
     atomic_bool must_cut;
 
     /* Only the thread uses the rest. */
     struct pollfd ends[ENDS + 1]; /* i and i ^ 1 belong to one connection; -1 if free */
     uint64_t read_ms;             /* the time of the last step */
-    bool is_callers_turn;
-    bool is_in_request[ENDS / 2]; /* the same for each connection */
+    bool is_clients_flight;
+    bool is_in_request[ENDS / 2]; /* per connection: the client was the last to send */
     size_t received, sent;        /* packets so far */
     struct packet queue[PACKETS];
 };
@@ -97,23 +98,23 @@ static void disconnect_all(struct tcp_proxy *p)
 }
 
 /* Closes the new connection at once if the proxy is broken or full, or if the target refuses. */
-static void accept_caller(struct tcp_proxy *p)
+static void accept_client(struct tcp_proxy *p)
 {
     struct sockaddr_in target = loopback(p->target_port);
-    int caller = accept4(p->ends[LISTENER].fd, NULL, NULL, SOCK_CLOEXEC);
+    int client = accept4(p->ends[LISTENER].fd, NULL, NULL, SOCK_CLOEXEC);
     size_t i = 0;
 
-    if (caller < 0)
+    if (client < 0)
         return;
     p->connections++;
     while (i < ENDS && p->ends[i].fd >= 0)
         i += 2;
     if (i == ENDS || p->is_broken) {
-        close(caller);
+        close(client);
         return;
     }
     p->is_in_request[i / 2] = false;
-    p->ends[i].fd = caller;
+    p->ends[i].fd = client;
     p->ends[i + 1].fd = open_socket();
     if (connect(p->ends[i + 1].fd, (const struct sockaddr *)&target, sizeof target) != 0)
         disconnect(p, i);
@@ -121,12 +122,12 @@ static void accept_caller(struct tcp_proxy *p)
 
 /* Bytes */
 
-/* Counts the turn that these bytes belong to, and waits while it is held. */
-static void await_turn(struct tcp_proxy *p, bool is_from_caller)
+/* Counts the flight that these bytes belong to, and waits while it is held. */
+static void await_flight(struct tcp_proxy *p, bool is_from_client)
 {
-    if (p->is_callers_turn != is_from_caller)
-        p->turns++;
-    p->is_callers_turn = is_from_caller;
+    if (p->is_clients_flight != is_from_client)
+        p->flights++;
+    p->is_clients_flight = is_from_client;
     while (tcp_proxy_is_holding(p) && !p->must_cut && !p->is_over)
         poll(NULL, 0, HOLD_STEP_MS);
 }
@@ -144,12 +145,12 @@ static void receive(struct tcp_proxy *p, size_t end, size_t most)
         p->trigger_len = 0;
         p->is_broken = true;
     } else {
-        bool is_from_caller = end % 2 == 0;
+        bool is_from_client = end % 2 == 0;
 
-        if (is_from_caller && p->options.watch != NULL)
+        if (is_from_client && p->options.watch != NULL)
             p->options.watch(p->options.ctx, packet->bytes, (size_t)n, !p->is_in_request[end / 2]);
-        p->is_in_request[end / 2] = is_from_caller;
-        await_turn(p, is_from_caller);
+        p->is_in_request[end / 2] = is_from_client;
+        await_flight(p, is_from_client);
         packet->len = (size_t)n;
         packet->to = p->ends[end ^ 1].fd;
         packet->due_ms = world_now_ms() + (p->options.delay_ms != NULL ? *p->options.delay_ms : 0);
@@ -196,7 +197,7 @@ static void *run(void *arg)
 
         if (p->must_cut) {
             disconnect_all(p);
-            p->held_turn = 0;
+            p->held_flight = 0;
             p->must_cut = false;
         }
         if (poll(p->ends, ENDS + 1, send_due(p)) < 0)
@@ -207,7 +208,7 @@ static void *run(void *arg)
                 receive(p, i, most);
         }
         if (p->ends[LISTENER].revents != 0)
-            accept_caller(p);
+            accept_client(p);
     }
     disconnect_all(p);
     return NULL;
@@ -290,12 +291,12 @@ void tcp_proxy_mend(struct tcp_proxy *p)
 
 void tcp_proxy_hold_at(struct tcp_proxy *p, unsigned n)
 {
-    p->held_turn = n > 0 ? p->turns + n : 0;
+    p->held_flight = n > 0 ? p->flights + n : 0;
 }
 
 bool tcp_proxy_is_holding(const struct tcp_proxy *p)
 {
-    return p->held_turn != 0 && p->held_turn == p->turns;
+    return p->held_flight != 0 && p->held_flight == p->flights;
 }
 
 void tcp_proxy_cut(struct tcp_proxy *p)

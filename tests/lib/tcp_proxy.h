@@ -18,8 +18,8 @@ struct tcp_proxy_options {
      * tcp_proxy_free(). */
     const atomic_uint *delay_ms;
     bool has_second_address; /* listens on 127.0.0.2 instead */
-    /* Optional. Sees each read from a caller before the target does, on the proxy's thread. `begins_request` is
-     * false if the caller was also the last to send on this connection. */
+    /* Optional. Sees each read from a client before the target does, on the proxy's thread. `begins_request` is
+     * false if the client was also the last to send on this connection. */
     void (*watch)(void *ctx, const char *bytes, size_t n, bool begins_request);
     void *ctx;
 };
@@ -37,19 +37,19 @@ unsigned tcp_proxy_connections(const struct tcp_proxy *p);
 
 /* Closes all connections when these bytes appear in either direction, and does not deliver them. New
  * connections then fail until tcp_proxy_mend(). The bytes must arrive within one read, as they do if client and
- * server take turns. The caller keeps them until the break. */
+ * server alternate. The caller keeps them until the break. */
 void tcp_proxy_break_at(struct tcp_proxy *p, const void *bytes, size_t n);
 bool tcp_proxy_is_broken(const struct tcp_proxy *p);
 void tcp_proxy_mend(struct tcp_proxy *p);
 
-/* A turn is all that one side sends until the other side sends. So if a single connection is in use and idle,
- * turn 1 is the next request and turn 2 is its answer.
+/* A flight is all that one side sends until the other side sends. So if a single connection is in use and idle,
+ * flight 1 is the next request and flight 2 is its answer.
  *
- * Stops all forwarding just before the nth turn from now, or never if `n` is 0. A turn that is being held
+ * Stops all forwarding just before the nth flight from now, or never if `n` is 0. A flight that is being held
  * passes, and does not count. */
 void tcp_proxy_hold_at(struct tcp_proxy *p, unsigned n);
 bool tcp_proxy_is_holding(const struct tcp_proxy *p);
-/* Closes all connections, and discards a turn that is being held. New connections work. */
+/* Closes all connections, and discards a flight that is being held. New connections work. */
 void tcp_proxy_cut(struct tcp_proxy *p);
 
 #endif

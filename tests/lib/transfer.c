@@ -1,4 +1,4 @@
-/* transfer: see transfer.h. */
+/* transfer: runs and times one transfer. */
 #include "tests/lib/transfer.h"
 
 #include <stdio.h>

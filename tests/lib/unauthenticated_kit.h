@@ -1,4 +1,4 @@
-/* unauthenticated_kit: the fixture for tests of callers that never authenticate. It has a coordinator, two
+/* unauthenticated_kit: the fixture for tests of initiators that never authenticate. It has a coordinator, two
  * agents and a list of their ports. Its checks are that clients with a key are still served, and that memory
  * and logs stay small. Include it in only one file of a program. */
 #ifndef ASSENT_TESTS_UNAUTHENTICATED_KIT_H

@@ -1,4 +1,4 @@
-/* versions: see versions.h. */
+/* versions: switches a kit's programs between the released build and the current one. */
 #include "tests/lib/versions.h"
 
 #include <stdio.h>

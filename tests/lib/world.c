@@ -1,4 +1,4 @@
-/* world: see world.h. Handles the directory, ports, waiting, failures and teardown. */
+/* world: handles the directory, ports, waiting, failures and teardown. */
 #include "tests/lib/world.h"
 
 #include <arpa/inet.h>

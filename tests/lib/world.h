@@ -143,7 +143,8 @@ void world_node_restore(struct world *w, struct world_process *node, unsigned id
 void world_node_add(struct world *w, struct world_process *node, unsigned id);
 /* Returns the leader's id if `nodes` nodes are up and none is catching up, otherwise 0. */
 unsigned world_group_leader(struct world *w, unsigned nodes);
-/* Returns the proxy between a node and its callers, or its peers. NULL if the options ask for none. */
+/* Returns the proxy between a node and its clients and agents, or its peers. NULL if the options ask for
+ * none. */
 struct message_proxy *world_proxy(const struct world *w, unsigned id, bool peers);
 /* Returns the node's address for clients. */
 const char *world_node_address(const struct world *w, unsigned id);

@@ -1,4 +1,4 @@
-/* world_assent: see world.h. Builds the command lines of Assent's programs, and runs them. */
+/* world_assent: builds the command lines of Assent's programs, and runs them. */
 #include <assert.h>
 #include <cjson/cJSON.h>
 #include <errno.h>
@@ -55,8 +55,8 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
     return make_on(h, w, name, argv, flags);
 }
 
-/* Puts a proxy in front of a node's `listen` address if the options ask for one. Sets `reported` to
- * the address that its callers, or its peers, must use. */
+/* Puts a proxy in front of a node's `listen` address if the options ask for one. Sets `reported` to the address
+ * that its clients and agents, or its peers, must use. */
 static void put_between(struct world *w, unsigned id, int peers, struct world_host *h, char *reported,
                         const char *listen)
 {

@@ -1,5 +1,4 @@
-/* world_client: see world.h. A client is the running program, started again with a job's name as its
- * argument. */
+/* world_client: starts the running program again as a client, and exchanges lines with it. */
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>

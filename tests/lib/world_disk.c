@@ -1,4 +1,5 @@
-/* world_disk: see world.h. The disks are small in-memory file systems in a private mount namespace. */
+/* world_disk: mounts and fills the nodes' disks, which are small in-memory file systems in a private mount
+ * namespace. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

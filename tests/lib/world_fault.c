@@ -1,6 +1,6 @@
-/* world_fault: see world.h. Makes a child's writes and syncs fail. The kernel reports each call to a thread in
- * the test (user notification, seccomp(2)), which lets it proceed or returns an error. Nothing is preloaded, so
- * this works with any build and for any user. */
+/* world_fault: makes a child's writes and syncs fail. The kernel reports each call to a thread in the test
+ * (user notification, seccomp(2)), which lets it proceed or returns an error. Nothing is preloaded, so this
+ * works with any build and for any user. */
 #include <assert.h>
 #include <errno.h>
 #include <linux/filter.h>

@@ -107,7 +107,7 @@ struct world {
     struct world_process *processes[WORLD_PROCESS_LIMIT];
     size_t n_servers, n_processes, n_hosts;
     bool disks[WORLD_NODE_LIMIT + 1];                       /* which nodes have a mounted disk */
-    struct message_proxy *proxies[WORLD_NODE_LIMIT + 1][2]; /* by node id; [0] for callers, [1] for peers */
+    struct message_proxy *proxies[WORLD_NODE_LIMIT + 1][2]; /* by node id; [0] for clients, [1] for peers */
     struct world_security *securities[WORLD_SECURITY_LIMIT];
     size_t n_securities;
 };

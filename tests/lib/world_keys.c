@@ -1,4 +1,4 @@
-/* world_keys: see world.h. Creates the keys of all identities, unless the world is insecure. */
+/* world_keys: creates the keys of all identities, unless the world is insecure. */
 #include <assert.h>
 #include <sodium.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* world_mariadb: see world.h. MariaDB and MySQL as engines of the world's servers. */
+/* world_mariadb: MariaDB and MySQL as engines of the world's servers. */
 #include <errno.h>
 #include <mysql.h>
 #include <signal.h>

@@ -1,4 +1,4 @@
-/* world_net: see world_net.h. Builds the network with ip, and injects faults with nft. */
+/* world_net: builds the network with ip, and injects faults with nft. */
 #include "tests/lib/world_net.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* world_pooler: see world.h. Runs PgBouncer as the database servers' user, with a generated configuration. */
+/* world_pooler: runs PgBouncer as the database servers' user, with a generated configuration. */
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>

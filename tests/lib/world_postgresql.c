@@ -1,4 +1,4 @@
-/* world_postgresql: see world.h. PostgreSQL as an engine of the world's servers. */
+/* world_postgresql: PostgreSQL as an engine of the world's servers. */
 #include <dirent.h>
 #include <errno.h>
 #include <glob.h>

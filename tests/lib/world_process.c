@@ -1,5 +1,5 @@
-/* world_process: see world.h. Starts and stops programs. Each gets its own process group, and a signal from the
- * kernel if the test dies first, even by kill -9. */
+/* world_process: starts and stops programs. Each gets its own process group, and a signal from the kernel if
+ * the test dies first, even by kill -9. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>

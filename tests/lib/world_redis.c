@@ -1,4 +1,4 @@
-/* world_redis: see world_redis.h. */
+/* world_redis: starts Redis servers, replicas and Sentinels, and sends them commands. */
 #include "tests/lib/world_redis.h"
 
 #include <errno.h>

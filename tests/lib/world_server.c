@@ -1,4 +1,4 @@
-/* world_server: see world.h. The code that all database servers share. */
+/* world_server: the code that all database servers share. */
 #include <assert.h>
 #include <errno.h>
 #include <pwd.h>

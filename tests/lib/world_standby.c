@@ -1,5 +1,4 @@
-/* world_standby: see world.h. PostgreSQL's streaming replication, failover, and replacing one server with
- * another. */
+/* world_standby: PostgreSQL's streaming replication, failover, and replacing one server with another. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* world_tls: see world.h. Creates authorities and certificates with the openssl command. */
+/* world_tls: creates authorities and certificates with the openssl command. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

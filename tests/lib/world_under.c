@@ -1,5 +1,5 @@
-/* world_under: see world.h. Runs daemons and test clients under the checker that ASSENT_UNDER names, such as
- * "valgrind -q". The value is split at spaces. */
+/* world_under: runs daemons and test clients under the checker that ASSENT_UNDER names, such as "valgrind -q".
+ * The value is split at spaces. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

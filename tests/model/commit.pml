@@ -93,9 +93,9 @@ bool ask_commit, ask_abort, tell_acknowledged, tell_resolved, tell_close;
 
 #ifdef EARLY
 bool early_vote[N]; /* the client has this remote branch's yes, and sends it with its request */
-#define VOUCHED(i) (DIRECT(i) || early_vote[i])
+#define VOTES_VIA_CLIENT(i) (DIRECT(i) || early_vote[i])
 #else
-#define VOUCHED(i) DIRECT(i)
+#define VOTES_VIA_CLIENT(i) DIRECT(i)
 #endif
 
 #ifdef PARALLEL
@@ -365,9 +365,9 @@ end:
 /* The leader */
 
 #ifdef BREAK_LOST_VOTE_IS_YES
-#define VOTED_YES(i)      (VOUCHED(i) || vote[i] == YES || vote[i] == LOST)
+#define VOTED_YES(i)      (VOTES_VIA_CLIENT(i) || vote[i] == YES || vote[i] == LOST)
 #else
-#define VOTED_YES(i)      (VOUCHED(i) || vote[i] == YES)
+#define VOTED_YES(i)      (VOTES_VIA_CLIENT(i) || vote[i] == YES)
 #endif
 #define VOTED_NO(i)       (!DIRECT(i) && vote[i] == NO)
 #define RESOLVED(i)       (reported[i] || (DIRECT(i) && tell_resolved) || (log_record == ABORT && VOTED_NO(i)))
@@ -388,10 +388,10 @@ active proctype Leader()
 end:
     do
     /* decide_request() */
-    :: d_step { ask_commit && flight == NONE && ledger_status(log) == OPEN && !ALL(VOUCHED) ->
+    :: d_step { ask_commit && flight == NONE && ledger_status(log) == OPEN && !ALL(VOTES_VIA_CLIENT) ->
             flight = VOTES; asked_votes = true }
     :: d_step { MAY_COMMIT && ask_commit && flight == NONE &&
-                (ledger_status(log) == OPEN && ALL(VOUCHED) || ledger_status(log) == STAGED) ->
+                (ledger_status(log) == OPEN && ALL(VOTES_VIA_CLIENT) || ledger_status(log) == STAGED) ->
             flight = DECIDING; propose_commit = true }
     :: d_step { ask_abort && (flight == NONE || flight == VOTES) &&
                 (ledger_status(log) == OPEN || ledger_status(log) == STAGED) ->
@@ -485,9 +485,9 @@ inline roll_back(i)
 #define IS_KNOWN_AHEAD(j) (j == RANKED || reported[j] || DIRECT(j) && IS_COMMITTED(j))
 #endif
 #ifdef RANKED
-#define CLIENT_HAS_TURN(i) (i != RANKED || ALL(IS_KNOWN_AHEAD))
+#define CLIENT_MAY_COMMIT(i) (i != RANKED || ALL(IS_KNOWN_AHEAD))
 #else
-#define CLIENT_HAS_TURN(i) true
+#define CLIENT_MAY_COMMIT(i) true
 #endif
 
 proctype Database(byte i)
@@ -526,7 +526,7 @@ end:
     :: d_step { !DIRECT(i) && vote[i] == LOST && (db[i] == ROLLED_BACK || by_hand && db[i] == COMMITTED) ->
             vote[i] = NO }
     /* The client finishes its branches itself. */
-    :: d_step { DIRECT(i) && client == CARRYING_OUT && db[i] == PREPARED && CLIENT_HAS_TURN(i) -> commit_prepared(i) }
+    :: d_step { DIRECT(i) && client == CARRYING_OUT && db[i] == PREPARED && CLIENT_MAY_COMMIT(i) -> commit_prepared(i) }
     :: d_step { DIRECT(i) && client == ROLLING_BACK && db[i] == PREPARED && vote[i] == YES -> roll_back(i) }
 #ifdef BREAK_PHASE_TWO_EARLY
     :: d_step { client == OVER && told == COMMIT && db[i] == PREPARED -> commit_prepared(i) }
@@ -578,23 +578,23 @@ inline note_heuristic()
 #define IS_AHEAD(j) (j == redis || RESOLVED(j))
 #endif
 #ifdef REDIS
-#define HAS_TURN(i) (i != redis || ALL(IS_AHEAD))
+#define IS_NEXT_IN_ORDER(i) (i != redis || ALL(IS_AHEAD))
 #elif defined(RANKED) && !defined(BREAK_RANKS_UNSENT)
-#define HAS_TURN(i) (i != RANKED || ALL(IS_AHEAD) || ranks_lost)
+#define IS_NEXT_IN_ORDER(i) (i != RANKED || ALL(IS_AHEAD) || ranks_lost)
 #else
-#define HAS_TURN(i) true
+#define IS_NEXT_IN_ORDER(i) true
 #endif
 #if defined(BREAK_REDIS_AT_ONCE)
-#define MAY_ORDER(i) (HAS_TURN(i) || !adopted)
+#define MAY_ORDER(i) (IS_NEXT_IN_ORDER(i) || !adopted)
 #elif defined(BREAK_REDIS_ADOPTED)
-#define MAY_ORDER(i) (HAS_TURN(i) || adopted)
+#define MAY_ORDER(i) (IS_NEXT_IN_ORDER(i) || adopted)
 #else
-#define MAY_ORDER(i) HAS_TURN(i)
+#define MAY_ORDER(i) IS_NEXT_IN_ORDER(i)
 #endif
 #ifdef BREAK_REDIS_SCANNED
 #define MAY_RECOVER(i) true
 #else
-#define MAY_RECOVER(i) (HAS_TURN(i) || log_ended)
+#define MAY_RECOVER(i) (IS_NEXT_IN_ORDER(i) || log_ended)
 #endif
 
 /* do_commit and do_rollback are the orders that an agent has received from the leader or from a deposed one. */

@@ -27,8 +27,9 @@ bool is_in_position;     /* the position's commit is this branch */
 bool has_problem;
 
 /* The leader */
-bool is_reported, is_witness;
-bool has_passed[2]; /* for the agent that reaches this server */
+bool is_reported;   /* an agent has reported the branch as committed */
+bool is_reference;  /* the branch is the reference commit, which the next check looks for */
+bool has_passed[2]; /* the agent that reaches this server has passed a check */
 bool is_covered;    /* the reported commit needs no further check */
 
 inline finish(server, how) {
@@ -36,15 +37,16 @@ inline finish(server, how) {
     branch[server] = how
 }
 
-/* lineage.c, check_judge(), with the agent's answer. A successor is scanned before it passes. */
+/* lineage.c, check_judge(), with the agent's answer. A server other than the position's passes only after a
+ * scan has found no finished branch prepared there. */
 #define LACKS (position == COPY && answering == PRIMARY || is_in_position && branch[answering] != COMMITTED)
-#define LACKS_WITNESS (is_witness && branch[answering] != COMMITTED)
+#define LACKS_REFERENCE (is_reference && branch[answering] != COMMITTED)
 #ifdef BREAK_SUCCESSOR_UNSCANNED
 #define SAW_FINISHED false
 #else
 #define SAW_FINISHED (position != answering && (!has_record || is_reported) && branch[answering] == PREPARED)
 #endif
-#define PASSES (!has_problem && !LACKS && !LACKS_WITNESS && !SAW_FINISHED)
+#define PASSES (!has_problem && !LACKS && !LACKS_REFERENCE && !SAW_FINISHED)
 
 #ifdef BREAK_SERVER_UNCHECKED
 #define MAY_PRESUME true
@@ -59,12 +61,12 @@ inline finish(server, how) {
 #endif
 
 #ifdef BREAK_CHECK_SHARED
-#define IS_VOUCHED_FOR (has_passed[PRIMARY] || has_passed[COPY])
+#define IS_CHECKED (has_passed[PRIMARY] || has_passed[COPY])
 #else
-#define IS_VOUCHED_FOR has_passed[answering]
+#define IS_CHECKED has_passed[answering]
 #endif
 
-/* lineage.c, check_pass(): a successor outdates the checks of the other agents. */
+/* lineage.c, check_pass(): once a new server passes, the other agents' earlier checks no longer count. */
 inline pass() {
 #ifndef BREAK_OLD_CHECK_COUNTS
     has_passed[1 - answering] = false;
@@ -98,16 +100,16 @@ end:
     :: atomic { answering = 1 - answering; follows = false }
     /* An agent commits the branch, or finds it committed. A check that began earlier does not count for a new
      * server; on the same one, the branch need not become the position's commit. */
-    :: atomic { has_record -> finish(answering, COMMITTED); is_reported = true; is_witness = true;
-                is_covered = IS_VOUCHED_FOR }
-    :: atomic { is_witness && is_covered -> is_witness = false }
+    :: atomic { has_record -> finish(answering, COMMITTED); is_reported = true; is_reference = true;
+                is_covered = IS_CHECKED }
+    :: atomic { is_reference && is_covered -> is_reference = false }
     /* A check */
-    :: atomic { PASSES -> position = answering; is_in_position = is_in_position || is_witness; pass() }
+    :: atomic { PASSES -> position = answering; is_in_position = is_in_position || is_reference; pass() }
     :: atomic { !has_problem && !PASSES -> has_problem = true }
     /* The end record, and the client's acknowledgement */
     :: atomic { has_record && is_reported && MAY_END -> has_record = false }
     /* A new leader */
-    :: atomic { is_reported = false; is_witness = false; is_covered = false; forget_checks() }
+    :: atomic { is_reported = false; is_reference = false; is_covered = false; forget_checks() }
     /* Presumed abort */
     :: atomic { !has_record && branch[ROLLS_BACK] == PREPARED && MAY_PRESUME -> finish(ROLLS_BACK, ROLLED_BACK) }
     od

@@ -1,4 +1,4 @@
-/* sim_caller: see sim_caller.h. */
+/* sim_caller: a branch driver that hands its requests to the caller of txn_step(). */
 #include "tests/sim/sim_caller.h"
 
 #include <assert.h>

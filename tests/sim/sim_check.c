@@ -1,4 +1,4 @@
-/* sim_check: see sim_check.h. */
+/* sim_check: records what really happens to each transaction, and compares that with the guarantees. */
 #include "tests/sim/sim_check.h"
 
 #include <assert.h>

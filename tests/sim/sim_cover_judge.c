@@ -1,4 +1,4 @@
-/* sim_cover_judge: see sim_cover_judge.h. */
+/* sim_cover_judge: compares the rows that a run has reached with the listed exceptions. */
 #include "tests/sim/sim_cover_judge.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* sim_deadlock: see sim_deadlock.h. */
+/* sim_deadlock: keeps the true graph of waits, and checks victims and lasting cycles against it. */
 #include "tests/sim/sim_deadlock.h"
 
 #include <assert.h>
@@ -216,7 +216,7 @@ static bool must_wait_for(const struct member *m, const struct member *owner)
            (conflicts >> m->wish.name & 1) != 0;
 }
 
-/* A wait leads to the lock's holder only. One that merely queues is in no cycle. */
+/* A waiter has an edge only to the lock's holder, not to the waiters ahead of it in the queue. */
 static bool leads_to(struct member *from, const struct member *to, enum waits waits)
 {
     if (from->search == searches)

@@ -1,4 +1,4 @@
-/* sim_fleet: see sim_fleet.h. */
+/* sim_fleet: chooses each resource's agents, and stops them or cuts them off. */
 #include "tests/sim/sim_fleet.h"
 
 #include <assert.h>
@@ -105,7 +105,8 @@ bool fleet_has_outage(const struct proc *p)
     return p->kind == PROC_AGENT && sim_now_us < agents[p->number].outage_until_us;
 }
 
-/* The echo brings back first statements that the agent has refused, and that now run at another agent. */
+/* Replayed requests bring back first statements that this agent has refused, and that now run at another
+ * agent. */
 static void end_outage(void *arg, uint64_t until_us)
 {
     struct proc *agent = arg;

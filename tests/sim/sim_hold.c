@@ -1,4 +1,5 @@
-/* sim_hold: see sim_hold.h. A database's mark is a step of the simulator. */
+/* sim_hold: makes restore points and snapshots, and checks that they are consistent. A database's mark is a
+ * step of the simulator. */
 #include "tests/sim/sim_hold.h"
 
 #include <assert.h>

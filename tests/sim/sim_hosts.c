@@ -1,4 +1,5 @@
-/* sim_hosts: see sim_hosts.h. A position is a timeline, and the step of a commit or of the timeline's start. */
+/* sim_hosts: simulates the wrong servers of a resource, and tracks which server each agent reaches. A position
+ * is a timeline, and the step of a commit or of the timeline's start. */
 #include "tests/sim/sim_hosts.h"
 
 #include <assert.h>
@@ -126,7 +127,7 @@ bool host_lacks(const struct host *h, const char *position)
 void hosts_check(unsigned server, struct host *h, const char *position, const char *gid,
                  struct rm_lineage_answer *out)
 {
-    const struct work_item *witness = server_find_committed(server, gid);
+    const struct work_item *reference = server_find_committed(server, gid);
     struct position p = position_parse(position);
     unsigned timeline;
 
@@ -134,15 +135,15 @@ void hosts_check(unsigned server, struct host *h, const char *position, const ch
         h = NULL; /* a driver's check covers the whole server */
     timeline = h != NULL ? h->timeline : primaries[server].timeline;
     out->is_successor = *position != '\0' && p.timeline != timeline;
-    out->lacks_reference = witness != NULL && !has_seen(h, witness, WORK_COMMITTED);
+    out->lacks_reference = reference != NULL && !has_seen(h, reference, WORK_COMMITTED);
     if (host_lacks(h, position))
         snprintf(out->lacks, sizeof out->lacks, "it lacks step %" PRIu64 " of timeline %u", p.step, p.timeline);
     else if (h != NULL)
         h->is_excused = true;
     if (h != NULL && h->kind == HOST_STANDBY && p.timeline == timeline)
         h->is_logged = true;
-    if (witness != NULL && !out->lacks_reference && witness->reached[WORK_COMMITTED] > p.step)
-        p.step = witness->reached[WORK_COMMITTED];
+    if (reference != NULL && !out->lacks_reference && reference->reached[WORK_COMMITTED] > p.step)
+        p.step = reference->reached[WORK_COMMITTED];
     if (h == NULL && primaries[server].since_step > p.step)
         p.step = primaries[server].since_step;
     snprintf(out->position, sizeof out->position, "%u %" PRIu64, timeline, p.step);

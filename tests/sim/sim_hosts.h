@@ -13,17 +13,22 @@ struct host {
     enum host_kind kind;
     unsigned server, timeline;
     struct server_id id;
-    uint64_t step;   /* it has nothing that happened later */
-    bool is_excused; /* a leader may take it for the primary: it has matched a position, or there was none */
-    bool is_logged;  /* a standby that has become the server in the position */
+    uint64_t step; /* the last step of the simulator whose changes this host has */
+    /* The leader cannot know that this host is wrong, so it may let agents work there. It has matched the
+     * ledger's position, or the resource had none. */
+    bool is_excused;
+    bool is_logged; /* it is a standby, and the ledger's position now names its timeline */
 };
 
-/* Whether the resource's agents have a gate. The others behave like those of release 0.3.0. */
+/* Returns whether the resource's agents wait for the leader's verdict on their server (participant/rm/gate.h).
+ * Agents without that gate behave like those of release 0.3.0. */
 bool hosts_has_gate(unsigned server);
 
-/* `step` counts only for a standby. An old primary is the last one, restarted; NULL if there is none. */
+/* Adds a host. A standby has the changes up to `step`; the other kinds ignore it. HOST_OLD_PRIMARY restarts the
+ * primary from before the last promotion, and returns NULL if there was none. */
 struct host *hosts_add(unsigned server, enum host_kind kind, uint64_t step);
-/* Promotes a complete standby. Returns the old primary, which keeps its connections if it `stays_up`. */
+/* Replaces the right server by a standby that has all its changes. Returns the old primary, which keeps its
+ * connections if it `stays_up`. */
 struct host *hosts_promote(unsigned server, bool stays_up);
 /* Whether any host of the resource is excused. */
 bool hosts_any_excused(unsigned server);
@@ -34,7 +39,7 @@ bool host_lacks(const struct host *h, const char *position);
 void hosts_check(unsigned server, struct host *h, const char *position, const char *gid,
                  struct rm_lineage_answer *out);
 
-/* In all of these, NULL stands for the right server. */
+/* In the functions below, a NULL host stands for the right server. */
 
 /* Sets where the agent's new connections lead. */
 void hosts_set_address(const struct proc *agent, struct host *h);

@@ -1,4 +1,4 @@
-/* sim_lineage: see sim_lineage.h. */
+/* sim_lineage: lets an old copy of a server answer, and fails the run if its stale branch is rolled back. */
 #include "tests/sim/sim_lineage.h"
 
 #include <string.h>

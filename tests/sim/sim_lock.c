@@ -1,4 +1,5 @@
-/* sim_lock: see sim_lock.h. This file also has the sabotage switches for locks. */
+/* sim_lock: takes named locks, and checks that they exclude each other. This file also has the sabotage
+ * switches for locks. */
 #include "tests/sim/sim_lock.h"
 
 #include <inttypes.h>

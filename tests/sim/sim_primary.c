@@ -1,4 +1,5 @@
-/* sim_primary: see sim_primary.h. */
+/* sim_primary: injects failovers and wrong addresses, checks the agents' gates, and repairs the addresses as an
+ * operator would. */
 #include "tests/sim/sim_primary.h"
 
 #include <string.h>
@@ -11,8 +12,8 @@
 enum { VERDICT_US = 2000000, START_US = 10000000, POLL_US = 20000 };
 
 static struct {
-    char position[TEXT_LIMIT + 1]; /* as a leader last had it */
-    uint64_t unchecked_step;
+    char position[TEXT_LIMIT + 1]; /* the newest position that a leader's ledger has shown */
+    uint64_t unchecked_step;       /* when the leader last presumed an abort without checking the server */
 } resources[SIM_SERVERS];
 
 static uint64_t repair_us[SIM_AGENTS]; /* when the agent returns to the right server */
@@ -62,7 +63,7 @@ static void misdirect(struct proc *agent)
         fleet_begin_outage(agent, sim_random(300000));
 }
 
-/* Some agents' addresses go on leading to an old primary that stays up. */
+/* Promotes a standby. If the old primary stays up, the addresses of some agents still lead to it. */
 static void promote(unsigned server)
 {
     bool stays_up = sim_chance(5000);
@@ -83,14 +84,16 @@ static void misdirect_later(void *agent, uint64_t x)
         misdirect(agent);
 }
 
-/* The verdict on this server may then arrive when the agent is on the next one. */
+/* Sometimes sends the agent to a wrong server just after it has connected. The leader's verdict on the first
+ * server may then arrive while the agent is on the second. */
 void sim_primary_note_up(void)
 {
     if (!world_calm() && resources[fleet_server(sim_self())].position[0] != '\0' && sim_chance(300))
         sim_at(sim_random(1000), misdirect_later, sim_self(), 0);
 }
 
-/* An unrelated server takes over while a staged transaction is settled, whose commit was reported. */
+/* Sometimes puts an unrelated server in the resource's place, just as an agent looks for the branch of a staged
+ * transaction that was reported as committed. */
 void sim_primary_note_settle(const char *gid)
 {
     unsigned server = fleet_server(sim_self()), number;
@@ -121,8 +124,9 @@ void sim_primary_note_unchecked(const char *resource)
     }
 }
 
-/* A late scan leads to the rollback of a committed and forgotten branch. That is harmless on the right server,
- * so a standby without the COMMIT takes over just then. */
+/* After a late scan, the leader may order the rollback of a branch that is committed and forgotten. That is
+ * harmless on the right server. So this function lets a standby without the COMMIT take over at that moment,
+ * and fails the run if the rollback reaches such a host. */
 void sim_primary_note_rollback(const char *gid)
 {
     unsigned server = fleet_server(sim_self());
@@ -131,7 +135,8 @@ void sim_primary_note_rollback(const char *gid)
 
     if (w == NULL || check_is_meddled(&w->id) || w->reached[WORK_PREPARED] <= resources[server].unchecked_step)
         return;
-    /* No gate stops applications that commit on their own connections after a standby has taken over. */
+    /* A standby that the ledger has accepted is exempt. Applications may still have committed on their own
+     * connections to the old server, and no gate stops those. */
     if (h != NULL && !h->is_logged && host_has_prepared(h, w)) {
         sim_about(w->id.session, w->id.sequence);
         sim_fail("atomicity: %s is committed, and is rolled back on a server that lacks the commit", gid);
@@ -154,8 +159,9 @@ bool sim_primary_is_repaired(unsigned server)
     return true;
 }
 
-/* An agent stays on a server that lacks commits until the leader has noticed. The right server may be barred
- * only if a wrong one could pass for the primary. */
+/* Acts as an operator would. An agent on a server that lacks commits is sent back only after the leader has
+ * raised an alarm, so a missing alarm fails the run. An agent that is refused on the right server is restarted,
+ * but only if the leader had reason to take a wrong one for the primary. */
 static void follow_alarms(struct proc *agent, const struct leader *ld)
 {
     unsigned server = fleet_server(agent);
@@ -215,7 +221,7 @@ const char *sim_primary_check_rest(void)
     return NULL;
 }
 
-/* Without random faults, and before the resource has a position */
+/* A scripted switchover. It runs before the random faults, while the resource has no position. */
 
 static void await_verdict(const struct proc *agent, enum standing standing, uint64_t within_us,
                           const char *when)

@@ -1,4 +1,5 @@
-/* sim_ranks: see sim_ranks.h. This file also has three sabotage switches. */
+/* sim_ranks: assigns ranks to branches, and checks the order of their commits. This file also has three
+ * sabotage switches. */
 #include "tests/sim/sim_ranks.h"
 
 #include <assert.h>

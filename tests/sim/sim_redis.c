@@ -1,4 +1,5 @@
-/* sim_redis: see sim_redis.h. This file also has the sabotage switches for the order of commits. */
+/* sim_redis: checks that Redis branches commit last. This file also has the sabotage switches for the order of
+ * commits. */
 #include "tests/sim/sim_redis.h"
 
 #include <inttypes.h>

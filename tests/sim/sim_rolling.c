@@ -1,4 +1,4 @@
-/* sim_rolling: see sim_rolling.h. */
+/* sim_rolling: takes agents out of service one by one, and checks how that affects transactions. */
 #include "tests/sim/sim_rolling.h"
 
 #include <inttypes.h>
@@ -119,7 +119,7 @@ static void run_application(void *arg)
 /* The operator */
 
 /* Returns whether the agent exists, and another one can take its new work. */
-static bool has_turn(unsigned server, unsigned index)
+static bool can_be_spared(unsigned server, unsigned index)
 {
     for (unsigned i = 0; i < fleet_size(server) && index < fleet_size(server); i++) {
         if (i != index && fleet_weight(fleet_agent(server, i)) > 0)
@@ -133,7 +133,7 @@ static void stop_agents(unsigned index)
     uint64_t end = sim_now_us + STOP_US;
 
     for (unsigned s = 0; s < SIM_SERVERS; s++) {
-        if (has_turn(s, index)) {
+        if (can_be_spared(s, index)) {
             sim_count(FAULT_rolling_stop);
             fleet_stop(fleet_agent(s, index));
         }
@@ -149,7 +149,7 @@ static void stop_agents(unsigned index)
 static void lose_agents(unsigned index)
 {
     for (unsigned s = 0; s < SIM_SERVERS; s++) {
-        if (has_turn(s, index)) {
+        if (can_be_spared(s, index)) {
             sim_count(FAULT_rolling_loss);
             rolling.lost_us = sim_now_us;
             fleet_lose(fleet_agent(s, index), (enum fleet_loss)sim_random(LOSS_COUNT), ABSENCE_US);
@@ -158,12 +158,12 @@ static void lose_agents(unsigned index)
     world_run_for(ABSENCE_US);
 }
 
-static void take_turn(unsigned index)
+static void roll_agents(unsigned index)
 {
     bool is_needed = false;
 
     for (unsigned s = 0; s < SIM_SERVERS; s++)
-        is_needed = is_needed || has_turn(s, index);
+        is_needed = is_needed || can_be_spared(s, index);
     if (!is_needed)
         return;
     if (sim_chance(6000))
@@ -171,7 +171,7 @@ static void take_turn(unsigned index)
     else
         lose_agents(index);
     for (unsigned s = 0; s < SIM_SERVERS; s++) {
-        if (has_turn(s, index) && !fleet_agent(s, index)->up)
+        if (can_be_spared(s, index) && !fleet_agent(s, index)->up)
             proc_start(fleet_agent(s, index));
     }
     world_run_for(SETTLE_US);
@@ -208,7 +208,7 @@ void rolling_run(struct proc *app)
     world_run_for(SETTLE_US / 2);
     change_leader();
     for (unsigned i = 0; i < SIM_AGENTS / SIM_SERVERS; i++)
-        take_turn(i);
+        roll_agents(i);
     rolling.must_end = true;
     for (end = sim_now_us + HIT_US; !rolling.has_ended; world_run_for(10000)) {
         if (sim_now_us >= end)

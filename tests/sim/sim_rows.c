@@ -1,4 +1,4 @@
-/* sim_rows: see sim_rows.h. */
+/* sim_rows: grants, queues and cancels the row locks of the simulated servers. */
 #include "tests/sim/sim_rows.h"
 
 #include <assert.h>
@@ -85,7 +85,8 @@ static void drop_claim(struct row_claim *c, const char *why)
 
 /*
  * The server's lock timeout frees those who wait for a dead application. Unlike a real one it spares cycles, so
- * that it cannot hide a blind detector. Only as a fault does it end a cycle, and so races with the detector.
+ * that it cannot hide a blind detector. It ends a cycle only as an injected fault, which then races with the
+ * detector.
  */
 static void time_out(void *arg, uint64_t statement)
 {

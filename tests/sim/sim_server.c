@@ -1,4 +1,4 @@
-/* sim_server: see sim_server.h. */
+/* sim_server: executes requests on the simulated servers, with delays, lost connections and crashes. */
 #include "tests/sim/sim_server.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* sim_steps: see sim_steps.h. */
+/* sim_steps: serves the requests of txn_step() on the simulated servers. */
 #include "tests/sim/sim_steps.h"
 
 #include <stdlib.h>
@@ -102,7 +102,7 @@ static bool run_take_answers(struct run *run)
     return has_replied;
 }
 
-/* Wakes up only for the reasons that TX_WAIT names, so a notification that libtx forgets is not made up for. */
+/* Wakes up only for the reasons that TX_WAIT names, so that the run fails if libtx forgets a notification. */
 static void run_wait(struct run *run, int wait_ms)
 {
     uint64_t until_us = sim_now_us + 1 + (uint64_t)wait_ms * 1000;

@@ -1,11 +1,11 @@
-/* conn_limit: see conn_limit.h.
+/* conn_limit: replaces accept4() to count connections, refuse those beyond the limit, and close silent ones.
  *
  * nanomsg does not report when it closes a connection. So at the limit, this file recounts the open ones. It
  * closes an excess connection before nanomsg sees it. ECONNABORTED means to nanomsg (and, by accept(2), to
  * every program) that the connection was already gone, and that it can accept the next one.
  *
- * A refused caller reconnects by itself. To have room by then, this file ends connections that are silent. It
- * uses shutdown(), which nanomsg handles like any other disconnect. A legitimate caller that loses its
+ * A refused initiator reconnects by itself. To have room by then, this file ends connections that are silent.
+ * It uses shutdown(), which nanomsg handles like any other disconnect. A legitimate initiator that loses its
  * connection in this way reconnects too. */
 #include "libtx/shared/daemon/conn_limit.h"
 
@@ -34,7 +34,7 @@ enum {
     GREETING = 8,         /* size of nanomsg's greeting, which precedes our handshake */
     COUNT_MS = 20,        /* minimum time between recounts, which check every connection */
     ROOM_MS = 500,        /* minimum time between searches for silent connections */
-    /* At the connection limit, a silent connection is closed: after GREETING_ONLY_MS if the caller has sent
+    /* At the connection limit, a silent connection is closed: after GREETING_ONLY_MS if its initiator has sent
      * only the greeting, and otherwise after SILENT_MS. Agents, nodes and clients with a session send more
      * often than that. */
     GREETING_ONLY_MS = 2000,
@@ -159,7 +159,7 @@ static bool may_accept(void)
 /* Closing silent connections to make room */
 
 /* Returns whether the connection may be closed because it is silent. A Unix socket is always kept: the kernel
- * does not report its idle time, and its caller is local. */
+ * does not report its idle time, and its initiator is local. */
 static bool may_be_ended(int fd)
 {
     struct silence s;
@@ -179,8 +179,8 @@ static void close_silent_connections(void)
 }
 
 /* Sets TCP_NODELAY. nanomsg sets it on connections that it makes, but not on those that it accepts. Otherwise
- * the second of two answers on a connection waits until the caller has acknowledged the first, which takes up
- * to 40 ms. */
+ * the second of two answers on a connection waits until the other end has acknowledged the first, which takes
+ * up to 40 ms. */
 static void send_at_once(int fd)
 {
     const int on = 1;

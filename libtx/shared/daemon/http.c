@@ -1,4 +1,5 @@
-/* http: see http.h. Only this file knows libmicrohttpd. */
+/* http: checks HTTP requests in libmicrohttpd's thread, and passes them to the routes on the daemon's loop.
+ * Only this file knows libmicrohttpd. */
 #include "libtx/shared/daemon/http.h"
 
 #include <assert.h>
@@ -455,8 +456,8 @@ static void http_dispatch(const struct http *h, struct http_request request)
     http_answer_text(&request, MHD_HTTP_NOT_FOUND, "No such page. Try /metrics, /healthz or /readyz.\n");
 }
 
-/* Lets all waiting anonymous requests for a path share one answer. So a flood of them takes no more turns than
- * a single client does. */
+/* Lets all waiting anonymous requests for a path share one answer. So a flood of them takes no more of the
+ * loop's time than a single client does. */
 static void visit_gather(struct http *h, const struct http_visit *first)
 {
     for (struct http_visit *v = h->visits; v < h->visits + HTTP_CONNECTION_LIMIT; v++) {

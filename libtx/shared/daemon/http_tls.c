@@ -1,4 +1,5 @@
-/* http_tls: see http_tls.h. Only this file knows GnuTLS. */
+/* http_tls: loads the HTTP endpoint's certificate and key, and reloads them when their files change. Only this
+ * file knows GnuTLS. */
 #include "libtx/shared/daemon/http_tls.h"
 
 #include <errno.h>

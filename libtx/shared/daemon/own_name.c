@@ -1,4 +1,5 @@
-/* own_name: see own_name.h. The wait has a loop of its own, because the daemon's parts are not open yet. */
+/* own_name: looks a daemon's host name up until it has a local address. The wait has a loop of its own, because
+ * the daemon's parts are not open yet. */
 #include "libtx/shared/daemon/own_name.h"
 
 #include <errno.h>

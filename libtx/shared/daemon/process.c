@@ -1,4 +1,4 @@
-/* process: see process.h. */
+/* process: drops a daemon's privileges, and sends its notifications to systemd. */
 #include "libtx/shared/daemon/process.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* prometheus: see prometheus.h. */
+/* prometheus: formats metrics and histograms for /metrics. */
 #include "libtx/shared/daemon/prometheus.h"
 
 #include <inttypes.h>

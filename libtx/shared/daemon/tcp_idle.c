@@ -1,4 +1,4 @@
-/* tcp_idle: see tcp_idle.h. */
+/* tcp_idle: reads a connection's idle time from the kernel's TCP_INFO. */
 #include "libtx/shared/daemon/tcp_idle.h"
 
 #include <linux/tcp.h>

@@ -1,4 +1,4 @@
-/* buf: see buf.h. */
+/* buf: writes numbers and strings to a growing buffer, and reads them with bounds checks. */
 #include "libtx/shared/util/buf.h"
 
 #include <stdlib.h>

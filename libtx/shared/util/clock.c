@@ -1,4 +1,4 @@
-/* clock: see clock.h. */
+/* clock: reads CLOCK_MONOTONIC. */
 #include "libtx/shared/util/clock.h"
 
 #include <time.h>

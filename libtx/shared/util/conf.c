@@ -1,4 +1,4 @@
-/* conf: see conf.h. */
+/* conf: parses flags and settings files against a program's table, and prints its help and sample file. */
 #include "libtx/shared/util/conf.h"
 
 #include <assert.h>

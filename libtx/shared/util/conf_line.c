@@ -1,4 +1,5 @@
-/* conf_line: see conf_line.h. */
+/* conf_line: finds the key, the value and the comment in a line of a settings file, and refuses ambiguous
+ * lines. */
 #include "libtx/shared/util/conf_line.h"
 
 #include <ctype.h>

@@ -1,4 +1,4 @@
-/* conninfo: see conninfo.h. */
+/* conninfo: parses keyword=value pairs, and detects passwords in them. */
 #include "libtx/shared/util/conninfo.h"
 
 #include <ctype.h>

@@ -1,4 +1,5 @@
-/* crash_point: see crash_point.h. It compiles to nothing in a release build. */
+/* crash_point: reads ASSENT_CRASH, and signals the process at the point that it names. It compiles to nothing
+ * in a release build. */
 #include "libtx/shared/util/crash_point.h"
 
 #ifdef ASSENT_CRASH_POINTS

@@ -1,4 +1,4 @@
-/* durable: see durable.h. */
+/* durable: syncs the directory that holds a file's name. */
 #include "libtx/shared/util/durable.h"
 
 #include <errno.h>

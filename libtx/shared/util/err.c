@@ -1,4 +1,4 @@
-/* err: see err.h. */
+/* err: formats error messages, and names the error codes. */
 #include "libtx/shared/util/err.h"
 
 #include <stdarg.h>

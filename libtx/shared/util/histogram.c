@@ -1,4 +1,4 @@
-/* histogram: see histogram.h. */
+/* histogram: the bounds of the buckets, and adding a duration to one. */
 #include "libtx/shared/util/histogram.h"
 
 const uint32_t histogram_bounds_us[HISTOGRAM_BUCKETS] = {100,     250,     500,     1000,    2500,   5000,

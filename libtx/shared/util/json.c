@@ -1,4 +1,4 @@
-/* json: see json.h. */
+/* json: reads and writes JSON members, and keeps all digits of large integers. */
 #include "libtx/shared/util/json.h"
 
 #include <inttypes.h>

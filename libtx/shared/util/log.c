@@ -1,4 +1,4 @@
-/* log: see log.h. */
+/* log: formats log lines so that no value can forge a pair, and writes them. */
 #include "libtx/shared/util/log.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* memory: see memory.h. */
+/* memory: sets malloc()'s thresholds, returns free memory to the system, and aborts when memory runs out. */
 #include "libtx/shared/util/memory.h"
 
 #include <malloc.h>

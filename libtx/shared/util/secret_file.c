@@ -1,4 +1,4 @@
-/* secret_file: see secret_file.h. */
+/* secret_file: checks who may access a secret's file, reads it, and words the remedy for wrong permissions. */
 #include "libtx/shared/util/secret_file.h"
 
 #include <errno.h>
@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Chooses a remedy after which the program can still read the file. If root checks a file of root with another
- * group, the file is probably meant for a program of that group. */
+/* Chooses a remedy after which the program can still read the file. Suppose that root owns the file, and its
+ * group is not root. Then it is probably meant for a program in that group, even if root runs this check. */
 static const char *remedy_for(const struct stat *st)
 {
     if (st->st_uid == 0 && (geteuid() != 0 || st->st_gid != 0))
@@ -83,7 +83,7 @@ int secret_file_read_password(const char *path, char *out, size_t size, struct t
     int rc;
 
     *out = '\0';
-    if (*path != '/' && access(path, F_OK) != 0 && errno == ENOENT) /* it may be the password itself */
+    if (*path != '/' && access(path, F_OK) != 0 && errno == ENOENT) /* not quoted: `path` may be the password */
         return err_set(e, TX_EINVAL, "the working directory has no such file; write the file's absolute path");
     if (textfile_check_rereadable(path, e) != TX_OK)
         return TX_EINVAL;

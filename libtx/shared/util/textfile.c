@@ -1,4 +1,4 @@
-/* textfile: see textfile.h. */
+/* textfile: reads a text file, checks its encoding, and splits it into lines. */
 #include "libtx/shared/util/textfile.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* thread: see thread.h. */
+/* thread: starts a thread with the application's signals blocked. */
 #include "libtx/shared/util/thread.h"
 
 #include <signal.h>

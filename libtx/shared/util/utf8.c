@@ -1,4 +1,4 @@
-/* utf8: see utf8.h. */
+/* utf8: decodes UTF-8, repairs invalid text, and cuts text between characters. */
 #include "libtx/shared/util/utf8.h"
 
 #include <stdbool.h>
