@@ -180,7 +180,7 @@ struct untold {
     uint64_t n;
 };
 
-static void add_untold(void *arg, const struct leader_stale_caller *u)
+static void add_untold(void *arg, const struct leader_stale_peer *u)
 {
     struct untold *untold = arg;
     cJSON *o;
@@ -200,8 +200,8 @@ int admin_key_untold(struct admin_request *rq, struct tx_error *e)
 
     if (untold.some == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    leader_each_stale_caller(rq->with->leader, rq->now, admin_request_number(rq, "version", 0), add_untold,
-                             &untold);
+    leader_each_stale_peer(rq->with->leader, rq->now, admin_request_number(rq, "version", 0), add_untold,
+                           &untold);
     json_add_number(rq->answer, "untold", untold.n);
     return TX_OK;
 }

@@ -41,7 +41,7 @@ struct agents_answer *agents_answer_new(void)
 static void agent_free(struct leader *ld, struct known_agent *a)
 {
     open_branches_forget(ld, a);
-    resources_unbind_agent(a);
+    resources_forget_agent(a);
     HASH_DEL(ld->agents, a);
     free(a->name_clash);
     free(a);
@@ -262,8 +262,8 @@ static void take_key(struct known_agent *a, const struct sender *sender)
 }
 
 /* Returns the agent that sent the PULL. Returns NULL if there is no room, if another agent uses the name, or if
- * a newer PULL has arrived already. An agent that was restarted keeps its bindings, and so its place among the
- * agents of a resource, until it sends its resources. */
+ * a newer PULL has arrived already. An agent that was restarted keeps its resources, and so its place among the
+ * agents of a resource, until it sends its new list. */
 static struct known_agent *agent_get(struct leader *ld, const struct sender *sender,
                                      const struct reply_to *from, const struct wire_pull *m)
 {
@@ -316,7 +316,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct sender *sender,
     a->heard_awake_ms = ld->awake_ms;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, sender, from, m);
-    resources_bind_agent(ld, a, sender, m);
+    resources_take_list(ld, a, sender, m);
     primary_take_pull(ld, a, m);
     resources_correct_kinds(ld, a);
     open_branches_take(ld, a, m);

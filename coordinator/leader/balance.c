@@ -22,13 +22,13 @@ static bool is_silent(const struct leader *ld, const struct known_agent *a)
     return balance_silence_ms(ld, a) > (renew_ms != 0 ? MISSED_PULLS * renew_ms : PULL_OPEN_MS);
 }
 
-enum agent_state balance_state(const struct leader *ld, const struct binding *binding)
+enum agent_state balance_state(const struct leader *ld, const struct agent_resource *ar)
 {
-    const struct known_agent *a = binding->agent;
+    const struct known_agent *a = ar->agent;
 
-    if (!leader_agent_is_alive(ld, a) || !binding->kind_matches || binding->server.standing == STANDING_OTHER)
+    if (!leader_agent_is_alive(ld, a) || !ar->kind_matches || ar->server.standing == STANDING_OTHER)
         return AGENT_GONE;
-    if (!binding->up)
+    if (!ar->up)
         return AGENT_DOWN;
     if (is_silent(ld, a))
         return AGENT_SILENT;
@@ -37,22 +37,22 @@ enum agent_state balance_state(const struct leader *ld, const struct binding *bi
     return balance_weight(a) == 0 ? AGENT_SPARE : AGENT_SERVING;
 }
 
-bool balance_is_responsive(const struct leader *ld, const struct binding *binding)
+bool balance_is_responsive(const struct leader *ld, const struct agent_resource *ar)
 {
-    return balance_state(ld, binding) <= AGENT_STOPPING;
+    return balance_state(ld, ar) <= AGENT_STOPPING;
 }
 
-double balance_share(const struct leader *ld, const struct binding *binding)
+double balance_share(const struct leader *ld, const struct agent_resource *ar)
 {
-    const struct binding *other;
+    const struct agent_resource *other;
     unsigned total = 0;
 
-    if (balance_state(ld, binding) != AGENT_SERVING)
+    if (balance_state(ld, ar) != AGENT_SERVING)
         return 0;
-    DL_FOREACH2(binding->served->bindings, other, resource_next)
+    DL_FOREACH2(ar->served->agents, other, resource_next)
     {
         if (balance_state(ld, other) == AGENT_SERVING)
             total += balance_weight(other->agent);
     }
-    return (double)balance_weight(binding->agent) / total;
+    return (double)balance_weight(ar->agent) / total;
 }

@@ -381,17 +381,15 @@ static void round_answered(void *arg, const char *json)
         round_evaluate(ld);
 }
 
-static void round_ask_agent(struct leader *ld, const struct binding *binding)
+static void round_ask_agent(struct leader *ld, const struct agent_resource *ar)
 {
     struct waits_question *q = &ld->deadlocks->current->questions[ld->deadlocks->current->n_questions++];
     char text[NAME_LIMIT + 32];
-    const struct leader_inspection inspection = {.resource = q->resource,
-                                                 .question = text,
-                                                 .agent = binding->agent->name,
-                                                 .timeout_ms = ROUND_ANSWER_MS};
+    const struct leader_inspection inspection = {
+        .resource = q->resource, .question = text, .agent = ar->agent->name, .timeout_ms = ROUND_ANSWER_MS};
 
     q->leader = ld;
-    memcpy(q->resource, binding->served->name, sizeof q->resource);
+    memcpy(q->resource, ar->served->name, sizeof q->resource);
     snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
     ld->deadlocks->current->n_unanswered++;
     pending_add_inspection(ld, &inspection, round_answered, q);
@@ -407,11 +405,11 @@ static void round_ask_resource(struct leader *ld, const char *resource)
     if (s->waits == NULL)
         s->waits = leader_alloc(1, sizeof *s->waits);
     s->waits->asked_ms = ld->now;
-    for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->resource_next) {
-        bool can_answer = balance_is_responsive(ld, binding) && !resources_is_service(binding);
+    for (const struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next) {
+        bool can_answer = balance_is_responsive(ld, ar) && !resources_is_service(ar);
 
         if (can_answer && ld->deadlocks->current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
-            round_ask_agent(ld, binding);
+            round_ask_agent(ld, ar);
     }
 }
 

@@ -74,8 +74,8 @@ static void identity_ask_agent(struct leader *ld, struct served_identity *i, con
 
 void identify_answer(struct leader *ld, const struct reply_to *from, const char *resource)
 {
-    const struct binding *binding = resources_first_agent(ld, resource);
-    struct served_identity *i = binding != NULL ? identity_of(ld, binding->served) : NULL;
+    const struct agent_resource *ar = resources_first_agent(ld, resource);
+    struct served_identity *i = ar != NULL ? identity_of(ld, ar->served) : NULL;
     bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
                  ld->now - i->known_ms < IDENTITY_FRESH_MS;
 

@@ -9,9 +9,9 @@
 #include "coordinator/leader/commit_pause.h"
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/decide.h"
+#include "coordinator/leader/delegations.h"
 #include "coordinator/leader/denials.h"
 #include "coordinator/leader/identify.h"
-#include "coordinator/leader/jobs.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/locate.h"
@@ -68,7 +68,7 @@ static void parts_new(struct leader *ld)
     ld->pauses = commit_pause_new();
     ld->deadlocks = deadlock_new();
     ld->denials = denials_new();
-    ld->jobs = jobs_new();
+    ld->delegations = delegations_new();
     ld->lineages = lineage_new();
     ld->locks = locks_new();
     ld->lookups = lookups_new();
@@ -90,7 +90,7 @@ static void parts_free(struct leader *ld)
     free(ld->pauses);
     free(ld->deadlocks);
     free(ld->denials);
-    free(ld->jobs);
+    free(ld->delegations);
     free(ld->lineages);
     free(ld->locks);
     free(ld->lookups);
@@ -139,7 +139,7 @@ static void leader_clear(struct leader *ld, bool notify)
     recovery_clear(ld);
     restore_xid_clear(ld);
     pending_clear(ld, notify);
-    jobs_clear(ld);
+    delegations_clear(ld);
     deadlock_clear(ld);
     lookups_clear(ld, notify);
     agents_clear(ld, notify);
@@ -296,7 +296,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         identify_answer(ld, from, m->locate.resource);
         break;
     case WIRE_JOB:
-        jobs_request(ld, sender, from, &m->job);
+        delegations_request(ld, sender, from, &m->job);
         break;
     case WIRE_PAUSE:
         client_pause_request(ld, sender, from, &m->pause);
@@ -334,7 +334,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     primary_tick(ld);
     lineage_tick(ld);
     pending_tick(ld);
-    jobs_tick(ld);
+    delegations_tick(ld);
     deadlock_tick(ld);
     agents_tick(ld);
     trust_tick(ld);

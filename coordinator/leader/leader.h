@@ -236,12 +236,12 @@ bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry
 
 /* A live session or agent whose list of the coordinators' keys is older than a given ledger_keys_version(). It
  * does not trust a node that uses a newer key. */
-struct leader_stale_caller {
+struct leader_stale_peer {
     uint64_t session; /* 0 for an agent */
     const char *name; /* the application's or the agent's name */
 };
-void leader_each_stale_caller(struct leader *ld, uint64_t now, uint64_t version,
-                              void (*f)(void *arg, const struct leader_stale_caller *u), void *arg);
+void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
+                            void (*f)(void *arg, const struct leader_stale_peer *u), void *arg);
 
 /* Milliseconds since this leader last heard of the session. */
 uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session);

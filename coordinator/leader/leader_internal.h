@@ -163,8 +163,8 @@ struct agent_server {
     enum standing standing;
 };
 
-/* Links an agent to a resource that it serves. */
-struct binding {
+/* An agent's resource: what the leader knows about one resource at one agent. */
+struct agent_resource {
     struct known_agent *agent;
     struct served_resource *served;
     bool is_reachable;         /* the agent is connected to some server */
@@ -187,11 +187,11 @@ struct binding {
         unsigned state, weight;
     } routed; /* as routes_refresh() last saw them */
     struct agent_server server;
-    struct server_verdict *verdict; /* see primary.h */
-    struct server_check *check;     /* see lineage.h */
-    struct binding *prev, *next;    /* links in agent.bindings */
-    /* Links in served.bindings, in the order in which the agents connected. */
-    struct binding *resource_prev, *resource_next;
+    struct server_verdict *verdict;     /* see primary.h */
+    struct server_check *check;         /* see lineage.h */
+    struct agent_resource *prev, *next; /* links in agent.resources */
+    /* Links in served.agents, in the order in which the agents connected. */
+    struct agent_resource *resource_prev, *resource_next;
 };
 
 struct known_agent {
@@ -211,7 +211,7 @@ struct known_agent {
     bool parked;                           /* the agent's PULL waits for tasks */
     struct reply_to to;
     uint64_t due_ms; /* when the waiting PULL is answered even without tasks */
-    struct binding *bindings;
+    struct agent_resource *resources;
     struct unprepared_list *unprepared; /* see open_branches.h; NULL until the agent lists its resources */
     struct name_clash *name_clash;      /* see name_clash.h; NULL until a second process uses the name */
     UT_hash_handle hh;
@@ -222,7 +222,7 @@ struct served_resource {
     char name[NAME_LIMIT + 1];
     bool adding; /* a RECORD_ADD_RESOURCE is under way */
     uint64_t proposal_id;
-    struct binding *bindings;
+    struct agent_resource *agents;
     struct task_lists lists; /* urgent tasks, and those that no agent can take now */
     struct {
         unsigned changes;
@@ -289,7 +289,7 @@ struct leader {
     struct commit_pauses *pauses;
     struct deadlocks *deadlocks;
     struct denials *denials;
-    struct jobs *jobs;
+    struct delegations *delegations;
     struct lineages *lineages;
     struct locks *locks;
     struct lookups *lookups;

@@ -93,19 +93,19 @@ static struct lineage *lineage_find(const struct leader *ld, const char *resourc
 }
 
 /* Returns an agent that can check the server, or NULL. Prefers the first agent, then one that is connected. */
-static const struct binding *checking_binding(const struct leader *ld, const struct served_resource *s)
+static const struct agent_resource *checking_agent(const struct leader *ld, const struct served_resource *s)
 {
-    const struct binding *binding = resources_first_agent_of(ld, s), *down = NULL;
+    const struct agent_resource *ar = resources_first_agent_of(ld, s), *down = NULL;
 
-    if (binding != NULL && binding->checks_lineage && binding->up)
-        return binding;
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    if (ar != NULL && ar->checks_lineage && ar->up)
+        return ar;
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (!binding->checks_lineage || !binding->kind_matches || !leader_agent_is_alive(ld, binding->agent))
+        if (!ar->checks_lineage || !ar->kind_matches || !leader_agent_is_alive(ld, ar->agent))
             continue;
-        if (binding->up)
-            return binding;
-        down = binding;
+        if (ar->up)
+            return ar;
+        down = ar;
     }
     return down;
 }
@@ -113,7 +113,7 @@ static const struct binding *checking_binding(const struct leader *ld, const str
 /* An agent of an older version has taken over, so no check will come. */
 static bool is_left_unchecked(const struct leader *ld, const struct served_resource *s)
 {
-    return checking_binding(ld, s) == NULL && resources_first_agent_of(ld, s) != NULL;
+    return checking_agent(ld, s) == NULL && resources_first_agent_of(ld, s) != NULL;
 }
 
 /* Returns NULL if the resource's server is not checked. A resource with a position is checked even if no agent
@@ -121,7 +121,7 @@ static bool is_left_unchecked(const struct leader *ld, const struct served_resou
 static struct lineage *lineage_get(struct leader *ld, struct served_resource *s)
 {
     if (ledger_get_resource(ld->ledger, s->name) == NULL || is_left_unchecked(ld, s) ||
-        (checking_binding(ld, s) == NULL && *ledger_get_position(ld->ledger, s->name).text == '\0'))
+        (checking_agent(ld, s) == NULL && *ledger_get_position(ld->ledger, s->name).text == '\0'))
         return NULL;
     if (s->lineage == NULL && leader_check_record_version(ld, RECORD_POSITIONS, NULL) == TX_OK) {
         s->lineage = leader_alloc(1, sizeof *s->lineage);
@@ -143,52 +143,52 @@ static bool is_unchanged(const struct lineage *g)
 
 /* Agents may reach different servers, so a check counts only for the agent that ran it. */
 
-bool lineage_is_checked(const struct binding *binding)
+bool lineage_is_checked(const struct agent_resource *ar)
 {
-    return binding->check->passed != 0 && binding->check->changes == binding->served->changes && binding->up &&
-           binding->instance == binding->agent->instance;
+    return ar->check->passed != 0 && ar->check->changes == ar->served->changes && ar->up &&
+           ar->instance == ar->agent->instance;
 }
 
-bool lineage_agent_has_passed(const struct binding *binding, uint64_t check)
+bool lineage_agent_has_passed(const struct agent_resource *ar, uint64_t check)
 {
-    return binding->check->passed >= check && lineage_is_checked(binding);
+    return ar->check->passed >= check && lineage_is_checked(ar);
 }
 
-static bool can_check(const struct lineage *g, const struct binding *binding)
+static bool can_check(const struct lineage *g, const struct agent_resource *ar)
 {
-    return binding->checks_lineage && balance_is_responsive(g->leader, binding);
+    return ar->checks_lineage && balance_is_responsive(g->leader, ar);
 }
 
-static struct binding *asked_binding(const struct lineage *g)
+static struct agent_resource *asked_agent(const struct lineage *g)
 {
     struct known_agent *a;
 
     HASH_FIND_STR(g->leader->agents, g->agent, a);
-    return a != NULL ? resources_find_binding(a, g->served->name) : NULL;
+    return a != NULL ? resources_find_at_agent(a, g->served->name) : NULL;
 }
 
 /* Returns the agent whose commits have waited longest for a check, or NULL. If an agent cannot check its server
  * any more, the others' checks must do. */
-static const struct binding *needy_binding(const struct lineage *g)
+static const struct agent_resource *longest_waiting_agent(const struct lineage *g)
 {
-    const struct binding *needy = NULL;
+    const struct agent_resource *waiting = NULL;
 
-    for (const struct binding *b = g->served->bindings; b != NULL; b = b->resource_next) {
-        if (b->check->needed != 0 && can_check(g, b) &&
-            (needy == NULL || b->check->oldest < needy->check->oldest))
-            needy = b;
+    for (const struct agent_resource *ar = g->served->agents; ar != NULL; ar = ar->resource_next) {
+        if (ar->check->needed != 0 && can_check(g, ar) &&
+            (waiting == NULL || ar->check->oldest < waiting->check->oldest))
+            waiting = ar;
     }
-    return needy;
+    return waiting;
 }
 
 /* A problem stays with its agent. Otherwise another agent's check would end it while that agent gets tasks. */
-static const struct binding *next_binding(const struct lineage *g)
+static const struct agent_resource *next_agent(const struct lineage *g)
 {
-    const struct binding *binding = g->problem[0] != '\0' ? asked_binding(g) : NULL;
+    const struct agent_resource *ar = g->problem[0] != '\0' ? asked_agent(g) : NULL;
 
-    if (binding == NULL || !can_check(g, binding))
-        binding = needy_binding(g);
-    return binding != NULL ? binding : checking_binding(g->leader, g->served);
+    if (ar == NULL || !can_check(g, ar))
+        ar = longest_waiting_agent(g);
+    return ar != NULL ? ar : checking_agent(g->leader, g->served);
 }
 
 /* A check */
@@ -204,8 +204,8 @@ static void release_ends(struct lineage *g)
     if (g->for_ends == 0)
         return;
     g->for_ends = 0;
-    for (struct binding *b = g->served->bindings; b != NULL; b = b->resource_next)
-        b->check->needed = 0;
+    for (struct agent_resource *ar = g->served->agents; ar != NULL; ar = ar->resource_next)
+        ar->check->needed = 0;
     flush_ends(g);
 }
 
@@ -230,20 +230,20 @@ static void vouch_for(const struct lineage *g, struct server_check *check)
 
 static void release_covered_ends(struct lineage *g)
 {
-    const struct binding *needy = needy_binding(g);
+    const struct agent_resource *waiting = longest_waiting_agent(g);
 
-    if (needy == NULL && g->for_ends <= g->passed) {
+    if (waiting == NULL && g->for_ends <= g->passed) {
         release_ends(g);
     } else {
-        g->first_waiting =
-            needy != NULL && needy->check->oldest < g->first_later ? needy->check->oldest : g->first_later;
+        g->first_waiting = waiting != NULL && waiting->check->oldest < g->first_later ? waiting->check->oldest
+                                                                                      : g->first_later;
         flush_ends(g);
     }
 }
 
 static void check_pass(struct lineage *g)
 {
-    struct binding *binding = asked_binding(g);
+    struct agent_resource *ar = asked_agent(g);
 
     /* A new server has passed the check. Other agents may still reach the old one, so discard their checks. */
     if (g->has_scanned && g->asked_changes == g->served->changes)
@@ -252,8 +252,8 @@ static void check_pass(struct lineage *g)
     g->is_used = false;
     g->passed = g->begun;
     g->passed_changes = g->asked_changes;
-    if (binding != NULL)
-        vouch_for(g, binding->check);
+    if (ar != NULL)
+        vouch_for(g, ar->check);
     release_covered_ends(g);
     check_end(g, false);
 }
@@ -296,15 +296,15 @@ static void check_refuse(struct lineage *g, const char *problem, bool is_lasting
 
 static void check_inspect_request(struct lineage *g, cJSON *question, leader_answer_cb answer)
 {
-    const struct binding *binding = asked_binding(g);
+    const struct agent_resource *ar = asked_agent(g);
     char *json = cJSON_PrintUnformatted(question);
     struct leader_inspection q = {.resource = g->served->name, .question = json};
 
     cJSON_Delete(question);
-    if (json == NULL || binding == NULL) {
+    if (json == NULL || ar == NULL) {
         check_end(g, true);
     } else {
-        q.agent = binding->agent->name;
+        q.agent = ar->agent->name;
         q.generation = g->generation;
         pending_add_inspection(g->leader, &q, answer, g);
     }
@@ -338,10 +338,10 @@ static void check_scan(struct lineage *g)
 
 /* If the server has stayed the same, a missing witness is ignored: its client has reported a commit that did
  * not happen in this resource. */
-static void check_judge(struct lineage *g, const struct binding *binding, const struct position_answer *a)
+static void check_judge(struct lineage *g, const struct agent_resource *ar, const struct position_answer *a)
 {
     const char *old = position_of(g).text;
-    bool is_same = !a->is_successor && lineage_is_checked(binding);
+    bool is_same = !a->is_successor && lineage_is_checked(ar);
 
     if (a->lacks != NULL)
         check_refuse(g, a->lacks, !a->is_successor);
@@ -363,14 +363,14 @@ static void check_judge(struct lineage *g, const struct binding *binding, const 
 static void check_answered(void *arg, const char *json)
 {
     struct lineage *g = arg;
-    const struct binding *binding = json != NULL ? asked_binding(g) : NULL;
-    bool is_wanted = binding != NULL && binding->up && binding->server.generation == g->generation &&
-                     !g->is_outdated && *position_of(g).problem == '\0';
+    const struct agent_resource *ar = json != NULL ? asked_agent(g) : NULL;
+    bool is_wanted = ar != NULL && ar->up && ar->server.generation == g->generation && !g->is_outdated &&
+                     *position_of(g).problem == '\0';
     cJSON *answer = is_wanted ? json_parse(json) : NULL;
     struct position_answer a;
 
-    if (is_wanted && position_read_answer(g->leader, binding, answer, &a))
-        check_judge(g, binding, &a);
+    if (is_wanted && position_read_answer(g->leader, ar, answer, &a))
+        check_judge(g, ar, &a);
     else
         check_end(g, true);
     cJSON_Delete(answer);
@@ -402,15 +402,15 @@ static bool check_is_due(const struct lineage *g)
 
 static void check_begin_if_due(struct lineage *g)
 {
-    const struct binding *binding = next_binding(g);
+    const struct agent_resource *ar = next_agent(g);
 
-    if (g->is_busy || binding == NULL || !binding->up || *position_of(g).problem != '\0' || !check_is_due(g) ||
+    if (g->is_busy || ar == NULL || !ar->up || *position_of(g).problem != '\0' || !check_is_due(g) ||
         pending_is_full(g->leader))
         return;
     g->begun++;
     g->first_later = g->leader->lineages->n_unchecked + 1;
-    memcpy(g->agent, binding->agent->name, sizeof g->agent);
-    g->generation = binding->server.generation;
+    memcpy(g->agent, ar->agent->name, sizeof g->agent);
+    g->generation = ar->server.generation;
     g->is_busy = true;
     g->is_outdated = g->has_scanned = false;
     g->asked_changes = g->served->changes;
@@ -432,12 +432,11 @@ void lineage_tick(struct leader *ld)
 /* Commits */
 
 /* An agent that cannot check its server relies on the one that can. */
-static bool is_vouched_for(const struct lineage *g, const struct binding *binding)
+static bool is_vouched_for(const struct lineage *g, const struct agent_resource *ar)
 {
-    if (binding == NULL || !binding->checks_lineage)
-        binding = checking_binding(g->leader, g->served);
-    return binding != NULL && lineage_is_checked(binding) &&
-           g->leader->now - binding->check->passed_ms < LINEAGE_VALID_MS;
+    if (ar == NULL || !ar->checks_lineage)
+        ar = checking_agent(g->leader, g->served);
+    return ar != NULL && lineage_is_checked(ar) && g->leader->now - ar->check->passed_ms < LINEAGE_VALID_MS;
 }
 
 /* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
@@ -446,7 +445,7 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
                          const struct known_agent *by)
 {
     struct lineage *g = lineage_get(ld, resources_get(ld, b->resource));
-    struct binding *binding = by != NULL ? resources_find_binding(by, b->resource) : NULL;
+    struct agent_resource *ar = by != NULL ? resources_find_at_agent(by, b->resource) : NULL;
     const char *evidence;
 
     if (g == NULL || *position_of(g).problem != '\0')
@@ -455,14 +454,14 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
     gid_format(&t->id, b->number, g->newest.gid);
     snprintf(g->newest.evidence, sizeof g->newest.evidence, "%s", evidence != NULL ? evidence : "");
     g->is_used = g->problem[0] != '\0';
-    if (by == NULL || (!g->is_used && is_vouched_for(g, binding)))
+    if (by == NULL || (!g->is_used && is_vouched_for(g, ar)))
         return;
     t->unchecked = ++ld->lineages->n_unchecked;
     g->for_ends = g->begun + 1;
-    if (binding != NULL && binding->check->needed == 0)
-        binding->check->oldest = t->unchecked;
-    if (binding != NULL)
-        binding->check->needed = g->for_ends;
+    if (ar != NULL && ar->check->needed == 0)
+        ar->check->oldest = t->unchecked;
+    if (ar != NULL)
+        ar->check->needed = g->for_ends;
     check_begin_if_due(g);
 }
 
@@ -543,7 +542,7 @@ void lineage_reset(struct leader *ld, const char *resource)
     g->is_outdated = true;
     g->is_used = false;
     g->passed = g->for_branches = 0;
-    for (struct binding *b = g->served->bindings; b != NULL; b = b->resource_next)
-        b->check->passed = 0;
+    for (struct agent_resource *ar = g->served->agents; ar != NULL; ar = ar->resource_next)
+        ar->check->passed = 0;
     release_ends(g);
 }

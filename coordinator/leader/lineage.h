@@ -18,9 +18,9 @@ struct lineages *lineage_new(void);
 struct server_check *lineage_check_new(void);
 
 /* Returns whether the agent's server has passed a check, and no agent has reconnected since. */
-bool lineage_is_checked(const struct binding *binding);
+bool lineage_is_checked(const struct agent_resource *ar);
 /* Likewise, for the check with this number or a later one. */
-bool lineage_agent_has_passed(const struct binding *binding, uint64_t check);
+bool lineage_agent_has_passed(const struct agent_resource *ar, uint64_t check);
 
 /* Notes that a branch of the transaction is committed, according to the agent `by`, or to its client if that is
  * NULL. */

@@ -10,7 +10,7 @@
 #include "coordinator/leader/resources.h"
 #include "libtx/shared/protocol/wire_cause.h"
 
-static bool has_address(const struct binding *const *listeners, size_t n, const char *address)
+static bool has_address(const struct agent_resource *const *listeners, size_t n, const char *address)
 {
     for (size_t i = 0; i < n; i++) {
         if (strcmp(listeners[i]->agent->address, address) == 0)
@@ -23,17 +23,18 @@ static bool has_address(const struct binding *const *listeners, size_t n, const 
  * agent instead of its replacement's. Only one process of a service is listed, because another one could not
  * finish its branches. */
 static size_t find_listeners(const struct leader *ld, const char *resource,
-                             const struct binding *out[LOCATED_LIMIT])
+                             const struct agent_resource *out[LOCATED_LIMIT])
 {
     const struct served_resource *s = resources_find(ld, resource);
-    const struct binding *oldest = s != NULL ? resources_oldest_agent(ld, s) : NULL;
+    const struct agent_resource *oldest = s != NULL ? resources_oldest_agent(ld, s) : NULL;
     size_t n = 0;
 
     for (enum agent_state state = AGENT_SERVING; oldest != NULL && state < AGENT_GONE; state++) {
-        for (const struct binding *b = s->bindings; b != NULL && n < LOCATED_LIMIT; b = b->resource_next) {
-            if (b->agent->address[0] != '\0' && balance_state(ld, b) == state &&
-                (b == oldest || !resources_is_service(b)) && !has_address(out, n, b->agent->address))
-                out[n++] = b;
+        for (const struct agent_resource *ar = s->agents; ar != NULL && n < LOCATED_LIMIT;
+             ar = ar->resource_next) {
+            if (ar->agent->address[0] != '\0' && balance_state(ld, ar) == state &&
+                (ar == oldest || !resources_is_service(ar)) && !has_address(out, n, ar->agent->address))
+                out[n++] = ar;
         }
     }
     return n;
@@ -44,14 +45,14 @@ static bool agents_may_appear(const struct leader *ld, const char *resource)
     return ld->now - ld->leading_since < APPEAR_MS && ledger_get_resource(ld->ledger, resource) != NULL;
 }
 
-static const struct binding *find_on_wrong_server(const struct leader *ld, const char *resource)
+static const struct agent_resource *find_on_wrong_server(const struct leader *ld, const char *resource)
 {
     const struct served_resource *s = resources_find(ld, resource);
-    const struct binding *b = s != NULL ? s->bindings : NULL;
+    const struct agent_resource *ar = s != NULL ? s->agents : NULL;
 
-    while (b != NULL && !(b->server.standing == STANDING_OTHER && leader_agent_is_alive(ld, b->agent)))
-        b = b->resource_next;
-    return b;
+    while (ar != NULL && !(ar->server.standing == STANDING_OTHER && leader_agent_is_alive(ld, ar->agent)))
+        ar = ar->resource_next;
+    return ar;
 }
 
 /* WIRE_CAUSE_UNAVAILABLE means that the agent may only be restarting. */
@@ -71,14 +72,14 @@ reply_not_found(struct leader *ld, const struct reply_to *to, struct wire_cause 
 
 static void refuse_without_listener(struct leader *ld, const struct reply_to *from, const char *resource)
 {
-    const struct binding *binding = resources_first_agent(ld, resource);
-    const struct binding *wrong = find_on_wrong_server(ld, resource);
+    const struct agent_resource *ar = resources_first_agent(ld, resource);
+    const struct agent_resource *wrong = find_on_wrong_server(ld, resource);
     const char *denied = denials_explain(ld, resource);
 
-    if (binding != NULL)
+    if (ar != NULL)
         reply_not_found(ld, from, WIRE_CAUSE_REFUSED,
                         "agent %s of resource %s accepts no statements; start it with --listen",
-                        binding->agent->name, resource);
+                        ar->agent->name, resource);
     else if (agents_may_appear(ld, resource))
         leader_reply_error(ld, from, TX_EUNREACHABLE,
                            "no agent of resource %s has connected to the new leader yet", resource);
@@ -95,8 +96,8 @@ static void refuse_without_listener(struct leader *ld, const struct reply_to *fr
                         resource);
 }
 
-static void reply_listeners(struct leader *ld, const struct reply_to *from, const struct binding **listeners,
-                            size_t n)
+static void reply_listeners(struct leader *ld, const struct reply_to *from,
+                            const struct agent_resource **listeners, size_t n)
 {
     struct wire_located_agent agents[LOCATED_LIMIT] = {0};
     struct wire_message answer = {.type = WIRE_LOCATED};
@@ -121,7 +122,7 @@ static void reply_listeners(struct leader *ld, const struct reply_to *from, cons
 
 void locate_answer(struct leader *ld, const struct reply_to *from, const struct wire_locate *m)
 {
-    const struct binding *listeners[LOCATED_LIMIT];
+    const struct agent_resource *listeners[LOCATED_LIMIT];
     size_t n = find_listeners(ld, m->resource, listeners);
 
     if (n == 0)

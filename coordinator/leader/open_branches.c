@@ -152,7 +152,7 @@ void open_branches_take(struct leader *ld, struct known_agent *a, const struct w
             a->unprepared->listing = LISTING_CUT;
             return;
         }
-        if (u.id.group == ld->group && resources_find_binding(a, u.resource) != NULL)
+        if (u.id.group == ld->group && resources_find_at_agent(a, u.resource) != NULL)
             unprepared_add(ld, a, &u);
     }
 }
@@ -182,15 +182,15 @@ struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *
 }
 
 /* Returns what keeps a live agent from reporting all branches of the resource, or NULL. */
-static const char *why_unreported(const struct binding *binding)
+static const char *why_unreported(const struct agent_resource *ar)
 {
-    const struct unprepared_list *list = binding->agent->unprepared;
+    const struct unprepared_list *list = ar->agent->unprepared;
 
     if (list == NULL || list->listing == LISTING_NONE)
         return "is older than 0.3.0, and reports no open branches";
     if (list->listing == LISTING_CUT)
         return "has too many open branches to report them all";
-    return binding->up ? NULL : "cannot reach it";
+    return ar->up ? NULL : "cannot reach it";
 }
 
 struct unseen_search {
@@ -205,13 +205,13 @@ static bool resource_is_seen(void *arg, const struct ledger_resource *r)
     bool has_agent = false;
 
     HASH_FIND_STR(search->ld->served, r->name, s);
-    for (const struct binding *b = s != NULL ? s->bindings : NULL; b != NULL; b = b->resource_next) {
-        if (!leader_agent_is_alive(search->ld, b->agent))
+    for (const struct agent_resource *ar = s != NULL ? s->agents : NULL; ar != NULL; ar = ar->resource_next) {
+        if (!leader_agent_is_alive(search->ld, ar->agent))
             continue;
         has_agent = true;
-        if (why_unreported(b) != NULL) {
-            snprintf(search->why, TEXT_LIMIT + 1, "agent %s of resource %s %s", b->agent->name, r->name,
-                     why_unreported(b));
+        if (why_unreported(ar) != NULL) {
+            snprintf(search->why, TEXT_LIMIT + 1, "agent %s of resource %s %s", ar->agent->name, r->name,
+                     why_unreported(ar));
             return false;
         }
     }

@@ -23,7 +23,7 @@ struct open_branches *open_branches_new(void);
 void open_branches_clear(struct leader *ld);
 
 /* Replaces the agent's branches by those in the PULL, if that lists its resources. Call it after
- * resources_bind_agent(): branches in other resources are ignored. */
+ * resources_take_list(): branches in other resources are ignored. */
 void open_branches_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m);
 void open_branches_forget(struct leader *ld, struct known_agent *a);
 /* Return the transaction's first branch, and the one after `b`; NULL if there is none. */

@@ -264,19 +264,19 @@ static const struct leader_txn *undecided_txn_in(const struct leader *ld, const 
 
 /* Finds a live agent that prevents removing the resource. With `prepared`, that is one that has seen prepared
  * branches in it; otherwise one that serves it from its own configuration, as the registered kind. */
-static const struct binding *blocking_binding(const struct leader *ld, const char *resource, bool prepared)
+static const struct agent_resource *blocking_agent(const struct leader *ld, const char *resource, bool prepared)
 {
     const struct served_resource *s;
-    const struct binding *binding;
+    const struct agent_resource *ar;
 
     s = resources_find(ld, resource);
     if (s == NULL)
         return NULL;
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (leader_agent_is_alive(ld, binding->agent) &&
-            (prepared ? binding->in_doubt > 0 : !binding->by_registry && binding->kind_matches))
-            return binding;
+        if (leader_agent_is_alive(ld, ar->agent) &&
+            (prepared ? ar->in_doubt > 0 : !ar->by_registry && ar->kind_matches))
+            return ar;
     }
     return NULL;
 }
@@ -286,7 +286,7 @@ static const struct binding *blocking_binding(const struct leader *ld, const cha
  */
 static const struct txid *discovered_in(const struct leader *ld, const char *resource)
 {
-    if (resources_first_agent(ld, resource) != NULL && blocking_binding(ld, resource, true) == NULL)
+    if (resources_first_agent(ld, resource) != NULL && blocking_agent(ld, resource, true) == NULL)
         return NULL;
     return recovery_newest_in(ld, resource);
 }
@@ -355,17 +355,17 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
 
 static int may_remove_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
-    const struct binding *binding = blocking_binding(ld, name, false);
+    const struct agent_resource *ar = blocking_agent(ld, name, false);
     const struct txid *id = unfinished_in(ld, name);
     char text[TXID_TEXT_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
         return not_registered(name, e);
-    if (binding != NULL)
+    if (ar != NULL)
         return err_set(e, TX_EREFUSED,
                        "agent %s serves %s by its own configuration: delete --resource.%s from it, restart the "
                        "agent, then remove the resource",
-                       binding->agent->name, name, name);
+                       ar->agent->name, name, name);
     if (id != NULL) {
         txid_format(id, text);
         return err_set(
@@ -374,14 +374,14 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
             "for",
             text, name, text);
     }
-    binding = blocking_binding(ld, name, true);
-    if (binding == NULL)
+    ar = blocking_agent(ld, name, true);
+    if (ar == NULL)
         return 0;
     return err_set(
         e, TX_EREFUSED,
         "agent %s has seen %u prepared branches in %s: txadmin transactions --resource %s shows them; "
         "try again when they are finished",
-        binding->agent->name, (unsigned)binding->in_doubt, name, name);
+        ar->agent->name, (unsigned)ar->in_doubt, name, name);
 }
 
 int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
@@ -402,7 +402,7 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
 /* If the agents now see no prepared branch, this ignores the ones that earlier scans saw on another server. */
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
-    const struct binding *binding = resources_first_agent(ld, name), *other;
+    const struct agent_resource *ar = resources_first_agent(ld, name), *other;
     const struct txid *id;
     char text[TXID_TEXT_SIZE];
 
@@ -411,14 +411,14 @@ static int may_accept_resource(const struct leader *ld, const char *name, struct
     if (lineage_problem(ld, name) == NULL)
         return err_set(e, TX_EREFUSED,
                        "the server of %s is not known to lack commits: there is nothing to accept", name);
-    if (binding == NULL || !binding->up)
+    if (ar == NULL || !ar->up)
         return err_set(e, TX_EREFUSED, "no agent reaches the server of %s: see txadmin resource test %s", name,
                        name);
-    other = primary_find_disagreeing(ld, binding);
+    other = primary_find_disagreeing(ld, ar);
     if (other != NULL)
         return err_set(e, TX_EREFUSED, "agents %s and %s reach different servers: stop the wrong one first",
-                       binding->agent->name, other->agent->name);
-    id = blocking_binding(ld, name, true) != NULL ? recovery_forgotten_in(ld, name) : NULL;
+                       ar->agent->name, other->agent->name);
+    id = blocking_agent(ld, name, true) != NULL ? recovery_forgotten_in(ld, name) : NULL;
     if (id == NULL)
         return TX_OK;
     txid_format(id, text);
@@ -442,9 +442,9 @@ int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const
 
 const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource)
 {
-    const struct binding *binding;
+    const struct agent_resource *ar;
 
     ld->now = now;
-    binding = blocking_binding(ld, resource, false);
-    return binding == NULL ? NULL : binding->agent->name;
+    ar = blocking_agent(ld, resource, false);
+    return ar == NULL ? NULL : ar->agent->name;
 }

@@ -197,7 +197,7 @@ static bool was_asked(const struct pending_inspection *i, const struct known_age
                       const struct wire_report *r)
 {
     return strcmp(i->resource, r->resource) == 0 && (i->agent[0] == '\0' || strcmp(i->agent, a->name) == 0) &&
-           resources_find_binding(a, i->resource) != NULL;
+           resources_find_at_agent(a, i->resource) != NULL;
 }
 
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

@@ -33,7 +33,7 @@ static uint64_t position_database(const struct leader *ld, const char *resource)
     return part != NULL ? strtoull(part + strlen(POSITION_DATABASE), NULL, 16) : 0;
 }
 
-bool position_read_answer(const struct leader *ld, const struct binding *from, const cJSON *json,
+bool position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                           struct position_answer *out)
 {
     const char *text = json_string(json, "position"), *lacks = json_text(json, "lacks");

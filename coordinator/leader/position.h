@@ -19,7 +19,7 @@ struct position_answer {
 /* Returns the question, which the caller frees. NULL: out of memory. */
 cJSON *position_write_question(const struct leader *ld, const char *resource);
 /* Returns false if `json` is NULL, or the agent could not check its server. */
-bool position_read_answer(const struct leader *ld, const struct binding *from, const cJSON *json,
+bool position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                           struct position_answer *out);
 
 #endif

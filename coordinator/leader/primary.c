@@ -62,51 +62,51 @@ static struct primary *primary_get(struct leader *ld, struct served_resource *s)
     return s->primary;
 }
 
-static bool is_connected(const struct leader *ld, const struct binding *b)
+static bool is_connected(const struct leader *ld, const struct agent_resource *ar)
 {
-    return b->server.generation != 0 && b->kind_matches && b->instance == b->agent->instance &&
-           balance_silence_ms(ld, b->agent) <= PRIMARY_SILENCE_MS;
+    return ar->server.generation != 0 && ar->kind_matches && ar->instance == ar->agent->instance &&
+           balance_silence_ms(ld, ar->agent) <= PRIMARY_SILENCE_MS;
 }
 
-static struct binding *find_generation(const struct primary *p, uint64_t generation)
+static struct agent_resource *find_generation(const struct primary *p, uint64_t generation)
 {
-    struct binding *b = p->served->bindings;
+    struct agent_resource *ar = p->served->agents;
 
-    while (b != NULL && b->server.generation != generation)
-        b = b->resource_next;
-    return b;
+    while (ar != NULL && ar->server.generation != generation)
+        ar = ar->resource_next;
+    return ar;
 }
 
 /* Of the agents that reach the primary, returns the one that was asked longest ago, or NULL. Skips those that
  * agree with `other`, which only an agent without a database can do. */
-static struct binding *find_on_primary(const struct primary *p, struct server_id other)
+static struct agent_resource *find_on_primary(const struct primary *p, struct server_id other)
 {
-    struct binding *found = NULL;
+    struct agent_resource *found = NULL;
 
-    for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
-        if (b->server.standing == STANDING_PRIMARY && is_connected(p->leader, b) &&
-            !server_id_is_same(b->server.id, other) &&
-            (found == NULL || b->verdict->retry_ms < found->verdict->retry_ms))
-            found = b;
+    for (struct agent_resource *ar = p->served->agents; ar != NULL; ar = ar->resource_next) {
+        if (ar->server.standing == STANDING_PRIMARY && is_connected(p->leader, ar) &&
+            !server_id_is_same(ar->server.id, other) &&
+            (found == NULL || ar->verdict->retry_ms < found->verdict->retry_ms))
+            found = ar;
     }
     return found;
 }
 
 /* Verdicts */
 
-static void set_standing(struct leader *ld, struct binding *b, enum standing standing)
+static void set_standing(struct leader *ld, struct agent_resource *ar, enum standing standing)
 {
-    bool up = b->is_reachable && (b->server.generation == 0 || standing_may_finish(standing));
+    bool up = ar->is_reachable && (ar->server.generation == 0 || standing_may_finish(standing));
 
-    if (up && !b->up)
-        b->served->changes++;
-    b->up = up;
-    if (standing == b->server.standing)
+    if (up && !ar->up)
+        ar->served->changes++;
+    ar->up = up;
+    if (standing == ar->server.standing)
         return;
-    b->server.standing = standing;
-    b->verdict->is_unsent = ld->tasks_dirty = true;
+    ar->server.standing = standing;
+    ar->verdict->is_unsent = ld->tasks_dirty = true;
     if (standing != STANDING_UNCHECKED)
-        b->verdict->is_barred = standing == STANDING_OTHER;
+        ar->verdict->is_barred = standing == STANDING_OTHER;
 }
 
 /* ◆ Agents on any other server lose their work in the same turn. */
@@ -114,13 +114,13 @@ static void set_primary(struct primary *p, struct server_id server)
 {
     p->server = server;
     p->is_inherited = false;
-    for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
-        if (is_connected(p->leader, b) && server_id_is_same(b->server.id, server))
-            set_standing(p->leader, b, STANDING_PRIMARY);
-        else if (standing_may_finish(b->server.standing))
-            set_standing(p->leader, b, STANDING_UNCHECKED);
-        if (b->server.standing == STANDING_PRIMARY && server.database == 0)
-            server.database = p->server.database = b->server.id.database;
+    for (struct agent_resource *ar = p->served->agents; ar != NULL; ar = ar->resource_next) {
+        if (is_connected(p->leader, ar) && server_id_is_same(ar->server.id, server))
+            set_standing(p->leader, ar, STANDING_PRIMARY);
+        else if (standing_may_finish(ar->server.standing))
+            set_standing(p->leader, ar, STANDING_UNCHECKED);
+        if (ar->server.standing == STANDING_PRIMARY && server.database == 0)
+            server.database = p->server.database = ar->server.id.database;
     }
 }
 
@@ -128,7 +128,8 @@ static void set_primary(struct primary *p, struct server_id server)
 
 /* Takes the answer of an agent that reaches the primary. An agent that was cut off may have repeated an
  * outdated verdict to this leader. The position then names another server. */
-static void take_confirmation(struct primary *p, struct binding *waiting, const struct position_answer *a)
+static void take_confirmation(struct primary *p, struct agent_resource *waiting,
+                              const struct position_answer *a)
 {
     if (p->is_inherited && a->is_successor &&
         (a->lacks != NULL || lineage_problem(p->leader, p->served->name) == NULL))
@@ -138,30 +139,30 @@ static void take_confirmation(struct primary *p, struct binding *waiting, const 
 }
 
 /* A new leader lets the primary's agents connect before it gives work to any other server. */
-static void take_check(struct primary *p, struct binding *b, const struct position_answer *a)
+static void take_check(struct primary *p, struct agent_resource *ar, const struct position_answer *a)
 {
     bool is_early = p->server.run == 0 && p->leader->now - p->leader->leading_since < APPEAR_MS;
 
-    if (find_on_primary(p, b->server.id) != NULL || (is_early && (a->is_successor || a->lacks != NULL)))
+    if (find_on_primary(p, ar->server.id) != NULL || (is_early && (a->is_successor || a->lacks != NULL)))
         return;
     if (a->lacks != NULL)
-        set_standing(p->leader, b, STANDING_BEHIND);
+        set_standing(p->leader, ar, STANDING_BEHIND);
     else
-        set_primary(p, b->server.id);
+        set_primary(p, ar->server.id);
 }
 
 /* An agent that was cut off may be the only one that repeats its verdict to a new leader. Then only the
  * resource's lineage problem shows that the verdict is outdated. */
-static void take_recheck(struct primary *p, struct binding *b, const struct position_answer *a)
+static void take_recheck(struct primary *p, struct agent_resource *ar, const struct position_answer *a)
 {
     p->is_rechecked = a->lacks == NULL;
     if (a->lacks == NULL)
         return;
     set_primary(p, (struct server_id){0});
-    set_standing(p->leader, b, STANDING_BEHIND);
+    set_standing(p->leader, ar, STANDING_BEHIND);
 }
 
-static void take_answer(struct primary *p, struct binding *waiting, const struct binding *asked,
+static void take_answer(struct primary *p, struct agent_resource *waiting, const struct agent_resource *asked,
                         const struct position_answer *a)
 {
     bool is_unchecked = waiting->server.standing == STANDING_UNCHECKED;
@@ -178,7 +179,7 @@ static void take_answer(struct primary *p, struct binding *waiting, const struct
 static void question_answered(void *arg, const char *json)
 {
     struct primary *p = arg;
-    struct binding *waiting = find_generation(p, p->waiting), *asked = find_generation(p, p->asked);
+    struct agent_resource *waiting = find_generation(p, p->waiting), *asked = find_generation(p, p->asked);
     cJSON *answer = json != NULL ? json_parse(json) : NULL;
     struct position_answer a;
 
@@ -194,7 +195,8 @@ static void question_answered(void *arg, const char *json)
 
 /* An agent on the primary must connect anew, because the resource's address may have moved while its
  * connections stayed open. */
-static void question_ask(struct primary *p, const struct binding *waiting, const struct binding *asked)
+static void question_ask(struct primary *p, const struct agent_resource *waiting,
+                         const struct agent_resource *asked)
 {
     cJSON *question;
     char *json = NULL;
@@ -221,50 +223,50 @@ static void question_ask(struct primary *p, const struct binding *waiting, const
 
 /* Whether the server lacks no commit, as far as the leader knows without a question. A server that was behind
  * qualifies once an operator has accepted it, or once it has caught up. */
-static bool is_known_complete(const struct primary *p, const struct binding *b)
+static bool is_known_complete(const struct primary *p, const struct agent_resource *ar)
 {
     return lineage_problem(p->leader, p->served->name) == NULL &&
-           (*ledger_get_position(p->leader->ledger, p->served->name).text == '\0' || lineage_is_checked(b));
+           (*ledger_get_position(p->leader->ledger, p->served->name).text == '\0' || lineage_is_checked(ar));
 }
 
-static void judge(struct primary *p, struct binding *b)
+static void judge(struct primary *p, struct agent_resource *ar)
 {
-    const struct binding *on_primary = find_on_primary(p, b->server.id);
+    const struct agent_resource *on_primary = find_on_primary(p, ar->server.id);
     bool is_inherited = p->is_inherited;
 
-    if (server_id_is_same(b->server.id, p->server)) {
+    if (server_id_is_same(ar->server.id, p->server)) {
         set_primary(p, p->server);
         p->is_inherited = is_inherited;
-    } else if (b->verdict->is_barred) {
-        set_standing(p->leader, b, STANDING_OTHER);
+    } else if (ar->verdict->is_barred) {
+        set_standing(p->leader, ar, STANDING_OTHER);
     } else if (on_primary != NULL) {
-        set_standing(p->leader, b, STANDING_UNCHECKED);
-        question_ask(p, b, on_primary);
-    } else if (is_known_complete(p, b)) {
-        set_primary(p, b->server.id);
-    } else if (b->server.standing == STANDING_UNCHECKED) {
-        question_ask(p, b, b);
+        set_standing(p->leader, ar, STANDING_UNCHECKED);
+        question_ask(p, ar, on_primary);
+    } else if (is_known_complete(p, ar)) {
+        set_primary(p, ar->server.id);
+    } else if (ar->server.standing == STANDING_UNCHECKED) {
+        question_ask(p, ar, ar);
     }
 }
 
 /* A server that has passed this leader's check stays the primary if somebody deletes its data. */
 static void recheck_if_due(struct primary *p)
 {
-    const struct binding *b = find_on_primary(p, (struct server_id){0});
+    const struct agent_resource *ar = find_on_primary(p, (struct server_id){0});
 
-    if (b != NULL && is_known_complete(p, b))
+    if (ar != NULL && is_known_complete(p, ar))
         p->is_inherited = false;
-    if (b == NULL || lineage_problem(p->leader, p->served->name) == NULL)
+    if (ar == NULL || lineage_problem(p->leader, p->served->name) == NULL)
         p->is_rechecked = false;
     else if (p->is_inherited && !p->is_rechecked)
-        question_ask(p, b, b);
+        question_ask(p, ar, ar);
 }
 
 static void judge_all(struct primary *p)
 {
-    for (struct binding *b = p->served->bindings; b != NULL; b = b->resource_next) {
-        if (b->server.standing != STANDING_PRIMARY && is_connected(p->leader, b))
-            judge(p, b);
+    for (struct agent_resource *ar = p->served->agents; ar != NULL; ar = ar->resource_next) {
+        if (ar->server.standing != STANDING_PRIMARY && is_connected(p->leader, ar))
+            judge(p, ar);
     }
     recheck_if_due(p);
 }
@@ -281,61 +283,62 @@ void primary_tick(struct leader *ld)
 
 /* A server that has restarted gets a new check, because it may have become the primary's standby and then its
  * successor. A wrong database stays wrong. */
-static bool stays_barred(const struct primary *p, const struct binding *b, struct server_id now)
+static bool stays_barred(const struct primary *p, const struct agent_resource *ar, struct server_id now)
 {
-    return b->verdict->is_barred && b->verdict->instance == b->instance &&
-           now.database == b->server.id.database &&
-           (now.run == b->server.id.run || server_id_databases_differ(now.database, p->server.database));
+    return ar->verdict->is_barred && ar->verdict->instance == ar->instance &&
+           now.database == ar->server.id.database &&
+           (now.run == ar->server.id.run || server_id_databases_differ(now.database, p->server.database));
 }
 
 /* If the agent has a verdict for a generation that is new to this leader, an earlier leader gave it. */
-static void take_generation(struct primary *p, struct binding *b, const struct wire_resource *r)
+static void take_generation(struct primary *p, struct agent_resource *ar, const struct wire_resource *r)
 {
-    *b->verdict = (struct server_verdict){
-        .instance = b->instance,
-        .is_barred = r->standing == STANDING_OTHER || stays_barred(p, b, r->server),
+    *ar->verdict = (struct server_verdict){
+        .instance = ar->instance,
+        .is_barred = r->standing == STANDING_OTHER || stays_barred(p, ar, r->server),
         .is_unsent = true,
     };
-    b->server = (struct agent_server){.id = r->server, .generation = r->generation};
-    b->up = false;
-    if (r->standing == STANDING_PRIMARY && p->server.run == 0 && b->kind_matches) {
+    ar->server = (struct agent_server){.id = r->server, .generation = r->generation};
+    ar->up = false;
+    if (r->standing == STANDING_PRIMARY && p->server.run == 0 && ar->kind_matches) {
         p->server = r->server;
         p->is_inherited = true;
     }
 }
 
-static void take_resource(struct leader *ld, struct binding *b, const struct wire_resource *r)
+static void take_resource(struct leader *ld, struct agent_resource *ar, const struct wire_resource *r)
 {
     if (r->up == 0 || r->generation == 0 || r->server.run == 0) {
-        b->server.generation = 0;
-        set_standing(ld, b, STANDING_UNCHECKED);
+        ar->server.generation = 0;
+        set_standing(ld, ar, STANDING_UNCHECKED);
         return;
     }
-    if (r->generation != b->server.generation)
-        take_generation(primary_get(ld, b->served), b, r);
-    b->verdict->confirmed = (enum standing)r->standing;
-    judge_all(b->served->primary);
+    if (r->generation != ar->server.generation)
+        take_generation(primary_get(ld, ar->served), ar, r);
+    ar->verdict->confirmed = (enum standing)r->standing;
+    judge_all(ar->served->primary);
 }
 
 void primary_take_pull(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_resources; i++) {
-        struct binding *b = resources_find_binding(a, m->resources[i].name);
+        struct agent_resource *ar = resources_find_at_agent(a, m->resources[i].name);
 
-        if (b != NULL)
-            take_resource(ld, b, &m->resources[i]);
+        if (ar != NULL)
+            take_resource(ld, ar, &m->resources[i]);
     }
 }
 
-static bool is_unconfirmed(const struct binding *b)
+static bool is_unconfirmed(const struct agent_resource *ar)
 {
-    return b->server.generation != 0 && (b->server.standing != b->verdict->confirmed || b->verdict->is_unsent);
+    return ar->server.generation != 0 &&
+           (ar->server.standing != ar->verdict->confirmed || ar->verdict->is_unsent);
 }
 
 bool primary_verdicts_due(const struct known_agent *a)
 {
-    for (const struct binding *b = a->bindings; b != NULL; b = b->next) {
-        if (b->server.generation != 0 && b->verdict->is_unsent)
+    for (const struct agent_resource *ar = a->resources; ar != NULL; ar = ar->next) {
+        if (ar->server.generation != 0 && ar->verdict->is_unsent)
             return true;
     }
     return false;
@@ -345,21 +348,21 @@ size_t primary_take_verdicts(struct known_agent *a, struct wire_standing out[RES
 {
     size_t n = 0;
 
-    for (struct binding *b = a->bindings; b != NULL && n < RESOURCE_LIMIT; b = b->next) {
-        if (is_unconfirmed(b))
-            out[n++] = (struct wire_standing){b->server.generation, (uint8_t)b->server.standing};
-        b->verdict->is_unsent = false;
+    for (struct agent_resource *ar = a->resources; ar != NULL && n < RESOURCE_LIMIT; ar = ar->next) {
+        if (is_unconfirmed(ar))
+            out[n++] = (struct wire_standing){ar->server.generation, (uint8_t)ar->server.standing};
+        ar->verdict->is_unsent = false;
     }
     return n;
 }
 
-const struct binding *primary_find_disagreeing(const struct leader *ld, const struct binding *binding)
+const struct agent_resource *primary_find_disagreeing(const struct leader *ld, const struct agent_resource *ar)
 {
-    if (binding->server.generation == 0)
+    if (ar->server.generation == 0)
         return NULL;
-    for (const struct binding *b = binding->served->bindings; b != NULL; b = b->resource_next) {
-        if (is_connected(ld, b) && b->up && !server_id_is_same(b->server.id, binding->server.id))
-            return b;
+    for (const struct agent_resource *other = ar->served->agents; other != NULL; other = other->resource_next) {
+        if (is_connected(ld, other) && other->up && !server_id_is_same(other->server.id, ar->server.id))
+            return other;
     }
     return NULL;
 }

@@ -11,7 +11,7 @@
 /* Returns the state for a new agent's resource, which the caller frees with free(). */
 struct server_verdict *primary_verdict_new(void);
 
-/* Takes the servers in a PULL, after resources_bind_agent(), and sets `up` in the agent's bindings. */
+/* Takes the servers in a PULL, after resources_take_list(), and sets `up` in the agent's resources. */
 void primary_take_pull(struct leader *ld, struct known_agent *a, const struct wire_pull *m);
 /* Returns whether the agent has not been sent a new verdict yet. */
 bool primary_verdicts_due(const struct known_agent *a);
@@ -19,7 +19,7 @@ bool primary_verdicts_due(const struct known_agent *a);
 size_t primary_take_verdicts(struct known_agent *a, struct wire_standing out[RESOURCE_LIMIT]);
 
 /* Returns another agent that finishes branches on a different server than this one does, or NULL. */
-const struct binding *primary_find_disagreeing(const struct leader *ld, const struct binding *binding);
+const struct agent_resource *primary_find_disagreeing(const struct leader *ld, const struct agent_resource *ar);
 
 void primary_tick(struct leader *ld);
 

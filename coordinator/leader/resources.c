@@ -37,12 +37,12 @@ static uint64_t definition_hash(const struct ledger_resource *r)
 
 /* Returns the definition that the agent must have. An agent's own settings take precedence, unless it opened
  * the resource as another kind than the registry's. */
-static struct wire_definition definition_for(const struct leader *ld, const struct binding *binding)
+static struct wire_definition definition_for(const struct leader *ld, const struct agent_resource *ar)
 {
-    const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
-    const struct wire_definition none = {.name = binding->served->name, .hash = DEFINITION_NONE};
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, ar->served->name);
+    const struct wire_definition none = {.name = ar->served->name, .hash = DEFINITION_NONE};
 
-    if (r == NULL || (binding->by_registry ? !r->declared : strcmp(r->kind, binding->kind) == 0))
+    if (r == NULL || (ar->by_registry ? !r->declared : strcmp(r->kind, ar->kind) == 0))
         return none;
     return (struct wire_definition){
         .name = r->name, .hash = definition_hash(r), .kind = r->kind, .settings = r->settings};
@@ -50,24 +50,23 @@ static struct wire_definition definition_for(const struct leader *ld, const stru
 
 /* Decides whether the agent may get tasks for this resource, and whether it must be sent the definition. Call
  * it whenever the agent or the registry has changed. */
-static void definitions_update(struct leader *ld, struct binding *binding)
+static void definitions_update(struct leader *ld, struct agent_resource *ar)
 {
-    const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
-    uint64_t current =
-        binding->definition == 0 && !binding->by_registry ? DEFINITION_NONE : binding->definition;
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, ar->served->name);
+    uint64_t current = ar->definition == 0 && !ar->by_registry ? DEFINITION_NONE : ar->definition;
 
-    binding->kind_matches = binding->kind[0] != '\0' && (r == NULL || strcmp(r->kind, binding->kind) == 0);
-    binding->define = current != definition_for(ld, binding).hash;
-    ld->tasks_dirty = ld->tasks_dirty || binding->define;
+    ar->kind_matches = ar->kind[0] != '\0' && (r == NULL || strcmp(r->kind, ar->kind) == 0);
+    ar->define = current != definition_for(ld, ar).hash;
+    ld->tasks_dirty = ld->tasks_dirty || ar->define;
 }
 
 bool resources_definitions_due(const struct known_agent *a)
 {
-    const struct binding *binding;
+    const struct agent_resource *ar;
 
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        if (binding->define)
+        if (ar->define)
             return true;
     }
     return false;
@@ -76,20 +75,20 @@ bool resources_definitions_due(const struct known_agent *a)
 size_t resources_take_definitions(const struct leader *ld, struct known_agent *a,
                                   struct wire_definition out[RESOURCE_LIMIT])
 {
-    struct binding *binding;
+    struct agent_resource *ar;
     size_t n = 0;
 
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        if (!binding->define || n == RESOURCE_LIMIT)
+        if (!ar->define || n == RESOURCE_LIMIT)
             continue;
-        out[n++] = definition_for(ld, binding);
-        binding->define = false;
+        out[n++] = definition_for(ld, ar);
+        ar->define = false;
     }
     return n;
 }
 
-/* Resources and their bindings */
+/* Resources and their agents */
 
 struct served_resource *resources_find(const struct leader *ld, const char *name)
 {
@@ -111,27 +110,27 @@ struct served_resource *resources_get(struct leader *ld, const char *name)
     return s;
 }
 
-static bool is_listening(const struct binding *binding)
+static bool is_listening(const struct agent_resource *ar)
 {
-    return binding->agent->address[0] != '\0';
+    return ar->agent->address[0] != '\0';
 }
 
-struct binding *resources_oldest_agent(const struct leader *ld, const struct served_resource *s)
+struct agent_resource *resources_oldest_agent(const struct leader *ld, const struct served_resource *s)
 {
-    struct binding *binding, *oldest = NULL;
+    struct agent_resource *ar, *oldest = NULL;
 
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (balance_state(ld, binding) != AGENT_GONE &&
-            (oldest == NULL || (is_listening(binding) && !is_listening(oldest))))
-            oldest = binding;
+        if (balance_state(ld, ar) != AGENT_GONE &&
+            (oldest == NULL || (is_listening(ar) && !is_listening(oldest))))
+            oldest = ar;
     }
     return oldest;
 }
 
-bool resources_is_service(const struct binding *binding)
+bool resources_is_service(const struct agent_resource *ar)
 {
-    return kind_get(binding->kind)->is_embedded;
+    return kind_get(ar->kind)->is_embedded;
 }
 
 /* A resource with an unfinished branch cannot be removed. But a commit may be requested while the removal is on
@@ -145,86 +144,86 @@ enum commit_turn resources_commit_turn(const struct leader *ld, const char *reso
     return kind_get(r->kind)->commits_last ? TURN_LAST : TURN_FIRST;
 }
 
-const char *resources_error(const struct binding *binding)
+const char *resources_error(const struct agent_resource *ar)
 {
-    if (binding->error[0] != '\0')
-        return binding->error;
-    return binding->is_reachable && !binding->up ? standing_refusal(binding->server.standing) : NULL;
+    if (ar->error[0] != '\0')
+        return ar->error;
+    return ar->is_reachable && !ar->up ? standing_refusal(ar->server.standing) : NULL;
 }
 
-struct binding *resources_first_agent_of(const struct leader *ld, const struct served_resource *s)
+struct agent_resource *resources_first_agent_of(const struct leader *ld, const struct served_resource *s)
 {
-    struct binding *binding, *first = resources_oldest_agent(ld, s);
+    struct agent_resource *ar, *first = resources_oldest_agent(ld, s);
 
     if (first == NULL || resources_is_service(first))
         return first;
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        enum agent_state state = balance_state(ld, binding), best = balance_state(ld, first);
+        enum agent_state state = balance_state(ld, ar), best = balance_state(ld, first);
 
-        if (state < best || (state == best && is_listening(binding) && !is_listening(first)))
-            first = binding;
+        if (state < best || (state == best && is_listening(ar) && !is_listening(first)))
+            first = ar;
     }
     return first;
 }
 
-const struct binding *resources_first_agent(const struct leader *ld, const char *resource)
+const struct agent_resource *resources_first_agent(const struct leader *ld, const char *resource)
 {
     const struct served_resource *s = resources_find(ld, resource);
 
     return s == NULL ? NULL : resources_first_agent_of(ld, s);
 }
 
-static void binding_free(struct binding *binding)
+static void agent_resource_free(struct agent_resource *ar)
 {
-    binding->served->changes++;
-    DL_DELETE(binding->agent->bindings, binding);
-    DL_DELETE2(binding->served->bindings, binding, resource_prev, resource_next);
-    task_lists_merge(&binding->served->lists, &binding->lists);
-    free(binding->verdict);
-    free(binding->check);
-    free(binding);
+    ar->served->changes++;
+    DL_DELETE(ar->agent->resources, ar);
+    DL_DELETE2(ar->served->agents, ar, resource_prev, resource_next);
+    task_lists_merge(&ar->served->lists, &ar->lists);
+    free(ar->verdict);
+    free(ar->check);
+    free(ar);
 }
 
-struct binding *resources_find_binding(const struct known_agent *a, const char *resource)
+struct agent_resource *resources_find_at_agent(const struct known_agent *a, const char *resource)
 {
-    struct binding *binding = a->bindings;
+    struct agent_resource *ar = a->resources;
 
-    while (binding != NULL && strcmp(binding->served->name, resource) != 0)
-        binding = binding->next;
-    return binding;
+    while (ar != NULL && strcmp(ar->served->name, resource) != 0)
+        ar = ar->next;
+    return ar;
 }
 
-static struct binding *binding_get(struct leader *ld, struct known_agent *a, const char *resource)
+static struct agent_resource *agent_resource_get(struct leader *ld, struct known_agent *a, const char *resource)
 {
-    struct binding *binding = resources_find_binding(a, resource);
+    struct agent_resource *ar = resources_find_at_agent(a, resource);
 
-    if (binding != NULL)
-        return binding;
-    binding = leader_alloc(1, sizeof *binding);
-    binding->agent = a;
-    binding->verdict = primary_verdict_new();
-    binding->check = lineage_check_new();
-    binding->served = resources_get(ld, resource);
-    DL_APPEND(a->bindings, binding);
-    DL_APPEND2(binding->served->bindings, binding, resource_prev, resource_next);
-    return binding;
+    if (ar != NULL)
+        return ar;
+    ar = leader_alloc(1, sizeof *ar);
+    ar->agent = a;
+    ar->verdict = primary_verdict_new();
+    ar->check = lineage_check_new();
+    ar->served = resources_get(ld, resource);
+    DL_APPEND(a->resources, ar);
+    DL_APPEND2(ar->served->agents, ar, resource_prev, resource_next);
+    return ar;
 }
 
-void resources_unbind_agent(struct known_agent *a)
+void resources_forget_agent(struct known_agent *a)
 {
-    while (a->bindings != NULL)
-        binding_free(a->bindings);
+    while (a->resources != NULL)
+        agent_resource_free(a->resources);
 }
 
 void resources_move_agent_last(struct known_agent *a)
 {
-    struct binding *binding;
+    struct agent_resource *ar;
 
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        DL_DELETE2(binding->served->bindings, binding, resource_prev, resource_next);
-        DL_APPEND2(binding->served->bindings, binding, resource_prev, resource_next);
+        DL_DELETE2(ar->served->agents, ar, resource_prev, resource_next);
+        DL_APPEND2(ar->served->agents, ar, resource_prev, resource_next);
     }
 }
 
@@ -245,66 +244,65 @@ static void register_resource(struct leader *ld, struct served_resource *s, cons
 /* MariaDB and MySQL have the same branches and receipts, and an agent is up only if its server is of its kind.
  * So the change is no greater than a new address in the agent's settings. An agent that has reached a server of
  * the registered kind prevents it, and a new leader first gives such an agent the time to connect. */
-static bool is_kind_corrected(const struct leader *ld, const struct binding *binding)
+static bool is_kind_corrected(const struct leader *ld, const struct agent_resource *ar)
 {
     const struct ledger_resource *r;
-    const struct binding *other;
+    const struct agent_resource *other;
 
-    if (binding->kind_matches || binding->by_registry || !binding->is_reachable ||
+    if (ar->kind_matches || ar->by_registry || !ar->is_reachable ||
         ld->now - ld->leading_since < ld->options.agent_timeout_ms)
         return false;
-    DL_FOREACH2(binding->served->bindings, other, resource_next)
+    DL_FOREACH2(ar->served->agents, other, resource_next)
     {
         if (other->kind_matches && other->is_reachable)
             return false;
     }
-    r = ledger_get_resource(ld->ledger, binding->served->name);
+    r = ledger_get_resource(ld->ledger, ar->served->name);
     return r != NULL && !r->declared && kind_get(r->kind)->dialect != NULL &&
-           kind_get(binding->kind)->dialect != NULL;
+           kind_get(ar->kind)->dialect != NULL;
 }
 
 void resources_correct_kinds(struct leader *ld, const struct known_agent *a)
 {
-    const struct binding *binding;
+    const struct agent_resource *ar;
 
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        if (is_kind_corrected(ld, binding))
-            register_resource(ld, binding->served, binding->kind);
+        if (is_kind_corrected(ld, ar))
+            register_resource(ld, ar->served, ar->kind);
     }
 }
 
-static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
+static void agent_resource_take(struct leader *ld, struct agent_resource *ar, const struct wire_resource *r)
 {
-    if (r->up != 0 && binding->up &&
-        (binding->instance != binding->agent->instance || r->definition != binding->definition))
-        binding->served->changes++;
-    binding->instance = binding->agent->instance;
-    binding->is_listed = true;
-    binding->is_reachable = r->up != 0;
-    binding->checks_lineage = r->checks_lineage != 0;
-    binding->by_registry = r->by_registry != 0;
-    binding->definition = r->definition;
-    binding->in_doubt = r->in_doubt;
-    binding->oldest_ms = r->oldest_ms;
-    binding->found = r->found;
-    binding->resolved = r->resolved;
-    binding->rate = r->rate;
-    snprintf(binding->kind, sizeof binding->kind, "%s", r->kind != NULL ? r->kind : "");
-    snprintf(binding->error, sizeof binding->error, "%s", r->error != NULL ? r->error : "");
-    definitions_update(ld, binding);
+    if (r->up != 0 && ar->up && (ar->instance != ar->agent->instance || r->definition != ar->definition))
+        ar->served->changes++;
+    ar->instance = ar->agent->instance;
+    ar->is_listed = true;
+    ar->is_reachable = r->up != 0;
+    ar->checks_lineage = r->checks_lineage != 0;
+    ar->by_registry = r->by_registry != 0;
+    ar->definition = r->definition;
+    ar->in_doubt = r->in_doubt;
+    ar->oldest_ms = r->oldest_ms;
+    ar->found = r->found;
+    ar->resolved = r->resolved;
+    ar->rate = r->rate;
+    snprintf(ar->kind, sizeof ar->kind, "%s", r->kind != NULL ? r->kind : "");
+    snprintf(ar->error, sizeof ar->error, "%s", r->error != NULL ? r->error : "");
+    definitions_update(ld, ar);
 }
 
-void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct sender *sender,
-                          const struct wire_pull *m)
+void resources_take_list(struct leader *ld, struct known_agent *a, const struct sender *sender,
+                         const struct wire_pull *m)
 {
-    struct binding *binding, *next;
+    struct agent_resource *ar, *next;
 
     if (m->n_resources == 0)
         return;
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        binding->is_listed = false;
+        ar->is_listed = false;
     }
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct wire_resource *r = &m->resources[i];
@@ -313,12 +311,12 @@ void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct
             continue;
         if (r->by_registry == 0 && ledger_get_resource(ld->ledger, r->name) == NULL)
             register_resource(ld, resources_get(ld, r->name), r->kind);
-        binding_take(ld, binding_get(ld, a, r->name), r);
+        agent_resource_take(ld, agent_resource_get(ld, a, r->name), r);
     }
-    DL_FOREACH_SAFE(a->bindings, binding, next)
+    DL_FOREACH_SAFE(a->resources, ar, next)
     {
-        if (!binding->is_listed)
-            binding_free(binding);
+        if (!ar->is_listed)
+            agent_resource_free(ar);
     }
     a->introduced = true;
 }
@@ -338,14 +336,14 @@ void resources_added(struct leader *ld, const char *name)
 void resources_removed(struct leader *ld, const char *name)
 {
     struct served_resource *s = resources_find(ld, name);
-    struct binding *binding;
+    struct agent_resource *ar;
 
     if (s == NULL)
         return;
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        binding->agent->introduced = false;
-        definitions_update(ld, binding);
+        ar->agent->introduced = false;
+        definitions_update(ld, ar);
     }
     ld->tasks_dirty = true;
 }
@@ -353,13 +351,13 @@ void resources_removed(struct leader *ld, const char *name)
 void resources_changed(struct leader *ld, const char *name)
 {
     struct served_resource *s = resources_find(ld, name);
-    struct binding *binding;
+    struct agent_resource *ar;
 
     if (s == NULL)
         return;
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        definitions_update(ld, binding);
+        definitions_update(ld, ar);
     }
 }
 

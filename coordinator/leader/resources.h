@@ -1,5 +1,5 @@
-/* resources: which agents serve which resource. A binding links one agent to one resource. A resource's
- * bindings are in the order in which its agents connected. */
+/* resources: which agents serve which resource. A struct agent_resource, an "agent's resource", links one agent
+ * to one resource. A resource lists its agents in the order in which they connected. */
 #ifndef ASSENT_LEADER_RESOURCES_H
 #define ASSENT_LEADER_RESOURCES_H
 
@@ -11,23 +11,23 @@ struct served_resource *resources_find(const struct leader *ld, const char *name
 struct served_resource *resources_get(struct leader *ld, const char *resource);
 /* Returns the live agent that connected first, whatever its state; NULL if no live agent has opened the
  * resource as the right kind. Agents that listen for statements come first. */
-struct binding *resources_oldest_agent(const struct leader *ld, const struct served_resource *s);
+struct agent_resource *resources_oldest_agent(const struct leader *ld, const struct served_resource *s);
 /* Returns the resource's "first agent": the oldest of those in the best state (balance.h), or NULL as above.
  * For a service it is the oldest of all, because the leader cannot know which process owns a branch. */
-const struct binding *resources_first_agent(const struct leader *ld, const char *resource);
-struct binding *resources_first_agent_of(const struct leader *ld, const struct served_resource *s);
+const struct agent_resource *resources_first_agent(const struct leader *ld, const char *resource);
+struct agent_resource *resources_first_agent_of(const struct leader *ld, const struct served_resource *s);
 /* Returns NULL if the agent does not serve the resource. */
-struct binding *resources_find_binding(const struct known_agent *a, const char *resource);
-bool resources_is_service(const struct binding *binding);
+struct agent_resource *resources_find_at_agent(const struct known_agent *a, const char *resource);
+bool resources_is_service(const struct agent_resource *ar);
 /* Returns when the resource's branches commit, by its kind in the registry. */
 enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource);
 /* Returns what is wrong with the resource at this agent, or NULL. */
-const char *resources_error(const struct binding *binding);
+const char *resources_error(const struct agent_resource *ar);
 
-/* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
+/* Links the agent to each resource in its list that its key permits, and removes its other links. An empty
  * list changes nothing. */
-void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct sender *sender,
-                          const struct wire_pull *m);
+void resources_take_list(struct leader *ld, struct known_agent *a, const struct sender *sender,
+                         const struct wire_pull *m);
 /* An agent gets no tasks for a resource that it has opened as another kind than the registered one, because
  * that could mix up the branches of two resources. If the agent has only corrected "mariadb" to "mysql" or the
  * reverse, this registers the new kind. */
@@ -35,7 +35,7 @@ void resources_correct_kinds(struct leader *ld, const struct known_agent *a);
 /* Makes the agent the youngest for all its resources. Call it when the agent was gone, so that the one that
  * took its place stays the first. */
 void resources_move_agent_last(struct known_agent *a);
-void resources_unbind_agent(struct known_agent *a);
+void resources_forget_agent(struct known_agent *a);
 
 void resources_added(struct leader *ld, const char *name);
 /* An operator has declared or altered the resource. Sends the settings to the agents that need them. */

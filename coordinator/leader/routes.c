@@ -18,64 +18,64 @@ enum {
     PREFERRED_TRIES = 3, /* after this many attempts without a report, the agents take turns */
 };
 
-static struct binding *find_named(const struct served_resource *s, const char *name)
+static struct agent_resource *find_named(const struct served_resource *s, const char *name)
 {
-    struct binding *b = s->bindings;
+    struct agent_resource *ar = s->agents;
 
-    while (b != NULL && strcmp(b->agent->name, name) != 0)
-        b = b->resource_next;
-    return b;
+    while (ar != NULL && strcmp(ar->agent->name, name) != 0)
+        ar = ar->resource_next;
+    return ar;
 }
 
 /* A dead agent and its replacement may have the same address, so the better state wins. */
-static struct binding *find_owning_agent(const struct leader *ld, const struct served_resource *s,
-                                         const char *address)
+static struct agent_resource *find_owning_agent(const struct leader *ld, const struct served_resource *s,
+                                                const char *address)
 {
-    struct binding *owning = NULL;
+    struct agent_resource *owning = NULL;
 
-    for (struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
-        if (strcmp(b->agent->address, address) == 0 &&
-            balance_state(ld, b) < (owning != NULL ? balance_state(ld, owning) : AGENT_GONE))
-            owning = b;
+    for (struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next) {
+        if (strcmp(ar->agent->address, address) == 0 &&
+            balance_state(ld, ar) < (owning != NULL ? balance_state(ld, owning) : AGENT_GONE))
+            owning = ar;
     }
     return owning;
 }
 
-static struct binding *find_checked(const struct served_resource *s, uint64_t check)
+static struct agent_resource *find_checked(const struct served_resource *s, uint64_t check)
 {
-    struct binding *b = s->bindings;
+    struct agent_resource *ar = s->agents;
 
-    while (b != NULL && !lineage_agent_has_passed(b, check))
-        b = b->resource_next;
-    return b;
+    while (ar != NULL && !lineage_agent_has_passed(ar, check))
+        ar = ar->resource_next;
+    return ar;
 }
 
 /* Chooses among the agents in the best state. */
-static struct binding *choose_by_hash(const struct leader *ld, const struct served_resource *s,
-                                      const struct task *task)
+static struct agent_resource *choose_by_hash(const struct leader *ld, const struct served_resource *s,
+                                             const struct task *task)
 {
-    struct binding *best = NULL;
+    struct agent_resource *best = NULL;
     enum agent_state best_state = AGENT_GONE;
 
-    for (struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
-        enum agent_state state = balance_state(ld, b);
+    for (struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next) {
+        enum agent_state state = balance_state(ld, ar);
 
         if (state == AGENT_GONE || state > best_state)
             continue;
         if (best == NULL || state < best_state ||
-            rendezvous_prefers(task->id, &(struct contender){b->agent->name, balance_weight(b->agent)},
+            rendezvous_prefers(task->id, &(struct contender){ar->agent->name, balance_weight(ar->agent)},
                                &(struct contender){best->agent->name, balance_weight(best->agent)})) {
-            best = b;
+            best = ar;
             best_state = state;
         }
     }
     return best;
 }
 
-static struct binding *choose_any(const struct leader *ld, const struct served_resource *s,
-                                  const struct task *task)
+static struct agent_resource *choose_any(const struct leader *ld, const struct served_resource *s,
+                                         const struct task *task)
 {
-    struct binding *oldest = resources_oldest_agent(ld, s);
+    struct agent_resource *oldest = resources_oldest_agent(ld, s);
 
     return oldest == NULL || resources_is_service(oldest) ? oldest : choose_by_hash(ld, s, task);
 }
@@ -85,10 +85,10 @@ static bool is_new_leader(const struct leader *ld)
     return ld->now - ld->leading_since < OWNING_AGENT_APPEAR_MS;
 }
 
-static struct binding *choose_finisher(const struct leader *ld, const struct served_resource *s,
-                                       const struct task *task)
+static struct agent_resource *choose_finisher(const struct leader *ld, const struct served_resource *s,
+                                              const struct task *task)
 {
-    struct binding *owning;
+    struct agent_resource *owning;
 
     if (task->who == NULL)
         return choose_any(ld, s, task);
@@ -99,10 +99,10 @@ static struct binding *choose_finisher(const struct leader *ld, const struct ser
 }
 
 /* Only the owning agent can prepare a branch. Another agent can still find out whether it is prepared. */
-static struct binding *choose_voter(const struct leader *ld, const struct served_resource *s,
-                                    const struct task *task)
+static struct agent_resource *choose_voter(const struct leader *ld, const struct served_resource *s,
+                                           const struct task *task)
 {
-    struct binding *owning;
+    struct agent_resource *owning;
 
     if (task->who == NULL)
         return resources_oldest_agent(ld, s);
@@ -116,18 +116,18 @@ static struct binding *choose_voter(const struct leader *ld, const struct served
 }
 
 /* Agents may reach different servers. One that does not see the branch would report its rollback as done. */
-static struct binding *choose_reporter(const struct leader *ld, const struct served_resource *s,
-                                       const struct task *task)
+static struct agent_resource *choose_reporter(const struct leader *ld, const struct served_resource *s,
+                                              const struct task *task)
 {
-    struct binding *reporter = find_named(s, task->who), *any = choose_any(ld, s, task);
+    struct agent_resource *reporter = find_named(s, task->who), *any = choose_any(ld, s, task);
 
     if (reporter == NULL || any == NULL || resources_is_service(any))
         return any;
     return balance_state(ld, reporter) == balance_state(ld, any) ? reporter : any;
 }
 
-struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s,
-                                 const struct task *task)
+struct agent_resource *routes_preferred(const struct leader *ld, const struct served_resource *s,
+                                        const struct task *task)
 {
     switch ((enum task_for)task->for_whom) {
     case FOR_OWNING_AGENT_OR_ANY:
@@ -152,16 +152,16 @@ bool routes_is_doubtful(const struct task *task, const struct known_agent *a)
     return task->sent_to == a->instance && task->sent_for == (uint32_t)a->number;
 }
 
-static struct binding *find_recipient(const struct served_resource *s, const struct task *task)
+static struct agent_resource *find_recipient(const struct served_resource *s, const struct task *task)
 {
-    struct binding *b = s->bindings;
+    struct agent_resource *ar = s->agents;
 
-    while (b != NULL && b->agent->instance != task->sent_to)
-        b = b->resource_next;
-    return b;
+    while (ar != NULL && ar->agent->instance != task->sent_to)
+        ar = ar->resource_next;
+    return ar;
 }
 
-static bool goes_round(const struct leader *ld, const struct task *task, const struct binding *preferred)
+static bool goes_round(const struct leader *ld, const struct task *task, const struct agent_resource *preferred)
 {
     if (task->tries == 0 || task->for_whom > FOR_FIRST_OR_ANY)
         return false;
@@ -172,30 +172,31 @@ static bool goes_round(const struct leader *ld, const struct task *task, const s
            routes_is_doubtful(task, preferred->agent);
 }
 
-struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct task *task)
+struct agent_resource *routes_next(const struct leader *ld, const struct served_resource *s,
+                                   const struct task *task)
 {
-    struct binding *preferred = routes_preferred(ld, s, task), *last, *b;
+    struct agent_resource *preferred = routes_preferred(ld, s, task), *last, *ar;
 
     if (preferred == NULL || !goes_round(ld, task, preferred))
         return preferred;
     last = find_recipient(s, task);
     if (last == NULL || (!balance_is_responsive(ld, last) && balance_is_responsive(ld, preferred)))
         return preferred;
-    b = last;
+    ar = last;
     do {
-        b = b->resource_next != NULL ? b->resource_next : s->bindings;
-    } while (b != last && !balance_is_responsive(ld, b));
-    return balance_is_responsive(ld, b) ? b : preferred;
+        ar = ar->resource_next != NULL ? ar->resource_next : s->agents;
+    } while (ar != last && !balance_is_responsive(ld, ar));
+    return balance_is_responsive(ld, ar) ? ar : preferred;
 }
 
 bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
-    const struct binding *b = find_recipient(s, task);
+    const struct agent_resource *ar = find_recipient(s, task);
 
-    if (b == NULL || balance_is_responsive(ld, b))
+    if (ar == NULL || balance_is_responsive(ld, ar))
         return false;
-    b = routes_next(ld, s, task);
-    return b != NULL && balance_is_responsive(ld, b);
+    ar = routes_next(ld, s, task);
+    return ar != NULL && balance_is_responsive(ld, ar);
 }
 
 bool routes_refresh(const struct leader *ld, struct served_resource *s)
@@ -204,14 +205,14 @@ bool routes_refresh(const struct leader *ld, struct served_resource *s)
 
     s->routed.changes = s->changes;
     s->routed.is_new_leader = is_new_leader(ld);
-    for (struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
-        unsigned state = balance_state(ld, b), weight = balance_weight(b->agent);
+    for (struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next) {
+        unsigned state = balance_state(ld, ar), weight = balance_weight(ar->agent);
 
         has_changed =
-            has_changed || !b->routed.is_known || b->routed.state != state || b->routed.weight != weight;
-        b->routed.is_known = true;
-        b->routed.state = state;
-        b->routed.weight = weight;
+            has_changed || !ar->routed.is_known || ar->routed.state != state || ar->routed.weight != weight;
+        ar->routed.is_known = true;
+        ar->routed.state = state;
+        ar->routed.weight = weight;
     }
     return has_changed;
 }

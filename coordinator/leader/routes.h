@@ -5,10 +5,11 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Returns the agent that the task is meant for, or NULL if it must wait for one. */
-struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s,
-                                 const struct task *task);
+struct agent_resource *routes_preferred(const struct leader *ld, const struct served_resource *s,
+                                        const struct task *task);
 /* Returns the agent for the next attempt: the preferred one, or each in turn if there is no progress. */
-struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct task *task);
+struct agent_resource *routes_next(const struct leader *ld, const struct served_resource *s,
+                                   const struct task *task);
 /* Returns whether this agent got the task last and has sent no PULL since then. It may have died. */
 bool routes_is_doubtful(const struct task *task, const struct known_agent *a);
 /* Returns whether the task went to an agent that is now silent or down, and a responsive one would get it. */

@@ -35,9 +35,9 @@ static bool is_queued(const struct task *task)
 /* Returns whether the task is stuck, and the agent that keeps trying it is the one that it is meant for. */
 static bool is_retried(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
-    const struct binding *binding = task->stuck ? routes_preferred(ld, s, task) : NULL;
+    const struct agent_resource *ar = task->stuck ? routes_preferred(ld, s, task) : NULL;
 
-    return binding != NULL && binding->agent->instance == task->sent_to;
+    return ar != NULL && ar->agent->instance == task->sent_to;
 }
 
 bool tasks_due(const struct leader *ld, const struct task *task)
@@ -55,8 +55,8 @@ bool tasks_due(const struct leader *ld, const struct task *task)
 
 static void assign(const struct leader *ld, struct served_resource *s, struct task *task, enum task_place place)
 {
-    struct binding *binding = place != TASK_URGENT ? routes_next(ld, s, task) : NULL;
-    struct task_lists *lists = binding != NULL ? &binding->lists : &s->lists;
+    struct agent_resource *ar = place != TASK_URGENT ? routes_next(ld, s, task) : NULL;
+    struct task_lists *lists = ar != NULL ? &ar->lists : &s->lists;
 
     if (task->lists != lists || task->place != place)
         task_lists_put(lists, task, place);
@@ -79,8 +79,8 @@ static void follow_agents(const struct leader *ld, struct served_resource *s)
 {
     if (!routes_refresh(ld, s))
         return;
-    for (struct binding *binding = s->bindings; binding != NULL; binding = binding->resource_next)
-        reassign(ld, s, &binding->lists);
+    for (struct agent_resource *ar = s->agents; ar != NULL; ar = ar->resource_next)
+        reassign(ld, s, &ar->lists);
     reassign(ld, s, &s->lists);
 }
 
@@ -103,19 +103,19 @@ void tasks_stuck(struct task *task)
         tasks_cancel(task);
 }
 
-static bool may_take(const struct leader *ld, const struct task *task, const struct binding *binding)
+static bool may_take(const struct leader *ld, const struct task *task, const struct agent_resource *ar)
 {
-    if (task->tries > 0 && task->for_whom < FOR_FIRST && routes_is_doubtful(task, binding->agent))
+    if (task->tries > 0 && task->for_whom < FOR_FIRST && routes_is_doubtful(task, ar->agent))
         return false;
     if (task->place != TASK_URGENT && task->for_whom != FOR_CHECKED)
         return true;
-    return routes_next(ld, binding->served, task) == binding;
+    return routes_next(ld, ar->served, task) == ar;
 }
 
-static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum task_place place,
+static size_t tasks_take_from(struct leader *ld, struct agent_resource *ar, enum task_place place,
                               struct wire_task *items, size_t room)
 {
-    struct task_lists *lists = place == TASK_URGENT ? &binding->served->lists : &binding->lists;
+    struct task_lists *lists = place == TASK_URGENT ? &ar->served->lists : &ar->lists;
     struct task *task, *next;
     size_t n = 0;
 
@@ -123,18 +123,18 @@ static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum t
     {
         if (n == room)
             break;
-        if (!may_take(ld, task, binding))
+        if (!may_take(ld, task, ar))
             continue;
         items[n] = task->item(ld, task);
         /* ◆ The check says nothing about a server that the agent reaches later. */
         if (task->for_whom == FOR_CHECKED)
-            items[n].generation = binding->server.generation;
+            items[n].generation = ar->server.generation;
         n++;
         tasks_cancel(task);
         task->tries++;
         task->sent_ms = ld->now;
-        task->sent_to = binding->agent->instance;
-        task->sent_for = (uint32_t)binding->agent->number;
+        task->sent_to = ar->agent->instance;
+        task->sent_for = (uint32_t)ar->agent->number;
         if (place != TASK_URGENT && !task->stuck)
             task_lists_put(lists, task, TASK_UNDER_WAY);
     }
@@ -161,31 +161,31 @@ static size_t places_left(size_t taken, size_t limit)
     return taken < limit ? limit - taken : 0;
 }
 
-static size_t take_assigned(struct leader *ld, struct binding *binding, struct wire_task *items, size_t room)
+static size_t take_assigned(struct leader *ld, struct agent_resource *ar, struct wire_task *items, size_t room)
 {
-    struct task_lists *lists = &binding->lists;
+    struct task_lists *lists = &ar->lists;
     size_t first, again, n;
 
-    follow_agents(ld, binding->served);
+    follow_agents(ld, ar->served);
     expire_sent_tasks(ld, lists);
     first = places_left(lists->n_under_way + lists->n_silent, UNDER_WAY_LIMIT);
-    n = tasks_take_from(ld, binding, TASK_FIRST, items, first < room ? first : room);
+    n = tasks_take_from(ld, ar, TASK_FIRST, items, first < room ? first : room);
     again = places_left(lists->n_under_way, UNDER_WAY_LIMIT / 2);
-    return n + tasks_take_from(ld, binding, TASK_AGAIN, items + n, again < room - n ? again : room - n);
+    return n + tasks_take_from(ld, ar, TASK_AGAIN, items + n, again < room - n ? again : room - n);
 }
 
 size_t tasks_take(struct leader *ld, const struct known_agent *a, struct wire_task items[REPORT_LIMIT])
 {
-    struct binding *binding;
+    struct agent_resource *ar;
     size_t n = 0;
 
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        n += tasks_take_from(ld, binding, TASK_URGENT, items + n, REPORT_LIMIT - n);
+        n += tasks_take_from(ld, ar, TASK_URGENT, items + n, REPORT_LIMIT - n);
     }
-    DL_FOREACH(a->bindings, binding)
+    DL_FOREACH(a->resources, ar)
     {
-        n += take_assigned(ld, binding, items + n, REPORT_LIMIT - n);
+        n += take_assigned(ld, ar, items + n, REPORT_LIMIT - n);
     }
     return n;
 }

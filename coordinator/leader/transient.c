@@ -25,7 +25,7 @@ static bool search_absent(void *arg, const struct ledger_resource *r)
     const struct served_resource *served = resources_find(s->ld, r->name);
 
     s->is_absent = (s->resource == NULL || strcmp(s->resource, r->name) == 0) && r->added_ms < s->elected_ms &&
-                   (served == NULL || served->bindings == NULL);
+                   (served == NULL || served->agents == NULL);
     return !s->is_absent;
 }
 

@@ -121,8 +121,8 @@ uint64_t trust_nodes_version(const struct leader *ld)
     return ld->trust->node_keys_version;
 }
 
-void leader_each_stale_caller(struct leader *ld, uint64_t now, uint64_t version,
-                              void (*f)(void *arg, const struct leader_stale_caller *u), void *arg)
+void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
+                            void (*f)(void *arg, const struct leader_stale_peer *u), void *arg)
 {
     struct client_session *cs, *next;
     struct known_agent *a, *next_agent;
@@ -133,12 +133,12 @@ void leader_each_stale_caller(struct leader *ld, uint64_t now, uint64_t version,
         const struct session *s = ledger_session(ld->ledger, cs->id);
 
         if (cs->node_keys_sent < version && s != NULL)
-            f(arg, &(struct leader_stale_caller){cs->id, s->name});
+            f(arg, &(struct leader_stale_peer){cs->id, s->name});
     }
     HASH_ITER(hh, ld->agents, a, next_agent)
     {
         if (a->node_keys_sent < version && leader_agent_is_alive(ld, a))
-            f(arg, &(struct leader_stale_caller){0, a->name});
+            f(arg, &(struct leader_stale_peer){0, a->name});
     }
 }
 

@@ -31,15 +31,15 @@ static void next_vote(struct view *v)
 
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const char *resource = v->branches[i].resource;
-        const struct binding *binding = resources_first_agent(v->ld, resource);
+        const struct agent_resource *ar = resources_first_agent(v->ld, resource);
 
         if (v->branches[i].state != VIEW_BRANCH_PREPARING)
             continue;
-        if (binding == NULL)
+        if (ar == NULL)
             say(v, "waits for an agent of %s to vote; in %llu s it is rolled back", resource,
                 (unsigned long long)left);
         else
-            say(v, "%s votes on %s's branch; without a vote it is rolled back in %llu s", binding->agent->name,
+            say(v, "%s votes on %s's branch; without a vote it is rolled back in %llu s", ar->agent->name,
                 resource, (unsigned long long)left);
         return;
     }
@@ -55,7 +55,7 @@ static const char *kind_of(const struct leader *ld, const char *resource)
 static void next_in_branch(struct view *v, const struct leader_branch *b)
 {
     bool commit = v->t.verdict == VERDICT_COMMIT;
-    const struct binding *binding = resources_first_agent(v->ld, b->resource);
+    const struct agent_resource *ar = resources_first_agent(v->ld, b->resource);
     uint64_t grace = v->ld->options.grace_ms;
     bool with_client = v->txn != NULL && v->txn->client_session != NULL && b->kind == BRANCH_DIRECT &&
                        !v->txn->commit.agents_finish && v->now - v->txn->since_ms < grace;
@@ -64,14 +64,14 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
         say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",
             (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
             (unsigned long long)seconds_left(grace, v->now - v->txn->since_ms));
-    else if (binding == NULL)
+    else if (ar == NULL)
         say(v, "waits for an agent of %s to %s its branch: start %s", b->resource,
             commit ? "commit" : "roll back", leader_server_of(kind_of(v->ld, b->resource)));
     else if (b->problem != NULL)
-        say(v, "%s tries again to %s %s's branch: %s", binding->agent->name, commit ? "commit" : "roll back",
+        say(v, "%s tries again to %s %s's branch: %s", ar->agent->name, commit ? "commit" : "roll back",
             b->resource, b->problem);
     else
-        say(v, "%s %s %s's branch", binding->agent->name, commit ? "commits" : "rolls back", b->resource);
+        say(v, "%s %s %s's branch", ar->agent->name, commit ? "commits" : "rolls back", b->resource);
 }
 
 static bool waits_for_turn(const struct view *v, const struct leader_branch *b)
@@ -151,24 +151,24 @@ static void next_inspected(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const struct leader_branch *b = &v->branches[i];
-        const struct binding *binding = resources_first_agent(v->ld, b->resource);
+        const struct agent_resource *ar = resources_first_agent(v->ld, b->resource);
 
         if (b->state != VIEW_BRANCH_PREPARING)
             continue;
-        if (binding == NULL)
+        if (ar == NULL)
             say(v,
                 "waits for an agent of %s to find out whether its branch is prepared, and commits it if all "
                 "are: "
                 "start %s",
                 b->resource, leader_server_of(kind_of(v->ld, b->resource)));
         else if (b->problem != NULL)
-            say(v, "%s tries again to find out whether %s's branch is prepared: %s", binding->agent->name,
+            say(v, "%s tries again to find out whether %s's branch is prepared: %s", ar->agent->name,
                 b->resource, b->problem);
         else
             say(v,
                 "%s ends the session that still works in %s's branch and finds out whether it is "
                 "prepared; the transaction commits if all branches are",
-                binding->agent->name, b->resource);
+                ar->agent->name, b->resource);
         return;
     }
 }

@@ -39,16 +39,16 @@ struct resource_walk {
     void *arg;
 };
 
-/* Sets r->error to the error of the binding's agent. If it reports none, takes the error of another agent that
+/* Sets r->error to the error of the agent `ar`. If it reports none, takes the error of another agent that
  * could not open the resource. */
 static void view_set_error(const struct leader *ld, const struct served_resource *s,
-                           const struct binding *binding, struct leader_resource *r)
+                           const struct agent_resource *ar, struct leader_resource *r)
 {
-    const struct binding *other;
+    const struct agent_resource *other;
 
-    if (resources_error(binding) != NULL)
-        r->error = resources_error(binding);
-    DL_FOREACH2(s->bindings, other, resource_next)
+    if (resources_error(ar) != NULL)
+        r->error = resources_error(ar);
+    DL_FOREACH2(s->agents, other, resource_next)
     {
         if (r->error == NULL && !other->kind_matches && leader_agent_is_alive(ld, other->agent) &&
             other->error[0] != '\0')
@@ -58,30 +58,30 @@ static void view_set_error(const struct leader *ld, const struct served_resource
 
 static uint32_t count_agents(const struct leader *ld, const struct served_resource *s)
 {
-    const struct binding *binding;
+    const struct agent_resource *ar;
     uint32_t n = 0;
 
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (binding->agent->availability.stopping && !balance_is_responsive(ld, binding))
+        if (ar->agent->availability.stopping && !balance_is_responsive(ld, ar))
             continue; /* it has announced its stop, and exited */
-        n += leader_agent_is_alive(ld, binding->agent) && binding->kind_matches;
+        n += leader_agent_is_alive(ld, ar->agent) && ar->kind_matches;
     }
     return n;
 }
 
 /* Returns the age of the oldest prepared branch, apart from those that wait for their turn. Operators alert on
  * this age, and such a branch is no fault of its resource. */
-static uint64_t view_oldest_ms(const struct leader *ld, const struct binding *binding)
+static uint64_t view_oldest_ms(const struct leader *ld, const struct agent_resource *ar)
 {
     uint64_t oldest_ms;
 
-    return recovery_has_waiting(ld, binding->served, &oldest_ms) ? oldest_ms : binding->oldest_ms;
+    return recovery_has_waiting(ld, ar->served, &oldest_ms) ? oldest_ms : ar->oldest_ms;
 }
 
 static bool view_emit_resource(const struct resource_walk *w, struct leader_resource *r)
 {
-    const struct binding *binding;
+    const struct agent_resource *ar;
     const struct served_resource *s;
     char lacks[TEXT_LIMIT + 64];
 
@@ -95,23 +95,23 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
-    binding = resources_first_agent_of(w->ld, s);
-    if (binding == NULL)
-        binding = s->bindings; /* no agent is usable, so show the one that connected first */
-    if (binding != NULL) {
-        r->agent = binding->agent->name;
-        r->address = binding->agent->address[0] != '\0' ? binding->agent->address : NULL;
+    ar = resources_first_agent_of(w->ld, s);
+    if (ar == NULL)
+        ar = s->agents; /* no agent is usable, so show the one that connected first */
+    if (ar != NULL) {
+        r->agent = ar->agent->name;
+        r->address = ar->agent->address[0] != '\0' ? ar->agent->address : NULL;
         r->agents = count_agents(w->ld, s);
-        view_set_error(w->ld, s, binding, r);
-        r->by_registry = binding->by_registry;
-        r->heard_ms = w->now - binding->agent->heard_ms;
+        view_set_error(w->ld, s, ar, r);
+        r->by_registry = ar->by_registry;
+        r->heard_ms = w->now - ar->agent->heard_ms;
         r->alive = r->heard_ms <= w->ld->options.agent_timeout_ms;
-        r->up = r->alive && binding->up && binding->kind_matches;
-        r->in_doubt = binding->in_doubt;
-        r->oldest_ms = view_oldest_ms(w->ld, binding);
-        r->found = binding->found;
-        r->resolved = binding->resolved;
-        r->rate = binding->rate;
+        r->up = r->alive && ar->up && ar->kind_matches;
+        r->in_doubt = ar->in_doubt;
+        r->oldest_ms = view_oldest_ms(w->ld, ar);
+        r->found = ar->found;
+        r->resolved = ar->resolved;
+        r->rate = ar->rate;
     }
     return w->f(w->arg, r);
 }
@@ -138,8 +138,7 @@ static void walk_undeclared(struct resource_walk *w)
     {
         struct leader_resource r = {.name = s->name};
 
-        if (s->bindings == NULL || !s->bindings->by_registry ||
-            ledger_get_resource(w->ld->ledger, s->name) != NULL)
+        if (s->agents == NULL || !s->agents->by_registry || ledger_get_resource(w->ld->ledger, s->name) != NULL)
             continue;
         if (!view_emit_resource(w, &r))
             return;
@@ -152,7 +151,7 @@ static bool walk_denied(void *arg, const char *resource)
     const struct resource_walk *w = arg;
     const struct served_resource *s = resources_find(w->ld, resource);
 
-    if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, resource) != NULL)
+    if ((s != NULL && s->agents != NULL) || ledger_get_resource(w->ld->ledger, resource) != NULL)
         return true;
     return view_emit_resource(w, &(struct leader_resource){.name = resource});
 }
@@ -200,15 +199,15 @@ void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg)
 {
     const struct served_resource *s;
-    const struct binding *binding;
+    const struct agent_resource *ar;
 
     ld->now = now;
     s = resources_find(ld, resource);
     if (s == NULL)
         return;
-    DL_FOREACH2(s->bindings, binding, resource_next)
+    DL_FOREACH2(s->agents, ar, resource_next)
     {
-        if (leader_agent_is_alive(ld, binding->agent))
-            f(arg, binding->agent->name);
+        if (leader_agent_is_alive(ld, ar->agent))
+            f(arg, ar->agent->name);
     }
 }

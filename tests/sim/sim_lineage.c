@@ -31,14 +31,14 @@ uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_repo
     return check;
 }
 
-struct binding *__real_routes_next(const struct leader *ld, const struct served_resource *s,
-                                   const struct task *w);
-struct binding *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
-                                   const struct task *w);
+struct agent_resource *__real_routes_next(const struct leader *ld, const struct served_resource *s,
+                                          const struct task *w);
+struct agent_resource *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
+                                          const struct task *w);
 
 /* The sabotage sends a rollback to the agent that reported the branch, whichever agent has passed the check. */
-struct binding *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
-                                   const struct task *w)
+struct agent_resource *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
+                                          const struct task *w)
 {
     struct task unchecked;
 

@@ -63,12 +63,12 @@ size_t __wrap_tasks_take(struct leader *ld, const struct known_agent *a, struct 
     return n;
 }
 
-bool __real_position_read_answer(const struct leader *ld, const struct binding *from, const cJSON *json,
+bool __real_position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                                  struct position_answer *out);
-bool __wrap_position_read_answer(const struct leader *ld, const struct binding *from, const cJSON *json,
+bool __wrap_position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                                  struct position_answer *out);
 
-bool __wrap_position_read_answer(const struct leader *ld, const struct binding *from, const cJSON *json,
+bool __wrap_position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                                  struct position_answer *out)
 {
     bool is_read = __real_position_read_answer(ld, from, json, out);
@@ -79,16 +79,16 @@ bool __wrap_position_read_answer(const struct leader *ld, const struct binding *
 }
 
 /* Makes the leader forget a bar, or overlook that another agent reaches the primary. */
-static void break_verdicts(const struct binding *of)
+static void break_verdicts(const struct agent_resource *of)
 {
-    for (struct binding *b = of->served->bindings; b != NULL; b = b->resource_next) {
-        if (sim_options.sabotage == SABOTAGE_BAR_FORGOTTEN && b->server.standing == STANDING_OTHER) {
-            free(b->verdict);
-            b->verdict = primary_verdict_new();
+    for (struct agent_resource *ar = of->served->agents; ar != NULL; ar = ar->resource_next) {
+        if (sim_options.sabotage == SABOTAGE_BAR_FORGOTTEN && ar->server.standing == STANDING_OTHER) {
+            free(ar->verdict);
+            ar->verdict = primary_verdict_new();
         }
-        if (sim_options.sabotage == SABOTAGE_SECOND_SERVER && b->server.standing == STANDING_PRIMARY &&
-            !server_id_is_same(b->server.id, of->server.id))
-            b->server.generation = 0;
+        if (sim_options.sabotage == SABOTAGE_SECOND_SERVER && ar->server.standing == STANDING_PRIMARY &&
+            !server_id_is_same(ar->server.id, of->server.id))
+            ar->server.generation = 0;
     }
 }
 
@@ -98,6 +98,6 @@ void __wrap_primary_take_pull(struct leader *ld, struct known_agent *a, const st
 void __wrap_primary_take_pull(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
 {
     __real_primary_take_pull(ld, a, m);
-    if (a->bindings != NULL)
-        break_verdicts(a->bindings);
+    if (a->resources != NULL)
+        break_verdicts(a->resources);
 }

@@ -124,7 +124,7 @@ static void test_nodes_keys(void **state)
     kit_free(k);
 }
 
-static void count_stale_peers(void *arg, const struct leader_stale_caller *u)
+static void count_stale_peers(void *arg, const struct leader_stale_peer *u)
 {
     assert_string_equal(u->name, u->session != 0 ? "app" : "agent-a");
     ++*(size_t *)arg;
@@ -135,7 +135,7 @@ static size_t stale_peers(struct kit *k)
 {
     size_t n = 0;
 
-    leader_each_stale_caller(k->d, k->now, version(k), count_stale_peers, &n);
+    leader_each_stale_peer(k->d, k->now, version(k), count_stale_peers, &n);
     return n;
 }
 
