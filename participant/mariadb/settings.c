@@ -10,8 +10,7 @@
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/secret_file.h"
-
-enum { RECEIPTS_MIN_MS = 3600000 };
+#include "participant/settings/keywords.h"
 
 static const char *settings_file_keyword(const struct rm_mariadb_settings *s)
 {
@@ -64,20 +63,14 @@ static int settings_complete_tls(struct rm_mariadb_settings *s, const struct pai
 static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, struct tx_error *e)
 {
     const struct conf_key keys[] = {
-        {.name = "host", .type = CONF_STRING, .target = &s->host},
-        {.name = "port", .type = CONF_UINT, .target = &s->port, .min = 1, .max = 65535},
-        {.name = "unix_socket", .type = CONF_STRING, .target = &s->unix_socket},
+        ADDRESS_KEYWORDS(s),
         {.name = "user", .type = CONF_STRING, .target = &s->user},
         {.name = "password", .type = CONF_STRING, .target = &s->password},
         {.name = "passfile", .type = CONF_STRING, .target = &s->passfile},
         {.name = "password_file", .type = CONF_STRING, .target = &s->passfile},
         {.name = "dbname", .type = CONF_STRING, .target = &s->dbname},
-        {.name = "ssl", .type = CONF_BOOL, .target = &s->tls},
-        {.name = "ssl-ca", .type = CONF_STRING, .target = &s->ssl_ca},
-        {.name = "ssl-cert", .type = CONF_STRING, .target = &s->ssl_cert},
-        {.name = "ssl-key", .type = CONF_STRING, .target = &s->ssl_key},
-        {.name = "ssl-verify", .type = CONF_BOOL, .target = &s->ssl_verify},
-        {.name = "receipts", .type = CONF_DURATION, .target = &s->receipts_ms, .min = RECEIPTS_MIN_MS},
+        TLS_KEYWORDS(s),
+        RECEIPTS_KEYWORD(s),
         {.name = NULL},
     };
     int rc;

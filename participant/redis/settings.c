@@ -9,13 +9,9 @@
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/secret_file.h"
+#include "participant/settings/keywords.h"
 
-enum {
-    REDIS_RECEIPTS_MIN_MS = 3600000,
-    REDIS_RECEIPTS_MS = 86400000,
-    REDIS_PORT = 6379,
-    REDIS_SENTINEL_PORT = 26379
-};
+enum { REDIS_RECEIPTS_MS = 86400000, REDIS_PORT = 6379, REDIS_SENTINEL_PORT = 26379 };
 
 /* Reads HOST, HOST:PORT, [IPV6] or [IPV6]:PORT, and advances *text past it. */
 static bool redis_settings_read_sentinel(const char **text, struct redis_address *a)
@@ -84,9 +80,7 @@ static int redis_settings_validate(const struct redis_settings *s, struct tx_err
 static int redis_settings_store(struct redis_settings *s, const struct pairs *p, struct tx_error *e)
 {
     const struct conf_key keys[] = {
-        {.name = "host", .type = CONF_STRING, .target = &s->host},
-        {.name = "port", .type = CONF_UINT, .target = &s->port, .min = 1, .max = 65535},
-        {.name = "unix_socket", .type = CONF_STRING, .target = &s->unix_socket},
+        ADDRESS_KEYWORDS(s),
         {.name = "db", .type = CONF_UINT, .target = &s->db, .max = INT_MAX},
         {.name = "user", .type = CONF_STRING, .target = &s->user},
         {.name = "password", .type = CONF_STRING, .target = &s->password},
@@ -96,12 +90,8 @@ static int redis_settings_store(struct redis_settings *s, const struct pairs *p,
         {.name = "sentinel_user", .type = CONF_STRING, .target = &s->sentinel_user},
         {.name = "sentinel_password_file", .type = CONF_STRING, .target = &s->sentinel_password_file},
         {.name = "assume_durable", .type = CONF_BOOL, .target = &s->assume_durable},
-        {.name = "receipts", .type = CONF_DURATION, .target = &s->receipts_ms, .min = REDIS_RECEIPTS_MIN_MS},
-        {.name = "ssl", .type = CONF_BOOL, .target = &s->tls},
-        {.name = "ssl-ca", .type = CONF_STRING, .target = &s->ssl_ca},
-        {.name = "ssl-cert", .type = CONF_STRING, .target = &s->ssl_cert},
-        {.name = "ssl-key", .type = CONF_STRING, .target = &s->ssl_key},
-        {.name = "ssl-verify", .type = CONF_BOOL, .target = &s->ssl_verify},
+        RECEIPTS_KEYWORD(s),
+        TLS_KEYWORDS(s),
         {.name = NULL},
     };
     int rc;
