@@ -1,4 +1,4 @@
-/* server: see server.h. */
+/* server: reads requests from the coordinator's socket, checks their senders, and sends the answers. */
 #include "coordinator/server.h"
 
 #include <inttypes.h>
@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "libtx/shared/protocol/wire_batch.h"
+#include "libtx/shared/protocol/wire_table.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -140,7 +141,7 @@ static void server_dispatch(struct server *s, const struct sender *sender, const
 {
     if (m->type == WIRE_ADMIN)
         admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), sender, from, &m->admin);
-    else if (authorize_is_request(m->type))
+    else if (wire_is_for_coordinator(m->type))
         leader_request(s->leader, uv_now(s->loop), server_wall_ms(), sender, from, m);
     else
         server_malformed(s, from, "not a request that a coordinator serves");

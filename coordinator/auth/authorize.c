@@ -1,34 +1,11 @@
-/* authorize: see authorize.h. */
+/* authorize: looks up a sender's key, and checks its roles and sessions against a request's row in
+ * wire_table.h. */
 #include "coordinator/auth/authorize.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* The roles that may send each request; one of them is enough. A request that is not in this table is refused
- * for everybody. */
-static const struct authorize_rule {
-    unsigned roles;
-    const char *act;
-} authorize_rules[] = {
-    [WIRE_OPEN_SESSION] = {ROLE_CLIENT, "open a session"},
-    [WIRE_DECIDE] = {ROLE_CLIENT, "commit"},
-    [WIRE_HEARTBEAT] = {ROLE_CLIENT, "keep a session open"},
-    [WIRE_CLOSE_SESSION] = {ROLE_CLIENT, "close a session"},
-    [WIRE_OUTCOME] = {ROLE_CLIENT, "ask for an outcome"},
-    [WIRE_LOCATE] = {ROLE_CLIENT | ROLE_AGENT, "look for an agent"},
-    [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
-    [WIRE_PAUSE] = {ROLE_CLIENT, "open a snapshot"},
-    [WIRE_LOCK] = {ROLE_CLIENT, "use a lock"},
-    [WIRE_JOB] = {ROLE_CLIENT, "give an agent a job"},
-    [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
-    [WIRE_PULL] = {ROLE_AGENT, "pull work"},
-    [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "use txadmin"},
-};
-
-bool authorize_is_request(enum wire_type type)
-{
-    return (size_t)type < sizeof authorize_rules / sizeof *authorize_rules && authorize_rules[type].act != NULL;
-}
+#include "libtx/shared/protocol/wire_table.h"
 
 bool authorize_sender(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
                       struct sender *out)
@@ -118,31 +95,15 @@ bool authorize_serves(const struct sender *sender, const char *resource)
 int authorize_request(const struct ledger *l, const struct sender *sender, const struct wire_message *m,
                       struct tx_error *e)
 {
-    const struct authorize_rule *rule;
+    const struct wire_request request = wire_describe_request(m);
     int rc;
 
     if (sender->key == NULL)
         return TX_OK;
-    if (!authorize_is_request(m->type))
+    if (!wire_is_for_coordinator(m->type))
         return err_set(e, TX_EDENIED, "a coordinator does not accept %s messages", wire_type_name(m->type));
-    rule = &authorize_rules[m->type];
-    rc = authorize_command(sender, rule->act, rule->roles, e);
-    if (rc != TX_OK)
+    rc = authorize_command(sender, request.act, request.roles, e);
+    if (rc != TX_OK || request.session == NO_SESSION)
         return rc;
-    switch (m->type) {
-    case WIRE_DECIDE:
-        return check_session(l, sender, m->decide.id.session, rule->act, e);
-    case WIRE_HEARTBEAT:
-    case WIRE_CLOSE_SESSION:
-        return check_session(l, sender, m->heartbeat.session, rule->act, e);
-    case WIRE_LOCK:
-        return check_session(l, sender, m->lock.id.session, rule->act, e);
-    case WIRE_JOB:
-        return check_session(l, sender, m->job.id.session, rule->act, e);
-    case WIRE_OUTCOME:
-    case WIRE_RESOLVED:
-        return check_session(l, sender, m->outcome.id.session, rule->act, e);
-    default:
-        return TX_OK;
-    }
+    return check_session(l, sender, request.session, request.act, e);
 }

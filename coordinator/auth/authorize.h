@@ -1,7 +1,7 @@
 /* authorize: which roles may send which request, and which sessions a client may use.
  *
  * It has no state and does no I/O. The coordinator checks every request here before it acts on it.
- * docs/security.md has the same table for users. */
+ * wire_table.h gives the roles of each request, and docs/security.md repeats them for users. */
 #ifndef ASSENT_AUTH_AUTHORIZE_H
 #define ASSENT_AUTH_AUTHORIZE_H
 
@@ -29,9 +29,6 @@ bool authorize_sender(const struct ledger *l, const struct keyring *file, const 
 
 /* Returns the key's name, even if the key is revoked. Returns NULL if the ledger does not know the key. */
 const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
-
-/* Whether a coordinator serves messages of this type at all. */
-bool authorize_is_request(enum wire_type type);
 
 /* Checks whether the sender may send this request. If not, returns TX_EDENIED with a message that names the
  * role that is needed. Afterwards, check the command of a WIRE_ADMIN with authorize_command(), and each

@@ -30,6 +30,7 @@
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/trust.h"
+#include "libtx/shared/protocol/wire_table.h"
 
 enum {
     /* How long end records and acknowledgements wait to share a log entry with other records. */
@@ -187,28 +188,6 @@ static void not_leading(struct leader *ld, const struct reply_to *from)
                            (unsigned long long)ld->options.node_id);
 }
 
-/* Whether the request shows that its sender has worked with a group. */
-static bool is_from_group(const struct wire_message *m)
-{
-    switch (m->type) {
-    case WIRE_OPEN_SESSION:
-        return m->open_session.group != 0;
-    case WIRE_LOCATE:
-        return m->locate.group != 0;
-    case WIRE_HEARTBEAT:
-    case WIRE_CLOSE_SESSION:
-        return m->heartbeat.session != 0;
-    case WIRE_DECIDE:
-    case WIRE_RESOLVED:
-    case WIRE_LOCK:
-    case WIRE_JOB:
-    case WIRE_PULL: /* an agent sends it only to a node that has led */
-        return true;
-    default:
-        return false;
-    }
-}
-
 /* Whether a program that names `group`, or 0 for none, may work with this one. Counts it if not. */
 static bool check_sender_group(struct leader *ld, uint64_t group)
 {
@@ -263,10 +242,12 @@ static void take_lock(struct leader *ld, const struct reply_to *from, const stru
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct sender *sender,
                     const struct reply_to *from, const struct wire_message *m)
 {
+    const struct wire_request request = wire_describe_request(m);
+
     set_time(ld, now, wall);
     ld->counters.requests++;
-    ld->counters.agent_requests += m->type == WIRE_PULL || m->type == WIRE_LOCATE;
-    ld->counters.orphan_requests += ld->group == 0 && is_from_group(m);
+    ld->counters.agent_requests += (request.roles & ROLE_AGENT) != 0;
+    ld->counters.orphan_requests += ld->group == 0 && request.knows_group;
     if (!ld->leading) {
         if (m->type != WIRE_OUTCOME || !lookups_answer_if_final(ld, from, &m->outcome))
             not_leading(ld, from);
@@ -310,7 +291,9 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     case WIRE_PULL:
         take_pull(ld, sender, from, &m->pull);
         break;
-    default:
+    case WIRE_ADMIN:
+        WIRE_AGENT_REQUESTS(WIRE_CASE)
+        WIRE_ANSWERS(WIRE_CASE)
         leader_reply_error(ld, from, TX_EPROTO, "a coordinator does not accept %s", wire_type_name(m->type));
         break;
     }

@@ -1,4 +1,4 @@
-/* rpc: see rpc.h. This file starts, steps and ends one RPC. */
+/* rpc: starts, steps and ends one RPC, and creates and frees a client's set of them. */
 #include "libtx/client/rpc_internal.h"
 
 #include <assert.h>
@@ -8,6 +8,7 @@
 
 #include "libtx/client/poller.h"
 #include "libtx/client/reader.h"
+#include "libtx/shared/protocol/wire_table.h"
 
 int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e)
 {
@@ -132,30 +133,6 @@ static int rpc_encode(struct rpc *c, const struct wire_message *m, size_t limit,
     return err_set(e, rc, "%s message: %s", wire_type_name(m->type), tx_strerror(rc));
 }
 
-/* Returns whether the request may free something that other RPCs wait for, such as a database connection. Such
- * a request must not queue behind them for a slot. A branch's first statement can queue safely, because the
- * branch holds no database connection yet. */
-static bool rpc_frees(const struct wire_message *m)
-{
-    switch (m->type) {
-    case WIRE_DECIDE:
-    case WIRE_HEARTBEAT:
-    case WIRE_CLOSE_SESSION:
-    case WIRE_FINISH:
-    case WIRE_LOCK:
-        return true;
-    case WIRE_JOB:
-        return m->job.op == JOB_OP_CANCEL;
-    case WIRE_PAUSE:
-        return m->pause.n_resources == 0;
-    case WIRE_EXEC:
-    case WIRE_EXEC_BINARY:
-        return m->exec.number > 1;
-    default:
-        return false;
-    }
-}
-
 static bool decision_awaits_agents(const struct wire_decide *d)
 {
     for (size_t i = 0; i < d->n_branches; i++) {
@@ -179,6 +156,7 @@ static enum rpc_route rpc_choose_route(const struct wire_message *m, const struc
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
+    const struct wire_request request = wire_describe_request(m);
     uint64_t now = clock_now_ms();
     int rc;
 
@@ -191,16 +169,12 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     c->want = want;
     c->agent = agent;
     c->route = agent != NULL ? ROUTE_ALONE : rpc_choose_route(m, w);
-    c->slot = w == NULL ? SLOT_ON_RESEND : rpc_frees(m) ? SLOT_NONE : SLOT_NEEDED;
+    c->slot = w == NULL ? SLOT_ON_RESEND : request.frees ? SLOT_NONE : SLOT_NEEDED;
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
     rpc_begin_chunks(c, m);
     c->pause_ms = rpc_first_pause_ms(c);
-    if (m->type == WIRE_LOCK &&
-        (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
-        c->extra_ms = LOCK_WATCH_MS;
-    if (m->type == WIRE_JOB)
-        c->extra_ms = JOB_ANSWER_MS;
+    c->extra_ms = request.extra_ms;
     c->election_ms = RPC_SHORT_MS;
     rpcs_lock(cs);
     c->id = rpcs_number(cs);

@@ -10,6 +10,7 @@
 #include <utlist.h>
 
 #include "libtx/client/poller.h"
+#include "libtx/shared/protocol/wire_table.h"
 #include "libtx/shared/util/thread.h"
 
 enum {
@@ -346,7 +347,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
                         uint64_t deadline_ms)
 {
     struct wire_message m = {.type = type};
-    enum wire_type want = type == WIRE_HEARTBEAT ? WIRE_HEARTBEAT_OK : WIRE_CLOSED;
+    enum wire_type want = wire_describe_request(&m).answer;
     const struct wire_message *reply;
     struct wire_label labels[LABEL_LIMIT];
     struct session_acks acks;

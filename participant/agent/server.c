@@ -1,9 +1,10 @@
-/* server: see server.h. */
+/* server: listens for applications, joins the chunks of large statements, and passes each request to exec.c. */
 #include "participant/agent/server.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/wire_table.h"
 #include "participant/agent/agent.h"
 
 /* Accepting connections */
@@ -48,14 +49,24 @@ static void server_message(struct agent_server *s, const struct channel_message 
         if (!wire_is_newer(in->data, in->len))
             server_malformed(s, e.msg);
         agent_exec_send_error(s, &in->origin, TX_EPROTO, e.msg);
-    } else if (m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY) {
+        return;
+    }
+    switch (m.type) {
+    case WIRE_EXEC:
+    case WIRE_EXEC_BINARY:
         s->binary = m.type == WIRE_EXEC_BINARY;
         agent_exec_statement(s, &m.exec, &in->origin);
-    } else if (m.type == WIRE_FINISH) {
+        break;
+    case WIRE_FINISH:
         agent_exec_finish(s, &m.finish, &in->origin);
-    } else {
+        break;
+
+        /* the case labels of all other messages */
+        WIRE_COORDINATOR_REQUESTS(WIRE_CASE)
+        WIRE_ANSWERS(WIRE_CASE)
         agent_exec_send_error(s, &in->origin, TX_EPROTO,
                               "an agent takes statements; send this request to a coordinator");
+        break;
     }
 }
 

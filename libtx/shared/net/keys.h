@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/role.h"
 #include "libtx/shared/util/err.h"
 
 enum {
@@ -23,16 +24,6 @@ enum {
     KEY_GRANT_LIMIT = 511, /* bytes of an agent's list of resources */
     ROLES_TEXT_SIZE = 64,
     IDENTITY_TEXT_SIZE = 256,
-};
-
-/* The roles of a key, as a bit mask. docs/security.md lists what each role may do. */
-enum role {
-    ROLE_CLIENT = 1,
-    ROLE_AGENT = 2,
-    ROLE_OPERATOR = 4,
-    ROLE_OBSERVER = 8,
-    ROLE_COORDINATOR = 16,
-    ROLES_ALL = 31,
 };
 
 struct identity {

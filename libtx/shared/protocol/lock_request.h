@@ -43,6 +43,12 @@ struct lock_request {
     const char *name;
 };
 
+/* Returns whether the leader may delay its answer, for up to LOCK_WATCH_MS. */
+static inline bool lock_request_awaits(const struct lock_request *r)
+{
+    return r->op == LOCK_AWAIT_GRANT || r->op == LOCK_AWAIT_LOSS;
+}
+
 bool lock_request_valid(const struct lock_request *r);
 void lock_request_put(struct buf *b, const struct lock_request *r);
 /* Decodes a request, which borrows its name from the input. Check it with lock_request_valid(). */

@@ -1,14 +1,15 @@
-/* wire: see wire.h. wire_field.c encodes and decodes the individual fields.
+/* wire: encodes and decodes whole messages. wire_field.c does so for the individual fields.
  *
- * Each message has an encoder and a decoder, which name the same fields in the same order. The table at the end
- * assigns them to the message's type. After a malformed field a decoder continues with zeros; wire_decode()
- * checks for errors at the end. */
+ * Each message has an encoder and a decoder, which name the same fields in the same order. wire_table.h assigns
+ * them to the message's type. After a malformed field a decoder continues with zeros; wire_decode() checks for
+ * errors at the end. */
 #include "libtx/shared/protocol/wire.h"
 
 #include <assert.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/wire_field.h"
+#include "libtx/shared/protocol/wire_table.h"
 
 enum { HEADER_SIZE = 4 };
 
@@ -739,7 +740,7 @@ static void decode_nothing(struct wire_reader *r, struct wire_message *m)
     (void)m;
 }
 
-/* The table of message types, and the functions that use it */
+/* Choosing the codec by the type */
 
 struct wire_codec {
     const char *name;
@@ -748,38 +749,11 @@ struct wire_codec {
     void (*decode)(struct wire_reader *r, struct wire_message *m);
 };
 
-static const struct wire_codec wire_codecs[] = {
-    [WIRE_OPEN_SESSION] = {"open_session", MESSAGE_LIMIT, encode_open_session, decode_open_session},
-    [WIRE_SESSION] = {"session", MESSAGE_LIMIT, encode_session, decode_session},
-    [WIRE_DECIDE] = {"decide", MESSAGE_LIMIT, encode_decide, decode_decide},
-    [WIRE_DECIDED] = {"decided", MESSAGE_LIMIT, encode_decided, decode_decided},
-    [WIRE_HEARTBEAT] = {"heartbeat", MESSAGE_LIMIT, encode_heartbeat, decode_heartbeat},
-    [WIRE_HEARTBEAT_OK] = {"heartbeat_ok", MESSAGE_LIMIT, encode_heartbeat_ok, decode_heartbeat_ok},
-    [WIRE_CLOSE_SESSION] = {"close_session", MESSAGE_LIMIT, encode_heartbeat, decode_heartbeat},
-    [WIRE_CLOSED] = {"closed", MESSAGE_LIMIT, encode_nothing, decode_nothing},
-    [WIRE_OUTCOME] = {"outcome", MESSAGE_LIMIT, encode_outcome, decode_outcome},
-    [WIRE_OUTCOME_IS] = {"outcome_is", MESSAGE_LIMIT, encode_outcome_is, decode_outcome_is},
-    [WIRE_LOCATE] = {"locate", MESSAGE_LIMIT, encode_locate, decode_locate},
-    [WIRE_LOCATED] = {"located", MESSAGE_LIMIT, encode_located, decode_located},
-    [WIRE_PULL] = {"pull", MESSAGE_LIMIT, encode_pull, decode_pull},
-    [WIRE_WORK] = {"work", MESSAGE_LIMIT, encode_work, decode_work},
-    [WIRE_ADMIN] = {"admin", MESSAGE_LIMIT, encode_admin, decode_admin},
-    [WIRE_ADMIN_REPLY] = {"admin_reply", MESSAGE_LIMIT, encode_admin, decode_admin},
-    [WIRE_EXEC] = {"exec", ROWS_LIMIT, encode_exec, decode_exec},
-    [WIRE_ROWS] = {"rows", ROWS_LIMIT, encode_rows, decode_rows},
-    [WIRE_FINISH] = {"finish", MESSAGE_LIMIT, encode_finish, decode_finish},
-    [WIRE_FINISHED] = {"finished", MESSAGE_LIMIT, encode_finished, decode_finished},
-    [WIRE_ERROR] = {"error", MESSAGE_LIMIT, encode_error, decode_error},
-    [WIRE_IDENTIFY] = {"identify", MESSAGE_LIMIT, encode_locate, decode_locate},
-    [WIRE_IDENTITY] = {"identity", MESSAGE_LIMIT, encode_identity, decode_identity},
-    [WIRE_EXEC_BINARY] = {"exec_binary", ROWS_LIMIT, encode_exec, decode_exec},
-    [WIRE_PAUSE] = {"hold", MESSAGE_LIMIT, encode_pause, decode_pause},
-    [WIRE_PAUSED] = {"held", MESSAGE_LIMIT, encode_paused, decode_paused},
-    [WIRE_RESOLVED] = {"resolved", MESSAGE_LIMIT, encode_outcome, decode_outcome},
-    [WIRE_LOCK] = {"lock", MESSAGE_LIMIT, encode_lock, decode_lock},
-    [WIRE_LOCKED] = {"locked", MESSAGE_LIMIT, encode_locked, decode_locked},
-    [WIRE_JOB] = {"job", MESSAGE_LIMIT, encode_job, decode_job},
-};
+#define ANSWER_CODEC(type, name, codec, limit) [type] = {name, limit, encode_##codec, decode_##codec},
+#define REQUEST_CODEC(type, name, codec, limit, ...) ANSWER_CODEC(type, name, codec, limit)
+
+static const struct wire_codec wire_codecs[WIRE_LAST + 1] = {
+    WIRE_COORDINATOR_REQUESTS(REQUEST_CODEC) WIRE_AGENT_REQUESTS(REQUEST_CODEC) WIRE_ANSWERS(ANSWER_CODEC)};
 
 /* Returns NULL for an unknown type. */
 static const struct wire_codec *wire_find_codec(unsigned type)

@@ -23,6 +23,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
+/* The numbers go over the wire, so a new type comes last. Each type has a row in wire_table.h. */
 enum wire_type {
     /* application -> coordinator, and the answer */
     WIRE_OPEN_SESSION = 1,
