@@ -235,7 +235,7 @@ void delegations_clear(struct leader *ld)
 /* Returns whether the leader has chosen the statement to cancel as a victim, and the sender's own client has
  * reported its transaction. Then it sets *stamp to the one that the branch had at the choice. */
 static bool delegation_find_victim(const struct leader *ld, const struct sender *sender,
-                                   const struct wire_job *m, uint64_t *stamp)
+                                   const struct wire_delegation *m, uint64_t *stamp)
 {
     struct deadlock_victim v;
     const struct session *reporter =
@@ -259,9 +259,9 @@ static bool delegation_has_known_session(const struct leader *ld, const struct t
     return s != NULL && s->nonce == id->nonce;
 }
 
-static bool delegations_have_room(const struct leader *ld, const struct wire_job *m)
+static bool delegations_have_room(const struct leader *ld, const struct wire_delegation *m)
 {
-    bool is_cancel = m->op == JOB_OP_CANCEL;
+    bool is_cancel = m->op == DELEGATION_OP_CANCEL;
     size_t n = 0, n_of_resource = 0;
 
     for (const struct delegation *d = ld->delegations->open; d != NULL; d = d->next) {
@@ -273,7 +273,7 @@ static bool delegations_have_room(const struct leader *ld, const struct wire_job
 }
 
 /* A member that is missing for lack of memory would change the question, so the program ends instead. */
-static char *delegation_format_question(const struct wire_job *m, uint64_t stamp, const char *token)
+static char *delegation_format_question(const struct wire_delegation *m, uint64_t stamp, const char *token)
 {
     enum { MEMBERS = 13 };
     cJSON *o = cJSON_CreateObject();
@@ -300,16 +300,16 @@ static char *delegation_format_question(const struct wire_job *m, uint64_t stamp
     return question;
 }
 
-static void delegation_begin(struct leader *ld, const struct reply_to *from, const struct wire_job *m,
+static void delegation_begin(struct leader *ld, const struct reply_to *from, const struct wire_delegation *m,
                              uint64_t stamp)
 {
     struct delegation *d = leader_alloc(1, sizeof *d);
 
     d->leader = ld;
     d->to = *from;
-    d->is_cancel = m->op == JOB_OP_CANCEL;
+    d->is_cancel = m->op == DELEGATION_OP_CANCEL;
     d->number = ld->delegations->n_begun++;
-    d->deadline_ms = ld->now + JOB_ANSWER_MS;
+    d->deadline_ms = ld->now + DELEGATION_ANSWER_MS;
     snprintf(d->resource, sizeof d->resource, "%s", m->resource);
     snprintf(d->token, sizeof d->token, "%" PRIx64 "-%" PRIx64 "-%" PRIx64, ld->options.node_id,
              leader_wall(ld), d->number);
@@ -319,16 +319,16 @@ static void delegation_begin(struct leader *ld, const struct reply_to *from, con
 }
 
 void delegations_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
-                         const struct wire_job *m)
+                         const struct wire_delegation *m)
 {
     uint64_t stamp = m->stamp;
 
     if (!leader_check_group(ld, &m->id))
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
-    else if (m->op == JOB_OP_CANCEL && !delegation_find_victim(ld, sender, m, &stamp))
+    else if (m->op == DELEGATION_OP_CANCEL && !delegation_find_victim(ld, sender, m, &stamp))
         delegation_reply(ld, from, TX_EHAZARD,
                          "the leader has not chosen this statement as a deadlock's victim");
-    else if (m->op != JOB_OP_CANCEL && !delegation_has_known_session(ld, &m->id))
+    else if (m->op != DELEGATION_OP_CANCEL && !delegation_has_known_session(ld, &m->id))
         delegation_reply(ld, from, TX_EHAZARD,
                          "the group no longer knows the transaction's session; check the data yourself");
     else if (!delegations_have_room(ld, m))

@@ -11,9 +11,9 @@
 
 struct delegations *delegations_new(void);
 
-/* Answers within JOB_ANSWER_MS. authorize_request() must have accepted the request. */
+/* Answers within DELEGATION_ANSWER_MS. authorize_request() must have accepted the request. */
 void delegations_request(struct leader *ld, const struct sender *sender, const struct reply_to *from,
-                         const struct wire_job *m);
+                         const struct wire_delegation *m);
 /* Tells a client to ask again if the agent that has its delegation stops responding. */
 void delegations_tick(struct leader *ld);
 /* Call pending_clear() first, because pending inspections point to the delegations. */

@@ -276,8 +276,8 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     case WIRE_IDENTIFY:
         identify_answer(ld, from, m->locate.resource);
         break;
-    case WIRE_JOB:
-        delegations_request(ld, sender, from, &m->job);
+    case WIRE_DELEGATION:
+        delegations_request(ld, sender, from, &m->delegation);
         break;
     case WIRE_PAUSE:
         client_pause_request(ld, sender, from, &m->pause);

@@ -10,7 +10,7 @@
 #include "libtx/mariadb/begin.h"
 #include "libtx/shared/db/mariadb_statement.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/agent_job.h"
+#include "libtx/txn/delegation.h"
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
 
@@ -22,10 +22,10 @@ enum { FULL_BEGINS = 8 };
 
 struct mariadb_caller {
     struct mariadb_branch branch;
-    struct mariadb_call call; /* SQL_NONE: the operation ended without asking the server */
-    struct txn_branch *owner; /* for the thread that cancels */
-    struct job_target target; /* constant once the branch has begun */
-    struct agent_job job;
+    struct mariadb_call call;        /* SQL_NONE: the operation ended without asking the server */
+    struct txn_branch *owner;        /* for the thread that cancels */
+    struct delegation_target target; /* constant once the branch has begun */
+    struct delegation delegation;
     bool is_ending;           /* the commit or rollback has reached the branch */
     unsigned writers_missing; /* the memory's next value, if this branch begins with a write */
 };
@@ -232,8 +232,8 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
         return mariadb_caller_begin(b);
     mariadb_caller_remember(b);
     l->owner = b;
-    l->target =
-        (struct job_target){.identity = session->identity, .backend = session->thread, .stamp = session->stamp};
+    l->target = (struct delegation_target){
+        .identity = session->identity, .backend = session->thread, .stamp = session->stamp};
     txn_list_branch(b, l->target.backend, l->target.stamp);
     b->answer = ANSWER_YES;
     return SQL_NONE;
@@ -292,7 +292,7 @@ static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer 
 
     mariadb_branch_take_status(b, answer);
     if (answer == ANSWER_LOST)
-        err_set(&b->cause, lost.code, "%s; %s", lost.msg, l->job.error.msg);
+        err_set(&b->cause, lost.code, "%s; %s", lost.msg, l->delegation.error.msg);
 }
 
 /* The operations of struct branch_driver */
@@ -314,7 +314,7 @@ static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64
     if (op == OP_BEGIN) {
         mariadb_caller_send(b, mariadb_caller_begin(b));
     } else if (op == OP_STATUS) {
-        agent_job_start(&l->job, b, JOB_LOOK_UP, &l->target, deadline_ms);
+        delegation_start(&l->delegation, b, DELEGATION_LOOK_UP, &l->target, deadline_ms);
     } else {
         mariadb_caller_send(b, mariadb_branch_start(b, op));
     }
@@ -342,7 +342,7 @@ static bool mariadb_caller_step(struct txn_branch *b)
     struct mariadb_reply r;
 
     if (b->op == OP_STATUS) {
-        if (!agent_job_step(&l->job, &answer))
+        if (!delegation_step(&l->delegation, &answer))
             return false;
         mariadb_caller_take_status(b, answer);
         return true;
@@ -358,7 +358,7 @@ static size_t mariadb_caller_wants(struct txn_branch *b, struct pollfd *fd, uint
 
     (void)fd;
     if (b->op == OP_STATUS)
-        *until_ms = MIN(*until_ms, agent_job_due_ms(&l->job));
+        *until_ms = MIN(*until_ms, delegation_due_ms(&l->delegation));
     return 0;
 }
 
@@ -368,7 +368,7 @@ static void mariadb_caller_abandon(struct txn_branch *b)
     struct mariadb_reply r = {.error = MARIADB_CONNECTION_LOST};
 
     if (b->op == OP_STATUS) {
-        agent_job_end(&l->job);
+        delegation_end(&l->delegation);
         mariadb_caller_take_status(b, ANSWER_LOST);
         return;
     }
@@ -387,7 +387,7 @@ static void mariadb_caller_release(struct txn_branch *b)
 {
     struct mariadb_caller *l = b->link;
 
-    agent_job_end(&l->job);
+    delegation_end(&l->delegation);
     free(l);
 }
 
@@ -395,7 +395,7 @@ static void mariadb_caller_cancel(void *link, uint64_t statement)
 {
     const struct mariadb_caller *l = link;
 
-    agent_job_cancel(l->owner, &l->target, statement);
+    delegation_cancel(l->owner, &l->target, statement);
 }
 
 static const struct branch_driver mariadb_caller_driver = {

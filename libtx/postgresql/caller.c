@@ -206,9 +206,9 @@ static void caller_take_undo_begin(struct txn_branch *b, const struct conn_reply
     caller_end(b, b->cause.code == TX_EIO ? ANSWER_LOST : ANSWER_NO);
 }
 
-/* The agent's jobs */
+/* Delegations to the agent */
 
-static void caller_start_job(struct txn_branch *b, enum job_kind kind, uint64_t deadline_ms)
+static void caller_start_delegation(struct txn_branch *b, enum delegation_kind kind, uint64_t deadline_ms)
 {
     struct caller_link *l = b->link;
 
@@ -216,11 +216,11 @@ static void caller_start_job(struct txn_branch *b, enum job_kind kind, uint64_t 
     l->target.xid = l->branch.xid;
     l->target.incarnation = l->branch.incarnation;
     l->target.level = l->branch.level;
-    l->stage = kind == JOB_LOOK_UP ? STAGE_LOOK_UP : STAGE_CONFIRM;
-    agent_job_start(&l->job, b, kind, &l->target, deadline_ms);
+    l->stage = kind == DELEGATION_LOOK_UP ? STAGE_LOOK_UP : STAGE_CONFIRM;
+    delegation_start(&l->delegation, b, kind, &l->target, deadline_ms);
 }
 
-static void caller_end_job(struct txn_branch *b, enum branch_answer answer)
+static void caller_end_delegation(struct txn_branch *b, enum branch_answer answer)
 {
     struct caller_link *l = b->link;
     struct tx_error first;
@@ -230,9 +230,9 @@ static void caller_end_job(struct txn_branch *b, enum branch_answer answer)
     else if (answer == ANSWER_NO)
         pg_branch_explain_uncommitted(b);
     first = b->cause;
-    if (answer == ANSWER_LOST && !l->has_job_failed)
-        err_set(&b->cause, first.code, "%s (%s)", first.msg, l->job.error.msg);
-    l->has_job_failed = answer == ANSWER_LOST;
+    if (answer == ANSWER_LOST && !l->has_delegation_failed)
+        err_set(&b->cause, first.code, "%s (%s)", first.msg, l->delegation.error.msg);
+    l->has_delegation_failed = answer == ANSWER_LOST;
     caller_end(b, answer);
 }
 
@@ -350,9 +350,9 @@ static void caller_check_standby(struct txn_branch *b, bool warned)
     l->response.early = warned && b->op == OP_COMMIT_PREPARED;
     caller_take_response(b);
     if (b->op == OP_PREPARE && warned)
-        caller_start_job(b, JOB_CONFIRM, MIN(l->deadline_ms, clock_now_ms() + WARNED_CONFIRM_MS));
+        caller_start_delegation(b, DELEGATION_CONFIRM, MIN(l->deadline_ms, clock_now_ms() + WARNED_CONFIRM_MS));
     else if (b->op != OP_COMMIT_PREPARED && (warned || !can_hear))
-        caller_start_job(b, JOB_CONFIRM, l->deadline_ms);
+        caller_start_delegation(b, DELEGATION_CONFIRM, l->deadline_ms);
 }
 
 static void caller_take_command(struct txn_branch *b, const struct conn_reply *reply)
@@ -420,7 +420,7 @@ static void (*const caller_takers[])(struct txn_branch *b, const struct conn_rep
     [STAGE_FATE] = caller_take_fate,
 };
 
-static bool caller_has_job(const struct caller_link *l)
+static bool caller_has_delegation(const struct caller_link *l)
 {
     return l->stage == STAGE_CONFIRM || l->stage == STAGE_LOOK_UP;
 }
@@ -443,7 +443,7 @@ static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     if (op == OP_BEGIN)
         caller_start_begin(b);
     else if (op == OP_STATUS)
-        caller_start_job(b, JOB_LOOK_UP, deadline_ms);
+        caller_start_delegation(b, DELEGATION_LOOK_UP, deadline_ms);
     else if (op == OP_ROLLBACK)
         caller_roll_back(b);
     else if (pg_branch_start(b, &l->command))
@@ -457,9 +457,9 @@ static bool caller_step(struct txn_branch *b)
     enum branch_answer answer;
 
     while (l->stage != STAGE_OVER) {
-        if (caller_has_job(l) && agent_job_step(&l->job, &answer))
-            caller_end_job(b, answer);
-        else if (!caller_has_job(l) && (reply = conn_receive(b)) != NULL)
+        if (caller_has_delegation(l) && delegation_step(&l->delegation, &answer))
+            caller_end_delegation(b, answer);
+        else if (!caller_has_delegation(l) && (reply = conn_receive(b)) != NULL)
             caller_takers[l->stage](b, reply);
         else
             return false;
@@ -472,8 +472,8 @@ static size_t caller_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *un
     const struct caller_link *l = b->link;
 
     (void)fd;
-    if (caller_has_job(l))
-        *until_ms = MIN(*until_ms, agent_job_due_ms(&l->job));
+    if (caller_has_delegation(l))
+        *until_ms = MIN(*until_ms, delegation_due_ms(&l->delegation));
     return 0;
 }
 
@@ -486,13 +486,13 @@ static void caller_abandon(struct txn_branch *b)
         branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
         b->detail = cause_of_code(TX_ETIMEOUT);
         caller_end(b, ANSWER_NO);
-    } else if (l->stage != STAGE_OVER && !caller_has_job(l)) {
+    } else if (l->stage != STAGE_OVER && !caller_has_delegation(l)) {
         conn_close(b);
         (void)caller_step(b);
     }
-    if (caller_has_job(l)) {
-        agent_job_end(&l->job);
-        caller_end_job(b, ANSWER_LOST);
+    if (caller_has_delegation(l)) {
+        delegation_end(&l->delegation);
+        caller_end_delegation(b, ANSWER_LOST);
     }
 }
 
@@ -517,14 +517,15 @@ static const char *caller_identity(struct txn_branch *b)
 static void caller_cancel(void *link, uint64_t statement)
 {
     const struct caller_link *l = link;
-    const struct job_target target = {.identity = "", .backend = l->target.backend, .stamp = l->target.stamp};
+    const struct delegation_target target = {
+        .identity = "", .backend = l->target.backend, .stamp = l->target.stamp};
 
-    agent_job_cancel(l->owner, &target, statement);
+    delegation_cancel(l->owner, &target, statement);
 }
 
 static void caller_release(struct txn_branch *b)
 {
-    agent_job_end(&((struct caller_link *)b->link)->job);
+    delegation_end(&((struct caller_link *)b->link)->delegation);
     free(b->link);
 }
 

@@ -6,7 +6,7 @@
 #include "libtx/postgresql/guard.h"
 #include "libtx/postgresql/track.h"
 #include "libtx/postgresql/vote_cache.h"
-#include "libtx/txn/agent_job.h"
+#include "libtx/txn/delegation.h"
 
 enum caller_stage {
     STAGE_OVER,    /* b->answer is set */
@@ -39,15 +39,15 @@ struct caller_link {
     const struct txn_branch *owner;
     enum caller_stage stage;
     uint64_t deadline_ms;
-    bool has_begun;      /* the begin script has succeeded */
-    bool has_job_failed; /* the branch's cause has that job's error */
+    bool has_begun;             /* the begin script has succeeded */
+    bool has_delegation_failed; /* the branch's cause has that delegation's error */
     enum guard_finding found;
     char gid[GID_SIZE];
-    struct job_target
+    struct delegation_target
         target; /* `backend` and `stamp` never change after OP_BEGIN, so any thread may read them */
     struct pg_command command;
     struct pg_response response;
-    struct agent_job job;
+    struct delegation delegation;
 };
 
 static inline struct caller_memory *caller_memory(const struct txn_branch *b)

@@ -35,7 +35,7 @@ struct pg_hints {
     bool is_recovering; /* the server is certainly a standby */
     bool wrote;         /* the transaction has certainly written */
     bool notified;      /* it has certainly sent NOTIFY */
-    bool uses_agent;    /* the agent may have to look at the server later (agent_job.h) */
+    bool uses_agent;    /* the agent may have to look at the server later (delegation.h) */
 };
 
 /* The columns of OP_ASK. The last three are there only with pg_hints.uses_agent. */

@@ -523,24 +523,24 @@ static void job_done(void *arg, const struct rm_answer *answer)
 }
 
 /* The job borrows its strings from the question. Returns false if the question is malformed. */
-static bool job_parse(const cJSON *question, struct wire_job *job)
+static bool job_parse(const cJSON *question, struct wire_delegation *job)
 {
     uint64_t op = json_number(json_member(question, "op"), 0);
     uint64_t branch = json_number(json_member(question, "branch"), 0);
     uint64_t level = json_number(json_member(question, "level"), 0);
 
-    *job = (struct wire_job){.op = (uint8_t)op,
-                             .branch = (uint16_t)branch,
-                             .resource = json_text(question, "job"),
-                             .identity = json_text(question, "identity"),
-                             .backend = json_number(json_member(question, "backend"), 0),
-                             .stamp = json_number(json_member(question, "stamp"), 0),
-                             .statement = json_number(json_member(question, "statement"), 0),
-                             .age_ms = json_number(json_member(question, "age_ms"), UINT64_MAX),
-                             .xid = json_text(question, "xid"),
-                             .incarnation = json_text(question, "incarnation"),
-                             .level = (uint8_t)level};
-    return op >= JOB_OP_LOOK_UP && op <= JOB_OP_CANCEL && branch >= 1 && branch <= UINT16_MAX &&
+    *job = (struct wire_delegation){.op = (uint8_t)op,
+                                    .branch = (uint16_t)branch,
+                                    .resource = json_text(question, "job"),
+                                    .identity = json_text(question, "identity"),
+                                    .backend = json_number(json_member(question, "backend"), 0),
+                                    .stamp = json_number(json_member(question, "stamp"), 0),
+                                    .statement = json_number(json_member(question, "statement"), 0),
+                                    .age_ms = json_number(json_member(question, "age_ms"), UINT64_MAX),
+                                    .xid = json_text(question, "xid"),
+                                    .incarnation = json_text(question, "incarnation"),
+                                    .level = (uint8_t)level};
+    return op >= DELEGATION_OP_LOOK_UP && op <= DELEGATION_OP_CANCEL && branch >= 1 && branch <= UINT16_MAX &&
            level <= PG_LEVEL_FLUSH && txid_parse(json_text(question, "transaction"), &job->id);
 }
 
@@ -550,9 +550,9 @@ static void inspect_job(struct agent *a, const struct txid *id, struct resource 
         .outcome = RM_NOT_FOUND,
         .text = "the resource is of another kind than the connection; enlist a connection under its own "
                 "resource's name"};
-    void (*run)(struct rm *, const struct wire_job *, rm_answer_cb, void *);
+    void (*run)(struct rm *, const struct wire_delegation *, rm_answer_cb, void *);
     struct agent_inspection *q;
-    struct wire_job job;
+    struct wire_delegation job;
 
     if (!job_parse(question, &job)) {
         inspect_reply(a, id, r->name, NULL, "not a job");
@@ -562,9 +562,9 @@ static void inspect_job(struct agent *a, const struct txid *id, struct resource 
     if (q == NULL)
         return;
     snprintf(q->target, sizeof q->target, "%s", json_text(question, "target"));
-    run = job.op == JOB_OP_LOOK_UP   ? r->ops->look_up
-          : job.op == JOB_OP_CONFIRM ? r->ops->confirm
-                                     : r->ops->cancel;
+    run = job.op == DELEGATION_OP_LOOK_UP   ? r->ops->look_up
+          : job.op == DELEGATION_OP_CONFIRM ? r->ops->confirm
+                                            : r->ops->cancel;
     if (run == NULL)
         job_done(q, &other_kind);
     else if (agent_why_unchecked(r) != NULL)

@@ -9,7 +9,7 @@
  *   {"lineage": "<resource>", "position": "…", "gid": "…", "proof": "…", "reconnect": true}   likewise
  *   {"point": "<step>", "resource": "…", "target": "…"}          see db/restore_point.h
  *   {"job": "<resource>", "target": "…", "op": n, …}             a client's job, with the fields of struct
- *       wire_job. The answer is {"result": "…", "text": "…", "target": "…"}. The result is "done",
+ *       wire_delegation. The answer is {"result": "…", "text": "…", "target": "…"}. The result is "done",
  *       "rolled back", "unknowable", "later", or "refused" if only another agent can help.
  * If something fails, the answer is {"error": "…"}. */
 #ifndef ASSENT_PARTICIPANT_AGENT_INSPECT_H

@@ -42,8 +42,8 @@ static void delegation_dropped(struct rm_operation *op, int code, const char *te
     delegation_end(d, NULL, delegation_explain(d, RM_UNKNOWN, text));
 }
 
-static void delegation_submit(struct rm *rm, const struct wire_job *m, const struct rm_mariadb_operation *steps,
-                              rm_answer_cb done, void *arg)
+static void delegation_submit(struct rm *rm, const struct wire_delegation *m,
+                              const struct rm_mariadb_operation *steps, rm_answer_cb done, void *arg)
 {
     struct delegation *d = memory_require(1, sizeof *d, "a client's job");
 
@@ -124,7 +124,7 @@ static void look_up_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
     delegation_end(d, c, RM_UNKNOWN);
 }
 
-void rm_mariadb_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
+void rm_mariadb_look_up(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg)
 {
     delegation_submit(rm, m, &(struct rm_mariadb_operation){.start = look_up_start, .replied = look_up_replied},
                       done, arg);
@@ -190,7 +190,7 @@ static void victim_replied(struct rm_mariadb_operation *op, struct rm_mariadb_co
     }
 }
 
-void rm_mariadb_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
+void rm_mariadb_cancel(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg)
 {
     delegation_submit(rm, m, &(struct rm_mariadb_operation){.start = victim_start, .replied = victim_replied},
                       done, arg);

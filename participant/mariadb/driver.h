@@ -346,8 +346,8 @@ void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *reque
 void rm_mariadb_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
-void rm_mariadb_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
-void rm_mariadb_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+void rm_mariadb_look_up(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
+void rm_mariadb_cancel(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg);

@@ -85,7 +85,7 @@ static void cancel_dropped(struct rm_operation *op, int code, const char *text)
     cancel_end((struct pg_cancel *)op, RM_UNKNOWN, text);
 }
 
-void rm_pg_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
+void rm_pg_cancel(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg)
 {
     struct pg_cancel *k = memory_require(1, sizeof *k, "a request to cancel a statement");
 

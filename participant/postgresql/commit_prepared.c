@@ -77,7 +77,7 @@ struct pg_commit_prepared {
     struct pg_xid_info vote;         /* PHASE_HISTORY, PHASE_XID_STATUS: the contents of `evidence` */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PHASE_ONE_PHASE: the contents of `evidence` */
     char identity[PG_IDENTITY_SIZE];             /* the database that a client's delegation names */
-    bool only_confirms;                          /* the client's delegation is JOB_OP_CONFIRM */
+    bool only_confirms;                          /* the client's delegation is DELEGATION_OP_CONFIRM */
 };
 
 /* Gives the connection back, answers, and frees `p`. */
@@ -774,8 +774,8 @@ void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *
     rm_pool_submit(&pg_rm_of(rm)->pool, &p->op.base);
 }
 
-static void commit_prepared_submit_delegation(struct pg_rm *rm, const struct wire_job *m, bool only_confirms,
-                                              rm_answer_cb done, void *arg)
+static void commit_prepared_submit_delegation(struct pg_rm *rm, const struct wire_delegation *m,
+                                              bool only_confirms, rm_answer_cb done, void *arg)
 {
     struct pg_commit_prepared *p = commit_prepared_new(rm, PHASE_DATABASE, "", done, arg);
     size_t digits = strspn(m->xid, "0123456789");
@@ -790,12 +790,12 @@ static void commit_prepared_submit_delegation(struct pg_rm *rm, const struct wir
     rm_pool_submit(&rm->pool, &p->op.base);
 }
 
-void rm_pg_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
+void rm_pg_look_up(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg)
 {
     commit_prepared_submit_delegation(pg_rm_of(rm), m, false, done, arg);
 }
 
-void rm_pg_confirm(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg)
+void rm_pg_confirm(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg)
 {
     commit_prepared_submit_delegation(pg_rm_of(rm), m, true, done, arg);
 }

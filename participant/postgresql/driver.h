@@ -406,9 +406,9 @@ void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, r
 void rm_pg_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
-void rm_pg_look_up(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
-void rm_pg_confirm(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
-void rm_pg_cancel(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+void rm_pg_look_up(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
+void rm_pg_confirm(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
+void rm_pg_cancel(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
 
 void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                 void *arg);

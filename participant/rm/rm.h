@@ -233,14 +233,14 @@ struct rm_ops {
      * no longer shows anything). */
     void (*status)(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
-    /* The delegations of clients (struct wire_job, borrowed for the call). Each answers RM_DONE, RM_UNKNOWN, or
-     * RM_NOT_FOUND if the branch ran in another database or server. NULL: this kind has no such delegation.
-     *   look_up() also answers like status(), for a direct branch.
-     *   confirm() waits for the synchronous standby.
-     *   cancel() stops the statement if the session still executes it. RM_FAILED: a right is missing. */
-    void (*look_up)(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
-    void (*confirm)(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
-    void (*cancel)(struct rm *rm, const struct wire_job *m, rm_answer_cb done, void *arg);
+    /* The delegations of clients (struct wire_delegation, borrowed for the call). Each answers RM_DONE,
+     * RM_UNKNOWN, or RM_NOT_FOUND if the branch ran in another database or server. NULL: this kind has no such
+     * delegation. look_up() also answers like status(), for a direct branch. confirm() waits for the
+     * synchronous standby. cancel() stops the statement if the session still executes it. RM_FAILED: a right is
+     * missing. */
+    void (*look_up)(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
+    void (*confirm)(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
+    void (*cancel)(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg);
 
     /* Lists up to `limit` prepared branches, in the order of their gids: those whose gid begins with `prefix`
      * and comes after `after` ("": from the first). */

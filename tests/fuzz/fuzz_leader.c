@@ -186,8 +186,8 @@ static void bring_near(const struct world *w, struct wire_message *m)
     case WIRE_LOCK:
         m->lock.id = near_id(w, m->lock.id);
         break;
-    case WIRE_JOB:
-        m->job.id = near_id(w, m->job.id);
+    case WIRE_DELEGATION:
+        m->delegation.id = near_id(w, m->delegation.id);
         break;
     case WIRE_HEARTBEAT:
     case WIRE_CLOSE_SESSION:
@@ -215,8 +215,8 @@ static struct txid about(const struct wire_message *m)
         return m->outcome.id;
     case WIRE_LOCK:
         return m->lock.id;
-    case WIRE_JOB:
-        return m->job.id;
+    case WIRE_DELEGATION:
+        return m->delegation.id;
     default:
         return (struct txid){0};
     }
@@ -234,7 +234,7 @@ static bool is_request(const struct wire_message *m)
     return m->type == WIRE_OPEN_SESSION || m->type == WIRE_DECIDE || m->type == WIRE_HEARTBEAT ||
            m->type == WIRE_CLOSE_SESSION || m->type == WIRE_OUTCOME || m->type == WIRE_LOCATE ||
            m->type == WIRE_PULL || m->type == WIRE_LOCK || m->type == WIRE_PAUSE || m->type == WIRE_RESOLVED ||
-           m->type == WIRE_JOB;
+           m->type == WIRE_DELEGATION;
 }
 
 /* Only the key that opened a session, or another key with the same name, may use the session. */
@@ -531,14 +531,16 @@ static void seed_holds(struct buf *b)
 static void seed_jobs(struct buf *b)
 {
     struct wire_message m = {
-        WIRE_JOB, .job = {JOB_OP_LOOK_UP, {FUZZ_GROUP, 1, 1, 5}, 1, "a", "7/1 a", 7, 5, 3, 9, "7", "1/1", 1}};
+        WIRE_DELEGATION,
+        .delegation = {
+            DELEGATION_OP_LOOK_UP, {FUZZ_GROUP, 1, 1, 5}, 1, "a", "7/1 a", 7, 5, 3, 9, "7", "1/1", 1}};
     const struct wire_message pull = {WIRE_PULL, .pull = {1, 9, "bank", .availability = {250, 1, 0}}};
 
     put_begin(b);
     put_request(b, BANK, &pull);
     put_request(b, SHOP, &m);
     put_report(b, 10, 1, REPORT_ANSWER);
-    m.job.op = JOB_OP_CANCEL;
+    m.delegation.op = DELEGATION_OP_CANCEL;
     put_request(b, SHOP, &m);
     put_time(b, 200);
 }

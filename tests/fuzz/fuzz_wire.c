@@ -168,7 +168,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_PAUSED, .paused = {TX_ETIMEOUT, "late", 3}},
         {WIRE_LOCK, .lock = {id, {LOCK_ACQUIRE, 1, 1, 1, 2, "a"}}},
         {WIRE_LOCKED, .locked = {LOCK_BROKEN, 3, "a"}},
-        {WIRE_JOB, .job = {JOB_OP_LOOK_UP, {1, 2, 3, 4}, 1, "a", "7/1 a", 5, 6, 7, 8, "9", "10", 1}},
+        {WIRE_DELEGATION,
+         .delegation = {DELEGATION_OP_LOOK_UP, {1, 2, 3, 4}, 1, "a", "7/1 a", 5, 6, 7, 8, "9", "10", 1}},
         {WIRE_RESOLVED, .outcome = {id}},
         {WIRE_ERROR, .error = {TX_ENOTLEADER, "ask the leader", "tcp://h:1"}},
     };

@@ -52,7 +52,8 @@ static const struct sender_rule {
     {{WIRE_RESOLVED, .outcome = {SENDERS_ID}}, ROLE_CLIENT, 0},
     {{WIRE_LOCK, .lock = {SENDERS_ID, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}}, ROLE_CLIENT, 0},
     {{WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}}, 0, 0},
-    {{WIRE_JOB, .job = {JOB_OP_LOOK_UP, SENDERS_ID, 1, "bank_a", "7/1 a", .xid = "5", .incarnation = ""}},
+    {{WIRE_DELEGATION,
+      .delegation = {DELEGATION_OP_LOOK_UP, SENDERS_ID, 1, "bank_a", "7/1 a", .xid = "5", .incarnation = ""}},
      ROLE_CLIENT,
      0},
 };

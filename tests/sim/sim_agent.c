@@ -493,15 +493,15 @@ static void sim_waits(struct rm *rm, rm_json_cb done, void *arg)
     ask_server(rm, SERVER_WAITS, waits_make, waits_answered, q);
 }
 
-/* jobs of step-wise clients */
+/* delegations of step-wise clients */
 
-static void sim_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+static void sim_look_up(struct rm *rm, const struct wire_delegation *d, rm_answer_cb done, void *arg)
 {
     char evidence[64];
 
-    if (strcmp(job->identity, server_name(rm->server)) != 0)
-        sim_fail("the agent of %s got a look-up for %s", server_name(rm->server), job->identity);
-    snprintf(evidence, sizeof evidence, "x%s e%s", job->xid, job->incarnation);
+    if (strcmp(d->identity, server_name(rm->server)) != 0)
+        sim_fail("the agent of %s got a look-up for %s", server_name(rm->server), d->identity);
+    snprintf(evidence, sizeof evidence, "x%s e%s", d->xid, d->incarnation);
     sim_status(rm, evidence, done, arg);
 }
 
@@ -521,12 +521,12 @@ static void cancel_answered(struct server_request *r)
     q->done(q->arg, &(struct rm_answer){.outcome = r->outcome});
 }
 
-static void sim_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+static void sim_cancel(struct rm *rm, const struct wire_delegation *d, rm_answer_cb done, void *arg)
 {
     struct cancel_request *q = calloc(1, sizeof *q);
 
     assert(q != NULL);
-    *q = (struct cancel_request){job->id, job->backend, job->statement, done, arg};
+    *q = (struct cancel_request){d->id, d->backend, d->statement, done, arg};
     ask_server(rm, SERVER_LIST, cancel_make, cancel_answered, q);
 }
 

@@ -6,14 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "libtx/txn/agent_job.h"
 #include "libtx/txn/conn.h"
+#include "libtx/txn/delegation.h"
 
 struct caller {
     const struct txn_branch *owner;
     uint64_t pid;
     char xid[24], epoch[24];
-    struct agent_job job;
+    struct delegation delegation;
 };
 
 enum server_op sim_direct_op(enum branch_op op)
@@ -41,11 +41,11 @@ static bool caller_ready(struct txn_branch *b)
 static void caller_look_up(struct txn_branch *b, uint64_t deadline_ms)
 {
     struct caller *c = b->link;
-    const struct job_target target = {.identity = b->resource, .xid = c->xid, .incarnation = c->epoch};
+    const struct delegation_target target = {.identity = b->resource, .xid = c->xid, .incarnation = c->epoch};
 
     if (sscanf(b->evidence, "x%23s e%23s", c->xid, c->epoch) != 2)
         sim_fail("a one-phase commit was sent without evidence");
-    agent_job_start(&c->job, b, JOB_LOOK_UP, &target, deadline_ms);
+    delegation_start(&c->delegation, b, DELEGATION_LOOK_UP, &target, deadline_ms);
 }
 
 static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
@@ -94,7 +94,7 @@ static bool caller_step(struct txn_branch *b)
     const struct conn_reply *reply;
     enum branch_answer answer;
 
-    if (b->op == OP_STATUS && agent_job_step(&c->job, &answer)) {
+    if (b->op == OP_STATUS && delegation_step(&c->delegation, &answer)) {
         if (answer != ANSWER_LOST)
             sim_count(FAULT_looked_up);
     } else if (b->op != OP_STATUS && (reply = conn_receive(b)) != NULL) {
@@ -112,7 +112,7 @@ static size_t caller_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *un
 
     (void)fd;
     if (b->op == OP_STATUS)
-        *until_ms = MIN(*until_ms, agent_job_due_ms(&c->job));
+        *until_ms = MIN(*until_ms, delegation_due_ms(&c->delegation));
     return 0;
 }
 
@@ -120,7 +120,7 @@ static void caller_abandon(struct txn_branch *b)
 {
     struct caller *c = b->link;
 
-    agent_job_end(&c->job);
+    delegation_end(&c->delegation);
     conn_close(b);
     caller_end(b, b->op == OP_STATUS ? ANSWER_LOST : caller_judge(b, conn_receive(b)));
 }
@@ -129,7 +129,7 @@ static void caller_release(struct txn_branch *b)
 {
     struct caller *c = b->link;
 
-    agent_job_end(&c->job);
+    delegation_end(&c->delegation);
     free(c);
 }
 
@@ -137,7 +137,7 @@ static void caller_cancel(void *link, uint64_t statement)
 {
     const struct caller *c = link;
 
-    agent_job_cancel(c->owner, &(struct job_target){.backend = c->pid}, statement);
+    delegation_cancel(c->owner, &(struct delegation_target){.backend = c->pid}, statement);
 }
 
 tx_conn *sim_caller_new(const struct backend *backend, void *user)

@@ -663,43 +663,43 @@ static void decode_finished(struct wire_reader *r, struct wire_message *m)
         m->finished.cause = wire_get_cause(r);
 }
 
-static void encode_job(struct wire_writer *w, const struct wire_message *m)
+static void encode_delegation(struct wire_writer *w, const struct wire_message *m)
 {
-    const struct wire_job *j = &m->job;
+    const struct wire_delegation *d = &m->delegation;
 
     w->too_new = w->version < 9;
-    buf_put_u8(w->to, j->op);
-    wire_put_txid(w, &j->id);
-    buf_put_u16(w->to, j->branch);
-    wire_put_str(w, j->resource, NAME_LIMIT);
-    wire_put_str(w, j->identity, IDENTITY_LIMIT);
-    buf_put_u64(w->to, j->backend);
-    buf_put_u64(w->to, j->stamp);
-    buf_put_u64(w->to, j->statement);
-    buf_put_u64(w->to, j->age_ms);
-    wire_put_str(w, j->xid, EVIDENCE_LIMIT);
-    wire_put_str(w, j->incarnation, EVIDENCE_LIMIT);
-    buf_put_u8(w->to, j->level);
+    buf_put_u8(w->to, d->op);
+    wire_put_txid(w, &d->id);
+    buf_put_u16(w->to, d->branch);
+    wire_put_str(w, d->resource, NAME_LIMIT);
+    wire_put_str(w, d->identity, IDENTITY_LIMIT);
+    buf_put_u64(w->to, d->backend);
+    buf_put_u64(w->to, d->stamp);
+    buf_put_u64(w->to, d->statement);
+    buf_put_u64(w->to, d->age_ms);
+    wire_put_str(w, d->xid, EVIDENCE_LIMIT);
+    wire_put_str(w, d->incarnation, EVIDENCE_LIMIT);
+    buf_put_u8(w->to, d->level);
 }
 
-static void decode_job(struct wire_reader *r, struct wire_message *m)
+static void decode_delegation(struct wire_reader *r, struct wire_message *m)
 {
-    struct wire_job *j = &m->job;
+    struct wire_delegation *d = &m->delegation;
 
-    j->op = wire_get_enum(r, "job", JOB_OP_LOOK_UP, JOB_OP_CANCEL);
-    j->id = wire_get_txid(r);
-    j->branch = wire_get_u16(r, "branch");
-    if (j->branch == 0)
+    d->op = wire_get_enum(r, "job", DELEGATION_OP_LOOK_UP, DELEGATION_OP_CANCEL);
+    d->id = wire_get_txid(r);
+    d->branch = wire_get_u16(r, "branch");
+    if (d->branch == 0)
         wire_reject_field(r, "branch");
-    j->resource = wire_get_name(r, "resource");
-    j->identity = wire_get_str(r, "identity", IDENTITY_LIMIT);
-    j->backend = wire_get_u64(r, "backend");
-    j->stamp = wire_get_u64(r, "stamp");
-    j->statement = wire_get_u64(r, "statement");
-    j->age_ms = wire_get_u64(r, "age");
-    j->xid = wire_get_str(r, "xid", EVIDENCE_LIMIT);
-    j->incarnation = wire_get_str(r, "incarnation", EVIDENCE_LIMIT);
-    j->level = wire_get_enum(r, "level", 0, 2);
+    d->resource = wire_get_name(r, "resource");
+    d->identity = wire_get_str(r, "identity", IDENTITY_LIMIT);
+    d->backend = wire_get_u64(r, "backend");
+    d->stamp = wire_get_u64(r, "stamp");
+    d->statement = wire_get_u64(r, "statement");
+    d->age_ms = wire_get_u64(r, "age");
+    d->xid = wire_get_str(r, "xid", EVIDENCE_LIMIT);
+    d->incarnation = wire_get_str(r, "incarnation", EVIDENCE_LIMIT);
+    d->level = wire_get_enum(r, "level", 0, 2);
 }
 
 /* the answer to any failed request, and answers that consist only of their type */

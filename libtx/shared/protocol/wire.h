@@ -68,8 +68,8 @@ enum wire_type {
     WIRE_LOCK,
     WIRE_LOCKED,
     /* application -> coordinator, which asks an agent and answers with WIRE_FINISHED; since version 9 */
-    WIRE_JOB,
-    WIRE_LAST = WIRE_JOB,
+    WIRE_DELEGATION,
+    WIRE_LAST = WIRE_DELEGATION,
 };
 
 /* Acknowledgements that a client attaches to its requests. `acknowledged` lists the transactions that it will
@@ -256,26 +256,26 @@ struct wire_locked {
     const char *text;
 };
 
-enum wire_job_op {
-    JOB_OP_LOOK_UP = 1, /* establishes the outcome of a one-phase commit whose answer was lost */
-    JOB_OP_CONFIRM,     /* waits until the synchronous standby has all that the server has done so far */
-    JOB_OP_CANCEL,      /* cancels the statement of a deadlock's victim */
+enum wire_delegation_op {
+    DELEGATION_OP_LOOK_UP = 1, /* establishes the outcome of a one-phase commit whose answer was lost */
+    DELEGATION_OP_CONFIRM,     /* waits until the synchronous standby has all that the server has done so far */
+    DELEGATION_OP_CANCEL,      /* cancels the statement of a deadlock's victim */
 };
 
-enum { JOB_ANSWER_MS = 6000 /* the leader answers WIRE_JOB after this time at the latest */ };
+enum { DELEGATION_ANSWER_MS = 6000 /* the leader answers WIRE_DELEGATION after this time at the latest */ };
 
 /* Asks an agent of the resource for work on a direct branch that needs a second database connection. The
  * answer's code is TX_OK (committed, confirmed, or the statement no longer waits), TX_EROLLBACK (not committed,
  * and never will be), TX_EINDOUBT (ask again) or TX_EHAZARD (asking again cannot help). No string is NULL;
  * 0 and "" mean unknown. */
-struct wire_job {
-    uint8_t op; /* enum wire_job_op */
+struct wire_delegation {
+    uint8_t op; /* enum wire_delegation_op */
     struct txid id;
     uint16_t branch;
     const char *resource;
-    const char *identity;    /* the branch's database (identity.h); unused by JOB_OP_CANCEL */
+    const char *identity;    /* the branch's database (identity.h); unused by DELEGATION_OP_CANCEL */
     uint64_t backend, stamp; /* the branch's database session, as in wire_list.h */
-    uint64_t statement;      /* JOB_OP_CANCEL: from struct wire_victim */
+    uint64_t statement;      /* DELEGATION_OP_CANCEL: from struct wire_victim */
     uint64_t age_ms;         /* time since the transaction began */
     /* PostgreSQL only (postgresql.h) */
     const char *xid, *incarnation;
@@ -551,7 +551,7 @@ struct wire_message {
         struct wire_paused paused;
         struct wire_lock lock;
         struct wire_locked locked;
-        struct wire_job job;
+        struct wire_delegation delegation;
     };
 };
 

@@ -68,10 +68,10 @@ struct wire_request {
         .answer = WIRE_LOCKED, .frees = true,                                                                \
         .extra_ms = lock_request_awaits(&m->lock.request) ? LOCK_WATCH_MS : 0, .roles = ROLE_CLIENT,         \
         .act = "use a lock", .session = m->lock.id.session, .knows_group = true)                             \
-    ROW(WIRE_JOB, "job", job, MESSAGE_LIMIT,                                                                 \
-        .answer = WIRE_FINISHED, .frees = m->job.op == JOB_OP_CANCEL, .extra_ms = JOB_ANSWER_MS,             \
-        .roles = ROLE_CLIENT, .act = "give an agent a job", .session = m->job.id.session,                    \
-        .knows_group = true)
+    ROW(WIRE_DELEGATION, "job", delegation, MESSAGE_LIMIT,                                                   \
+        .answer = WIRE_FINISHED, .frees = m->delegation.op == DELEGATION_OP_CANCEL,                          \
+        .extra_ms = DELEGATION_ANSWER_MS, .roles = ROLE_CLIENT, .act = "give an agent a job",                \
+        .session = m->delegation.id.session, .knows_group = true)
 
 #define WIRE_AGENT_REQUESTS(ROW)                                                                             \
     ROW(WIRE_EXEC, "exec", exec, ROWS_LIMIT,                                                                 \

@@ -1,5 +1,5 @@
-/* test_agent_jobs: what an agent does for a client without a second connection (agent_job.h). The tests run the
- * branches' SQL themselves. No agent listens. */
+/* test_agent_jobs: what an agent does for a client without a second connection (delegation.h). The tests run
+ * the branches' SQL themselves. No agent listens. */
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb.h"
-#include "libtx/txn/agent_job.h"
+#include "libtx/txn/delegation.h"
 #include "tests/lib/kit.h"
 
 enum { PG, MARIA, HOUR_MS = 3600000 /* the deadline of a job that must end by itself */ };
@@ -20,7 +20,7 @@ struct app {
     PGconn *pg;
     MYSQL *my;
     struct txn_branch branch;
-    struct job_target target;
+    struct delegation_target target;
     char identity[IDENTITY_LIMIT + 1], xid[PG_XID_SIZE], incarnation[PG_INCARNATION_SIZE];
 };
 
@@ -28,7 +28,7 @@ static struct kit kit;
 static tx_client *client;
 static txn *t;
 static struct app apps[3];
-static struct agent_job job;
+static struct delegation job;
 static atomic_uint_fast64_t chosen; /* the victim's statement; 0: the leader has chosen none */
 
 static void note_choice(void *link, uint64_t statement)
@@ -127,9 +127,9 @@ static struct app *commit_branch(int i, int bank)
 
 /* Jobs */
 
-static void start(struct app *a, enum job_kind kind)
+static void start(struct app *a, enum delegation_kind kind)
 {
-    agent_job_start(&job, &a->branch, kind, &a->target, clock_now_ms() + HOUR_MS);
+    delegation_start(&job, &a->branch, kind, &a->target, clock_now_ms() + HOUR_MS);
 }
 
 /* Steps the job until it ends, or until its reason for asking again contains `reason`, which may be NULL. */
@@ -137,12 +137,12 @@ static bool step_until(const char *reason, enum branch_answer *answer)
 {
     uint64_t end_ms = clock_now_ms() + 2 * KIT_SETTLE_MS;
 
-    while (!agent_job_step(&job, answer)) {
+    while (!delegation_step(&job, answer)) {
         if (reason != NULL && strstr(job.error.msg, reason) != NULL)
             return false;
         if (clock_now_ms() > end_ms)
             fail_msg("the job does not end: %s", job.error.msg);
-        rpcs_wait(client->rpcs, t->waiter, NULL, 0, agent_job_due_ms(&job));
+        rpcs_wait(client->rpcs, t->waiter, NULL, 0, delegation_due_ms(&job));
     }
     return true;
 }
@@ -164,7 +164,7 @@ static void expect_end(enum branch_answer expected, const char *reason)
         fail_msg("answer %d: %s", answer, job.error.msg);
 }
 
-static void expect(struct app *a, enum job_kind kind, enum branch_answer answer, const char *reason)
+static void expect(struct app *a, enum delegation_kind kind, enum branch_answer answer, const char *reason)
 {
     start(a, kind);
     expect_end(answer, reason);
@@ -180,15 +180,15 @@ static void a_look_up_waits_until_the_outcome_is_final(void **state)
     for (int bank = PG; bank <= MARIA; bank++) {
         struct app *a = write_branch(0, bank);
 
-        start(a, JOB_LOOK_UP);
+        start(a, DELEGATION_LOOK_UP);
         expect_pending(still[bank]);
         run(a, "COMMIT");
         disconnect(a);
         expect_end(ANSWER_YES, "");
-        expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+        expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
 
         a = write_branch(1, bank);
-        start(a, JOB_LOOK_UP);
+        start(a, DELEGATION_LOOK_UP);
         expect_pending(still[bank]);
         disconnect(a);
         expect_end(ANSWER_NO, "");
@@ -202,14 +202,14 @@ static void a_mariadb_session_without_a_receipt_may_still_commit(void **state)
     enum branch_answer answer;
 
     (void)state;
-    start(a, JOB_LOOK_UP);
+    start(a, DELEGATION_LOOK_UP);
     expect_pending("still connected");
-    agent_job_end(&job);
-    assert_true(agent_job_step(&job, &answer));
+    delegation_end(&job);
+    assert_true(delegation_step(&job, &answer));
     assert_int_equal(answer, ANSWER_LOST);
     assert_non_null(strstr(job.error.msg, "KILL"));
     a->target.backend = 0;
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "session's id is unknown");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "session's id is unknown");
 }
 
 static void a_pruned_receipt_proves_nothing(void **state)
@@ -219,9 +219,9 @@ static void a_pruned_receipt_proves_nothing(void **state)
     (void)state;
     disconnect(a);
     world_sql(kit.bank[MARIA], "REPLACE INTO assent.receipt VALUES ('', 0, NOW())");
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "have been deleted");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "have been deleted");
     world_sql(kit.bank[MARIA], "DELETE FROM assent.receipt WHERE gid = ''");
-    expect(a, JOB_LOOK_UP, ANSWER_NO, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_NO, "");
 }
 
 /* After the restart, a stranger has the session's id. */
@@ -231,13 +231,13 @@ static void a_restart_of_mariadb_ends_the_session(void **state)
 
     (void)state;
     world_server_kill(kit.bank[MARIA]);
-    start(lost, JOB_LOOK_UP);
+    start(lost, DELEGATION_LOOK_UP);
     expect_pending("cannot reach the database");
-    agent_job_end(&job);
+    delegation_end(&job);
     world_server_start(kit.bank[MARIA]);
     lost->target.backend = begin(2, MARIA)->target.backend;
-    expect(lost, JOB_LOOK_UP, ANSWER_NO, "");
-    expect(committed, JOB_LOOK_UP, ANSWER_YES, "");
+    expect(lost, DELEGATION_LOOK_UP, ANSWER_NO, "");
+    expect(committed, DELEGATION_LOOK_UP, ANSWER_YES, "");
 }
 
 static void the_agent_of_another_database_refuses(void **state)
@@ -251,14 +251,14 @@ static void the_agent_of_another_database_refuses(void **state)
     world_process_start_ready(agent, NULL);
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_c"), 0, "");
     strcpy(pg->branch.resource, "bank_c");
-    expect(pg, JOB_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
-    expect(pg, JOB_CONFIRM, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, DELEGATION_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, DELEGATION_CONFIRM, ANSWER_LOST, "does not serve the branch's database");
     strcpy(pg->branch.resource, "bank_b");
-    expect(pg, JOB_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
-    expect(pg, JOB_CONFIRM, ANSWER_LOST, "another kind");
+    expect(pg, DELEGATION_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, DELEGATION_CONFIRM, ANSWER_LOST, "another kind");
     disconnect(maria);
     identity_format_mariadb(replica, maria->identity);
-    expect(maria, JOB_LOOK_UP, ANSWER_LOST, "(replica:3306)");
+    expect(maria, DELEGATION_LOOK_UP, ANSWER_LOST, "(replica:3306)");
     world_process_kill(agent);
     world_server_kill(other);
 }
@@ -268,14 +268,14 @@ static void another_incarnation_or_a_bad_xid_proves_nothing(void **state)
     struct app *a = commit_branch(0, PG);
 
     (void)state;
-    expect(a, JOB_CONFIRM, ANSWER_YES, "");
+    expect(a, DELEGATION_CONFIRM, ANSWER_YES, "");
     strcpy(a->incarnation, "1/00000001");
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "proves nothing");
-    expect(a, JOB_CONFIRM, ANSWER_LOST, "proves nothing");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "proves nothing");
+    expect(a, DELEGATION_CONFIRM, ANSWER_LOST, "proves nothing");
     a->incarnation[0] = '\0';
-    expect(a, JOB_CONFIRM, ANSWER_LOST, "proves nothing");
+    expect(a, DELEGATION_CONFIRM, ANSWER_LOST, "proves nothing");
     strcpy(a->xid, "7 or 8");
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "without an xid");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "without an xid");
 }
 
 static void set_standby_names(const char *names)
@@ -296,15 +296,15 @@ static void both_jobs_wait_for_the_synchronous_standby(void **state)
     a = write_branch(0, PG);
     run(a, "SET LOCAL synchronous_commit = local; COMMIT");
     a->target.level = PG_LEVEL_APPLY;
-    for (enum job_kind kind = JOB_LOOK_UP; kind <= JOB_CONFIRM; kind++) {
+    for (enum delegation_kind kind = DELEGATION_LOOK_UP; kind <= DELEGATION_CONFIRM; kind++) {
         start(a, kind);
         expect_pending("standby may not have it");
-        agent_job_end(&job);
+        delegation_end(&job);
     }
     world_server_start(standby);
-    expect(a, JOB_CONFIRM, ANSWER_YES, "");
+    expect(a, DELEGATION_CONFIRM, ANSWER_YES, "");
     assert_int_equal(world_sql_number(standby, "SELECT (pg_xact_status('%s') = 'committed')::int", a->xid), 1);
-    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
     set_standby_names("");
     world_server_kill(standby);
 }
@@ -320,18 +320,18 @@ static void the_job_gets_past_old_and_dead_agents(void **state)
     (void)state;
     world_process_start_ready(second, NULL);
     world_process_signal(kit.agent[PG], SIGSTOP);
-    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
-    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
     world_process_signal(kit.agent[PG], SIGCONT);
     assert_int_equal(world_process_stop(second), 0);
     world_process_start_ready(second, "ASSENT_WIRE=7-8");
-    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
-    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
     assert_int_equal(world_process_stop(kit.agent[PG]), 0);
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "upgrade them");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade them");
     world_process_kill(second);
     strcpy(a->branch.resource, "nobodys");
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "start txagentd");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "start txagentd");
 }
 
 static void an_old_coordinator_ends_the_job(void **state)
@@ -341,8 +341,8 @@ static void an_old_coordinator_ends_the_job(void **state)
     (void)state;
     assert_int_equal(world_process_stop(kit.coordinator), 0);
     world_process_start_ready(kit.coordinator, "ASSENT_WIRE=7-8");
-    expect(a, JOB_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
-    agent_job_cancel(&a->branch, &a->target, 1);
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
+    delegation_cancel(&a->branch, &a->target, 1);
 }
 
 /* Victims. The transaction waits for another branch of its own, so the leader has only one choice. */
@@ -390,12 +390,12 @@ static struct app *make_victim(int bank)
     return &apps[1];
 }
 
-/* Sends what agent_job_cancel() sends, and returns the code of the error or of the final answer. */
+/* Sends what delegation_cancel() sends, and returns the code of the error or of the final answer. */
 static int ask_cancel(tx_client *c, const struct txid *id, const struct app *a)
 {
-    const struct wire_message m = {WIRE_JOB,
-                                   .job = {JOB_OP_CANCEL, *id, a->branch.number, a->branch.resource, "",
-                                           a->target.backend, a->target.stamp, chosen, 0, "", "", 0}};
+    const struct wire_message m = {WIRE_DELEGATION, .delegation = {DELEGATION_OP_CANCEL, *id, a->branch.number,
+                                                                   a->branch.resource, "", a->target.backend,
+                                                                   a->target.stamp, chosen, 0, "", "", 0}};
     uint64_t end_ms = clock_now_ms() + KIT_SETTLE_MS;
     const struct wire_message *reply;
     struct rpc rpc;
@@ -425,7 +425,7 @@ static bool has_waiter(void *arg)
 
 static bool cancel_ends_wait(void *bank)
 {
-    agent_job_cancel(&apps[1].branch, &apps[1].target, chosen);
+    delegation_cancel(&apps[1].branch, &apps[1].target, chosen);
     return !has_waiter(bank);
 }
 
@@ -546,7 +546,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
-    agent_job_end(&job);
+    delegation_end(&job);
     rpcs_waiter_give(client->rpcs, t->waiter);
     t->waiter = NULL;
     txn_free(t);

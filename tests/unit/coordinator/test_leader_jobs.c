@@ -35,8 +35,9 @@ static void pull(struct agent *a, const struct wire_report *report)
 
 static uint32_t ask_about(const char *resource, struct txid id)
 {
-    const struct wire_message m = {WIRE_JOB, .job = {JOB_OP_LOOK_UP, id, 1, resource, "7/1 bank", 5,
-                                                     UINT64_MAX - 1, 0, 9, "77", "1/1", 0}};
+    const struct wire_message m = {WIRE_DELEGATION,
+                                   .delegation = {DELEGATION_OP_LOOK_UP, id, 1, resource, "7/1 bank", 5,
+                                                  UINT64_MAX - 1, 0, 9, "77", "1/1", 0}};
     uint32_t number = kit_ask(k, &m);
 
     kit_turn(k);
@@ -183,7 +184,7 @@ static void a_silent_agent_is_not_waited_for(void **state)
     expect(number, TX_EINDOUBT, "stopped responding");
     expect(ask(), TX_EINDOUBT, "does not respond");
     answer(&first, "done", NULL);
-    kit_pass(k, JOB_ANSWER_MS);
+    kit_pass(k, DELEGATION_ANSWER_MS);
     assert_int_equal(kit_answers(k, number), 1);
 }
 

@@ -84,7 +84,8 @@ static struct wire_message samples[] = {
     {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
     {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
     {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
-    {WIRE_JOB, .job = {JOB_OP_CONFIRM, SAMPLE_ID, 3, "bank_a", "7391/16384 bank", 4, 5, 6, 7, "8", "9.1", 2}},
+    {WIRE_DELEGATION, .delegation = {DELEGATION_OP_CONFIRM, SAMPLE_ID, 3, "bank_a", "7391/16384 bank", 4, 5, 6,
+                                     7, "8", "9.1", 2}},
     /* variants with the optional fields empty or NULL */
     {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
     {WIRE_DECIDE,
@@ -303,7 +304,7 @@ static void same_rows(const struct wire_rows *a, const struct wire_rows *b)
         assert_memory_equal(a->cells, b->cells, a->cells_len);
 }
 
-static void same_job(const struct wire_job *a, const struct wire_job *b)
+static void same_job(const struct wire_delegation *a, const struct wire_delegation *b)
 {
     assert_int_equal(a->op, b->op);
     assert_true(txid_equal(&a->id, &b->id));
@@ -339,8 +340,8 @@ static void same_lookup_or_admin(const struct wire_message *a, const struct wire
         if (a->located.key != NULL)
             assert_memory_equal(a->located.key, b->located.key, KEY_SIZE);
         break;
-    case WIRE_JOB:
-        same_job(&a->job, &b->job);
+    case WIRE_DELEGATION:
+        same_job(&a->delegation, &b->delegation);
         break;
     case WIRE_IDENTITY:
         same_text(a->identity.identity, b->identity.identity);

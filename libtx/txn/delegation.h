@@ -1,17 +1,17 @@
-/* agent_job: some work needs a second database connection, and libtx cannot open one with the caller's driver.
+/* delegation: some work needs a second database connection, and libtx cannot open one with the caller's driver.
  * So the resource's agent does it. The request goes through the leader, because an agent need not listen.
  *
  * Each request names its database. An agent that serves another one refuses, because it would otherwise call a
  * committed transaction rolled back.
  */
-#ifndef ASSENT_LIBTX_TXN_AGENT_JOB_H
-#define ASSENT_LIBTX_TXN_AGENT_JOB_H
+#ifndef ASSENT_LIBTX_TXN_DELEGATION_H
+#define ASSENT_LIBTX_TXN_DELEGATION_H
 
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/txn/txn.h"
 
-/* The database session in which a direct branch ran. The strings are borrowed until the job ends. */
-struct job_target {
+/* The database session in which a direct branch ran. The strings are borrowed until the delegation ends. */
+struct delegation_target {
     const char *identity; /* the database, or MariaDB's server (identity.h) */
     uint64_t backend;     /* PostgreSQL's pid, MariaDB's thread id; 0: unknown */
     uint64_t stamp;       /* as in struct open_txns_branch; 0: unknown */
@@ -21,19 +21,19 @@ struct job_target {
     enum pg_level level;
 };
 
-enum job_kind {
+enum delegation_kind {
     /* Finds out what became of a one-phase commit whose answer was lost. YES: it is committed, also on the
      * synchronous standby. NO: it is not committed, and never will be. LOST: nobody could find out in time. */
-    JOB_LOOK_UP,
+    DELEGATION_LOOK_UP,
     /* PostgreSQL: waits until the synchronous standby has all that the server in this incarnation has prepared
      * or committed so far. YES, or LOST. */
-    JOB_CONFIRM,
+    DELEGATION_CONFIRM,
 };
 
-struct agent_job {
-    struct txn_branch *branch; /* NULL: no job is in progress */
-    enum job_kind kind;
-    struct job_target target;
+struct delegation {
+    struct txn_branch *branch; /* NULL: no delegation is in progress */
+    enum delegation_kind kind;
+    struct delegation_target target;
     uint64_t deadline_ms, again_ms;
     unsigned pause_ms; /* before the next request, if this one brings no final answer */
     struct rpc rpc;
@@ -41,20 +41,20 @@ struct agent_job {
     struct tx_error error; /* after ANSWER_LOST: why, with the remedy */
 };
 
-/* Starts a job; the first agent_job_step() sends the request. It asks again until the answer is final, or until
- * deadline_ms. Answers wake b->txn->waiter. No other job may be in progress in `j`. */
-void agent_job_start(struct agent_job *j, struct txn_branch *b, enum job_kind kind,
-                     const struct job_target *target, uint64_t deadline_ms);
-/* Returns true when the job has ended, and then sets *answer. Never blocks. */
-bool agent_job_step(struct agent_job *j, enum branch_answer *answer);
-/* Returns when to call agent_job_step() again at the latest. */
-uint64_t agent_job_due_ms(const struct agent_job *j);
-/* Gives up, and sets j->error. Harmless if no job is in progress, also on a zeroed struct. */
-void agent_job_end(struct agent_job *j);
+/* Starts a delegation; the first delegation_step() sends the request. It asks again until the answer is final,
+ * or until deadline_ms. Answers wake b->txn->waiter. No other delegation may be in progress in `j`. */
+void delegation_start(struct delegation *d, struct txn_branch *b, enum delegation_kind kind,
+                      const struct delegation_target *target, uint64_t deadline_ms);
+/* Returns true when the delegation has ended, and then sets *answer. Never blocks. */
+bool delegation_step(struct delegation *d, enum branch_answer *answer);
+/* Returns when to call delegation_step() again at the latest. */
+uint64_t delegation_due_ms(const struct delegation *d);
+/* Gives up, and sets j->error. Harmless if no delegation is in progress, also on a zeroed struct. */
+void delegation_end(struct delegation *d);
 
 /* Cancels the statement of a deadlock's victim, if the session still executes it. `statement` is from struct
  * wire_victim. Needs only target->backend and target->stamp; target->identity may be "". Blocks for some
  * seconds at most, and may run in another thread than the transaction's. */
-void agent_job_cancel(const struct txn_branch *b, const struct job_target *target, uint64_t statement);
+void delegation_cancel(const struct txn_branch *b, const struct delegation_target *target, uint64_t statement);
 
 #endif
