@@ -1,44 +1,38 @@
-/* kinds: see kinds.h. */
+/* kinds: checks a resource's settings by the rules of its kind, and rewrites them for older agents. */
 #include "participant/kinds.h"
 
 #include <string.h>
 
-#include "participant/mariadb/settings.h"
-#include "participant/postgresql/settings.h"
-#include "participant/redis/settings.h"
+#include "libtx/shared/db/kind.h"
 #include "participant/settings/pairs.h"
 
-static const struct kind_row {
-    const char *name, *alias;
-    enum pairs_syntax syntax;
-    int (*check)(const struct pairs *p, struct tx_error *e);
-} kind_rows[] = {
-    {"postgresql", "postgres", PAIRS_POSTGRESQL, rm_pg_settings_check},
-    {"mariadb", NULL, PAIRS_MYSQL, rm_mariadb_settings_check},
-    {"mysql", NULL, PAIRS_MYSQL, rm_mariadb_settings_check},
-    {"redis", "valkey", PAIRS_REDIS, redis_settings_check},
-};
+#define DECLARE(name) extern const struct pairs_rules settings_##name;
+KIND_DATABASES(DECLARE, , )
 
-static const struct kind_row *kind_find(const char *word)
+#define ROW(name) {#name, &settings_##name},
+static const struct {
+    const char *kind;
+    const struct pairs_rules *rules;
+} all_rules[] = {KIND_DATABASES(ROW, , )};
+
+static const struct pairs_rules *find_rules(const char *kind)
 {
-    for (size_t i = 0; i < sizeof kind_rows / sizeof *kind_rows; i++) {
-        const struct kind_row *k = &kind_rows[i];
-
-        if (strcasecmp(word, k->name) == 0 || (k->alias != NULL && strcasecmp(word, k->alias) == 0))
-            return k;
+    for (size_t i = 0; i < sizeof all_rules / sizeof *all_rules; i++) {
+        if (strcmp(all_rules[i].kind, kind) == 0)
+            return all_rules[i].rules;
     }
     return NULL;
 }
 
 int kind_normalize_settings(const char *kind, const char *text, char **out, struct tx_error *e)
 {
-    const struct kind_row *k = kind_find(kind);
+    const struct pairs_rules *rules = find_rules(kind_normalize(kind));
     struct pairs p = {0};
-    int rc = k != NULL ? pairs_parse(&p, k->syntax, text, e) : TX_OK;
+    int rc = rules != NULL ? pairs_parse(&p, rules->syntax, text, e) : TX_OK;
 
     *out = NULL;
-    if (rc == TX_OK && k != NULL && p.n > 0) /* without settings, the agents must have their own */
-        rc = k->check(&p, e);
+    if (rc == TX_OK && rules != NULL && p.n > 0) /* without settings, the agents must have their own */
+        rc = rules->check(&p, e);
     if (rc == TX_OK)
         *out = p.is_rewritten ? pairs_format(&p, "") : strdup(text);
     pairs_release(&p);

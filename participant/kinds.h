@@ -1,8 +1,7 @@
-/* kinds: the kinds of databases, for programs that take a resource's definition from an operator. */
+/* kinds: checks the settings of any kind of database, for programs that take them from an operator. */
 #ifndef ASSENT_PARTICIPANT_KINDS_H
 #define ASSENT_PARTICIPANT_KINDS_H
 
-#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/err.h"
 
 /* Checks the settings as the agent will, except for its files, and sets *out to a text that older agents read

@@ -9,6 +9,7 @@
 #include "libtx/shared/daemon/http.h"
 #include "libtx/shared/daemon/own_name.h"
 #include "libtx/shared/daemon/process.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/conninfo.h"
@@ -171,7 +172,7 @@ static const struct conf_key txagentd_keys[] = {
      .type = CONF_EACH,
      .target = &resources,
      .argument = "\"KIND SETTINGS\"",
-     .help = "a database to serve as resource NAME; KIND is postgresql, mariadb, mysql or redis",
+     .help = "a database to serve as resource NAME; KIND is " KIND_DATABASE_CHOICE,
      .each = resource_configure},
     {.name = "serve",
      .type = CONF_STRING,

@@ -28,8 +28,7 @@ static int create_node(struct setup *s, struct tx_error *e)
     if (rc == TX_OK)
         rc = setup_read_plan(s, e);
     for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
-        rc = (setup_is_redis(&s->databases[i]) ? setup_prepare_redis
-                                               : setup_prepare_database)(s, &s->databases[i], e);
+        rc = s->databases[i].steps->prepare(s, &s->databases[i], e);
     setup_forget_logins();
     if (rc == TX_OK)
         rc = setup_create_keys(s, e);

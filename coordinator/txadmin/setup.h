@@ -12,9 +12,10 @@
 #include <sys/types.h>
 
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/shared/db/mariadb_dialect.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/conninfo.h"
+#include "participant/settings/pairs.h"
 
 enum {
     SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
@@ -26,23 +27,16 @@ enum {
 #define SETUP_AGENT_ROLE "assent_agent"
 #define SETUP_EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
 
-/* These open an SQL comment whose text only the one server executes. */
-#define SETUP_ONLY_MARIADB "/*M!"
-#define SETUP_ONLY_MYSQL "/*!80000"
-
 struct setup_database {
     char name[NAME_LIMIT + 1];
-    char kind[16];
-    const struct mariadb_dialect *dialect; /* NULL for PostgreSQL and Redis */
-    char settings[SETUP_TEXT_SIZE];        /* the operator's connection settings, as keyword=value pairs */
+    const struct resource_kind *kind;
+    const struct setup_kind *steps;
+    char password_file[NAME_LIMIT +
+                       sizeof ".pass"]; /* in the node's directory; the agent's password, if setup creates it */
+    char settings[SETUP_TEXT_SIZE];     /* the operator's connection settings, as keyword=value pairs */
     char resolved[3 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
     char password[SETUP_TEXT_SIZE];     /* from the service or the passfile; empty if they have none */
 };
-
-static inline bool setup_is_redis(const struct setup_database *d)
-{
-    return strcmp(d->kind, "redis") == 0;
-}
 
 struct setup_owner {
     uid_t uid;
@@ -50,7 +44,7 @@ struct setup_owner {
 };
 
 /* With this owner, a file stays with the user who runs setup. */
-#define SETUP_CALLER ((struct setup_owner){(uid_t)-1, (gid_t)-1})
+#define SETUP_SAME_OWNER ((struct setup_owner){(uid_t)-1, (gid_t)-1})
 
 struct setup {
     const struct setup_options *options;
@@ -64,6 +58,39 @@ struct setup {
     FILE *progress; /* for progress messages: stdout, or stderr if stdout carries JSON or SQL */
     unsigned start_timeout_ms;
 };
+
+/* What setup does for one kind of database. The functions may change the environment, so no other thread may
+ * run yet. */
+struct setup_kind {
+    /* For the settings that setup suggests on a terminal. */
+    unsigned usual_port;
+    bool has_dbname;
+
+    bool has_direct_branches; /* applications connect to the server themselves, so their users need rights */
+    const char *password_keyword; /* the setting that names the agent's password file */
+    bool has_libpq_passfile;      /* that file has libpq's format, and not only the password */
+    /* For setup_forget_servers() and setup_forget_logins(). Each list ends with NULL, and may be NULL. */
+    const char *const *server_variables, *const *login_variables;
+
+    /* Fills in the database's settings, resolved settings and password from the operator's text. */
+    int (*read)(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e);
+    /* Creates the agent's user and whatever else the server needs, or prints the commands for that. */
+    int (*prepare)(const struct setup *s, const struct setup_database *d, struct tx_error *e);
+};
+
+#define SETUP_DECLARE_KIND(name) extern const struct setup_kind setup_##name;
+KIND_DATABASES(SETUP_DECLARE_KIND, , )
+
+/* setup_kinds.c */
+
+/* Returns NULL if setup does not know a kind of this name. */
+const struct setup_kind *setup_find_kind(const char *name);
+/* Returns the name of the kind that setup suggests. */
+const char *setup_default_kind(void);
+/* Removes the environment variables that could lead a client or the agent to another server or database. */
+void setup_forget_servers(void);
+/* Removes those with the administrator's credentials, which an agent that setup starts would inherit. */
+void setup_forget_logins(void);
 
 /* setup_plan.c: the databases and applications to set up */
 
@@ -82,33 +109,13 @@ void setup_put_pair(FILE *f, const char *keyword, const char *value);
 /* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
 void setup_put_setting(FILE *f, const char *keyword, const char *value);
 /* Copies the operator's settings into d->settings as pairs, and with the agent's user into d->resolved. */
-int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e);
+int setup_copy_pairs(struct setup_database *d, enum pairs_syntax syntax, const char *text, struct tx_error *e);
 /* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
 int setup_close_text(FILE *f, size_t size, struct tx_error *e);
 bool setup_is_loopback(const char *host);
 /* Whether to log in through the socket of a local server. In a default installation the superuser has no other
  * way in. */
 bool setup_may_use_socket(const struct setup *s, const char *path);
-/* Removes the environment variables that could lead a client or the agent to another server or database. */
-void setup_forget_servers(void);
-/* Removes those with the administrator's credentials, which an agent that setup starts would inherit. */
-void setup_forget_logins(void);
-
-/* setup_postgresql.c, setup_mariadb.c. They change the environment, so no other thread may run yet. */
-
-/* Fill in the database's settings, resolved settings and password from the operator's text. */
-int setup_read_postgresql(const struct setup *s, struct setup_database *d, const char *text,
-                          struct tx_error *e);
-int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_error *e);
-/* Run the script as the administrator. */
-int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
-int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
-
-/* setup_redis.c */
-
-int setup_read_redis(struct setup_database *d, const char *text, struct tx_error *e);
-/* Creates the agent's ACL user and saves it, or prints the commands. */
-int setup_prepare_redis(const struct setup *s, const struct setup_database *d, struct tx_error *e);
 
 /* setup_files.c: the node's directory. `name` is a file in it. */
 
@@ -142,10 +149,22 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
 int setup_create_keys(const struct setup *s, struct tx_error *e);
 int setup_configure(const struct setup *s, struct tx_error *e);
 
-/* setup_sql.c */
+/* setup_sql.c: for the kinds that have a script sql/setup-KIND.sql */
 
-/* Runs the database's setup SQL with its own client program, or prints the SQL. */
-int setup_prepare_database(const struct setup *s, const struct setup_database *d, struct tx_error *e);
+struct setup_script {
+    const char *client; /* the program that the operator should use for printed SQL */
+    /* Writes the SQL that sets the script's variables and creates the agent's user. An existing user keeps its
+     * password, because another agent may be using it. */
+    void (*put_preamble)(FILE *f, const struct setup *s, const struct setup_database *d, const char *password);
+    /* Runs the SQL as the administrator. */
+    int (*run)(const struct setup *s, const struct setup_database *d, FILE *sql, struct tx_error *e);
+};
+
+/* Runs the preamble and the script, or prints them. */
+int setup_run_script(const struct setup *s, const struct setup_database *d, const struct setup_script *script,
+                     struct tx_error *e);
+/* Writes `text` as setup_quote() does, between two other texts. */
+void setup_put_quoted(FILE *f, const char *before, const char *text, const char *after);
 
 /* setup_programs.c */
 

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
-#include "participant/settings/pairs.h"
 
 const char *setup_find_pair(const char *pairs, const char *keyword, const char *otherwise,
                             char out[SETUP_TEXT_SIZE])
@@ -73,7 +72,7 @@ int setup_close_text(FILE *f, size_t size, struct tx_error *e)
     return fits ? TX_OK : err_set(e, TX_EINVAL, "the settings are too long");
 }
 
-int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e)
+int setup_copy_pairs(struct setup_database *d, enum pairs_syntax syntax, const char *text, struct tx_error *e)
 {
     struct pairs p;
     FILE *f = fmemopen(d->settings, sizeof d->settings, "w");
@@ -81,7 +80,7 @@ int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error
 
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = pairs_parse(&p, setup_is_redis(d) ? PAIRS_REDIS : PAIRS_MYSQL, text, e);
+    rc = pairs_parse(&p, syntax, text, e);
     for (size_t i = 0; i < p.n; i++)
         setup_put_setting(f, p.items[i].keyword, p.items[i].value);
     pairs_release(&p);
@@ -99,23 +98,4 @@ bool setup_is_loopback(const char *host)
 bool setup_may_use_socket(const struct setup *s, const char *path)
 {
     return s->is_system && s->options->admin == NULL && access(path, F_OK) == 0;
-}
-
-static void unset_all(const char *const *names)
-{
-    for (; *names != NULL; names++)
-        unsetenv(*names);
-}
-
-void setup_forget_servers(void)
-{
-    unset_all((const char *const[]){"PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGSERVICE",
-                                    "PGCLUSTER", "PGOPTIONS", "PGTARGETSESSIONATTRS", "PGLOADBALANCEHOSTS",
-                                    "MYSQL_HOST", "MARIADB_HOST", "MYSQL_TCP_PORT", "MYSQL_UNIX_PORT", NULL});
-}
-
-void setup_forget_logins(void)
-{
-    unset_all((const char *const[]){"PGPASSWORD", "PGPASSFILE", "PGSSLCERT", "PGSSLKEY", "MYSQL_PWD",
-                                    "REDISCLI_AUTH", "VALKEYCLI_AUTH", NULL});
 }

@@ -158,7 +158,7 @@ int setup_write_setting(const struct setup *s, const char *name, const char *key
     if (fclose(f) != 0)
         rc = err_set(e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK)
-        rc = setup_write_file(s, name, text, 0644, SETUP_CALLER, e);
+        rc = setup_write_file(s, name, text, 0644, SETUP_SAME_OWNER, e);
     free(text);
     return rc;
 }

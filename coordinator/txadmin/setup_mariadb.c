@@ -1,32 +1,129 @@
 /* setup_mariadb: reads the settings of a MariaDB or MySQL server as the agent will, and runs a client on
- * exactly that server. See setup.h. */
+ * exactly that server. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
+#include "libtx/shared/util/textfile.h"
 #include "participant/mariadb/settings.h"
 
 #define MARIADB_SOCKET "/run/mysqld/mysqld.sock" /* where Debian's server has its socket */
+
+/* These open an SQL comment whose text only the one server executes. */
+#define ONLY_MARIADB "/*M!"
+#define ONLY_MYSQL "/*!80000"
 
 enum { USUAL_PORT = 3306 };
 
 /* Settings */
 
-int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_error *e)
+static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct rm_mariadb_settings m;
-    int rc = setup_copy_pairs(d, text, e);
+    int rc = setup_copy_pairs(d, PAIRS_MYSQL, text, e);
 
+    (void)s;
     if (rc != TX_OK)
         return rc;
     rc = rm_mariadb_settings_parse(&m, d->resolved, e);
     if (rc == TX_OK && m.dbname != NULL && strchr(m.dbname, ',') != NULL)
-        rc = err_set(e, TX_EINVAL, "a %s dbname must not contain a comma", d->dialect->name);
+        rc = err_set(e, TX_EINVAL, "a %s dbname must not contain a comma", d->kind->title);
     if (rc == TX_OK && m.passfile != NULL)
         rc = rm_mariadb_settings_password(&m, d->password, e);
     rm_mariadb_settings_release(&m);
     return rc;
+}
+
+/* The script's preamble */
+
+/* An account is a user and a host, so an application's user stands for all accounts of that name. */
+static void put_applications(FILE *f, const struct setup *s)
+{
+    char list[SETUP_TEXT_SIZE], *rest = strcpy(list, s->applications);
+
+    fputs("SET @applications = NULL;\n", f);
+    while (rest != NULL) {
+        setup_put_quoted(f, "SET @name = ", textfile_trim(strsep(&rest, ",")), ";\n");
+        fputs("SELECT CONCAT_WS(',', @applications, COALESCE(GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)), "
+              "QUOTE(@name)))\n"
+              "INTO @applications FROM mysql.user WHERE CAST(user AS BINARY) = @name;\n",
+              f);
+    }
+}
+
+/* A hash keeps the password out of the binary log, but a server that validates passwords refuses hashes (1290).
+ */
+static const char create_mariadb_user[] =
+    "DELIMITER //\n"
+    "BEGIN NOT ATOMIC\n"
+    "    DECLARE statement TEXT CHARACTER SET utf8mb4\n"
+    "        DEFAULT CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ');\n"
+    "    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
+    "        'The server''s password validation rejects the agent''s password. Write one that it accepts into "
+    "'\n"
+    "        'mariadb.pass in the node''s directory, or into your own passfile';\n"
+    "    BEGIN\n"
+    "        DECLARE EXIT HANDLER FOR 1290 EXECUTE IMMEDIATE CONCAT(statement, QUOTE(@password));\n"
+    "        EXECUTE IMMEDIATE CONCAT(statement, 'PASSWORD ', QUOTE(PASSWORD(@password)));\n"
+    "    END;\n"
+    "END //\n"
+    "DELIMITER ;\n\n";
+
+/* MySQL writes only the password's hash to its binary log. But with IF NOT EXISTS and an existing user, 8.0
+ * writes the password itself. */
+static const char create_mysql_user[] =
+    "SELECT IF(COUNT(*) > 0, 'DO 0', CONCAT('CREATE USER ', @agent, ' IDENTIFIED BY ', QUOTE(@password)))\n"
+    "INTO @statement FROM mysql.user WHERE CAST(CONCAT(QUOTE(user), '@', QUOTE(host)) AS BINARY) = @agent;\n"
+    "PREPARE create_user FROM @statement;\n"
+    "EXECUTE create_user;\n"
+    "DEALLOCATE PREPARE create_user;\n\n";
+
+/* The parts of the preamble that differ between the two servers. */
+struct preamble {
+    const struct mariadb_dialect *other; /* the server that the script is not meant for */
+    const char *only_other;              /* opens a comment that only that server executes */
+    const char *sql_mode; /* with it, backslashes are escape characters, and a GRANT to an unknown user fails */
+    const char *create_user;
+};
+
+static void put_preamble(FILE *f, const struct preamble *p, const struct setup *s,
+                         const struct setup_database *d, const char *password)
+{
+    char value[SETUP_TEXT_SIZE];
+    const char *host = setup_database_value(d, "host", NULL, value);
+
+    /* The other server stops here, before the script changes anything. */
+    fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
+            p->only_other, p->other->name, p->other->kind);
+    fprintf(f, "SET NAMES utf8mb4, sql_mode = '%s';\n", p->sql_mode);
+    if (host != NULL && setup_is_loopback(host))
+        setup_put_quoted(f, "SET @host = IF(@@skip_name_resolve, ",
+                         strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");
+    else
+        setup_put_quoted(f, "SET @host = ", host != NULL ? "%" : "localhost", ";\n");
+    setup_put_quoted(f, "SET @agent = CONCAT(QUOTE(", setup_database_value(d, "user", SETUP_AGENT_ROLE, value),
+                     "), '@', QUOTE(@host));\n");
+    setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
+    put_applications(f, s);
+    setup_put_quoted(f, "SET @password = ", password, ";\n");
+    fputs(p->create_user, f);
+}
+
+static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
+                                 const char *password)
+{
+    static const struct preamble p = {&dialect_mysql, ONLY_MYSQL, "NO_AUTO_CREATE_USER", create_mariadb_user};
+
+    put_preamble(f, &p, s, d, password);
+}
+
+static void put_mysql_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
+                               const char *password)
+{
+    static const struct preamble p = {&dialect_mariadb, ONLY_MARIADB, "", create_mysql_user};
+
+    put_preamble(f, &p, s, d, password);
 }
 
 /* The client. It must not read option files: they can name another server, or change how the script runs. */
@@ -92,10 +189,10 @@ static bool find_client(struct client_options *c, const char *name)
 
 /* One statement that fails with `message` if the server's condition holds. MySQL has IF only in stored
  * programs, but it quotes a value that it rejects. The message must have no comma. */
-#define FAIL_IF(mariadb_condition, mysql_condition, message)                                                 \
-    SETUP_ONLY_MARIADB " IF " mariadb_condition " THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" message \
-                       "'; END IF */" SETUP_ONLY_MYSQL " SET sql_mode = IF(" mysql_condition ", '" message   \
-                       "', @@sql_mode) */"
+#define FAIL_IF(mariadb_condition, mysql_condition, message)                                           \
+    ONLY_MARIADB " IF " mariadb_condition " THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" message \
+                 "'; END IF */" ONLY_MYSQL " SET sql_mode = IF(" mysql_condition ", '" message         \
+                 "', @@sql_mode) */"
 
 /* Without verification, MariaDB's client falls back to clear text. The agent does not. */
 #define IS_CLEAR(schema) \
@@ -176,13 +273,49 @@ static int run_client(const struct setup *s, const char *kind, const struct rm_m
     return rc;
 }
 
-int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
+static int run_sql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
 {
     struct rm_mariadb_settings m;
     int rc = rm_mariadb_settings_parse(&m, d->resolved, e);
 
     if (rc == TX_OK)
-        rc = run_client(s, d->kind, &m, script, e);
+        rc = run_client(s, d->kind->name, &m, script, e);
     rm_mariadb_settings_release(&m);
     return rc;
 }
+
+static int prepare_mariadb(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    return setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_preamble, run_sql}, e);
+}
+
+static int prepare_mysql(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    return setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_preamble, run_sql}, e);
+}
+
+static const char *const server_variables[] = {"MYSQL_HOST", "MARIADB_HOST", "MYSQL_TCP_PORT",
+                                               "MYSQL_UNIX_PORT", NULL};
+static const char *const login_variables[] = {"MYSQL_PWD", NULL};
+
+const struct setup_kind setup_mariadb = {
+    .usual_port = USUAL_PORT,
+    .has_dbname = true,
+    .has_direct_branches = true,
+    .password_keyword = "passfile",
+    .server_variables = server_variables,
+    .login_variables = login_variables,
+    .read = read_settings,
+    .prepare = prepare_mariadb,
+};
+
+const struct setup_kind setup_mysql = {
+    .usual_port = USUAL_PORT,
+    .has_dbname = true,
+    .has_direct_branches = true,
+    .password_keyword = "passfile",
+    .server_variables = server_variables,
+    .login_variables = login_variables,
+    .read = read_settings,
+    .prepare = prepare_mysql,
+};

@@ -114,7 +114,7 @@ int setup_open_node(struct setup *s, struct tx_error *e)
     char path[PATH_MAX];
 
     s->is_system = s->options->directory == NULL;
-    s->coordinator = s->agent = s->person = SETUP_CALLER;
+    s->coordinator = s->agent = s->person = SETUP_SAME_OWNER;
     if (setup_find_file("../sbin", ".", "txcoordd", path, e) != TX_OK ||
         setup_find_file("../sbin", ".", "txagentd", path, e) != TX_OK ||
         (s->is_system && check_system(s, e) != TX_OK) ||
@@ -127,19 +127,6 @@ int setup_open_node(struct setup *s, struct tx_error *e)
 
 /* Passwords. Databases of one kind share a password, because two of them may share a server and its roles. */
 
-static const char *password_file(const struct setup_database *d)
-{
-    if (d->dialect == NULL)
-        return setup_is_redis(d) ? "redis.pass" : "postgresql.pass";
-    return d->dialect == &dialect_mysql ? "mysql.pass" : "mariadb.pass";
-}
-
-/* Whether the file has only the password, unlike libpq's. */
-static bool has_plain_password(const struct setup_database *d)
-{
-    return d->dialect != NULL || setup_is_redis(d);
-}
-
 static int create_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
                            struct tx_error *e)
 {
@@ -149,8 +136,8 @@ static int create_password(const struct setup *s, const struct setup_database *d
     randombytes_buf(bytes, sizeof bytes);
     strcpy(out, PASSWORD_PREFIX);
     sodium_bin2hex(out + strlen(out), SETUP_PASSWORD_SIZE - strlen(out), bytes, sizeof bytes);
-    snprintf(line, sizeof line, "%s%s\n", has_plain_password(d) ? "" : ANY_SERVER, out);
-    return setup_write_file(s, password_file(d), line, 0600, s->agent, e);
+    snprintf(line, sizeof line, "%s%s\n", d->steps->has_libpq_passfile ? ANY_SERVER : "", out);
+    return setup_write_file(s, d->password_file, line, 0600, s->agent, e);
 }
 
 int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
@@ -158,13 +145,13 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
 {
     char line[SETUP_TEXT_SIZE], excess;
 
-    if (!setup_has_file(s, password_file(d)))
+    if (!setup_has_file(s, d->password_file))
         return create_password(s, d, out, e);
-    read_first_line(s, password_file(d), line);
-    if (sscanf(line, has_plain_password(d) ? "%64[ -~]%c" : ANY_SERVER "%64[^:\\]%c", out, &excess) != 1)
+    read_first_line(s, d->password_file, line);
+    if (sscanf(line, d->steps->has_libpq_passfile ? ANY_SERVER "%64[^:\\]%c" : "%64[ -~]%c", out, &excess) != 1)
         return err_set(e, TX_EINVAL,
                        "%s/%s: the first line must be %sPASSWORD, with up to 64 letters and digits",
-                       s->directory, password_file(d), has_plain_password(d) ? "" : ANY_SERVER);
+                       s->directory, d->password_file, d->steps->has_libpq_passfile ? ANY_SERVER : "");
     return TX_OK;
 }
 
@@ -207,7 +194,7 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
     snprintf(text, sizeof text,
              "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp client %s\n", KEYS_FIRST_LINE,
              node, agent, s->resources, ops, app);
-    return setup_write_file(s, "keys", text, 0644, SETUP_CALLER, e);
+    return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
 }
 
 /* Settings */
@@ -262,14 +249,13 @@ static int configure_database(const struct setup *s, const struct setup_database
 
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    fprintf(f, "%s %s", d->kind, d->settings);
+    fprintf(f, "%s %s", d->kind->name, d->settings);
     if (setup_find_pair(d->settings, "user", NULL, value) == NULL &&
         strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0)
         setup_put_pair(f, "user", SETUP_AGENT_ROLE);
     if (setup_database_value(d, "passfile", NULL, value) == NULL &&
         setup_database_value(d, "password_file", NULL, value) == NULL && *d->password == '\0')
-        setup_put_pair(f, setup_is_redis(d) ? "password_file" : "passfile",
-                       setup_path(s, password_file(d), path));
+        setup_put_pair(f, d->steps->password_keyword, setup_path(s, d->password_file, path));
     fclose(f);
     snprintf(key, sizeof key, "resource.%s", d->name);
     return setup_write_setting(s, "txagentd.conf", key, line, e);

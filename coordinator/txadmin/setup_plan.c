@@ -6,10 +6,8 @@
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/setup.h"
-#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
-#include "participant/kinds.h"
 
 static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
@@ -18,17 +16,14 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
     if (secret_within(text))
         return err_set(e, TX_EINVAL,
                        "leave the password out. Setup creates one, or uses your password_file=FILE");
-    if (setup_is_redis(d))
-        rc = setup_read_redis(d, text, e);
-    else
-        rc = d->dialect != NULL ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
+    rc = d->steps->read(s, d, text, e);
     return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
 }
 
 /* `text` is "NAME KIND SETTINGS". */
 static int parse_database(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
-    char kind[sizeof d->kind];
+    char kind[16];
     int settings_at = 0;
 
     if (sscanf(text, "%63s%*[ \t]%15s %n", d->name, kind, &settings_at) != 2 || !wire_name_valid(d->name))
@@ -36,12 +31,12 @@ static int parse_database(const struct setup *s, struct setup_database *d, const
                        "a database is NAME KIND SETTINGS, as in " SETUP_EXAMPLE
                        ". NAME has up to %d letters, digits and _ . -",
                        NAME_LIMIT);
-    snprintf(d->kind, sizeof d->kind, "%s", kind_normalize(kind));
-    d->dialect = kind_get(d->kind)->dialect;
-    if (d->dialect == NULL && !setup_is_redis(d) && strcmp(d->kind, "postgresql") != 0)
-        return err_set(e, TX_EINVAL,
-                       "%s: the kind must be postgresql, mariadb, mysql or redis, as in " SETUP_EXAMPLE,
+    d->steps = setup_find_kind(kind_normalize(kind));
+    if (d->steps == NULL)
+        return err_set(e, TX_EINVAL, "%s: the kind must be " KIND_DATABASE_CHOICE ", as in " SETUP_EXAMPLE,
                        d->name);
+    d->kind = kind_get(kind_normalize(kind));
+    snprintf(d->password_file, sizeof d->password_file, "%s.pass", d->kind->name);
     return read_settings(s, d, text + settings_at, e) == TX_OK ? TX_OK : err_wrap(e, TX_EINVAL, "%s", d->name);
 }
 
@@ -79,14 +74,15 @@ static int ask_operator(const char *question, const char *fallback, char out[SET
 static int ask_for_database(struct setup *s, const char *name, struct tx_error *e)
 {
     char kind[SETUP_TEXT_SIZE], settings[SETUP_TEXT_SIZE], text[3 * SETUP_TEXT_SIZE];
+    const struct setup_kind *steps;
 
-    if (ask_operator("  Kind, postgresql, mariadb, mysql or redis", "postgresql", kind, e) != TX_OK)
+    if (ask_operator("  Kind, " KIND_DATABASE_CHOICE, setup_default_kind(), kind, e) != TX_OK)
         return TX_EINVAL;
-    if (strcmp(kind_normalize(kind), "redis") == 0)
-        strcpy(text, "host=localhost port=6379");
-    else
-        snprintf(text, sizeof text, "host=localhost port=%d dbname=%s",
-                 kind_get(kind_normalize(kind))->dialect != NULL ? 3306 : 5432, name);
+    steps = setup_find_kind(kind_normalize(kind));
+    if (steps == NULL) /* add_database() reports it */
+        steps = setup_find_kind(setup_default_kind());
+    snprintf(text, sizeof text, "host=localhost port=%u%s%s", steps->usual_port,
+             steps->has_dbname ? " dbname=" : "", steps->has_dbname ? name : "");
     if (ask_operator("  Settings", text, settings, e) != TX_OK)
         return TX_EINVAL;
     snprintf(text, sizeof text, "%s %s %s", name, kind, settings);
@@ -143,9 +139,8 @@ int setup_read_plan(struct setup *s, struct tx_error *e)
         rc = ask_for_databases(s, e);
     if (rc != TX_OK)
         return rc;
-    /* Applications send their Redis commands through the agent, so Redis needs no users for them. */
     for (size_t i = 0; i < s->n_databases; i++) {
-        if (!setup_is_redis(&s->databases[i]))
+        if (s->databases[i].steps->has_direct_branches)
             return read_applications(s, e);
     }
     if (s->n_databases > 0)

@@ -1,7 +1,8 @@
 /* setup_postgresql: reads a PostgreSQL database's settings as the agent will, and runs psql on exactly that
- * database. See setup.h. */
+ * database. */
 #include <libpq-fe.h>
 #include <pwd.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -12,9 +13,11 @@
 
 #define POSTGRESQL_SOCKETS "/var/run/postgresql" /* where Debian's servers have their sockets */
 
+enum { SCRAM_ROUNDS = 4096, SCRAM_SALT_SIZE = 16, SCRAM_KEY_SIZE = crypto_auth_hmacsha256_BYTES };
+
 /* Settings */
 
-/* The home of the system's agent, or NULL if the agent will run as the caller. */
+/* The home of the system's agent, or NULL if the agent will run as the user who runs setup. */
 static const char *agent_home(const struct setup *s)
 {
     const struct passwd *user = s->is_system ? getpwuid(s->agent.uid) : NULL;
@@ -154,7 +157,7 @@ static int put_settings(struct setup_database *d, const struct pg_settings *spli
     return setup_close_text(f, sizeof d->settings, e);
 }
 
-int setup_read_postgresql(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
+static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct pg_settings split;
     int rc = rm_pg_settings_load(&split, text, e);
@@ -163,6 +166,64 @@ int setup_read_postgresql(const struct setup *s, struct setup_database *d, const
         rc = put_settings(d, &split, e);
     rm_pg_settings_release(&split);
     return rc == TX_OK ? resolve_settings(s, d, e) : rc;
+}
+
+/* The script's preamble */
+
+static void put_base64(FILE *f, const uint8_t *bytes, size_t n, const char *after)
+{
+    char text[2 * SCRAM_KEY_SIZE];
+
+    fprintf(f, "%s%s", sodium_bin2base64(text, sizeof text, bytes, n, sodium_base64_VARIANT_ORIGINAL), after);
+}
+
+/* Computes SCRAM's salted password: the function Hi() of RFC 5802, section 2.2. */
+static void salt_password(const char *password, const uint8_t salt[SCRAM_SALT_SIZE],
+                          uint8_t out[SCRAM_KEY_SIZE])
+{
+    uint8_t block[SCRAM_KEY_SIZE] = {[SCRAM_SALT_SIZE + 3] = 1};
+    crypto_auth_hmacsha256_state hmac;
+
+    memcpy(block, salt, SCRAM_SALT_SIZE);
+    memset(out, 0, SCRAM_KEY_SIZE);
+    for (int round = 0; round < SCRAM_ROUNDS; round++) {
+        crypto_auth_hmacsha256_init(&hmac, (const uint8_t *)password, strlen(password));
+        crypto_auth_hmacsha256_update(&hmac, block, round == 0 ? SCRAM_SALT_SIZE + 4 : sizeof block);
+        crypto_auth_hmacsha256_final(&hmac, block);
+        for (size_t i = 0; i < sizeof block; i++)
+            out[i] ^= block[i];
+    }
+}
+
+/* Writes the password as the server stores it, which keeps it out of the server's log and of printed SQL. libpq
+ * can compute this form only with a connection, and --print-sql has none. */
+static void put_scram_secret(FILE *f, const char *password)
+{
+    uint8_t salt[SCRAM_SALT_SIZE], salted[SCRAM_KEY_SIZE], client[SCRAM_KEY_SIZE], stored[SCRAM_KEY_SIZE],
+        server[SCRAM_KEY_SIZE];
+
+    randombytes_buf(salt, sizeof salt);
+    salt_password(password, salt, salted);
+    crypto_auth_hmacsha256(client, (const uint8_t *)"Client Key", strlen("Client Key"), salted);
+    crypto_auth_hmacsha256(server, (const uint8_t *)"Server Key", strlen("Server Key"), salted);
+    crypto_hash_sha256(stored, client, sizeof client);
+    fprintf(f, "\\set secret 'SCRAM-SHA-256$%d:", SCRAM_ROUNDS);
+    put_base64(f, salt, sizeof salt, "$");
+    put_base64(f, stored, sizeof stored, ":");
+    put_base64(f, server, sizeof server, "'\n");
+}
+
+static void put_preamble(FILE *f, const struct setup *s, const struct setup_database *d, const char *password)
+{
+    char value[SETUP_TEXT_SIZE];
+
+    fputs("\\set ON_ERROR_STOP on\nSET search_path = pg_catalog, pg_temp;\n", f);
+    setup_put_quoted(f, "\\set agent ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), "\n");
+    setup_put_quoted(f, "\\set applications ", s->applications, "\n");
+    put_scram_secret(f, password);
+    fputs("SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', :'agent', :'secret')\n"
+          "WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')\n\\gexec\n\n",
+          f);
 }
 
 /* psql */
@@ -200,7 +261,7 @@ static const char listens_locally[] =
     " does not listen on localhost. To log in over TCP, add --admin USER';"
     " END IF; END$$";
 
-int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
+static int run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
 {
     char conninfo[2 * sizeof d->resolved], path[PATH_MAX], host[SETUP_TEXT_SIZE], address[SETUP_TEXT_SIZE],
         port[SETUP_TEXT_SIZE], user[SETUP_TEXT_SIZE], dbname[SETUP_TEXT_SIZE];
@@ -234,3 +295,26 @@ int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *
                                                    is_tcp ? listens_locally : ";", "-f-", NULL},
                              script, e);
 }
+
+static int prepare(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    return setup_run_script(s, d, &(struct setup_script){"psql", put_preamble, run_psql}, e);
+}
+
+static const char *const server_variables[] = {
+    "PGHOST",    "PGHOSTADDR", "PGPORT",    "PGDATABASE",           "PGUSER",
+    "PGSERVICE", "PGCLUSTER",  "PGOPTIONS", "PGTARGETSESSIONATTRS", "PGLOADBALANCEHOSTS",
+    NULL};
+static const char *const login_variables[] = {"PGPASSWORD", "PGPASSFILE", "PGSSLCERT", "PGSSLKEY", NULL};
+
+const struct setup_kind setup_postgresql = {
+    .usual_port = 5432,
+    .has_dbname = true,
+    .has_direct_branches = true,
+    .password_keyword = "passfile",
+    .has_libpq_passfile = true,
+    .server_variables = server_variables,
+    .login_variables = login_variables,
+    .read = read_settings,
+    .prepare = prepare,
+};

@@ -1,5 +1,5 @@
-/* setup_redis: creates the agent's ACL user in a Redis or Valkey server, with the server's own client. See
- * setup.h. An existing user keeps its passwords, because others may be using it. */
+/* setup_redis: creates the agent's ACL user in a Redis or Valkey server, with the server's own client. An
+ * existing user keeps its passwords, because others may be using it. */
 #include <errno.h>
 #include <sodium.h>
 #include <stdlib.h>
@@ -16,11 +16,12 @@ enum { REDIS_SCRIPT_SIZE = 8 * SETUP_TEXT_SIZE, REDIS_SERVER_LIMIT = 32 };
 
 /* Settings */
 
-int setup_read_redis(struct setup_database *d, const char *text, struct tx_error *e)
+static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct redis_settings r;
-    int rc = setup_copy_pairs(d, text, e);
+    int rc = setup_copy_pairs(d, PAIRS_REDIS, text, e);
 
+    (void)s;
     if (rc != TX_OK)
         return rc;
     rc = redis_settings_parse(&r, d->resolved, e);
@@ -341,7 +342,7 @@ static int print_commands(const struct setup_database *d, const char *user, cons
     return TX_OK;
 }
 
-int setup_prepare_redis(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+static int prepare(const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
     char created[SETUP_PASSWORD_SIZE];
     const char *password = *d->password != '\0' ? d->password : created;
@@ -356,3 +357,13 @@ int setup_prepare_redis(const struct setup *s, const struct setup_database *d, s
     redis_settings_release(&r);
     return rc;
 }
+
+static const char *const login_variables[] = {"REDISCLI_AUTH", "VALKEYCLI_AUTH", NULL};
+
+const struct setup_kind setup_redis = {
+    .usual_port = 6379,
+    .password_keyword = "password_file",
+    .login_variables = login_variables,
+    .read = read_settings,
+    .prepare = prepare,
+};

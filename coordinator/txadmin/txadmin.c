@@ -9,6 +9,7 @@
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/output.h"
 #include "libtx/libtx.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/conf.h"
@@ -50,7 +51,7 @@ static const struct command commands[] = {
      cmd_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
-     "                                      KIND is postgresql, mariadb, mysql, redis or service\n"
+     "                                      KIND is " KIND_DATABASE_LIST " or service\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
      "resource accept NAME                  keep its server, although doctor says that it lacks commits\n"
@@ -207,7 +208,7 @@ static const struct conf_key options[] = {
     {"lease", CONF_DURATION, &parsed.lock.lease_ms, NULL, "TIME",
      "release the lock if this process is silent for this long [30s]", 1000, 3600000, NULL},
     {"database", CONF_EACH, &parsed.setup, NULL, "TEXT",
-     "'NAME KIND SETTINGS'; KIND is postgresql, mariadb, mysql or redis; repeat for each database", 0, 0,
+     "'NAME KIND SETTINGS'; KIND is " KIND_DATABASE_CHOICE "; repeat for each database", 0, 0,
      setup_collect_database},
     {"applications", CONF_STRING, &parsed.setup.applications, NULL, "LIST",
      "database users of your applications, separated by commas", 0, 0, NULL},

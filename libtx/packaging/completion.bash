@@ -37,7 +37,7 @@ _assent_next_operands() {
         1:*) awk -v verb="${operands[0]}" '$1 == verb && /  / && $2 ~ /^[a-z-]+$/ && /^[^ ]+ [a-z]/ { print $2 }' <<<"$help" ;;
         '2:resolve '*) echo commit abort ;;
         '3:key add '*) echo client agent operator observer coordinator ;;
-        '3:resource add '*) echo postgresql mariadb mysql redis service ;;
+        '3:resource add '*) sed -nE '/KIND is /{s/.*KIND is //; s/(,| or) / /g; p}' <<<"$help" ;;
     esac
 }
 

@@ -83,7 +83,7 @@ static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, 
     return rc == TX_OK ? settings_validate(s, e) : rc;
 }
 
-int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e)
+static int settings_check(const struct pairs *p, struct tx_error *e)
 {
     struct rm_mariadb_settings s = {0};
     int rc = settings_store(&s, p, e);
@@ -91,6 +91,9 @@ int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e)
     rm_mariadb_settings_release(&s);
     return rc;
 }
+
+const struct pairs_rules settings_mariadb = {PAIRS_MYSQL, settings_check};
+const struct pairs_rules settings_mysql = {PAIRS_MYSQL, settings_check};
 
 int rm_mariadb_settings_parse(struct rm_mariadb_settings *s, const char *text, struct tx_error *e)
 {

@@ -21,8 +21,6 @@ struct rm_mariadb_settings {
 /* Reads the settings (see pairs.h), and checks their files. Release `s` also after an error. TX_EINVAL: the
  * message names the keyword, and never a value; TX_ENOMEM. */
 int rm_mariadb_settings_parse(struct rm_mariadb_settings *s, const char *text, struct tx_error *e);
-/* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
-int rm_mariadb_settings_check(const struct pairs *p, struct tx_error *e);
 void rm_mariadb_settings_release(struct rm_mariadb_settings *s);
 /* Finds the password: in the settings, in the first line of the password file, or in MYSQL_PWD in the
  * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */

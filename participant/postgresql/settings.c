@@ -30,7 +30,7 @@ static bool has_value(const struct pairs *p, const char *keyword)
     return value != NULL && *value != '\0';
 }
 
-int rm_pg_settings_check(const struct pairs *p, struct tx_error *e)
+static int settings_check(const struct pairs *p, struct tx_error *e)
 {
     for (size_t i = 0; i < p->n; i++) {
         if (!is_keyword(p->items[i].keyword))
@@ -43,6 +43,8 @@ int rm_pg_settings_check(const struct pairs *p, struct tx_error *e)
     return TX_OK;
 }
 
+const struct pairs_rules settings_postgresql = {PAIRS_POSTGRESQL, settings_check};
+
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e)
 {
     struct pairs p;
@@ -50,7 +52,7 @@ int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_erro
     const char *path = pairs_find(&p, "password_file");
 
     if (rc == TX_OK)
-        rc = rm_pg_settings_check(&p, e);
+        rc = settings_check(&p, e);
     *s->password = '\0';
     snprintf(s->password_file, sizeof s->password_file, "%s", path != NULL ? path : "");
     s->conninfo = rc == TX_OK ? pairs_format(&p, "password_file") : NULL;

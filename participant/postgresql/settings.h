@@ -17,8 +17,6 @@ struct pg_settings {
     char password[PG_PASSWORD_SIZE];     /* "": none, which libpq ignores as a parameter */
 };
 
-/* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
-int rm_pg_settings_check(const struct pairs *p, struct tx_error *e);
 /* Reads and checks the settings (see pairs.h), and takes password_file out. Call rm_pg_settings_release() also
  * after an error. TX_EINVAL, TX_ENOMEM. */
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e);

@@ -106,7 +106,7 @@ static int redis_settings_store(struct redis_settings *s, const struct pairs *p,
     return rc == TX_OK ? redis_settings_validate(s, e) : rc;
 }
 
-int redis_settings_check(const struct pairs *p, struct tx_error *e)
+static int settings_check(const struct pairs *p, struct tx_error *e)
 {
     struct redis_settings s = {0};
     int rc = redis_settings_store(&s, p, e);
@@ -114,6 +114,8 @@ int redis_settings_check(const struct pairs *p, struct tx_error *e)
     redis_settings_release(&s);
     return rc;
 }
+
+const struct pairs_rules settings_redis = {PAIRS_REDIS, settings_check};
 
 int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_error *e)
 {

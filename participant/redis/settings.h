@@ -31,8 +31,6 @@ struct redis_settings {
 /* Reads the settings; see pairs.h. Release `s` also after an error. TX_EINVAL: the message names
  * the keyword, and never a password; TX_EREFUSED: others may read the password file; TX_ENOMEM. */
 int redis_settings_parse(struct redis_settings *s, const char *text, struct tx_error *e);
-/* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
-int redis_settings_check(const struct pairs *p, struct tx_error *e);
 void redis_settings_release(struct redis_settings *s);
 /* Finds the password, in the settings or in the first line of the password file; "": there is none. TX_EINVAL:
  * the file cannot be read; TX_EREFUSED: others may read it. */

@@ -27,6 +27,13 @@ struct pairs {
     bool is_rewritten;  /* agents before 0.4.0 cannot read the text, but can read that of pairs_format() */
 };
 
+/* How a kind of database reads its settings. Each kind defines one as settings_KIND (db/kind.h). */
+struct pairs_rules {
+    enum pairs_syntax syntax;
+    /* Checks the settings without reading their files. TX_EINVAL, TX_ENOMEM. */
+    int (*check)(const struct pairs *p, struct tx_error *e);
+};
+
 /* Release `p` also after an error. TX_EINVAL, TX_ENOMEM. */
 int pairs_parse(struct pairs *p, enum pairs_syntax syntax, const char *text, struct tx_error *e);
 /* Wipes and frees the values. */
