@@ -1,4 +1,4 @@
-/* history: see history.h. */
+/* history: turns readings of the counters into a ring of steps, and prints it as JSON. */
 #include "coordinator/http/history.h"
 
 #include <inttypes.h>

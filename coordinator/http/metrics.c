@@ -1,4 +1,4 @@
-/* metrics: see metrics.h. */
+/* metrics: writes the node's metrics for Prometheus, judges its readiness, and measures its disk. */
 #include "coordinator/http/metrics.h"
 
 #include <inttypes.h>

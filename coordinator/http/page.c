@@ -1,4 +1,4 @@
-/* page: see page.h. */
+/* page: serves the status page, and answers its questions from a cache of admin's answers. */
 #include "coordinator/http/page.h"
 
 #include <sodium.h>
@@ -128,7 +128,7 @@ static struct observer_answer *observer_find_slot(struct observer *o, const char
 
 static void observer_renew(struct observer *o, struct observer_answer *a, uint64_t wall_ms)
 {
-    static const uint8_t nobody[KEY_SIZE]; /* all zeros; a caller with a NULL key could do everything */
+    static const uint8_t nobody[KEY_SIZE]; /* all zeros; a sender with a NULL key could do everything */
     static const struct sender viewer = {.key = nobody, .name = "http", .roles = ROLE_OBSERVER, .grant = ""};
     const struct reply_to place = {.item = (uint32_t)(a - o->answers)};
     uint64_t now = uv_now(o->loop), began_ns = uv_hrtime(), cache_ms;

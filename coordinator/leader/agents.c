@@ -1,4 +1,4 @@
-/* agents: see agents.h. */
+/* agents: keeps the table of agents, takes their PULLs, and builds the answers. */
 #include "coordinator/leader/agents.h"
 
 #include <stdio.h>
@@ -236,8 +236,8 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
     return a;
 }
 
-/* Returns false if a live agent uses this name with a key whose name differs from the caller's. If that agent
- * is dead, removes it, so that the caller does not inherit its resources. Sets *a to the known agent of this
+/* Returns false if a live agent uses this name with a key whose name differs from the sender's. If that agent
+ * is dead, removes it, so that the sender does not inherit its resources. Sets *a to the known agent of this
  * name, or to NULL. */
 static bool name_is_free(struct leader *ld, const struct sender *sender, const char *name,
                          struct known_agent **a)

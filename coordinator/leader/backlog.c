@@ -1,4 +1,4 @@
-/* backlog: see backlog.h. */
+/* backlog: searches the transactions under way for one that delays a snapshot. */
 #include "coordinator/leader/backlog.h"
 
 #include <stdio.h>

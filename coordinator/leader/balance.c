@@ -1,4 +1,4 @@
-/* balance: see balance.h. */
+/* balance: derives an agent's state and its share of the tasks from its newest PULL. */
 #include "coordinator/leader/balance.h"
 
 #include "coordinator/leader/leader_internal.h"

@@ -1,4 +1,4 @@
-/* client_pause: see client_pause.h. */
+/* client_pause: maps clients' tokens to commit pauses, and answers duplicate requests. */
 #include "coordinator/leader/client_pause.h"
 
 #include <stdlib.h>

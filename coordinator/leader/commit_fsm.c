@@ -1,9 +1,9 @@
-/* commit_fsm: see commit_fsm.h.
+/* commit_fsm: the table of a transaction's transitions, and the functions that step through it.
  *
  *            ASKED, votes needed             all VOTED
  *      NEW ─────────────────────▶ PREPARING ───────────▶ DECIDING
  *       │ │                         │     REFUSED,          │ │
- *       │ │ ASKED, all prepared;    │     OVERDUE, CHOSEN   │ │ LOST: the callers ask again
+ *       │ │ ASKED, all prepared;    │     OVERDUE, CHOSEN   │ │ LOST: the clients ask again
  *       │ │ CHOSEN                  │   ─────────────────▶  │ └──────────────────────────────────▶ OVER
  *       │ └─────────────────────────┼──────────────────────▶│                                       ▲
  *       │                           │ PRESUMED              │ PRESUMED                              │
@@ -82,7 +82,7 @@ static const struct transition {
      "another proposal came before the stage and left nothing to do"},
     {COMMIT_STAGING, COMMIT_PRESUMED, ALWAYS, COMMIT_OVER, COMMIT_DO_ANSWER | COMMIT_DO_DROP,
      "fenced, or acknowledged before"},
-    {COMMIT_STAGING, COMMIT_LOST, ALWAYS, COMMIT_OVER, COMMIT_DO_DROP, "the callers must retry"},
+    {COMMIT_STAGING, COMMIT_LOST, ALWAYS, COMMIT_OVER, COMMIT_DO_DROP, "the client must retry"},
 
     {COMMIT_STAGED, COMMIT_ASKED, ALWAYS, COMMIT_DECIDING, COMMIT_DO_PROPOSE,
      "its client knows that all are prepared"},
@@ -122,14 +122,14 @@ static const struct transition {
     {COMMIT_DECIDING, COMMIT_REFUSED, ALWAYS, COMMIT_DECIDING, 0, "a vote after the verdict"},
     {COMMIT_DECIDING, COMMIT_OVERDUE, ALWAYS, COMMIT_DECIDING, 0, "the votes do not matter any more"},
     {COMMIT_DECIDING, COMMIT_STAGE_LOGGED, ALWAYS, COMMIT_STAGED, 0,
-     "the ledger refused the abort, or the proposal was lost: the callers must retry"},
+     "the ledger refused the abort, or the proposal was lost: the client must retry"},
     {COMMIT_DECIDING, COMMIT_DECISION_LOGGED, BRANCHES_LEFT, COMMIT_RESOLVING,
      COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT, "the decision is logged"},
     {COMMIT_DECIDING, COMMIT_DECISION_LOGGED, BRANCHES_DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END,
      "the decision is logged and no branch is left"},
     {COMMIT_DECIDING, COMMIT_PRESUMED, ALWAYS, COMMIT_OVER, COMMIT_DO_ANSWER | COMMIT_DO_DROP,
      "fenced, or acknowledged before"},
-    {COMMIT_DECIDING, COMMIT_LOST, ALWAYS, COMMIT_OVER, COMMIT_DO_DROP, "the callers must retry"},
+    {COMMIT_DECIDING, COMMIT_LOST, ALWAYS, COMMIT_OVER, COMMIT_DO_DROP, "the client must retry"},
     {COMMIT_DECIDING, COMMIT_REPORTED, ALWAYS, COMMIT_DECIDING, 0, "nothing to finish yet: a stray report"},
 
     {COMMIT_RESOLVING, COMMIT_ASKED, ALWAYS, COMMIT_RESOLVING, 0, "the answer comes from the ledger"},

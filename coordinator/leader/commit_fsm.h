@@ -70,10 +70,10 @@ enum commit_branch_state {
     BRANCH_DONE,            /* the branch is finished, as decided or heuristically */
 };
 
-/* A branch commits only when all branches of an earlier turn are finished (docs/architecture.md, "Redis commits
- * last"). Rollbacks do not wait. */
+/* A branch commits only when all branches that come earlier in this order are finished (docs/architecture.md,
+ * "Redis commits last"). Rollbacks do not wait. */
 enum commit_turn {
-    TURN_FIRST = RANK_WRITER,       /* databases and services have the turn of their enum branch_rank */
+    TURN_FIRST = RANK_WRITER,       /* databases and services are ordered by their enum branch_rank */
     TURN_UNKNOWN = RANK_LOCKER + 1, /* the resource is not registered, so it may be of either kind */
     TURN_LAST,                      /* Redis */
 };
@@ -123,8 +123,8 @@ struct commit_branch *commit_fsm_find(const struct commit_fsm *c, uint16_t numbe
 /* Returns whether the transaction is staged and no verdict is proposed yet. */
 bool commit_fsm_staged(const struct commit_fsm *c);
 
-/* Returns an unfinished branch that a commit in this turn must wait for, or NULL. A branch with a heuristic
- * outcome is finished. */
+/* Returns an unfinished branch that a commit at this place in the order must wait for, or NULL. A branch with a
+ * heuristic outcome is finished. */
 const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_turn turn);
 /* Returns whether the branch is unfinished, and must wait for another one. */
 bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branch *b);
@@ -144,7 +144,7 @@ unsigned commit_fsm_report_direct(struct commit_fsm *c);
 /* Returns whether a request with WAIT_COMPLETED can be answered: the decision is logged, and agents have
  * finished all branches that they must finish. */
 bool commit_fsm_completed(const struct commit_fsm *c);
-/* The same, for the branches of this turn and of earlier ones. */
+/* The same, for the branches up to this place in the order. */
 bool commit_fsm_completed_turn(const struct commit_fsm *c, enum commit_turn turn);
 
 /* Writes the branches for the decision's record to `out`, which has room for c->n, and returns how many there

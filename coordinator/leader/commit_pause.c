@@ -1,4 +1,4 @@
-/* commit_pause: see commit_pause.h. */
+/* commit_pause: moves each attempt through its states, and holds the verdicts that a pause delays. */
 #include "coordinator/leader/commit_pause.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* cycles: see cycles.h. An edge lies on a cycle if both its ends are in the same strongly connected component.
- * This is Tarjan's algorithm without recursion, followed by a breadth-first search. */
+/* cycles: finds cycles in a graph. An edge lies on a cycle if both its ends are in the same strongly connected
+ * component. This is Tarjan's algorithm without recursion, followed by a breadth-first search. */
 #include "coordinator/leader/cycles.h"
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-/* deadlock: see deadlock.h. */
+/* deadlock: keeps the clients' reports, runs the rounds of detection, and chooses the victims. */
 #include "coordinator/leader/deadlock.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* decide: see decide.h. */
+/* decide: checks a client's request for a decision, and starts, joins or answers it. */
 #include "coordinator/leader/decide.h"
 
 #include <string.h>

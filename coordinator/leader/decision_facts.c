@@ -1,4 +1,4 @@
-/* decision_facts: see decision_facts.h. */
+/* decision_facts: writes and parses the line of a decision's text that holds ranks or a cause. */
 #include "coordinator/leader/decision_facts.h"
 
 #include <stdio.h>

@@ -1,5 +1,4 @@
-/* denials: checks the resources in each PULL against the agent's key, and keeps one denial for each resource.
- */
+/* denials: checks each PULL against the agent's key, and keeps one denial for each resource. */
 #include "coordinator/leader/denials.h"
 
 #include <stdio.h>

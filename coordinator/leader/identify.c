@@ -1,4 +1,4 @@
-/* identify: see identify.h. */
+/* identify: caches which database a resource is, and asks its agent when the cache is stale. */
 #include "coordinator/leader/identify.h"
 
 #include <cjson/cJSON.h>

@@ -1,5 +1,4 @@
-/* leader: see leader.h. This file passes requests, ticks and applied records to the other files of the
- * folder. */
+/* leader: creates the leader's parts, and passes requests, ticks and applied records to them. */
 #include "coordinator/leader/leader.h"
 
 #include <stdlib.h>

@@ -1,6 +1,19 @@
 /* leader: two-phase commit at the group's leader. It receives requests from applications and agents, appends
  * records to the log, and sends answers and tasks.
  *
+ * The files of this folder:
+ *
+ *   the core         leader.c leader_internal.c pending.c nodes.c trust.c
+ *   clients          sessions.c quota.c lookups.c locate.c identify.c delegations.c locks.c
+ *   transactions     decide.c transactions.c commit_fsm.c parallel_commit.c txn_name.c decision_facts.c
+ *   agents           agents.c name_clash.c denials.c resources.c reports.c open_branches.c
+ *                    tasks.c task_lists.c routes.c balance.c rendezvous.c
+ *   after a failure  recovery.c restore_xid.c lineage.c position.c primary.c
+ *   deadlocks        deadlock.c wait_graph.c named_waits.c cycles.c
+ *   commit pauses    commit_pause.c client_pause.c backlog.c
+ *   operators        operator.c operator_keys.c transient.c suspects.c
+ *                    view_transactions.c view_next.c view_state.c view_resources.c view_agents.c
+ *
  * The leader owns the ledger, and one struct commit_fsm for each transaction under way, whose steps it turns
  * into messages and log records. All records that it proposes in one turn of the event loop go into one log
  * entry (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls
@@ -59,7 +72,7 @@ struct leader_options {
 
 struct leader_ops {
     void *ctx;
-    /* Sends an answer, or drops it if that is not possible now: a caller that gets no answer repeats its
+    /* Sends an answer, or drops it if that is not possible now: a sender that gets no answer repeats its
      * request. */
     void (*reply)(void *ctx, const struct reply_to *to, const struct wire_message *m);
     /* Proposes one log entry and takes ownership of it. The caller must report the end of the proposal with

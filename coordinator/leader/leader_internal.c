@@ -1,4 +1,4 @@
-/* leader_internal: see leader_internal.h. */
+/* leader_internal: gathers records into log entries, sends answers, and checks the nodes' versions. */
 #include "coordinator/leader/leader_internal.h"
 
 #include <assert.h>

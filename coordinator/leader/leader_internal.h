@@ -42,7 +42,7 @@ enum {
 
 /* Which agent gets a task; see routes.h. For a resource's "first agent", see resources_first_agent(). */
 enum task_for {
-    /* These three prefer one agent. If it makes no progress, the others get a turn. */
+    /* These three prefer one agent. If it makes no progress, the others are tried. */
     FOR_OWNING_AGENT_OR_ANY, /* the agent at the address in `who`, if any; else one that is chosen by hash */
     FOR_REPORTER_OR_ANY, /* the agent whose name is in `who`, if no other is in a better state; else by hash */
     FOR_FIRST_OR_ANY,    /* the resource's first agent */
@@ -61,11 +61,11 @@ enum task_place { TASK_URGENT, TASK_FIRST, TASK_AGAIN, TASK_UNDER_WAY, TASK_PLAC
 
 struct task_lists {
     struct task *by_place[TASK_PLACES];
-    size_t n_under_way, n_silent;
+    size_t n_under_way, n_silent; /* sent tasks that await a report, and queued ones with `silent` set */
 };
 
-/* An order for an agent. It waits in a queue and is sent; if no report comes, its owner (a transaction, a
- * discovered branch or an inspection) queues it again. The owner also owns the strings. */
+/* A piece of work for an agent. It waits in a queue and is sent; if no report comes, its owner (a transaction,
+ * a discovered branch or an inspection) queues it again. The owner also owns the strings. */
 struct task {
     struct task *prev, *next; /* links in lists->by_place[place] */
     struct task_lists *lists; /* NULL if the task is neither queued nor under way */
@@ -81,7 +81,7 @@ struct task {
     unsigned tries;            /* how often the task was sent */
     uint8_t for_whom;          /* enum task_for */
     enum task_place place;
-    bool urgent;    /* a caller waits for the result */
+    bool urgent;    /* a request waits for the result */
     bool is_remote; /* it is for a remote branch, which some agent may own */
     bool stuck;     /* the agent has reported that it cannot complete the task now */
     bool silent;    /* the task is queued again because no report came */
@@ -101,7 +101,7 @@ struct leader_txn {
     enum origin origin;
     /* Set if a vote, or the lack of one, made the leader propose ABORT. */
     enum decision_cause cause;
-    /* The resource that `reason` blames, or NULL, and what it has failed with. The log keeps only `reason`. */
+    /* The resource that caused the abort, or NULL, and its error. The log keeps only `reason`. */
     char *blamed;
     struct wire_cause failure;
     char *reason;        /* why an abort is proposed; may be NULL */
@@ -115,12 +115,13 @@ struct leader_txn {
     struct quota_client *client;           /* the client whose quota the transaction uses */
     /* One bit for each branch that counts in its resource's quota, see quota.h. */
     uint64_t counted;
-    /* Its last commit that waits for a check of a server (lineage.h), by its number; 0: none. */
+    /* lineage.c numbers the branches' commits that must wait for a check of their server. This is the
+     * transaction's newest such number; 0: none. */
     uint64_t unchecked;
     bool ending_queued; /* the transaction waits in leader.ends for its end record */
     bool seldom;        /* the transaction is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
-    struct leader_txn_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
+    struct leader_txn_waiter *waiters;              /* requests that await an answer; at most WAITER_LIMIT */
     struct leader_txn *prev, *next;                 /* links in leader.due or leader.due_seldom */
     struct leader_txn *end_prev, *end_next;         /* links in leader.ends */
     struct leader_txn *session_prev, *session_next; /* links in client_session.txns */
@@ -167,17 +168,17 @@ struct agent_server {
 struct agent_resource {
     struct known_agent *agent;
     struct served_resource *served;
-    bool is_reachable;         /* the agent is connected to some server */
-    bool up;                   /* that server may get work */
-    bool is_listed;            /* the agent's newest list of resources contains this one */
-    bool by_registry;          /* the agent opened the resource with the settings from the ledger */
-    bool kind_matches;         /* the agent opened the resource as the kind that the ledger names */
-    bool checks_lineage;       /* see struct wire_resource */
-    bool define;               /* the agent must be sent the ledger's kind and settings */
-    char kind[NAME_LIMIT + 1]; /* the resource's kind at the agent; "" if it is not open */
-    uint64_t definition;       /* the hash of the definition that the agent has */
-    uint32_t in_doubt;
-    uint64_t oldest_ms;
+    bool is_reachable;              /* the agent is connected to some server */
+    bool up;                        /* that server may get work */
+    bool is_listed;                 /* the agent's newest list of resources contains this one */
+    bool by_registry;               /* the agent opened the resource with the settings from the ledger */
+    bool kind_matches;              /* the agent opened the resource as the kind that the ledger names */
+    bool checks_lineage;            /* see struct wire_resource */
+    bool define;                    /* the agent must be sent the ledger's kind and settings */
+    char kind[NAME_LIMIT + 1];      /* the resource's kind at the agent; "" if it is not open */
+    uint64_t definition;            /* the hash of the definition that the agent has */
+    uint32_t in_doubt;              /* prepared branches that the agent's last scan saw */
+    uint64_t oldest_ms;             /* the age of the oldest of them */
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
     uint64_t instance;       /* the agent's process that listed the resource */
@@ -220,8 +221,8 @@ struct known_agent {
 /* A resource, and the agents that serve it. */
 struct served_resource {
     char name[NAME_LIMIT + 1];
-    bool adding; /* a RECORD_ADD_RESOURCE is under way */
-    uint64_t proposal_id;
+    bool adding;          /* a RECORD_ADD_RESOURCE is under way */
+    uint64_t proposal_id; /* identifies the log entry with that record */
     struct agent_resource *agents;
     struct task_lists lists; /* urgent tasks, and those that no agent can take now */
     struct {
@@ -277,7 +278,11 @@ struct leader {
         uint64_t lazy_since;
     } batch;
 
-    struct leader_txn *txns, *due, *due_seldom, *ends;
+    struct leader_txn *txns; /* the table of all transactions */
+    /* Each transaction is in one of these lists, sorted by due_ms. `due_seldom` has those that only agents work
+     * on. */
+    struct leader_txn *due, *due_seldom;
+    struct leader_txn *ends; /* transactions whose end record is not proposed yet */
     struct client_session *client_sessions;
     struct known_agent *agents;
     struct served_resource *served;
@@ -329,10 +334,10 @@ void leader_propose_soon(struct leader *ld);
 void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m);
 void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* Answers that the request was proposed, and that nobody knows whether it is in the log. The caller must ask
+/* Answers that the request was proposed, and that nobody knows whether it is in the log. The sender must ask
  * again. */
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
-/* Answers a waiting caller that this node no longer leads. */
+/* Answers a waiting request that this node no longer leads. */
 void leader_reply_deposed(struct leader *ld, const struct reply_to *to);
 
 /* Which log records every node of the group can read. A node stops when it meets a record that is too

@@ -1,8 +1,13 @@
-/* lineage: see lineage.h. A resource has one check under way at most:
+/* lineage: runs the checks that show whether a resource's server has all commits.
+ *
+ * A resource has one check under way at most:
  *
  *   ask ──▶ the same server ─────────────────────────▶ log the new position ──▶ passed
  *       ├─▶ a successor ──▶ scan ──▶ ask again ──────▶ the same, unless the scan saw a forgotten branch
  *       └─▶ commits are missing ──▶ a problem
+ *
+ * A successor is a server that has replaced the one in the position, such as a promoted standby. A problem is
+ * the finding that the server lacks commits.
  *
  * A problem ends when the right server answers again. In these cases it is logged instead, and stays until an
  * operator accepts a server:
@@ -26,13 +31,13 @@
 enum {
     LINEAGE_PACE_MS = 1000,  /* time between two checks that nobody waits for */
     LINEAGE_RETRY_MS = 200,  /* pause after a check that got no answer */
-    LINEAGE_VALID_MS = 2000, /* a check vouches for the server this long, unless an agent reconnects */
+    LINEAGE_VALID_MS = 2000, /* a server is trusted this long after a check, unless an agent reconnects */
     /* A younger branch may have been committed and forgotten while the scan's report was on its way. */
     LINEAGE_OLD_MS = 500,
 };
 
-/* A branch that is known to be committed. */
-struct witness {
+/* A branch that is known to be committed. A check asks whether the server has it. */
+struct reference_commit {
     char gid[GID_SIZE]; /* "": none */
     char evidence[EVIDENCE_LIMIT + 1];
 };
@@ -49,24 +54,26 @@ struct server_check {
 struct lineage {
     struct leader *leader;
     struct served_resource *served;
-    /* Checks are numbered from 1: the last one that began, the last one that passed, and the ones that end
-     * records and forgotten branches wait for. */
-    uint64_t begun, passed, for_ends, for_branches;
-    uint64_t ended_ms;
-    /* Numbers of commits (leader_txn.unchecked): the first one after the last check began, and the first one
-     * that may still wait. */
-    uint64_t first_later, first_waiting;
+    /* Checks are numbered from 1, and 0 means none. */
+    uint64_t begun, passed; /* the last check that began, and the last one that passed */
+    uint64_t for_ends;      /* the check that end records wait for */
+    uint64_t for_branches;  /* the check that branches without a record wait for */
+    uint64_t ended_ms;      /* when the last check ended */
+    /* Commits that wait for a check are numbered too (leader_txn.unchecked). */
+    uint64_t first_later;                   /* the first one after the last check began */
+    uint64_t first_waiting;                 /* the first one that may still wait */
     char agent[NAME_LIMIT + 1];             /* the agent that the last check asked */
-    uint64_t generation;                    /* of that agent's connections when the check began */
-    unsigned asked_changes, passed_changes; /* served->changes when the first two of those checks began */
+    uint64_t generation;                    /* that agent's agent_server.generation when the check began */
+    unsigned asked_changes, passed_changes; /* served->changes when the checks `begun` and `passed` began */
     bool is_busy;                           /* a question or a proposal is under way */
     bool is_outdated;                       /* lineage_reset() came during the check */
     bool has_failed;                        /* the last check got no answer */
-    bool has_scanned;                       /* this check has had a successor scanned */
-    bool saw_forgotten, saw_committed;      /* that scan saw a finished branch without a record, or with one */
-    bool is_used;                           /* a branch was committed since `problem` was set */
-    struct witness newest, asked;           /* for the next check, and in the present one */
-    char problem[TEXT_LIMIT + 1];
+    bool has_scanned; /* this check has found a successor, and the agent has scanned it for prepared branches */
+    bool saw_forgotten;                    /* that scan reported a branch whose record the ledger has dropped */
+    bool saw_committed;                    /* that scan reported a branch that the ledger has as committed */
+    bool is_used;                          /* a branch was committed since `problem` was set */
+    struct reference_commit newest, asked; /* for the next check, and in the present one */
+    char problem[TEXT_LIMIT + 1];          /* why the server is not trusted; "": it is */
 };
 
 struct lineages {
@@ -168,7 +175,7 @@ static struct agent_resource *asked_agent(const struct lineage *g)
 }
 
 /* Returns the agent whose commits have waited longest for a check, or NULL. If an agent cannot check its server
- * any more, the others' checks must do. */
+ * any more, the other agents' checks count for it. */
 static const struct agent_resource *longest_waiting_agent(const struct lineage *g)
 {
     const struct agent_resource *waiting = NULL;
@@ -181,7 +188,8 @@ static const struct agent_resource *longest_waiting_agent(const struct lineage *
     return waiting;
 }
 
-/* A problem stays with its agent. Otherwise another agent's check would end it while that agent gets tasks. */
+/* While there is a problem, the agent that found it makes the checks. Otherwise another agent's check would end
+ * the problem while the first agent still gets tasks. */
 static const struct agent_resource *next_agent(const struct lineage *g)
 {
     const struct agent_resource *ar = g->problem[0] != '\0' ? asked_agent(g) : NULL;
@@ -218,7 +226,7 @@ static void check_end(struct lineage *g, bool has_failed)
     g->ended_ms = g->leader->now;
 }
 
-static void vouch_for(const struct lineage *g, struct server_check *check)
+static void note_passed(const struct lineage *g, struct server_check *check)
 {
     check->passed = g->begun;
     check->passed_ms = g->leader->now;
@@ -253,7 +261,7 @@ static void check_pass(struct lineage *g)
     g->passed = g->begun;
     g->passed_changes = g->asked_changes;
     if (ar != NULL)
-        vouch_for(g, ar->check);
+        note_passed(g, ar->check);
     release_covered_ends(g);
     check_end(g, false);
 }
@@ -336,8 +344,8 @@ static void check_scan(struct lineage *g)
     check_inspect_request(g, question, check_scanned);
 }
 
-/* If the server has stayed the same, a missing witness is ignored: its client has reported a commit that did
- * not happen in this resource. */
+/* If the server has stayed the same, a missing reference commit is ignored: its client has reported a commit
+ * that did not happen in this resource. */
 static void check_judge(struct lineage *g, const struct agent_resource *ar, const struct position_answer *a)
 {
     const char *old = position_of(g).text;
@@ -345,7 +353,7 @@ static void check_judge(struct lineage *g, const struct agent_resource *ar, cons
 
     if (a->lacks != NULL)
         check_refuse(g, a->lacks, !a->is_successor);
-    else if (a->lacks_witness && *old != '\0' && !is_same)
+    else if (a->lacks_reference && *old != '\0' && !is_same)
         check_refuse(g, "it lacks one of the last commits", true);
     else if (a->is_successor && !g->has_scanned)
         check_scan(g);
@@ -431,8 +439,8 @@ void lineage_tick(struct leader *ld)
 
 /* Commits */
 
-/* An agent that cannot check its server relies on the one that can. */
-static bool is_vouched_for(const struct lineage *g, const struct agent_resource *ar)
+/* If the agent cannot check its server, the check of an agent that can counts for it. */
+static bool is_recently_checked(const struct lineage *g, const struct agent_resource *ar)
 {
     if (ar == NULL || !ar->checks_lineage)
         ar = checking_agent(g->leader, g->served);
@@ -440,7 +448,8 @@ static bool is_vouched_for(const struct lineage *g, const struct agent_resource 
 }
 
 /* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
- * the log before the record goes. Otherwise the first server could come back, and pass the check. */
+ * the log before the transaction's record is dropped. Otherwise the first server could come back, and pass the
+ * check. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by)
 {
@@ -454,7 +463,7 @@ void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct c
     gid_format(&t->id, b->number, g->newest.gid);
     snprintf(g->newest.evidence, sizeof g->newest.evidence, "%s", evidence != NULL ? evidence : "");
     g->is_used = g->problem[0] != '\0';
-    if (by == NULL || (!g->is_used && is_vouched_for(g, ar)))
+    if (by == NULL || (!g->is_used && is_recently_checked(g, ar)))
         return;
     t->unchecked = ++ld->lineages->n_unchecked;
     g->for_ends = g->begun + 1;

@@ -3,8 +3,8 @@
  *
  * The record of a COMMIT is dropped when its branches are committed. An old primary or a restored copy may
  * still have such a branch prepared, and presumed abort would roll it back. So the ledger keeps a position for
- * each resource, which names a server and a recently committed branch. An agent checks its server against the
- * position, and returns the next one (rm_ops.lineage()).
+ * each resource, which names a server and a recently committed branch, the reference commit. An agent checks
+ * its server against the position, and returns the next one (rm_ops.lineage()).
  *
  * Nothing is checked while only agents of older versions serve a resource, or a node cannot read
  * RECORD_POSITION. */
@@ -26,8 +26,8 @@ bool lineage_agent_has_passed(const struct agent_resource *ar, uint64_t check);
  * NULL. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by);
-/* Returns a resource whose check the transaction's end record must wait for, or NULL. The leader is made to
- * flush when the wait is over. */
+/* Returns a resource whose check the transaction's end record must wait for, or NULL. When the wait is over,
+ * the queued end records are proposed. */
 const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
 
 /* Notes a prepared branch that counts as committed, and still has its record. */
@@ -41,9 +41,10 @@ bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t 
 
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
 const char *lineage_problem(const struct leader *ld, const char *resource);
-/* Proposes that the present problem stays until an operator accepts a server. */
+/* Logs the present problem, so that it stays until an operator accepts a server. */
 void lineage_keep_problem(struct leader *ld, const char *resource);
-/* Proposes to start afresh with the present server. Returns the entry's proposal id. */
+/* Proposes to clear the resource's position and problem, so that the present server is trusted. Returns the
+ * entry's proposal id. */
 uint64_t lineage_accept(struct leader *ld, const char *resource);
 /* Forgets what this leader has learned, because the resource was removed or its server accepted. */
 void lineage_reset(struct leader *ld, const char *resource);

@@ -1,4 +1,4 @@
-/* locate: see locate.h. */
+/* locate: builds the list of agents that a client gets for a resource. */
 #include "coordinator/leader/locate.h"
 
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* locks: see locks.h. */
+/* locks: logs clients' requests about named locks, and answers them when the lock's state allows. */
 #include "coordinator/leader/locks.h"
 
 #include <inttypes.h>
@@ -24,7 +24,7 @@ struct pending_lock {
     struct pending_lock *prev, *next;
 };
 
-/* The unanswered requests. */
+/* The unanswered requests. A watch is a request that waits for a lock's state to change. */
 struct locks {
     /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
     struct pending_lock *logged, *watches;
@@ -66,7 +66,7 @@ static bool is_waiting_watch(const struct leader *ld, const struct pending_lock 
     return w->op == LOCK_AWAIT_GRANT && state_of_request(ld, w).state == LOCK_QUEUED;
 }
 
-/* Adds the watches that stall `owner` to *todo, except those that are due before due_ms. */
+/* Adds the watches that keep `owner` from ending to *todo, except those that are due before due_ms. */
 static void reach_watches(const struct leader *ld, const struct locker *owner, uint64_t due_ms,
                           struct pending_lock **todo)
 {

@@ -1,4 +1,4 @@
-/* lookups: see lookups.h. */
+/* lookups: answers look-ups from the ledger, after a log entry has confirmed the lead if necessary. */
 #include "coordinator/leader/lookups.h"
 
 #include <stdlib.h>

@@ -18,7 +18,7 @@ void lookups_request(struct leader *ld, const struct reply_to *from, const struc
 bool lookups_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
 
 /* Answers each look-up that waited for the entry `proposal_id`. If the entry is not known to be committed, asks
- * the callers to retry instead. */
+ * the senders to retry instead. */
 void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 void lookups_clear(struct leader *ld, bool notify);
 

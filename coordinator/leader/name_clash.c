@@ -1,5 +1,4 @@
-/* name_clash: remembers the processes that have used an agent's name, and notices when an earlier one still
- * runs. */
+/* name_clash: remembers the processes that have used an agent's name, and notices if an old one runs. */
 #include "coordinator/leader/name_clash.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* named_waits: see named_waits.h. */
+/* named_waits: matches the ledger's lock queues with the waits that clients have reported. */
 #include "coordinator/leader/named_waits.h"
 
 static const struct locker *locker_of_txn(const struct leader *ld, const struct open_txn *t)
@@ -21,8 +21,8 @@ struct open_txn *named_waits_txn(const struct leader *ld, struct open_txn *txns,
     return open_txn_find(txns, &id);
 }
 
-/* A shared claim waits for shared owners only because of an exclusive claim before it. It counts if its client
- * reports it. */
+/* A shared claim waits for shared owners only because of an exclusive claim before it. That claim counts only
+ * if its client reports it. */
 bool named_waits_is_blocked(const struct leader *ld, struct open_txn *txns, const struct lock_claim *c,
                             uint64_t since_ms)
 {

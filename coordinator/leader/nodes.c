@@ -1,4 +1,4 @@
-/* nodes: see nodes.h. */
+/* nodes: keeps the ledger's list of nodes equal to the group's members. */
 #include "coordinator/leader/nodes.h"
 
 #include <string.h>

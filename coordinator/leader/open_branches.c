@@ -1,4 +1,4 @@
-/* open_branches: see open_branches.h. */
+/* open_branches: indexes agents' open branches by transaction, and finds the abandoned ones. */
 #include "coordinator/leader/open_branches.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* parallel_commit: see parallel_commit.h. */
+/* parallel_commit: takes a staged transaction from its record to a verdict. */
 #include "coordinator/leader/parallel_commit.h"
 
 #include "coordinator/leader/transactions.h"
@@ -46,7 +46,7 @@ void parallel_commit_applied(struct leader *ld, struct leader_txn *t, const stru
     if (t->commit.state == COMMIT_STAGING)
         crash_point(CRASH_COORD_STAGED);
     else
-        transactions_ask_again(ld, t); /* the callers asked for a verdict, not for staging */
+        transactions_ask_again(ld, t); /* the waiting requests asked for a verdict, not for staging */
     parallel_commit_resume(ld, t);
 }
 

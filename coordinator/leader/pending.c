@@ -1,4 +1,4 @@
-/* pending: see pending.h. */
+/* pending: keeps the proposals and questions whose callbacks have not run yet. */
 #include "coordinator/leader/pending.h"
 
 #include <stdio.h>

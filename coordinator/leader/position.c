@@ -45,7 +45,7 @@ bool position_read_answer(const struct leader *ld, const struct agent_resource *
         return false;
     *out = (struct position_answer){.lacks = *lacks != '\0' ? lacks : NULL,
                                     .is_successor = json_is_true(json, "successor"),
-                                    .lacks_witness = json_is_true(json, "lacks_witness")};
+                                    .lacks_reference = json_is_true(json, "lacks_witness")};
     if (server_id_databases_differ(logged, reached)) {
         out->lacks = "branches were committed in a database of another name";
         out->is_successor = true;

@@ -9,11 +9,11 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* As struct rm_lineage_answer. */
+/* The fields mean the same as in struct rm_lineage_answer. */
 struct position_answer {
     char position[TEXT_LIMIT + 1];
-    const char *lacks; /* borrowed from the JSON; NULL: the server continues the position */
-    bool is_successor, lacks_witness;
+    const char *lacks; /* borrowed from the JSON; NULL: the server has the position's commit */
+    bool is_successor, lacks_reference;
 };
 
 /* Returns the question, which the caller frees. NULL: out of memory. */

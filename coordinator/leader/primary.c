@@ -77,8 +77,8 @@ static struct agent_resource *find_generation(const struct primary *p, uint64_t 
     return ar;
 }
 
-/* Of the agents that reach the primary, returns the one that was asked longest ago, or NULL. Skips those that
- * agree with `other`, which only an agent without a database can do. */
+/* Of the agents that reach the primary, returns the one that was asked longest ago, or NULL. Skips those whose
+ * server also matches `other`; that happens only if an agent reports no database. */
 static struct agent_resource *find_on_primary(const struct primary *p, struct server_id other)
 {
     struct agent_resource *found = NULL;
@@ -109,7 +109,7 @@ static void set_standing(struct leader *ld, struct agent_resource *ar, enum stan
         ar->verdict->is_barred = standing == STANDING_OTHER;
 }
 
-/* ◆ Agents on any other server lose their work in the same turn. */
+/* ◆ Agents on any other server lose their work in the same turn of the event loop. */
 static void set_primary(struct primary *p, struct server_id server)
 {
     p->server = server;
@@ -249,7 +249,8 @@ static void judge(struct primary *p, struct agent_resource *ar)
     }
 }
 
-/* A server that has passed this leader's check stays the primary if somebody deletes its data. */
+/* Checks a primary that an earlier leader chose, if the resource has a lineage problem. A server that has
+ * passed this leader's check stays the primary, even if somebody deletes its data. */
 static void recheck_if_due(struct primary *p)
 {
     const struct agent_resource *ar = find_on_primary(p, (struct server_id){0});
@@ -282,7 +283,7 @@ void primary_tick(struct leader *ld)
 /* Agents' reports */
 
 /* A server that has restarted gets a new check, because it may have become the primary's standby and then its
- * successor. A wrong database stays wrong. */
+ * successor. But an agent that reaches another database keeps STANDING_OTHER. */
 static bool stays_barred(const struct primary *p, const struct agent_resource *ar, struct server_id now)
 {
     return ar->verdict->is_barred && ar->verdict->instance == ar->instance &&

@@ -1,4 +1,4 @@
-/* recovery: see recovery.h. */
+/* recovery: keeps the branches that scans discover, and has each committed, rolled back or left waiting. */
 #include "coordinator/leader/recovery.h"
 
 #include <stdio.h>
@@ -40,7 +40,7 @@ struct discovered_branch {
     uint8_t kind;  /* enum task_kind */
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
     uint64_t check;      /* the check of its server that it waits for; 0: none */
-    bool is_doubted;     /* its server had a problem */
+    bool is_doubted;     /* its server was found to lack commits while it waited */
     enum verdict choice; /* an operator's verdict, which is not logged */
     /* A copy of the branch's evidence, because the ledger's record may be gone when the task is sent. */
     char evidence[EVIDENCE_LIMIT + 1];
@@ -266,8 +266,8 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     tasks_add(ld, &discovered->task);
 }
 
-/* The operator chose for the server that has the branch. Other agents may reach the right server. A commit that
- * must wait for another branch follows a later scan. */
+/* Only the agent that reported the branch gets the task, because the operator's choice is about that server.
+ * Other agents may reach the right server. A commit that must wait for another branch follows a later scan. */
 static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
 {
     enum commit_turn turn = resources_commit_turn(ld, discovered->key.resource);
@@ -383,8 +383,9 @@ bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verd
     return has_chosen;
 }
 
-/* A branch that was seen during a problem is dropped when that is over. It was probably on the other server; if
- * not, the next scan reports it again. */
+/* Rolls back the branches whose check has passed. A branch that was seen while its server lacked commits is
+ * dropped when that problem is over. It was probably on the other server; if not, the next scan reports it
+ * again. */
 static void release_checked(struct leader *ld)
 {
     struct discovered_branch *b, *next;

@@ -1,4 +1,4 @@
-/* rendezvous: see rendezvous.h. */
+/* rendezvous: scores an agent for a transaction, with a fixed-point logarithm of their hash. */
 #include "coordinator/leader/rendezvous.h"
 
 #include <string.h>

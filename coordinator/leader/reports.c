@@ -1,4 +1,4 @@
-/* reports: see reports.h. */
+/* reports: turns agents' reports into votes, finished branches and heuristic outcomes. */
 #include "coordinator/leader/reports.h"
 
 #include <stdlib.h>

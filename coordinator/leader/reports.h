@@ -5,7 +5,7 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* Skips reports on resources that the caller may not serve. */
+/* Skips reports on resources that the sender may not serve. */
 void reports_take(struct leader *ld, const struct known_agent *a, const struct sender *sender,
                   const struct wire_pull *m);
 

@@ -1,4 +1,4 @@
-/* resources: see resources.h. */
+/* resources: links agents to the resources that they list, and sends them the registry's definitions. */
 #include "coordinator/leader/resources.h"
 
 #include <stdio.h>

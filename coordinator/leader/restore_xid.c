@@ -1,4 +1,4 @@
-/* restore_xid: see restore_xid.h. */
+/* restore_xid: asks each resource for its xid after a restore, and compares discovered branches with it. */
 #include "coordinator/leader/restore_xid.h"
 
 #include <cjson/cJSON.h>

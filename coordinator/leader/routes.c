@@ -1,4 +1,4 @@
-/* routes: see routes.h. */
+/* routes: picks the agent for a task by the task's rule and the agents' states. */
 #include "coordinator/leader/routes.h"
 
 #include <string.h>
@@ -15,7 +15,7 @@ enum {
     /* After this much silence from the owning agent, another agent votes. That usually aborts the
      * transaction. */
     OWNING_AGENT_SILENCE_MS = 3000,
-    PREFERRED_TRIES = 3, /* after this many attempts without a report, the agents take turns */
+    PREFERRED_TRIES = 3, /* after this many attempts without a report, the other agents are tried */
 };
 
 static struct agent_resource *find_named(const struct served_resource *s, const char *name)

@@ -7,7 +7,7 @@
 /* Returns the agent that the task is meant for, or NULL if it must wait for one. */
 struct agent_resource *routes_preferred(const struct leader *ld, const struct served_resource *s,
                                         const struct task *task);
-/* Returns the agent for the next attempt: the preferred one, or each in turn if there is no progress. */
+/* Returns the agent for the next attempt: the preferred one, or one after the other if there is no progress. */
 struct agent_resource *routes_next(const struct leader *ld, const struct served_resource *s,
                                    const struct task *task);
 /* Returns whether this agent got the task last and has sent no PULL since then. It may have died. */

@@ -1,4 +1,4 @@
-/* sessions: see sessions.h. */
+/* sessions: opens, renews, closes and expires sessions, and logs their acknowledgements. */
 #include "coordinator/leader/sessions.h"
 
 #include <stdio.h>

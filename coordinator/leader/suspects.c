@@ -1,4 +1,4 @@
-/* suspects: see suspects.h. */
+/* suspects: judges from a decision's record whether its databases may disagree. */
 #include "coordinator/leader/suspects.h"
 
 #include <string.h>

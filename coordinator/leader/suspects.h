@@ -1,5 +1,5 @@
-/* suspects: distinguishes the heuristic outcomes that call for a person from those that are only on record. It
- * reads nothing but the ledger, so every node gives the same answer. */
+/* suspects: distinguishes the heuristic outcomes that an operator must look into from those that did no harm.
+ * It reads nothing but the ledger, so every node gives the same answer. */
 #ifndef ASSENT_LEADER_SUSPECTS_H
 #define ASSENT_LEADER_SUSPECTS_H
 

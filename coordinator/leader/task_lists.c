@@ -1,4 +1,4 @@
-/* task_lists: see task_lists.h. */
+/* task_lists: moves tasks between lists, and keeps the lists' counts. */
 #include "coordinator/leader/task_lists.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* tasks: see tasks.h. */
+/* tasks: queues tasks, hands them to agents within the limits, and decides when to resend them. */
 #include "coordinator/leader/tasks.h"
 
 #include "coordinator/leader/resources.h"

@@ -1,4 +1,4 @@
-/* transactions: see transactions.h. */
+/* transactions: keeps the table of transactions, and carries out the actions of their state machines. */
 #include "coordinator/leader/transactions.h"
 
 #include <assert.h>
@@ -150,7 +150,7 @@ const char *transactions_keep_evidence(struct leader_txn *t, const struct commit
     return branch_task->evidence;
 }
 
-/* Waiting callers */
+/* Waiting requests */
 
 void transactions_add_waiter(struct leader_txn *t, const struct reply_to *to, uint8_t wait)
 {
@@ -169,7 +169,7 @@ void transactions_add_waiter(struct leader_txn *t, const struct reply_to *to, ui
     t->waiters[t->n_waiters++] = (struct leader_txn_waiter){.to = *to, .wait = wait};
 }
 
-/* Keeps the first n waiting callers and removes the others. */
+/* Keeps the first n waiting requests and removes the others. */
 static void keep_waiters(struct leader_txn *t, size_t n)
 {
     t->n_waiters = n;
@@ -218,9 +218,9 @@ static uint64_t shortest_timer_ms(const struct leader *ld)
     return ms;
 }
 
-/* Returns whether all branches are left to agents, and no caller waits for the transaction. Then its only timer
- * is the one for resending tasks. After a long outage nearly all transactions are in this state, and there may
- * be a hundred thousand, so the leader checks them less often. */
+/* Returns whether all branches are left to agents, and no request waits for the transaction. Then its only
+ * timer is the one for resending tasks. After a long outage nearly all transactions are in this state, and
+ * there may be a hundred thousand, so the leader checks them less often. */
 static bool is_left_to_agents(const struct leader *ld, const struct leader_txn *t)
 {
     return t->commit.state == COMMIT_RESOLVING && t->n_waiters == 0 &&
@@ -851,7 +851,7 @@ void transactions_tick(struct leader *ld)
     transactions_check_due(ld, &ld->due_seldom);
 }
 
-/* The proposal may be lost, so the callers must ask again. A staged transaction continues without them. */
+/* The proposal may be lost, so the senders must ask again. A staged transaction continues without them. */
 static void transactions_proposal_lost(struct leader *ld, struct leader_txn *t)
 {
     transactions_ask_again(ld, t);

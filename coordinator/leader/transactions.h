@@ -32,7 +32,7 @@ void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions);
 /* Passes the event to the state machine, and carries out its actions. */
 void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_event event);
 
-/* Asks the waiting callers to repeat their requests. Frees nothing. */
+/* Asks the waiting senders to repeat their requests. Frees nothing. */
 void transactions_ask_again(struct leader *ld, struct leader_txn *t);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
 void transactions_agents_finish(struct leader *ld, struct leader_txn *t);
@@ -42,8 +42,9 @@ bool transactions_can_answer(const struct leader_txn *t, uint8_t wait);
 void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
                          const struct reply_to *to);
 
-/* Returns the resource of a branch that a commit in this turn must wait for, or NULL. An operator's decision
- * may not list all branches, so this also checks the ones that scans discovered later. Frees nothing. */
+/* Returns the resource of a branch that a commit at this place in the order must wait for, or NULL. An
+ * operator's decision may not list all branches, so this also checks the ones that scans discovered later.
+ * Frees nothing. */
 const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_turn turn);
 /* Queues this task on the branch for an agent, unless that happened recently. Frees nothing. */
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind);
@@ -77,10 +78,10 @@ void transactions_tick(struct leader *ld);
 /* Adds the queued end records to the log entry. */
 void transactions_flush(struct leader *ld);
 void transactions_lost(struct leader *ld, uint64_t proposal_id);
-/* Frees all transactions. If `notify` is set, answers the waiting callers that this node does not lead. */
+/* Frees all transactions. If `notify` is set, answers the waiting requests that this node does not lead. */
 void transactions_clear(struct leader *ld, bool notify);
 
-/* The parts of one transaction: its branches, their tasks, and the callers that wait for an answer. There may
+/* The parts of one transaction: its branches, their tasks, and the requests that wait for an answer. There may
  * be a hundred thousand transactions, so parts that a transaction with only direct branches does not need are
  * allocated on demand. The functions below never free the transaction. */
 
@@ -125,7 +126,7 @@ const char *transactions_keep_evidence(struct leader_txn *t, const struct commit
 /* Frees *to and replaces it by a copy of the text, or by NULL. */
 void transactions_set_text(char **to, const char *text);
 
-/* Adds a caller that must be answered later. If there are WAITER_LIMIT already, the oldest is dropped. */
+/* Adds a request that must be answered later. If there are WAITER_LIMIT already, the oldest is dropped. */
 void transactions_add_waiter(struct leader_txn *t, const struct reply_to *to, uint8_t wait);
 
 #endif

@@ -1,4 +1,4 @@
-/* transient: see transient.h. */
+/* transient: recognizes a new leader, an agent that has not connected yet, and a change of keys under way. */
 #include "coordinator/leader/transient.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
-/* transient: states of a leader that pass by themselves, so that an operator's request had better wait. */
+/* transient: states of a leader that end by themselves. An operator's request should wait for that, and not
+ * fail. */
 #ifndef ASSENT_LEADER_TRANSIENT_H
 #define ASSENT_LEADER_TRANSIENT_H
 

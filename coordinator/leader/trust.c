@@ -1,4 +1,4 @@
-/* trust: see trust.h. */
+/* trust: logs the keys of this node's file, and lists the keys that clients and agents are sent. */
 #include "coordinator/leader/trust.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* txn_name: see txn_name.h. */
+/* txn_name: stores a transaction's label in its decision's text, and looks it up there or in memory. */
 #include "coordinator/leader/txn_name.h"
 
 #include <stdlib.h>

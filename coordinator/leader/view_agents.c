@@ -1,4 +1,4 @@
-/* view_agents: see view_agents.h. */
+/* view_agents: describes a resource's agents, and leaves out those that have exited or were replaced. */
 #include "coordinator/leader/view_agents.h"
 
 #include <stdlib.h>

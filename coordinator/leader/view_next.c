@@ -1,4 +1,4 @@
-/* view_next: see view_next.h. */
+/* view_next: chooses and words the sentence about a transaction's next step. */
 #include "coordinator/leader/view_next.h"
 
 #include <stdarg.h>
@@ -74,19 +74,20 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
         say(v, "%s %s %s's branch", ar->agent->name, commit ? "commits" : "rolls back", b->resource);
 }
 
-static bool waits_for_turn(const struct view *v, const struct leader_branch *b)
+static bool waits_for_another(const struct view *v, const struct leader_branch *b)
 {
     return v->txn != NULL &&
            transactions_awaited(v->ld, v->txn, resources_commit_turn(v->ld, b->resource)) != NULL;
 }
 
-/* Returns the first branch that is being committed or rolled back, and that waits for its turn or does not. */
+/* Returns the first branch that is being committed or rolled back, and that waits for another one or does not.
+ */
 static const struct leader_branch *find_finishing(const struct view *v, bool is_waiting)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const struct leader_branch *b = &v->branches[i];
 
-        if (view_branch_is_finishing(b->state) && waits_for_turn(v, b) == is_waiting)
+        if (view_branch_is_finishing(b->state) && waits_for_another(v, b) == is_waiting)
             return b;
     }
     return NULL;

@@ -70,8 +70,8 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
     return n;
 }
 
-/* Returns the age of the oldest prepared branch, apart from those that wait for their turn. Operators alert on
- * this age, and such a branch is no fault of its resource. */
+/* Returns the age of the oldest prepared branch, apart from those that wait for another branch's commit.
+ * Operators alert on this age, and such a branch is no fault of its resource. */
 static uint64_t view_oldest_ms(const struct leader *ld, const struct agent_resource *ar)
 {
     uint64_t oldest_ms;

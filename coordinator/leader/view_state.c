@@ -1,4 +1,4 @@
-/* view_state: see view_state.h. */
+/* view_state: maps the states that operators see to their names. */
 #include "coordinator/leader/view_state.h"
 
 const char *view_txn_state_name(enum view_txn_state state)

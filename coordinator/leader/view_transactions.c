@@ -390,6 +390,7 @@ bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct tx
 }
 
 struct txid_list {
+    const struct leader *ld;
     struct txid *items; /* owned */
     size_t n, cap;
 };
@@ -416,6 +417,15 @@ static bool list_decision(void *arg, const struct decision *decision)
     return true;
 }
 
+static void list_discovered(void *arg, const struct txid *id)
+{
+    const struct leader *ld = ((struct txid_list *)arg)->ld;
+
+    if (ledger_decision(ld->ledger, id->session, id->sequence) == NULL &&
+        transactions_find(ld, id->session, id->sequence) == NULL)
+        list_add(arg, id);
+}
+
 static int compare_txid(const void *pa, const void *pb)
 {
     const struct txid *a = pa, *b = pb;
@@ -436,7 +446,7 @@ static void list_all(struct leader *ld, struct txid_list *l)
         if (ledger_decision(ld->ledger, running->id.session, running->id.sequence) == NULL)
             list_add(l, &running->id);
     }
-    recovery_each_txn(ld, list_add, l);
+    recovery_each_txn(ld, list_discovered, l);
     deadlock_each_txn(ld, list_add, l);
     open_branches_each_txn(ld, list_add, l);
     if (l->n > 0)
@@ -447,7 +457,7 @@ void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, con
                              bool (*f)(void *arg, const struct leader_transaction *t), void *arg)
 {
     struct view v = {.ld = ld, .now = now, .wall = wall};
-    struct txid_list list = {0};
+    struct txid_list list = {.ld = ld};
 
     list_all(ld, &list);
     for (size_t i = 0; i < list.n; i++) {

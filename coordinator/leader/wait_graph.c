@@ -1,4 +1,4 @@
-/* wait_graph: see wait_graph.h. */
+/* wait_graph: parses the agents' lock waits, assigns them to transactions, and adds the edges. */
 #include "coordinator/leader/wait_graph.h"
 
 #include <sodium.h>
@@ -23,7 +23,8 @@ struct backend_owner {
     UT_hash_handle hh;
 };
 
-/* What an agent has read as the stamp of a session, or with backend 0 of all sessions of a server. */
+/* A database session's stamp (struct wire_stamp), as an agent has read it. With backend 0, it applies to all
+ * sessions of the server. */
 struct backend_stamp {
     struct backend_key key;
     uint64_t stamp;
@@ -288,7 +289,8 @@ static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const 
     g->edges[g->n_edges++] = (struct cycle_edge){from->node, to->node, rank};
 }
 
-/* The lowest rank, for a victim whose rollback does not release the lock. It would only meet the cycle again.
+/* Returns the lowest rank, for a victim whose rollback would not release the lock: its retry would meet the
+ * same cycle.
  */
 static uint64_t last_resort_rank(const struct leader *ld, const struct open_txn *t)
 {
