@@ -24,7 +24,8 @@ tree = $(call obj,$(sort $(foreach path,$(wildcard $(1)),$(shell find $(path) -n
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
-EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/gate.c participant/rm/report.c libtx/shared/util/json.c)
+EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/gate.c participant/rm/report.c \
+            libtx/shared/util/json.c libtx/shared/protocol/question.c)
 BENCH  := $(call tree,libtx/txbench)
 ADDON  := $(call tree,libtx/node)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(call tree,libtx/go),$(call tree,libtx))

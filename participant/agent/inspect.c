@@ -1,4 +1,4 @@
-/* inspect: see inspect.h. */
+/* inspect: passes each of the leader's questions to the resource's driver, and reports the answer. */
 #include "participant/agent/inspect.h"
 
 #include <cjson/cJSON.h>
@@ -11,6 +11,7 @@
 
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/db/postgresql.h"
+#include "libtx/shared/protocol/question.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
@@ -22,15 +23,18 @@ enum {
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
     WAITS_PAUSE_MS = 1000, /* each failure beyond WAITS_TRIES adds this to the pause between readings */
     WAITS_PAUSES_MOST = 60,
-    JOB_WARNING_MS = 60000, /* the shortest time between two warnings about a resource's jobs */
+    CANCEL_WARNING_MS = 60000, /* the shortest time between two warnings about a denied cancellation */
 };
+
+_Static_assert((int)DELEGATION_LEVEL_LIMIT == (int)PG_LEVEL_FLUSH,
+               "a delegation must be able to name each level");
 
 struct agent_inspection {
     struct agent_inspection *prev, *next; /* links in agent->inspections */
     struct agent *agent;
     struct txid id; /* id.sequence is the inspection's number */
     char resource[NAME_LIMIT + 1];
-    char target[NAME_LIMIT + 1]; /* names a restore point, snapshot or job; echoed in the answer; "" if none */
+    char target[NAME_LIMIT + 1]; /* from the question, for the answer to repeat; "" if none */
     bool diagnose;
     bool is_about_waits;
     const char *member; /* the JSON member under which inspect_text() reports the answer */
@@ -56,13 +60,13 @@ static void inspect_reply(struct agent *a, const struct txid *id, const char *re
         o = cJSON_CreateObject();
     cJSON_AddStringToObject(o, "resource", resource);
     if (error != NULL)
-        cJSON_AddStringToObject(o, "error", error);
+        cJSON_AddStringToObject(o, ANSWER_ERROR, error);
     json = cJSON_PrintUnformatted(o);
     cJSON_Delete(o);
     if (json != NULL && strlen(json) <= MESSAGE_LIMIT / 2)
         inspect_report(a, id, resource, json);
     else
-        inspect_report(a, id, resource, "{\"error\":\"the answer is too long for a message\"}");
+        inspect_report(a, id, resource, "{\"" ANSWER_ERROR "\":\"the answer is too long for a message\"}");
     free(json);
 }
 
@@ -93,7 +97,7 @@ static void inspect_done(void *arg, const char *json, const char *error)
 
     DL_DELETE(q->agent->inspections, q);
     if (q->target[0] != '\0')
-        cJSON_AddStringToObject(o, "target", q->target);
+        cJSON_AddStringToObject(o, ANSWER_TARGET, q->target);
     if (q->diagnose)
         inspect_add_invalid_gids(q->agent, q->resource, o);
     if (r != NULL && r->gate != NULL && r->gate->standing == STANDING_OTHER && json_member(o, "checks") != NULL)
@@ -161,7 +165,7 @@ struct txn_facts {
 static void txn_facts_begun(struct txn_facts *t)
 {
     uint64_t begun = decision_cache_begun(&t->resource->agent->decisions, &t->id);
-    cJSON *numbers = cJSON_AddArrayToObject(t->answer, "begun");
+    cJSON *numbers = cJSON_AddArrayToObject(t->answer, ANSWER_BEGUN);
 
     for (unsigned branch = 1; branch <= BRANCH_LIMIT; branch++) {
         if ((begun >> (branch - 1) & 1) != 0)
@@ -176,7 +180,7 @@ static void txn_facts_end(struct txn_facts *t, const char *error)
 
     txn_facts_begun(t);
     if (verdict != VERDICT_NONE)
-        cJSON_AddStringToObject(t->answer, "told", verdict_name(verdict));
+        cJSON_AddStringToObject(t->answer, ANSWER_VERDICT, verdict_name(verdict));
     if (error == NULL)
         json = cJSON_PrintUnformatted(t->answer);
     t->done(t->arg, json, error);
@@ -203,7 +207,7 @@ static void txn_facts_committed(void *arg, const struct rm_list *list)
 {
     struct txn_facts *t = arg;
 
-    txn_facts_end(t, txn_facts_take(t, "committed", list) ? NULL : "its receipts cannot be read now");
+    txn_facts_end(t, txn_facts_take(t, ANSWER_COMMITTED, list) ? NULL : "its receipts cannot be read now");
 }
 
 /* The agent asks for the committed branches last. So a branch that is being committed right now is in at least
@@ -213,7 +217,7 @@ static void txn_facts_prepared(void *arg, const struct rm_list *list)
     struct txn_facts *t = arg;
     const struct resource *r = t->resource;
 
-    if (!txn_facts_take(t, "prepared", list))
+    if (!txn_facts_take(t, ANSWER_PREPARED, list))
         txn_facts_end(t, "its prepared transactions cannot be listed now");
     else if (r->rm != NULL && r->ops->committed != NULL)
         r->ops->committed(r->rm, &t->id, txn_facts_committed, t);
@@ -222,11 +226,7 @@ static void txn_facts_prepared(void *arg, const struct rm_list *list)
 }
 
 /* Reports what a resource and this agent know about one transaction. This is the only evidence if the group
- * has lost the decision:
- *   {"prepared": [numbers], "committed": [numbers], "begun": [numbers], "told": "commit" | "abort"}
- * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
- * began at this agent. `told` is the decision that a coordinator sent to this agent for any branch of the
- * transaction; it is missing if none came, or if the agent has forgotten it. The resource must be open. */
+ * has lost the decision. The resource must be open. */
 static void gather_txn_facts(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
 {
     struct txn_facts *t = memory_require(1, sizeof *t, "an inquiry");
@@ -240,41 +240,32 @@ static void gather_txn_facts(struct resource *r, const struct txid *id, rm_json_
     r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, txn_facts_prepared, t);
 }
 
-static void inspect_txn_facts(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_txn_facts(struct agent *a, const struct txid *id, struct resource *r,
+                              const struct question *question)
 {
-    struct txid transaction;
-    struct agent_inspection *q;
+    struct agent_inspection *q = inspection_new(a, id, r);
 
-    if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
-        inspect_reply(a, id, r->name, NULL, "not a transaction");
-    else if ((q = inspection_new(a, id, r)) != NULL)
-        gather_txn_facts(r, &transaction, inspect_done, q);
+    if (q != NULL)
+        gather_txn_facts(r, &question->id, inspect_done, q);
 }
 
 /* Branches, scans, checks and restore points */
 
-static void inspect_branch(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_branch(struct agent *a, const struct txid *id, struct resource *r,
+                           const struct question *question)
 {
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(question, "inspect"));
-    const cJSON *number = cJSON_GetObjectItem(question, "branch");
+    struct agent_inspection *q = inspection_new(a, id, r);
     char gid[GID_SIZE];
-    struct txid branch;
-    struct agent_inspection *q;
 
-    if (!txid_parse(text, &branch) || !cJSON_IsNumber(number) || number->valueint < 1 ||
-        number->valueint > UINT16_MAX) {
-        inspect_reply(a, id, r->name, NULL, "not a transaction and branch number");
-        return;
-    }
-    q = inspection_new(a, id, r);
     if (q == NULL)
         return;
-    gid_format(&branch, (unsigned)number->valueint, gid);
+    gid_format(&question->id, question->branch, gid);
     r->ops->inspect(r->rm, gid, inspect_done, q);
 }
 
 /* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */
-static void inspect_scan(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_scan(struct agent *a, const struct txid *id, struct resource *r,
+                         const struct question *question)
 {
     struct agent_inspection *q;
 
@@ -301,7 +292,8 @@ void inspect_scanned(struct resource *r, bool complete)
     }
 }
 
-static void inspect_resource(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_resource(struct agent *a, const struct txid *id, struct resource *r,
+                             const struct question *question)
 {
     char prefix[GID_SIZE];
     struct agent_inspection *q = inspection_new(a, id, r);
@@ -332,7 +324,7 @@ static void inspect_bad_definition(struct agent *a, const struct txid *id, const
 }
 
 static void inspect_check_setup(struct agent *a, const struct txid *id, struct resource *r,
-                                const cJSON *question)
+                                const struct question *question)
 {
     struct txid trial = {.group = a->group, .session = 1, .sequence = TXID_TRIAL};
     char gid[GID_SIZE];
@@ -377,37 +369,37 @@ static void inspect_text(struct agent *a, const struct txid *id, struct resource
     }
 }
 
-static void inspect_identity(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_identity(struct agent *a, const struct txid *id, struct resource *r,
+                             const struct question *question)
 {
     (void)question;
-    inspect_text(a, id, r, "identity", r->ops->identify);
+    inspect_text(a, id, r, ANSWER_IDENTITY, r->ops->identify);
 }
 
-static void inspect_moment(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_moment(struct agent *a, const struct txid *id, struct resource *r,
+                           const struct question *question)
 {
     (void)question;
-    inspect_text(a, id, r, "moment", r->ops->moment);
+    inspect_text(a, id, r, ANSWER_MOMENT, r->ops->moment);
 }
 
 static void lineage_done(void *arg, const struct rm_lineage_answer *answer, const char *error)
 {
-    cJSON *o = answer != NULL ? cJSON_CreateObject() : NULL;
+    cJSON *o = NULL;
 
-    /* The position comes last. So if memory runs out, an answer with a position is complete. */
-    if (o != NULL && cJSON_AddStringToObject(o, "lacks", answer->lacks) != NULL &&
-        cJSON_AddBoolToObject(o, "successor", answer->is_successor) != NULL &&
-        cJSON_AddBoolToObject(o, "lacks_witness", answer->lacks_reference) != NULL)
-        cJSON_AddStringToObject(o, "position", answer->position);
+    if (answer != NULL)
+        o = lineage_answer_write(&(struct lineage_answer){answer->position, answer->lacks, answer->is_successor,
+                                                          answer->lacks_reference});
     rm_report_send(o, error, inspect_done, arg);
 }
 
-static void inspect_lineage(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_lineage(struct agent *a, const struct txid *id, struct resource *r,
+                            const struct question *question)
 {
-    const struct rm_lineage l = {json_text(question, "position"), json_text(question, "gid"),
-                                 json_text(question, "proof")};
+    const struct rm_lineage l = {question->lineage.position, question->lineage.gid, question->lineage.evidence};
     struct agent_inspection *q;
 
-    if (r->ops->reconnect != NULL && json_is_true(question, "reconnect"))
+    if (r->ops->reconnect != NULL && question->lineage.reconnects)
         r->ops->reconnect(r->rm);
     if (r->ops->lineage == NULL)
         inspect_reply(a, id, r->name, NULL, "this kind of resource cannot check its server");
@@ -416,17 +408,16 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
 }
 
 static void inspect_restore_point(struct agent *a, const struct txid *id, struct resource *r,
-                                  const cJSON *question)
+                                  const struct question *question)
 {
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "point"));
-    const char *target = cJSON_GetStringValue(cJSON_GetObjectItem(question, "target"));
+    const char *target = question->target;
     enum point_step step = POINT_CHECK;
     struct agent_inspection *q;
 
-    while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), name) != 0)
+    while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), question->step) != 0)
         step++;
-    if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
-        inspect_reply(a, id, r->name, NULL, "not a step and a target");
+    if (step == POINT_STEP_COUNT || !wire_name_valid(target)) {
+        inspect_reply(a, id, r->name, NULL, POINT_UNKNOWN_STEP_TEXT);
     } else if (r->ops->restore_point == NULL) {
         char why[TEXT_LIMIT + 1];
 
@@ -474,7 +465,8 @@ static void waits_done(void *arg, const char *json, const char *error)
 
 /* Reads the lock waits, one request at a time. Otherwise these requests would occupy all connections to a slow
  * database. */
-static void inspect_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_waits(struct agent *a, const struct txid *id, struct resource *r,
+                          const struct question *question)
 {
     struct agent_inspection *q;
 
@@ -487,152 +479,134 @@ static void inspect_waits(struct agent *a, const struct txid *id, struct resourc
     }
 }
 
-/* Clients' jobs */
+/* Delegations */
 
-static const char *job_result(enum rm_outcome outcome)
+static enum delegation_result delegation_result_of(enum rm_outcome outcome)
 {
     switch (outcome) {
     case RM_DONE:
-        return "done";
+        return DELEGATION_DONE;
     case RM_REFUSED:
-        return "rolled back";
+        return DELEGATION_ROLLED_BACK;
     case RM_HAZARD:
-        return "unknowable";
+        return DELEGATION_UNKNOWABLE;
     case RM_NOT_FOUND:
     case RM_FAILED:
-        return "refused";
+        return DELEGATION_REFUSED;
     default:
-        return "later";
+        return DELEGATION_LATER;
     }
 }
 
-static void job_done(void *arg, const struct rm_answer *answer)
+static void delegation_done(void *arg, const struct rm_answer *answer)
 {
     struct agent_inspection *q = arg;
     struct resource *r = agent_resource_named(q->agent, q->resource);
     const char *text = answer->text != NULL ? answer->text : "";
-    cJSON *o = cJSON_CreateObject();
+    cJSON *o =
+        delegation_answer_write(&(struct delegation_answer){delegation_result_of(answer->outcome), text});
 
-    if (answer->outcome == RM_FAILED && agent_now(q->agent) >= r->job_warning_ms) {
+    if (answer->outcome == RM_FAILED && agent_now(q->agent) >= r->cancel_warning_ms) {
         log_line(LOG_WARN, "cancel_denied", "resource=%s error=\"%s\"", r->name, text);
-        r->job_warning_ms = agent_now(q->agent) + JOB_WARNING_MS;
+        r->cancel_warning_ms = agent_now(q->agent) + CANCEL_WARNING_MS;
     }
-    cJSON_AddStringToObject(o, "result", job_result(answer->outcome));
-    cJSON_AddStringToObject(o, "text", text);
     rm_report_send(o, "out of memory", inspect_done, q);
 }
 
-/* The job borrows its strings from the question. Returns false if the question is malformed. */
-static bool job_parse(const cJSON *question, struct wire_delegation *job)
-{
-    uint64_t op = json_number(json_member(question, "op"), 0);
-    uint64_t branch = json_number(json_member(question, "branch"), 0);
-    uint64_t level = json_number(json_member(question, "level"), 0);
-
-    *job = (struct wire_delegation){.op = (uint8_t)op,
-                                    .branch = (uint16_t)branch,
-                                    .resource = json_text(question, "job"),
-                                    .identity = json_text(question, "identity"),
-                                    .backend = json_number(json_member(question, "backend"), 0),
-                                    .stamp = json_number(json_member(question, "stamp"), 0),
-                                    .statement = json_number(json_member(question, "statement"), 0),
-                                    .age_ms = json_number(json_member(question, "age_ms"), UINT64_MAX),
-                                    .xid = json_text(question, "xid"),
-                                    .incarnation = json_text(question, "incarnation"),
-                                    .level = (uint8_t)level};
-    return op >= DELEGATION_OP_LOOK_UP && op <= DELEGATION_OP_CANCEL && branch >= 1 && branch <= UINT16_MAX &&
-           level <= PG_LEVEL_FLUSH && txid_parse(json_text(question, "transaction"), &job->id);
-}
-
-static void inspect_job(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_delegation(struct agent *a, const struct txid *id, struct resource *r,
+                               const struct question *question)
 {
     static const struct rm_answer other_kind = {
         .outcome = RM_NOT_FOUND,
         .text = "the resource is of another kind than the connection; enlist a connection under its own "
                 "resource's name"};
     void (*run)(struct rm *, const struct wire_delegation *, rm_answer_cb, void *);
-    struct agent_inspection *q;
-    struct wire_delegation job;
+    const struct wire_delegation *d = &question->delegation;
+    struct agent_inspection *q = inspection_new(a, id, r);
 
-    if (!job_parse(question, &job)) {
-        inspect_reply(a, id, r->name, NULL, "not a job");
-        return;
-    }
-    q = inspection_new(a, id, r);
     if (q == NULL)
         return;
-    snprintf(q->target, sizeof q->target, "%s", json_text(question, "target"));
-    run = job.op == DELEGATION_OP_LOOK_UP   ? r->ops->look_up
-          : job.op == DELEGATION_OP_CONFIRM ? r->ops->confirm
-                                            : r->ops->cancel;
+    snprintf(q->target, sizeof q->target, "%s", question->target);
+    run = d->op == DELEGATION_OP_LOOK_UP   ? r->ops->look_up
+          : d->op == DELEGATION_OP_CONFIRM ? r->ops->confirm
+                                           : r->ops->cancel;
     if (run == NULL)
-        job_done(q, &other_kind);
+        delegation_done(q, &other_kind);
     else if (agent_why_unchecked(r) != NULL)
-        job_done(q, &(struct rm_answer){.outcome = RM_UNKNOWN, .text = agent_why_unchecked(r)});
+        delegation_done(q, &(struct rm_answer){.outcome = RM_UNKNOWN, .text = agent_why_unchecked(r)});
     else
-        run(r->rm, &job, job_done, q);
+        run(r->rm, d, delegation_done, q);
 }
 
-/* Recognising a question */
+/* Choosing the handler */
 
 enum inspection_need { NEEDS_NOTHING, NEEDS_OPEN_RESOURCE, NEEDS_CHECKED_SERVER };
 
-/* A kind of question. The agent recognises it by the JSON member `name`. */
-struct inspection_kind {
-    const char *name;
-    const char *resource; /* the JSON member that names the resource */
+struct question_handler {
     enum inspection_need needs;
-    void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question);
+    void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const struct question *question);
 };
 
-static const struct inspection_kind questions[] = {
-    {"inspect", "resource", NEEDS_OPEN_RESOURCE, inspect_branch},
-    {"trace", "resource", NEEDS_CHECKED_SERVER, inspect_txn_facts},
-    {"scan", "scan", NEEDS_OPEN_RESOURCE, inspect_scan},
-    {"diagnose", "diagnose", NEEDS_OPEN_RESOURCE, inspect_resource},
-    {"identify", "identify", NEEDS_CHECKED_SERVER, inspect_identity},
-    {"moment", "moment", NEEDS_CHECKED_SERVER, inspect_moment},
-    {"lineage", "lineage", NEEDS_OPEN_RESOURCE, inspect_lineage},
-    {"point", "resource", NEEDS_CHECKED_SERVER, inspect_restore_point},
-    {"waits", "waits", NEEDS_CHECKED_SERVER, inspect_waits},
-    {"job", "job", NEEDS_OPEN_RESOURCE, inspect_job},
-    {"test", "test", NEEDS_NOTHING, inspect_check_setup},
-};
-
-static const struct inspection_kind *question_find(const cJSON *question)
+/* A switch without a default, so that the compiler reports a question without a handler. */
+static struct question_handler question_handler(enum question_kind kind)
 {
-    for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
-        if (cJSON_IsString(cJSON_GetObjectItem(question, questions[i].name)))
-            return &questions[i];
+    switch (kind) {
+    case QUESTION_BRANCH:
+        return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_branch};
+    case QUESTION_RECALL:
+        return (struct question_handler){NEEDS_CHECKED_SERVER, inspect_txn_facts};
+    case QUESTION_SCAN:
+        return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_scan};
+    case QUESTION_DIAGNOSE:
+        return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_resource};
+    case QUESTION_IDENTIFY:
+        return (struct question_handler){NEEDS_CHECKED_SERVER, inspect_identity};
+    case QUESTION_MOMENT:
+        return (struct question_handler){NEEDS_CHECKED_SERVER, inspect_moment};
+    case QUESTION_LINEAGE:
+        return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_lineage};
+    case QUESTION_POINT:
+        return (struct question_handler){NEEDS_CHECKED_SERVER, inspect_restore_point};
+    case QUESTION_WAITS:
+        return (struct question_handler){NEEDS_CHECKED_SERVER, inspect_waits};
+    case QUESTION_DELEGATION:
+        return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_delegation};
+    case QUESTION_TEST:
+        return (struct question_handler){NEEDS_NOTHING, inspect_check_setup};
+    case QUESTION_UNKNOWN:
+        break;
     }
-    return NULL;
+    return (struct question_handler){0};
 }
 
-static void inspect_question(struct agent *a, const struct wire_task *task, const cJSON *question)
+static void inspect_question(struct agent *a, const struct wire_task *task, const cJSON *json)
 {
-    const struct inspection_kind *q = question_find(question);
-    const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
-    struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
+    struct question q;
+    const char *malformed = question_read(json, &q);
+    const struct question_handler handler = question_handler(q.kind);
+    struct resource *r = q.resource == NULL ? NULL : agent_resource_named(a, q.resource);
 
-    if (q == NULL)
+    if (handler.answer == NULL)
         inspect_reply(a, &task->id, task->resource, NULL, TEXT_UNKNOWN_QUESTION);
-    else if (r == NULL || (q->needs != NEEDS_NOTHING && r->rm == NULL))
+    else if (r == NULL || (handler.needs != NEEDS_NOTHING && r->rm == NULL))
         inspect_reply(a, &task->id, task->resource, NULL, "the agent does not serve this resource");
     else if (task->generation != 0 && task->generation != agent_generation(r))
         inspect_reply(a, &task->id, task->resource, NULL, "the agent has connected anew meanwhile");
-    else if (q->needs == NEEDS_CHECKED_SERVER && agent_why_unchecked(r) != NULL)
+    else if (handler.needs == NEEDS_CHECKED_SERVER && agent_why_unchecked(r) != NULL)
         inspect_reply(a, &task->id, task->resource, NULL, agent_why_unchecked(r));
+    else if (malformed != NULL)
+        inspect_reply(a, &task->id, r->name, NULL, malformed);
     else
-        q->answer(a, &task->id, r, question);
+        handler.answer(a, &task->id, r, &q);
 }
 
 void inspect_take_task(struct agent *a, const struct wire_task *task)
 {
-    cJSON *question;
+    cJSON *json;
 
     if (inspection_known(a, &task->id))
         return;
-    question = json_parse(task->text);
-    inspect_question(a, task, question);
-    cJSON_Delete(question);
+    json = json_parse(task->text);
+    inspect_question(a, task, json);
+    cJSON_Delete(json);
 }

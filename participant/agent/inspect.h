@@ -1,17 +1,4 @@
-/* inspect: passes the leader's questions (TASK_INSPECT) on to the resource. The answer is a report. The
- * questions are
- *   {"inspect": "<transaction>", "branch": n, "resource": "…"}   one branch, its locks, and who waits for it
- *   {"trace": "<transaction>", "resource": "…"}                  what is known of one transaction
- *   {"scan": "<resource>"}       answered when all prepared branches have been reported
- *   {"diagnose": "<resource>"}   the resource's problems
- *   {"waits": "<resource>"}      who waits for whose locks
- *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
- *   {"lineage": "<resource>", "position": "…", "gid": "…", "proof": "…", "reconnect": true}   likewise
- *   {"point": "<step>", "resource": "…", "target": "…"}          see db/restore_point.h
- *   {"job": "<resource>", "target": "…", "op": n, …}             a client's job, with the fields of struct
- *       wire_delegation. The answer is {"result": "…", "text": "…", "target": "…"}. The result is "done",
- *       "rolled back", "unknowable", "later", or "refused" if only another agent can help.
- * If something fails, the answer is {"error": "…"}. */
+/* inspect: answers the leader's questions about a resource (question.h). The answer is a report. */
 #ifndef ASSENT_PARTICIPANT_AGENT_INSPECT_H
 #define ASSENT_PARTICIPANT_AGENT_INSPECT_H
 

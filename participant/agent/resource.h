@@ -54,7 +54,7 @@ struct resource {
     unsigned asked;               /* applications' FINISH_STATUS requests under way */
     unsigned waits_failures;      /* consecutive failures to read the resource's lock waits */
     uint64_t waits_retry_ms;      /* after failures, the earliest time to read the lock waits again */
-    uint64_t job_warning_ms;      /* the earliest time to log again that a client's job lacks a right */
+    uint64_t cancel_warning_ms;   /* the earliest time to log again that the agent lacks the right to cancel */
     struct resource_scan scan;
     struct recovery_progress recovery;
     struct resource_stats stats;

@@ -1,5 +1,5 @@
 /* restore_point: the steps by which a database takes part in a restore point or a snapshot. The leader sends
- * each as the question {"point": "<step>", "resource": "…", "target": "…"}. The target names one attempt, and
+ * each as a QUESTION_POINT. Its target names one attempt, and
  * the answer repeats it. Every step is safe to repeat. */
 #ifndef ASSENT_DB_RESTORE_POINT_H
 #define ASSENT_DB_RESTORE_POINT_H

@@ -699,7 +699,7 @@ static void decode_delegation(struct wire_reader *r, struct wire_message *m)
     d->age_ms = wire_get_u64(r, "age");
     d->xid = wire_get_str(r, "xid", EVIDENCE_LIMIT);
     d->incarnation = wire_get_str(r, "incarnation", EVIDENCE_LIMIT);
-    d->level = wire_get_enum(r, "level", 0, 2);
+    d->level = wire_get_enum(r, "level", 0, DELEGATION_LEVEL_LIMIT);
 }
 
 /* the answer to any failed request, and answers that consist only of their type */

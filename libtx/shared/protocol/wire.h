@@ -263,6 +263,7 @@ enum wire_delegation_op {
 };
 
 enum { DELEGATION_ANSWER_MS = 6000 /* the leader answers WIRE_DELEGATION after this time at the latest */ };
+enum { DELEGATION_LEVEL_LIMIT = 2 };
 
 /* Asks an agent of the resource for work on a direct branch that needs a second database connection. The
  * answer's code is TX_OK (committed, confirmed, or the statement no longer waits), TX_EROLLBACK (not committed,
@@ -279,7 +280,7 @@ struct wire_delegation {
     uint64_t age_ms;         /* time since the transaction began */
     /* PostgreSQL only (postgresql.h) */
     const char *xid, *incarnation;
-    uint8_t level; /* enum pg_level */
+    uint8_t level; /* enum pg_level; at most DELEGATION_LEVEL_LIMIT */
 };
 
 /* Messages between agent and coordinator */
@@ -378,7 +379,7 @@ struct wire_task {
     uint8_t branch_kind; /* enum branch_kind */
     const char *resource;
     const char *evidence; /* from the vote; may be NULL */
-    const char *text;     /* TASK_INSPECT: the question as JSON; else NULL */
+    const char *text;     /* TASK_INSPECT: the question (question.h); else NULL */
     const char *owner;    /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label;    /* the name from txn_set_name(); may be NULL */
     /* If not 0, the task is void outside of this generation (struct wire_resource). Since version 10. */

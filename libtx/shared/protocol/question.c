@@ -1,0 +1,296 @@
+/* question: writes and reads the JSON of the leader's questions and of the agents' answers. */
+#include "libtx/shared/protocol/question.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/memory.h"
+
+#define QUESTION_WHAT "a question to an agent"
+
+/* Members */
+
+static void put_text(cJSON *o, const char *name, const char *text)
+{
+    if (cJSON_AddStringToObject(o, name, text) == NULL)
+        memory_exhausted(QUESTION_WHAT);
+}
+
+static void put_number(cJSON *o, const char *name, uint64_t v)
+{
+    json_add_number(o, name, v);
+    if (json_number(json_member(o, name), ~v) != v)
+        memory_exhausted(QUESTION_WHAT);
+}
+
+static void put_bool(cJSON *o, const char *name, bool v)
+{
+    if (cJSON_AddBoolToObject(o, name, v) == NULL)
+        memory_exhausted(QUESTION_WHAT);
+}
+
+static void put_txid(cJSON *o, const char *name, const struct txid *id)
+{
+    char text[TXID_TEXT_SIZE];
+
+    txid_format(id, text);
+    put_text(o, name, text);
+}
+
+static uint64_t get_number(const cJSON *o, const char *name)
+{
+    return json_number(json_member(o, name), 0);
+}
+
+/* Returns 0 if the number is missing or too large. */
+static uint16_t get_branch(const cJSON *o)
+{
+    uint64_t branch = get_number(o, "branch");
+
+    return branch <= UINT16_MAX ? (uint16_t)branch : 0;
+}
+
+/* Questions. `name` is the member that only this kind of question has. A reader returns NULL, or the error. */
+
+static void write_resource(cJSON *o, const char *name, const struct question *q)
+{
+    put_text(o, name, q->resource);
+}
+
+static const char *read_resource(const cJSON *o, const char *name, struct question *q)
+{
+    q->resource = json_string(o, name);
+    return NULL;
+}
+
+static void write_scan(cJSON *o, const char *name, const struct question *q)
+{
+    put_text(o, name, q->resource);
+    if (q->repeats_resource)
+        put_text(o, "resource", q->resource);
+}
+
+static void write_branch(cJSON *o, const char *name, const struct question *q)
+{
+    put_txid(o, name, &q->id);
+    put_number(o, "branch", q->branch);
+    put_text(o, "resource", q->resource);
+}
+
+static const char *read_branch(const cJSON *o, const char *name, struct question *q)
+{
+    q->branch = get_branch(o);
+    q->resource = json_string(o, "resource");
+    return txid_parse(json_text(o, name), &q->id) && q->branch != 0 ? NULL
+                                                                    : "not a transaction and branch number";
+}
+
+static void write_recall(cJSON *o, const char *name, const struct question *q)
+{
+    put_txid(o, name, &q->id);
+    put_text(o, "resource", q->resource);
+}
+
+static const char *read_recall(const cJSON *o, const char *name, struct question *q)
+{
+    q->resource = json_string(o, "resource");
+    return txid_parse(json_text(o, name), &q->id) ? NULL : "not a transaction";
+}
+
+static void write_lineage(cJSON *o, const char *name, const struct question *q)
+{
+    put_text(o, name, q->resource);
+    put_text(o, "position", q->lineage.position);
+    if (q->lineage.gid != NULL) {
+        put_text(o, "gid", q->lineage.gid);
+        put_text(o, "proof", q->lineage.evidence);
+    } else {
+        put_bool(o, "reconnect", q->lineage.reconnects);
+    }
+}
+
+static const char *read_lineage(const cJSON *o, const char *name, struct question *q)
+{
+    q->resource = json_string(o, name);
+    q->lineage.position = json_text(o, "position");
+    q->lineage.gid = json_text(o, "gid");
+    q->lineage.evidence = json_text(o, "proof");
+    q->lineage.reconnects = json_is_true(o, "reconnect");
+    return NULL;
+}
+
+static void write_point(cJSON *o, const char *name, const struct question *q)
+{
+    put_text(o, name, q->step);
+    put_text(o, "resource", q->resource);
+    put_text(o, "target", q->target);
+}
+
+/* The agent checks the step and the target. */
+static const char *read_point(const cJSON *o, const char *name, struct question *q)
+{
+    q->step = json_text(o, name);
+    q->resource = json_string(o, "resource");
+    q->target = json_text(o, "target");
+    return NULL;
+}
+
+static void write_delegation(cJSON *o, const char *name, const struct question *q)
+{
+    const struct wire_delegation *d = &q->delegation;
+
+    put_text(o, name, q->resource);
+    put_text(o, "target", q->target);
+    put_number(o, "op", d->op);
+    put_txid(o, "transaction", &d->id);
+    put_number(o, "branch", d->branch);
+    put_text(o, "identity", d->identity);
+    put_number(o, "backend", d->backend);
+    put_number(o, "stamp", d->stamp);
+    put_number(o, "statement", d->statement);
+    put_number(o, "age_ms", d->age_ms);
+    put_text(o, "xid", d->xid);
+    put_text(o, "incarnation", d->incarnation);
+    put_number(o, "level", d->level);
+}
+
+static const char *read_delegation(const cJSON *o, const char *name, struct question *q)
+{
+    struct wire_delegation *d = &q->delegation;
+    uint64_t op = get_number(o, "op"), level = get_number(o, "level");
+
+    q->resource = d->resource = json_string(o, name);
+    q->target = json_text(o, "target");
+    d->op = (uint8_t)op;
+    d->branch = get_branch(o);
+    d->identity = json_text(o, "identity");
+    d->backend = get_number(o, "backend");
+    d->stamp = get_number(o, "stamp");
+    d->statement = get_number(o, "statement");
+    d->age_ms = json_number(json_member(o, "age_ms"), UINT64_MAX);
+    d->xid = json_text(o, "xid");
+    d->incarnation = json_text(o, "incarnation");
+    d->level = (uint8_t)level;
+    if (op < DELEGATION_OP_LOOK_UP || op > DELEGATION_OP_CANCEL || d->branch == 0 ||
+        level > DELEGATION_LEVEL_LIMIT || !txid_parse(json_text(o, "transaction"), &d->id))
+        return "not a job";
+    return NULL;
+}
+
+struct question_form {
+    const char *name; /* the reader recognises the kind by this member, whose value is a string */
+    void (*write)(cJSON *o, const char *name, const struct question *q);
+    const char *(*read)(const cJSON *o, const char *name, struct question *q);
+};
+
+/* A switch without a default, so that the compiler reports a kind without a form. */
+static struct question_form question_form(enum question_kind kind)
+{
+    switch (kind) {
+    case QUESTION_BRANCH:
+        return (struct question_form){"inspect", write_branch, read_branch};
+    case QUESTION_RECALL:
+        return (struct question_form){"trace", write_recall, read_recall};
+    case QUESTION_SCAN:
+        return (struct question_form){"scan", write_scan, read_resource};
+    case QUESTION_DIAGNOSE:
+        return (struct question_form){"diagnose", write_resource, read_resource};
+    case QUESTION_IDENTIFY:
+        return (struct question_form){"identify", write_resource, read_resource};
+    case QUESTION_MOMENT:
+        return (struct question_form){"moment", write_resource, read_resource};
+    case QUESTION_LINEAGE:
+        return (struct question_form){"lineage", write_lineage, read_lineage};
+    case QUESTION_POINT:
+        return (struct question_form){"point", write_point, read_point};
+    case QUESTION_WAITS:
+        return (struct question_form){"waits", write_resource, read_resource};
+    case QUESTION_DELEGATION:
+        return (struct question_form){"job", write_delegation, read_delegation};
+    case QUESTION_TEST:
+        return (struct question_form){"test", write_resource, read_resource};
+    case QUESTION_UNKNOWN:
+        break;
+    }
+    return (struct question_form){0};
+}
+
+char *question_write(const struct question *q)
+{
+    const struct question_form form = question_form(q->kind);
+    cJSON *o = cJSON_CreateObject();
+    char *json;
+
+    assert(form.write != NULL);
+    form.write(o, form.name, q);
+    json = cJSON_PrintUnformatted(o);
+    cJSON_Delete(o);
+    if (json == NULL)
+        memory_exhausted(QUESTION_WHAT);
+    return json;
+}
+
+const char *question_read(const cJSON *json, struct question *q)
+{
+    for (*q = (struct question){0}; q->kind < QUESTION_UNKNOWN; q->kind++) {
+        const struct question_form form = question_form(q->kind);
+
+        if (json_string(json, form.name) != NULL)
+            return form.read(json, form.name, q);
+    }
+    return TEXT_UNKNOWN_QUESTION;
+}
+
+/* Answers */
+
+cJSON *lineage_answer_write(const struct lineage_answer *a)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    /* The position comes last. So if memory runs out, an answer with a position is complete. */
+    if (cJSON_AddStringToObject(o, "lacks", a->lacks) != NULL &&
+        cJSON_AddBoolToObject(o, "successor", a->is_successor) != NULL &&
+        cJSON_AddBoolToObject(o, "lacks_witness", a->lacks_reference) != NULL)
+        cJSON_AddStringToObject(o, "position", a->position);
+    return o;
+}
+
+bool lineage_answer_read(const cJSON *json, struct lineage_answer *a)
+{
+    a->lacks = json_text(json, "lacks");
+    a->is_successor = json_is_true(json, "successor");
+    a->lacks_reference = json_is_true(json, "lacks_witness");
+    a->position = json_string(json, "position");
+    return a->position != NULL;
+}
+
+static const char *const result_names[] = {
+    [DELEGATION_DONE] = "done",
+    [DELEGATION_ROLLED_BACK] = "rolled back",
+    [DELEGATION_UNKNOWABLE] = "unknowable",
+    [DELEGATION_LATER] = "later",
+    [DELEGATION_REFUSED] = "refused",
+};
+_Static_assert(sizeof result_names / sizeof *result_names == DELEGATION_UNANSWERED, "each result needs a name");
+
+cJSON *delegation_answer_write(const struct delegation_answer *a)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    assert(a->result != DELEGATION_UNANSWERED);
+    cJSON_AddStringToObject(o, "result", result_names[a->result]);
+    cJSON_AddStringToObject(o, "text", a->text);
+    return o;
+}
+
+struct delegation_answer delegation_answer_read(const cJSON *json, const char *target)
+{
+    const char *name = strcmp(json_text(json, ANSWER_TARGET), target) == 0 ? json_text(json, "result") : "";
+
+    for (enum delegation_result result = DELEGATION_DONE; result < DELEGATION_UNANSWERED; result++) {
+        if (strcmp(name, result_names[result]) == 0)
+            return (struct delegation_answer){result, json_text(json, "text")};
+    }
+    return (struct delegation_answer){DELEGATION_UNANSWERED, json_text(json, ANSWER_ERROR)};
+}

@@ -1,0 +1,100 @@
+/* question: the questions that the leader asks an agent about a resource, and their answers. Both are JSON
+ * objects: a question travels in a TASK_INSPECT, its answer in a REPORT_ANSWER. Agents of every release read
+ * them, so no member may be renamed. */
+#ifndef ASSENT_PROTOCOL_QUESTION_H
+#define ASSENT_PROTOCOL_QUESTION_H
+
+#include <cjson/cJSON.h>
+
+#include "libtx/shared/protocol/wire.h"
+
+enum question_kind {
+    QUESTION_BRANCH,     /* describes a prepared branch, its locks, and who waits for it */
+    QUESTION_RECALL,     /* asks what the resource and the agent remember of a transaction */
+    QUESTION_SCAN,       /* is answered when the agent has reported all prepared branches */
+    QUESTION_DIAGNOSE,   /* lists the resource's problems */
+    QUESTION_IDENTIFY,   /* asks which database the agent serves; see ANSWER_IDENTITY */
+    QUESTION_MOMENT,     /* asks how far the database has numbered its transactions; see ANSWER_MOMENT */
+    QUESTION_LINEAGE,    /* asks whether the server has the commits that were finished in this resource */
+    QUESTION_POINT,      /* takes one step of a restore point or snapshot */
+    QUESTION_WAITS,      /* asks who waits for whose locks */
+    QUESTION_DELEGATION, /* passes on a client's WIRE_DELEGATION */
+    QUESTION_TEST,       /* tries the resource's definition and rights */
+    QUESTION_UNKNOWN,    /* the reader knows no such question; this kind stays last */
+};
+
+/* It borrows its strings. The comments say which kinds have each field. */
+struct question {
+    enum question_kind kind;
+    const char *resource;
+    struct txid id;  /* BRANCH, RECALL */
+    uint16_t branch; /* BRANCH */
+    /* POINT, DELEGATION: a plain name for this attempt, which the answer repeats. The question's number is not
+     * enough to match an answer, because each leader counts from 1. */
+    const char *target;
+    const char *step; /* POINT: from point_step_name() */
+    struct {
+        const char *position; /* from an earlier answer, by any agent; may be "" */
+        /* The new reference commit and the evidence from its vote. If `gid` is NULL, the question carries
+         * `reconnects` instead, and the reader gets "" for both. */
+        const char *gid, *evidence;
+        bool reconnects; /* the agent must connect anew before it checks */
+    } lineage;
+    struct wire_delegation delegation; /* DELEGATION; the writer ignores its `resource` */
+    bool repeats_resource; /* SCAN: the writer also adds the member "resource", which agents ignore */
+};
+
+/* Returns the question's JSON, which the caller frees. Ends the program if memory runs out, because a missing
+ * member would change the question. */
+char *question_write(const struct question *q);
+/* Reads a question, which borrows from `json`; that may be NULL. Always sets `kind`, and `resource` (NULL if it
+ * is missing). Returns NULL, or the error to answer with if the question is unknown or malformed. */
+const char *question_read(const cJSON *json, struct question *q);
+
+/* Answers. Those to BRANCH, DIAGNOSE, POINT, WAITS and TEST come from the driver; see struct rm_ops. */
+
+#define ANSWER_ERROR "error"       /* any answer: why the question has failed */
+#define ANSWER_TARGET "target"     /* repeats question.target */
+#define ANSWER_IDENTITY "identity" /* from rm_ops.identify() */
+#define ANSWER_MOMENT "moment"     /* from rm_ops.moment() */
+
+/* The answer to RECALL has three arrays of branch numbers, and may have a verdict. */
+#define ANSWER_PREPARED "prepared"
+#define ANSWER_COMMITTED "committed" /* the resource can prove that these are committed */
+#define ANSWER_BEGUN "begun"         /* applications began these at this agent */
+#define ANSWER_VERDICT "told"        /* verdict_name() of the decision that the agent got for any branch */
+
+/* The answer to LINEAGE. It borrows its strings. */
+struct lineage_answer {
+    const char *position; /* names this server and its reference commit */
+    const char *lacks;    /* why the server does not continue the question's position; "": it does */
+    bool is_successor;    /* the question's position names another server or timeline */
+    bool lacks_reference; /* the server lacks the question's new reference commit */
+};
+
+/* Returns an object that the caller frees. If memory runs out, it is NULL or one that the reader rejects. */
+cJSON *lineage_answer_write(const struct lineage_answer *a);
+/* Returns false if `json` is NULL, or the agent could not check its server. */
+bool lineage_answer_read(const cJSON *json, struct lineage_answer *a);
+
+enum delegation_result {
+    DELEGATION_DONE,
+    DELEGATION_ROLLED_BACK,
+    DELEGATION_UNKNOWABLE, /* asking again cannot help */
+    DELEGATION_LATER,      /* ask again */
+    DELEGATION_REFUSED,    /* only another agent can help */
+    DELEGATION_UNANSWERED, /* only from the reader: the answer is missing, an error, or for another target */
+};
+
+/* The answer to DELEGATION. It borrows its text. */
+struct delegation_answer {
+    enum delegation_result result;
+    const char *text; /* explains the result; for DELEGATION_UNANSWERED it is the error. May be "" */
+};
+
+/* Returns an object that the caller frees; NULL: out of memory. The caller adds ANSWER_TARGET. */
+cJSON *delegation_answer_write(const struct delegation_answer *a);
+/* `json` may be NULL. `target` is the question's. */
+struct delegation_answer delegation_answer_read(const cJSON *json, const char *target);
+
+#endif
