@@ -205,7 +205,7 @@ static void run_request(struct admin_request *rq)
     admin_request_unref(rq);
 }
 
-/* Refuses at once if the caller lacks the role, or if only the leader can answer. */
+/* Refuses at once if the sender lacks the role, or if only the leader can answer. */
 static void begin_request(struct admin_request *rq, const struct sender *sender)
 {
     struct admin *a = rq->admin;

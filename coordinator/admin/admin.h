@@ -8,7 +8,7 @@
  * The commands read the state of the leader, the ledger and the log, and pass the operator's changes to the
  * leader. Some commands (show, doctor) also ask agents, so their answers come later.
  *
- * Each command needs a role: an observer may only read, an operator may also change things. A caller without
+ * Each command needs a role: an observer may only read, an operator may also change things. A sender without
  * the role gets WIRE_ERROR TX_EDENIED. This module writes the audit lines for denials and changes, so its
  * caller need not.
  *
@@ -51,7 +51,7 @@ int admin_new(struct admin **out, const struct admin_options *options, struct tx
 /* Drops the answers that are not sent yet. Free the leader first, since it may call admin until then. */
 void admin_free(struct admin *a);
 
-/* Answers one question, now or later. `caller` is borrowed only for this call. */
+/* Answers one question, now or later. `sender` is borrowed only for this call. */
 void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct sender *sender,
                   const struct reply_to *from, const struct wire_admin *m);
 

@@ -1,4 +1,4 @@
-/* advice: see advice.h. */
+/* advice: applies a table of rules to what the agents remember of a transaction. */
 #include "coordinator/admin/advice.h"
 
 #include <stdbool.h>
@@ -68,12 +68,12 @@ static const struct advice_rule advice_rules[] = {
     {0, ADVICE_FORGET, 0, "no branch of it is prepared any more, and only its record is left", "", NULL},
 };
 
-static unsigned signs_of_witness(const struct advice_witness *w)
+static unsigned signs_in(const struct recollection *r)
 {
-    return (w->prepared != 0 ? PREPARED : 0) | (w->committed != 0 ? COMMITTED : 0) |
-           (w->received == VERDICT_COMMIT ? RECEIVED_COMMIT : 0) |
-           (w->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (w->unanswered != NULL ? UNSEEN : 0) |
-           ((w->prepared | w->committed) == 0 ? VACANT : 0);
+    return (r->prepared != 0 ? PREPARED : 0) | (r->committed != 0 ? COMMITTED : 0) |
+           (r->received == VERDICT_COMMIT ? RECEIVED_COMMIT : 0) |
+           (r->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (r->unanswered != NULL ? UNSEEN : 0) |
+           ((r->prepared | r->committed) == 0 ? VACANT : 0);
 }
 
 /* Whether there is evidence of a branch that no resource reports.
@@ -97,31 +97,31 @@ static unsigned signs_of(const struct advice_case *c)
     uint64_t known = 0, begun = 0;
 
     for (size_t i = 0; i < c->n; i++) {
-        signs |= signs_of_witness(&c->witnesses[i]);
-        known |= c->witnesses[i].prepared | c->witnesses[i].committed;
-        begun |= c->witnesses[i].begun;
+        signs |= signs_in(&c->recollections[i]);
+        known |= c->recollections[i].prepared | c->recollections[i].committed;
+        begun |= c->recollections[i].begun;
     }
     return signs | (c->staged == 0 ? UNLISTED : 0) | (is_missing(c->staged, begun, known) ? MISSING : 0);
 }
 
-static const struct advice_witness *witness_with(const struct advice_case *c, enum sign sign)
+static const struct recollection *recollection_with(const struct advice_case *c, enum sign sign)
 {
-    static const struct advice_witness none = {.resource = ""};
+    static const struct recollection none = {.resource = ""};
 
     for (size_t i = 0; i < c->n; i++) {
-        if ((signs_of_witness(&c->witnesses[i]) & sign) != 0)
-            return &c->witnesses[i];
+        if ((signs_in(&c->recollections[i]) & sign) != 0)
+            return &c->recollections[i];
     }
     return &none;
 }
 
-static void write_reason(struct advice *out, const struct advice_rule *rule, const struct advice_witness *w)
+static void write_reason(struct advice *out, const struct advice_rule *rule, const struct recollection *r)
 {
-    int n = snprintf(out->reason, sizeof out->reason, "%s%s%s", rule->before, w->resource, rule->after);
+    int n = snprintf(out->reason, sizeof out->reason, "%s%s%s", rule->before, r->resource, rule->after);
 
     if (rule->by == UNSEEN)
         snprintf(out->reason + n, sizeof out->reason - (size_t)n,
-                 ": %s. If it is gone for good: txadmin resource remove %s", w->unanswered, w->resource);
+                 ": %s. If it is gone for good: txadmin resource remove %s", r->unanswered, r->resource);
 }
 
 void advise(const struct advice_case *c, struct advice *out)
@@ -133,7 +133,7 @@ void advise(const struct advice_case *c, struct advice *out)
         rule++;
     out->action = rule->action;
     out->risk = rule->risk;
-    write_reason(out, rule, witness_with(c, rule->by));
+    write_reason(out, rule, recollection_with(c, rule->by));
 }
 
 const char *advice_action_name(enum advice_action action)

@@ -31,7 +31,7 @@ enum advice_action {
 
 /* What a resource and its agent know about the transaction. A set of branches has one bit for each branch: 1 <<
  * (number - 1). */
-struct advice_witness {
+struct recollection {
     const char *resource;
     const char *unanswered; /* why the resource cannot be asked now; NULL if it has answered */
     uint64_t prepared, committed;
@@ -40,7 +40,7 @@ struct advice_witness {
 };
 
 struct advice_case {
-    const struct advice_witness *witnesses;
+    const struct recollection *recollections;
     size_t n;
     uint64_t staged; /* one bit for each branch of the staged record in the backup; 0 without such a record */
     uint64_t age_ms; /* time since the last branch was prepared */

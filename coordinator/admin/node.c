@@ -69,7 +69,7 @@ int admin_nodes(struct admin_request *rq, struct tx_error *e)
 
 /* node_init: {min_uptime_ms} -> node, group */
 
-/* A request is resent until the node answers. If the node has restarted since the caller checked it, that check
+/* A request is resent until the node answers. If the node has restarted since txadmin checked it, that check
  * is stale, and the node has forgotten who called it. */
 static int check_creation(const struct admin_request *rq, struct tx_error *e)
 {
@@ -317,7 +317,7 @@ static int check_node_transfer(const struct admin_request *rq, uint64_t id, stru
     return TX_OK;
 }
 
-/* The next leader could not tell whether this transfer took place, and would hand the leadership on. */
+/* The next leader could not find out whether this transfer took place, and would hand the leadership on. */
 static void on_transferred_to_any(void *arg, int rc, const char *why)
 {
     struct admin_request *rq = arg;

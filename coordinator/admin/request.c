@@ -1,4 +1,4 @@
-/* request: see request.h. */
+/* request: reads an operator's question, asks agents for it, and sends and audits the answer. */
 #include "coordinator/admin/request.h"
 
 #include <stdio.h>

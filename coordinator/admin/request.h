@@ -54,7 +54,7 @@ struct admin_command {
     const char *name;
     admin_run run;
     bool by_leader;      /* only the leader can answer */
-    unsigned roles;      /* the caller needs one of these roles; see also admin_request_is_act() */
+    unsigned roles;      /* the sender needs one of these roles; see also admin_request_is_act() */
     const char *act;     /* the action, as a denial names it: "add a node" in "may not add a node" */
     const char *subject; /* field of the question that names what a change acts on; NULL: none */
     unsigned waits;      /* enum admin_wait */
@@ -63,7 +63,7 @@ struct admin_command {
 extern const struct admin_command admin_commands[];
 extern const size_t admin_command_count;
 
-/* The identity of the caller. It is a copy, because the key may be revoked before the answer is sent. */
+/* The identity of the sender. It is a copy, because the key may be revoked before the answer is sent. */
 struct admin_asker {
     bool known; /* false: the node runs with `insecure` and authenticates nobody */
     bool is_operator;
@@ -198,7 +198,7 @@ void admin_act_end(struct admin_request *rq, int rc);
 void admin_act_done(void *request, int rc, enum verdict decision);
 /* Adds name=value to the request's audit lines. Never pass a secret. */
 void admin_audit_add(struct admin_request *rq, const char *name, const char *value);
-/* Writes an audit line with the request's caller, command and outcome. */
+/* Writes an audit line with the request's sender, command and outcome. */
 void admin_audit_write(const struct admin_request *rq, enum audit_outcome outcome);
 
 /* The group */

@@ -1,4 +1,4 @@
-/* restore_point: see restore_point.h. */
+/* restore_point: asks the agents for each step of an attempt, and pauses commits around the decisive one. */
 #include "coordinator/admin/restore_point.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* audit: see audit.h. */
+/* audit: formats audit lines and writes them, and limits the lines about repeated denials. */
 #include "coordinator/auth/audit.h"
 
 #include <errno.h>

@@ -45,13 +45,13 @@ enum audit_outcome {
     AUDIT_BEGUN,   /* the action has started; a later audit line reports its result */
     AUDIT_OK,      /* the action succeeded */
     AUDIT_UNKNOWN, /* the action started, and this node does not know how it ended */
-    AUDIT_REFUSED, /* the caller had permission, but the action was invalid or failed */
-    AUDIT_DENIED,  /* the caller lacks the permission */
+    AUDIT_REFUSED, /* the sender had permission, but the action was invalid or failed */
+    AUDIT_DENIED,  /* the sender lacks the permission */
 };
 
 struct audit_entry {
-    const char *name;   /* the caller's name; NULL if it is unknown, or the node runs with `insecure` */
-    const uint8_t *key; /* the caller's public key; NULL if there is none */
+    const char *name;   /* the sender's name; NULL if it is unknown, or the node runs with `insecure` */
+    const uint8_t *key; /* the sender's public key; NULL if there is none */
     const char *act;    /* a command, a message type, or "handshake" */
     const char *what;   /* the subject, such as a transaction id; may be NULL */
     struct audit_pair {

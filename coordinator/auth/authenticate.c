@@ -1,4 +1,4 @@
-/* authenticate: see authenticate.h. */
+/* authenticate: decides which keys may connect to this node, as a node or in any other role. */
 #include "coordinator/auth/authenticate.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* key_lists: see key_lists.h. */
+/* key_lists: encodes and decodes the lists of keys that nodes exchange. */
 #include "coordinator/auth/key_lists.h"
 
 #include <string.h>

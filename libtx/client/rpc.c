@@ -31,7 +31,7 @@ int rpcs_new(struct rpcs **out, const char *coordinators, const struct security 
     }
     cs->leader = cs->servers[0];
     /* Spreads the clients' first look-ups over the coordinators. */
-    cs->turn = cs->servers[clock_now_ms() % cs->n_servers];
+    cs->rotation = cs->servers[clock_now_ms() % cs->n_servers];
     *out = cs;
     return TX_OK;
 }
@@ -181,7 +181,7 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     LIST_INSERT_HEAD(&cs->pending[c->id % RPC_BUCKETS], c, pending);
     if (w != NULL && commit_delay_remove(&w->committer))
         c->delay_until_ms = now + COMMIT_DELAY_WAIT_MS;
-    rpc_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? rpcs_turn(cs, now) : cs->leader, now);
+    rpc_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? rpcs_rotate(cs, now) : cs->leader, now);
     server_offer_batches(cs, cs->leader, now);
     rpcs_unlock(cs);
     return TX_OK;

@@ -17,7 +17,7 @@
  * So they have batches of their own, and gather only on a busy machine.
  *
  * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one chunk at a time, and
- * large RPCs take turns. So a small RPC waits for one chunk at most.
+ * large RPCs alternate. So a small RPC waits for one chunk at most.
  *
  * Blocking callers need no I/O thread. A thread that waits for an answer polls the sockets if no other thread
  * does. It passes the other threads their answers, and hands over the polling when its own answer is there

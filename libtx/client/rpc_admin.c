@@ -1,4 +1,4 @@
-/* rpc_admin: see rpc_admin.h. */
+/* rpc_admin: sends an operator's question to the leader, and waits for the answer. */
 #include "libtx/client/rpc_admin.h"
 
 #include <stdio.h>

@@ -29,7 +29,7 @@ enum {
     RPC_DENIED_AGENT_MS = 50,  /* an RPC to an agent fails with TX_EDENIED no sooner than this */
     RPC_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
     REDIRECT_LIMIT = 4,        /* redirects followed at once; after more, the RPC waits for the election */
-    RECEIVE_LIMIT = 256,       /* messages taken from one socket before the others get their turn */
+    RECEIVE_LIMIT = 256,       /* messages taken from one socket before the others are read */
 };
 
 /* Defined in rpc_receive.c */

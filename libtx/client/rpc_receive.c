@@ -63,12 +63,12 @@ static bool rpc_may_ask(struct rpc_server *server, uint64_t now)
 }
 
 /* Leaves a presumed leader that may belong to another group. The coordinator after it could be its follower,
- * and would always send the client back. So each of the others gets its turn. */
+ * and would always send the client back. So the client tries each of the others. */
 static void rpcs_leave_leader(struct rpcs *cs, uint64_t now)
 {
-    struct rpc_server *next = rpcs_turn(cs, now);
+    struct rpc_server *next = rpcs_rotate(cs, now);
 
-    cs->leader = next != cs->leader ? next : rpcs_turn(cs, now);
+    cs->leader = next != cs->leader ? next : rpcs_rotate(cs, now);
 }
 
 /* Handles a follower's answer: goes to the leader that it names. If it names none and the presumed leader is

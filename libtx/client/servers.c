@@ -274,10 +274,10 @@ struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *
     return server_was_silent(at, now) ? first : at;
 }
 
-struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now)
+struct rpc_server *rpcs_rotate(struct rpcs *cs, uint64_t now)
 {
-    cs->turn = server_choose_next(cs, cs->turn, now);
-    return cs->turn;
+    cs->rotation = server_choose_next(cs, cs->rotation, now);
+    return cs->rotation;
 }
 
 /* reconnecting */

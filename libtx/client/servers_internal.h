@@ -90,7 +90,7 @@ struct rpcs {
     size_t n_servers, n_coordinators, n_forgotten;
     bool has_unused_agents;          /* rpcs_sweep() may find agents to free */
     struct rpc_server *leader;       /* the coordinator to ask first */
-    struct rpc_server *turn;         /* the last result of rpcs_turn() */
+    struct rpc_server *rotation;     /* the last result of rpcs_rotate() */
     const struct security *security; /* NULL: no encryption */
     struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
@@ -164,7 +164,7 @@ struct rpc_server *server_after(struct rpcs *cs, const struct rpc_server *server
 /* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
 struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *server, uint64_t now);
 /* Returns each coordinator in turn, except those that were silent recently. */
-struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now);
+struct rpc_server *rpcs_rotate(struct rpcs *cs, uint64_t now);
 /* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Call this if the follower `server` names a leader that has never answered at its own address. Also call it

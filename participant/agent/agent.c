@@ -1,5 +1,4 @@
-/* agent: see agent.h. This file handles the coordinator's tasks, the reports to it, timers, opening and
- * stopping. */
+/* agent: opens and stops the agent, takes the leader's tasks, and runs the timers. */
 #include "participant/agent/agent.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* allowlist: see allowlist.h. */
+/* allowlist: loads the file of permitted statements, and looks statements up in it. */
 #include "participant/agent/allowlist.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* auth: see auth.h. */
+/* auth: keeps the clients' keys in a hash table, and logs denials. */
 #include "participant/agent/auth.h"
 
 /* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */

@@ -219,8 +219,8 @@ static bool agent_is_in_phase_two(const struct agent_branch *branch)
     return branch->state == AT_COMMITTING || branch->state == AT_ROLLING_BACK;
 }
 
-/* Tells a new leader why the branch is stuck. It resends the task if it has a decision's record. A presumed
- * abort has none, so any leader knows of that branch only while scans report it. */
+/* Reports to a new leader why the branch is stuck. It resends the task if it has a decision's record. A
+ * presumed abort has none, so any leader knows of that branch only while scans report it. */
 static void agent_repeat_stuck(struct agent_branch *branch, enum branch_event event)
 {
     bool scanned = event == ON_FOUND && branch->state == AT_ROLLING_BACK;

@@ -1,4 +1,5 @@
-/* branch_fsm: see branch_fsm.h. The table defines all behaviour; the functions only look things up. */
+/* branch_fsm: holds the table of a branch's state changes, which defines all behaviour, and looks up its rows.
+ */
 #include "participant/agent/branch_fsm.h"
 
 #include "libtx/shared/protocol/wire.h"

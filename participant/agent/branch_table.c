@@ -1,4 +1,4 @@
-/* branch_table: see branch_table.h. */
+/* branch_table: adds, finds and forgets the agent's branches. */
 #include "participant/agent/branch_table.h"
 
 #include <stdlib.h>

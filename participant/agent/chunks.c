@@ -1,4 +1,4 @@
-/* chunks: see chunks.h. */
+/* chunks: stores, joins and expires the chunks of large messages. */
 #include "participant/agent/chunks.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* coordinator_client: see coordinator_client.h. */
+/* coordinator_client: searches for the leader, sends it PULL requests, and receives its answers. */
 #include "participant/agent/coordinator_client.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* decision_cache: see decision_cache.h. */
+/* decision_cache: stores recent decisions and begun branches by transaction. */
 #include "participant/agent/decision_cache.h"
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-/* drain: see drain.h. */
+/* drain: checks what a stopping agent still waits for. */
 #include "participant/agent/drain.h"
 
 #include "participant/agent/agent.h"

@@ -1,4 +1,4 @@
-/* exec: see exec.h. */
+/* exec: checks applications' requests, passes them to their branches, and sends the replies. */
 #include "participant/agent/exec.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* outbox: see outbox.h. */
+/* outbox: queues reports, and drops those that the leader has acknowledged. */
 #include "participant/agent/outbox.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* recovery: see recovery.h. */
+/* recovery: schedules a resource's scans, and reports the overdue branches that they discover. */
 #include "participant/agent/recovery.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* resource: see resource.h. */
+/* resource: opens, reopens and closes a resource, and describes its state to the leader. */
 #include "participant/agent/resource.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* server: the agent's socket for applications. It accepts their connections, reads their requests, and passes
  * each one to its handler (exec.h). Large statements and replies travel in chunks (wire_chunk.h).
  *
- * Until the coordinator has sent the clients' keys, the agent reads nothing from the channel, so that callers
+ * Until the coordinator has sent the clients' keys, the agent reads nothing from the channel, so that clients
  * wait instead of being refused. */
 #ifndef ASSENT_PARTICIPANT_AGENT_SERVER_H
 #define ASSENT_PARTICIPANT_AGENT_SERVER_H

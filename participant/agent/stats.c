@@ -1,4 +1,4 @@
-/* stats: see stats.h. */
+/* stats: updates the agent's counters. */
 #include "participant/agent/stats.h"
 
 #include <time.h>

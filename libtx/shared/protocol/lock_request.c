@@ -1,4 +1,4 @@
-/* lock_request: see lock_request.h. */
+/* lock_request: checks, encodes and decodes a request about a lock. */
 #include "libtx/shared/protocol/lock_request.h"
 
 #include <string.h>

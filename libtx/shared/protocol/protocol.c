@@ -1,4 +1,4 @@
-/* protocol: see protocol.h. */
+/* protocol: names the protocol's enumerations, and checks names. */
 #include "libtx/shared/protocol/protocol.h"
 
 #include <string.h>

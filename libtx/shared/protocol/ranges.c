@@ -1,4 +1,4 @@
-/* ranges: see ranges.h. */
+/* ranges: adds intervals to a set of sequence numbers, and searches it. */
 #include "libtx/shared/protocol/ranges.h"
 
 #include <assert.h>

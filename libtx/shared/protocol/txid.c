@@ -1,4 +1,4 @@
-/* txid: see txid.h. */
+/* txid: formats and parses the names of transactions and branches. */
 #include "libtx/shared/protocol/txid.h"
 
 #include <assert.h>

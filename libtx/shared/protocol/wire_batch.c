@@ -1,4 +1,4 @@
-/* wire_batch: see wire_batch.h. */
+/* wire_batch: packs messages into a batch, and unpacks them. */
 #include "libtx/shared/protocol/wire_batch.h"
 
 #include "libtx/shared/util/err.h"

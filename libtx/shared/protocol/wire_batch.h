@@ -3,7 +3,7 @@
  *
  * A batch has the usual four-byte header (wire.h), with its own type. Each item follows as a number (u32), a
  * length (u32) and a whole message. An answer carries the number of the item that it answers. The answers to
- * one batch may arrive in several messages, in any order. A caller numbers items like single requests, from
+ * one batch may arrive in several messages, in any order. The sender numbers items like single requests, from
  * 1. */
 #ifndef ASSENT_PROTOCOL_WIRE_BATCH_H
 #define ASSENT_PROTOCOL_WIRE_BATCH_H

@@ -1,4 +1,4 @@
-/* wire_cause: see wire_cause.h. */
+/* wire_cause: fills in a failure's cause from a database's error code. */
 #include "libtx/shared/protocol/wire_cause.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* wire_chunk: see wire_chunk.h. */
+/* wire_chunk: encodes and decodes the messages that carry chunks. */
 #include "libtx/shared/protocol/wire_chunk.h"
 
 #include "libtx/shared/protocol/wire_field.h"

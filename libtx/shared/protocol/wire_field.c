@@ -1,4 +1,4 @@
-/* wire_field: see wire_field.h. */
+/* wire_field: encodes the fields of messages, and checks each one that it decodes. */
 #include "libtx/shared/protocol/wire_field.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* wire_list: see wire_list.h. */
+/* wire_list: appends entries to a message's encoded lists, and reads them back. */
 #include "libtx/shared/protocol/wire_list.h"
 
 #include "libtx/shared/protocol/protocol.h"

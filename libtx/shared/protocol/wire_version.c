@@ -1,4 +1,4 @@
-/* wire_version: see wire_version.h. */
+/* wire_version: reads a message's version, and rewrites a request for an older receiver. */
 #include "libtx/shared/protocol/wire_version.h"
 
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* wire_version: how programs of different releases communicate.
  *
- * A message contains the version in which it is written. A caller writes its request in the newest version that
+ * A message contains the version in which it is written. A sender writes its request in the newest version that
  * it speaks, and the server answers in the same one. If the request is too new for the server, the server does
- * nothing except answer with WIRE_ERROR in its own newest version. The caller then writes the request again in
+ * nothing except answer with WIRE_ERROR in its own newest version. The sender then writes the request again in
  * that version, and ignores further refusals of what it sent before. So both use the newest version that both
  * speak, at the cost of one message per connection. A message's first four bytes and that error are the same in
  * every version, so that even programs without a common version can report this.
@@ -41,10 +41,10 @@ int wire_check_version(uint8_t version, struct tx_error *e);
 /* Server's end: returns the version in which to answer the request. */
 uint8_t wire_answer_version(const void *request, size_t len);
 /* Returns whether the request is too new for this program. Such a request is not worth an error in the log,
- * because the caller will resend it in an older version. */
+ * because its sender will resend it in an older version. */
 bool wire_is_newer(const void *request, size_t len);
 
-/* Caller's end: `asked` is the version of the request (0: the newest). If the answer says that the request was
+/* Sender's end: `asked` is the version of the request (0: the newest). If the answer says that the request was
  * too new, returns the version that the server wants; otherwise 0. */
 uint8_t wire_wants_older(uint8_t asked, const void *answer, size_t len);
 /* Returns the protocol version of a message, or 0 if it has no valid header. */

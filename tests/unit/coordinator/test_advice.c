@@ -243,16 +243,16 @@ static const struct row rows[] = {
      NULL},
 };
 
-static struct advice_witness witness(const char *resource, const struct seen *s)
+static struct recollection recollection(const char *resource, const struct seen *s)
 {
     bool silent = s->prepared == SILENT;
 
-    return (struct advice_witness){.resource = resource,
-                                   .unanswered = silent ? "its agent is away" : NULL,
-                                   .prepared = silent ? 0 : s->prepared,
-                                   .committed = s->committed,
-                                   .begun = s->begun,
-                                   .received = s->received};
+    return (struct recollection){.resource = resource,
+                                 .unanswered = silent ? "its agent is away" : NULL,
+                                 .prepared = silent ? 0 : s->prepared,
+                                 .committed = s->committed,
+                                 .begun = s->begun,
+                                 .received = s->received};
 }
 
 static void test_rows(void **state)
@@ -260,9 +260,9 @@ static void test_rows(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         const struct row *r = &rows[i];
-        const struct advice_witness witnesses[] = {witness("bank_a", &r->a), witness("bank_b", &r->b),
-                                                   witness("stock", &r->stock)};
-        const struct advice_case c = {witnesses, 3, r->staged, r->age_ms};
+        const struct recollection recollections[] = {
+            recollection("bank_a", &r->a), recollection("bank_b", &r->b), recollection("stock", &r->stock)};
+        const struct advice_case c = {recollections, 3, r->staged, r->age_ms};
         struct advice out;
 
         advise(&c, &out);

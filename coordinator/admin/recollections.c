@@ -1,5 +1,5 @@
-/* witnesses: asks the agents of every resource what they know about a transaction that only an operator can
- * decide (participant/agent/inspect.h). advice.h draws the conclusion. The command `look`, which makes the same
+/* recollections: asks the agents of every resource what they know about a transaction that only an operator can
+ * decide (QUESTION_RECALL). advice.h draws the conclusion. The command `look`, which makes the same
  * agents scan, is also here. */
 #include <stdio.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "coordinator/admin/commands.h"
 #include "coordinator/leader/view_agents.h"
 
-enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
+enum { RECOLLECTION_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
 
 static cJSON *add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
 {
@@ -41,19 +41,19 @@ static uint64_t set_of(const cJSON *numbers)
     return set;
 }
 
-static struct advice_witness witness_of(const cJSON *item)
+static struct recollection recollection_of(const cJSON *item)
 {
     const cJSON *trace = json_member(item, "trace");
     const char *received = json_text(trace, "told");
 
-    return (struct advice_witness){.resource = json_text(item, "resource"),
-                                   .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
-                                   .prepared = set_of(json_member(trace, "prepared")),
-                                   .committed = set_of(json_member(trace, "committed")),
-                                   .begun = set_of(json_member(trace, "begun")),
-                                   .received = strcmp(received, "commit") == 0  ? VERDICT_COMMIT
-                                               : strcmp(received, "abort") == 0 ? VERDICT_ABORT
-                                                                                : VERDICT_NONE};
+    return (struct recollection){.resource = json_text(item, "resource"),
+                                 .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
+                                 .prepared = set_of(json_member(trace, "prepared")),
+                                 .committed = set_of(json_member(trace, "committed")),
+                                 .begun = set_of(json_member(trace, "begun")),
+                                 .received = strcmp(received, "commit") == 0  ? VERDICT_COMMIT
+                                             : strcmp(received, "abort") == 0 ? VERDICT_ABORT
+                                                                              : VERDICT_NONE};
 }
 
 /* Notes in `c` which branches a staged record lists, and the age of the most recently prepared branch. */
@@ -76,14 +76,14 @@ static void read_branches(const cJSON *transaction, struct advice_case *c)
 static void conclude(struct admin_request *rq)
 {
     cJSON *transaction = json_member(rq->answer, "transaction");
-    struct advice_witness witnesses[WITNESS_LIMIT + 1];
-    struct advice_case c = {.witnesses = witnesses};
+    struct recollection recollections[RECOLLECTION_LIMIT + 1];
+    struct advice_case c = {.recollections = recollections};
     struct advice advice;
     const cJSON *item;
 
     cJSON_ArrayForEach(item, json_member(transaction, "witnesses"))
     {
-        witnesses[c.n++] = witness_of(item);
+        recollections[c.n++] = recollection_of(item);
     }
     read_branches(transaction, &c);
     advise(&c, &advice);
@@ -100,7 +100,7 @@ static void conclude(struct admin_request *rq)
 
 /* Adds a resource to the list of those to ask. Skips one that is unregistered and has no permitted agent,
  * because it can't have any branches. */
-static bool add_witness(cJSON *witnesses, const struct leader_resource *r)
+static bool add_recollection(cJSON *recollections, const struct leader_resource *r)
 {
     cJSON *item;
     char why[TEXT_LIMIT + 1];
@@ -109,63 +109,67 @@ static bool add_witness(cJSON *witnesses, const struct leader_resource *r)
         return true;
     item = cJSON_CreateObject();
     cJSON_AddStringToObject(item, "resource", r->name);
-    cJSON_AddItemToArray(witnesses, item);
-    if (cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT)
+    cJSON_AddItemToArray(recollections, item);
+    if (cJSON_GetArraySize(recollections) <= RECOLLECTION_LIMIT)
         return true;
     /* Resources beyond the limit are not asked but may have branches, so report the first as unanswered. */
     snprintf(why, sizeof why, "only %d resources can be asked; resolve or forget each transaction by its id",
-             WITNESS_LIMIT);
+             RECOLLECTION_LIMIT);
     cJSON_AddStringToObject(item, "unanswered", why);
     return false;
 }
 
-/* Only the agent that began a branch or got its decision remembers that. So this adds a witness for each
+/* Only the agent that began a branch or got its decision remembers that. So this adds an item for each
  * responsive agent besides the first. */
-static void add_other_agents(const struct admin_request *rq, cJSON *witnesses, const struct leader_resource *r)
+static void add_other_agents(const struct admin_request *rq, cJSON *recollections,
+                             const struct leader_resource *r)
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
     size_t n = view_agents(rq->with->leader, rq->now, r->name, agents);
 
-    for (size_t i = 0; i < n && r->agent != NULL && cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT; i++) {
+    for (size_t i = 0; i < n && r->agent != NULL && cJSON_GetArraySize(recollections) <= RECOLLECTION_LIMIT;
+         i++) {
         if (agents[i].state > AGENT_STOPPING || strcmp(agents[i].name, r->agent) == 0)
             continue;
-        (void)add_witness(witnesses, r);
-        cJSON_AddStringToObject(cJSON_GetArrayItem(witnesses, cJSON_GetArraySize(witnesses) - 1), "agent",
-                                agents[i].name);
+        (void)add_recollection(recollections, r);
+        cJSON_AddStringToObject(cJSON_GetArrayItem(recollections, cJSON_GetArraySize(recollections) - 1),
+                                "agent", agents[i].name);
     }
 }
 
-struct witness_search {
+struct recollection_search {
     const struct admin_request *request;
-    cJSON *witnesses;
+    cJSON *recollections;
     bool wants_all_agents;
 };
 
-static bool add_witnesses(void *arg, const struct leader_resource *r)
+static bool add_recollections(void *arg, const struct leader_resource *r)
 {
-    const struct witness_search *search = arg;
+    const struct recollection_search *search = arg;
 
-    if (add_witness(search->witnesses, r) && search->wants_all_agents)
-        add_other_agents(search->request, search->witnesses, r);
-    return cJSON_GetArraySize(search->witnesses) <= WITNESS_LIMIT;
+    if (add_recollection(search->recollections, r) && search->wants_all_agents)
+        add_other_agents(search->request, search->recollections, r);
+    return cJSON_GetArraySize(search->recollections) <= RECOLLECTION_LIMIT;
 }
 
 /* Asks all agents about the transaction `about`. If it is NULL, asks one agent about each resource. */
-static int ask_witnesses(struct admin_request *rq, cJSON *witnesses, const char *question, const char *about,
-                         struct tx_error *e)
+static int ask_recollections(struct admin_request *rq, cJSON *recollections, const char *question,
+                             const char *about, struct tx_error *e)
 {
-    cJSON *witness;
+    cJSON *recollection;
     int rc = TX_OK;
 
-    leader_each_resource(rq->with->leader, rq->now, add_witnesses,
-                         &(struct witness_search){rq, witnesses, about != NULL});
-    cJSON_ArrayForEach(witness, witnesses)
+    leader_each_resource(rq->with->leader, rq->now, add_recollections,
+                         &(struct recollection_search){rq, recollections, about != NULL});
+    cJSON_ArrayForEach(recollection, recollections)
     {
-        const char *resource = json_text(witness, "resource");
-        struct admin_inspection q = {
-            .resource = resource, .agent = json_string(witness, "agent"), .name = question, .into = witness};
+        const char *resource = json_text(recollection, "resource");
+        struct admin_inspection q = {.resource = resource,
+                                     .agent = json_string(recollection, "agent"),
+                                     .name = question,
+                                     .into = recollection};
 
-        if (json_member(witness, "unanswered") != NULL)
+        if (json_member(recollection, "unanswered") != NULL)
             continue;
         q.question = cJSON_CreateObject();
         cJSON_AddStringToObject(q.question, question, about != NULL ? about : resource);
@@ -188,8 +192,8 @@ int admin_advise(struct admin_request *rq, cJSON *transaction, struct tx_error *
         return TX_OK;
     }
     rq->before_answer = conclude;
-    return ask_witnesses(rq, cJSON_AddArrayToObject(transaction, "witnesses"), "trace",
-                         json_text(transaction, "id"), e);
+    return ask_recollections(rq, cJSON_AddArrayToObject(transaction, "witnesses"), "trace",
+                             json_text(transaction, "id"), e);
 }
 
 static void take_scans(struct admin_request *rq)
@@ -203,9 +207,9 @@ static void take_scans(struct admin_request *rq)
     }
 }
 
-int admin_ask_witnesses(struct admin_request *rq, const char *id, struct tx_error *e)
+int admin_ask_recollections(struct admin_request *rq, const char *id, struct tx_error *e)
 {
-    return ask_witnesses(rq, cJSON_AddArrayToObject(rq->answer, "witnesses"), "trace", id, e);
+    return ask_recollections(rq, cJSON_AddArrayToObject(rq->answer, "witnesses"), "trace", id, e);
 }
 
 unsigned admin_find_unprepared(const struct admin_request *rq)
@@ -215,10 +219,10 @@ unsigned admin_find_unprepared(const struct admin_request *rq)
 
     cJSON_ArrayForEach(item, json_member(rq->answer, "witnesses"))
     {
-        struct advice_witness w = witness_of(item);
+        struct recollection r = recollection_of(item);
 
-        begun |= w.begun;
-        known |= w.prepared | w.committed;
+        begun |= r.begun;
+        known |= r.prepared | r.committed;
     }
     return (unsigned)__builtin_ffsll((long long)(begun & ~known));
 }
@@ -228,5 +232,5 @@ unsigned admin_find_unprepared(const struct admin_request *rq)
 int admin_scan(struct admin_request *rq, struct tx_error *e)
 {
     rq->before_answer = take_scans;
-    return ask_witnesses(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", NULL, e);
+    return ask_recollections(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", NULL, e);
 }
