@@ -34,10 +34,10 @@ int admin_show(struct admin_request *rq, struct tx_error *e);
 int admin_scan(struct admin_request *rq, struct tx_error *e);
 /* Adds advice for the operator to a transaction that is part of the answer. Keeps a reference to the request
  * while it asks agents. */
-int admin_advise(struct admin_request *rq, cJSON *transaction, struct tx_error *e);
+int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transaction, struct tx_error *e);
 /* Asks an agent of every resource what it knows about the transaction `id`, and adds "witnesses" to the answer.
  */
-int admin_ask_recollections(struct admin_request *rq, const char *id, struct tx_error *e);
+int admin_ask_recollections(struct admin_request *rq, const struct txid *id, struct tx_error *e);
 /* Returns the number of a branch that one of those agents began and none sees prepared; 0 if there is none. */
 unsigned admin_find_unprepared(const struct admin_request *rq);
 

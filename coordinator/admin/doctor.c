@@ -516,7 +516,8 @@ static void check_recovery(const struct leader_resource *r, cJSON *findings)
 static bool examine_resource(void *arg, const struct leader_resource *r)
 {
     struct doctor_walk *w = arg;
-    struct admin_inspection q = {.resource = r->name, .name = "answer"};
+    struct admin_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = r->name},
+                                 .name = "answer"};
     cJSON *findings;
 
     if (strcmp(r->name, w->after) <= 0 || (w->last != NULL && strcmp(r->name, w->last) > 0))
@@ -533,8 +534,6 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     check_recovery(r, findings);
     if (!r->alive || !r->up)
         return true;
-    q.question = cJSON_CreateObject();
-    cJSON_AddStringToObject(q.question, "diagnose", r->name);
     w->rc = admin_inspect(w->request, &q, w->error);
     return w->rc == TX_OK;
 }

@@ -44,13 +44,13 @@ static uint64_t set_of(const cJSON *numbers)
 static struct recollection recollection_of(const cJSON *item)
 {
     const cJSON *trace = json_member(item, "trace");
-    const char *received = json_text(trace, "told");
+    const char *received = json_text(trace, ANSWER_VERDICT);
 
     return (struct recollection){.resource = json_text(item, "resource"),
                                  .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
-                                 .prepared = set_of(json_member(trace, "prepared")),
-                                 .committed = set_of(json_member(trace, "committed")),
-                                 .begun = set_of(json_member(trace, "begun")),
+                                 .prepared = set_of(json_member(trace, ANSWER_PREPARED)),
+                                 .committed = set_of(json_member(trace, ANSWER_COMMITTED)),
+                                 .begun = set_of(json_member(trace, ANSWER_BEGUN)),
                                  .received = strcmp(received, "commit") == 0  ? VERDICT_COMMIT
                                              : strcmp(received, "abort") == 0 ? VERDICT_ABORT
                                                                               : VERDICT_NONE};
@@ -100,7 +100,7 @@ static void conclude(struct admin_request *rq)
 
 /* Adds a resource to the list of those to ask. Skips one that is unregistered and has no permitted agent,
  * because it can't have any branches. */
-static bool add_recollection(cJSON *recollections, const struct leader_resource *r)
+static bool add_resource(cJSON *list, const struct leader_resource *r)
 {
     cJSON *item;
     char why[TEXT_LIMIT + 1];
@@ -109,8 +109,8 @@ static bool add_recollection(cJSON *recollections, const struct leader_resource 
         return true;
     item = cJSON_CreateObject();
     cJSON_AddStringToObject(item, "resource", r->name);
-    cJSON_AddItemToArray(recollections, item);
-    if (cJSON_GetArraySize(recollections) <= RECOLLECTION_LIMIT)
+    cJSON_AddItemToArray(list, item);
+    if (cJSON_GetArraySize(list) <= RECOLLECTION_LIMIT)
         return true;
     /* Resources beyond the limit are not asked but may have branches, so report the first as unanswered. */
     snprintf(why, sizeof why, "only %d resources can be asked; resolve or forget each transaction by its id",
@@ -121,59 +121,53 @@ static bool add_recollection(cJSON *recollections, const struct leader_resource 
 
 /* Only the agent that began a branch or got its decision remembers that. So this adds an item for each
  * responsive agent besides the first. */
-static void add_other_agents(const struct admin_request *rq, cJSON *recollections,
-                             const struct leader_resource *r)
+static void add_other_agents(const struct admin_request *rq, cJSON *list, const struct leader_resource *r)
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
     size_t n = view_agents(rq->with->leader, rq->now, r->name, agents);
 
-    for (size_t i = 0; i < n && r->agent != NULL && cJSON_GetArraySize(recollections) <= RECOLLECTION_LIMIT;
-         i++) {
+    for (size_t i = 0; i < n && r->agent != NULL && cJSON_GetArraySize(list) <= RECOLLECTION_LIMIT; i++) {
         if (agents[i].state > AGENT_STOPPING || strcmp(agents[i].name, r->agent) == 0)
             continue;
-        (void)add_recollection(recollections, r);
-        cJSON_AddStringToObject(cJSON_GetArrayItem(recollections, cJSON_GetArraySize(recollections) - 1),
-                                "agent", agents[i].name);
+        (void)add_resource(list, r);
+        cJSON_AddStringToObject(cJSON_GetArrayItem(list, cJSON_GetArraySize(list) - 1), "agent",
+                                agents[i].name);
     }
 }
 
-struct recollection_search {
+struct agent_search {
     const struct admin_request *request;
-    cJSON *recollections;
+    cJSON *list;
     bool wants_all_agents;
 };
 
-static bool add_recollections(void *arg, const struct leader_resource *r)
+static bool list_agents(void *arg, const struct leader_resource *r)
 {
-    const struct recollection_search *search = arg;
+    const struct agent_search *search = arg;
 
-    if (add_recollection(search->recollections, r) && search->wants_all_agents)
-        add_other_agents(search->request, search->recollections, r);
-    return cJSON_GetArraySize(search->recollections) <= RECOLLECTION_LIMIT;
+    if (add_resource(search->list, r) && search->wants_all_agents)
+        add_other_agents(search->request, search->list, r);
+    return cJSON_GetArraySize(search->list) <= RECOLLECTION_LIMIT;
 }
 
-/* Asks all agents about the transaction `about`. If it is NULL, asks one agent about each resource. */
-static int ask_recollections(struct admin_request *rq, cJSON *recollections, const char *question,
-                             const char *about, struct tx_error *e)
+/* Asks all agents a QUESTION_RECALL, or one agent of each resource any other question. Adds an item to `list`
+ * for each, with the answer under `name`. */
+static int ask_agents(struct admin_request *rq, cJSON *list, const char *name, const struct question *question,
+                      struct tx_error *e)
 {
-    cJSON *recollection;
+    cJSON *item;
     int rc = TX_OK;
 
-    leader_each_resource(rq->with->leader, rq->now, add_recollections,
-                         &(struct recollection_search){rq, recollections, about != NULL});
-    cJSON_ArrayForEach(recollection, recollections)
+    leader_each_resource(rq->with->leader, rq->now, list_agents,
+                         &(struct agent_search){rq, list, question->kind == QUESTION_RECALL});
+    cJSON_ArrayForEach(item, list)
     {
-        const char *resource = json_text(recollection, "resource");
-        struct admin_inspection q = {.resource = resource,
-                                     .agent = json_string(recollection, "agent"),
-                                     .name = question,
-                                     .into = recollection};
+        struct admin_inspection q = {
+            .question = *question, .name = name, .agent = json_string(item, "agent"), .into = item};
 
-        if (json_member(recollection, "unanswered") != NULL)
+        if (json_member(item, "unanswered") != NULL)
             continue;
-        q.question = cJSON_CreateObject();
-        cJSON_AddStringToObject(q.question, question, about != NULL ? about : resource);
-        cJSON_AddStringToObject(q.question, "resource", resource);
+        q.question.resource = json_text(item, "resource");
         rc = admin_inspect(rq, &q, e);
         if (rc != TX_OK)
             return rc;
@@ -181,9 +175,17 @@ static int ask_recollections(struct admin_request *rq, cJSON *recollections, con
     return rc;
 }
 
+/* Adds the list "witnesses" to `into`. */
+static int ask_recollections(struct admin_request *rq, cJSON *into, const struct txid *id, struct tx_error *e)
+{
+    const struct question question = {.kind = QUESTION_RECALL, .id = *id};
+
+    return ask_agents(rq, cJSON_AddArrayToObject(into, "witnesses"), "trace", &question, e);
+}
+
 /* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}.
  * The advice also has over: true if the transaction has ended since a scan saw it. */
-int admin_advise(struct admin_request *rq, cJSON *transaction, struct tx_error *e)
+int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transaction, struct tx_error *e)
 {
     bool decided = strcmp(json_text(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
 
@@ -192,8 +194,7 @@ int admin_advise(struct admin_request *rq, cJSON *transaction, struct tx_error *
         return TX_OK;
     }
     rq->before_answer = conclude;
-    return ask_recollections(rq, cJSON_AddArrayToObject(transaction, "witnesses"), "trace",
-                             json_text(transaction, "id"), e);
+    return ask_recollections(rq, transaction, id, e);
 }
 
 static void take_scans(struct admin_request *rq)
@@ -207,9 +208,9 @@ static void take_scans(struct admin_request *rq)
     }
 }
 
-int admin_ask_recollections(struct admin_request *rq, const char *id, struct tx_error *e)
+int admin_ask_recollections(struct admin_request *rq, const struct txid *id, struct tx_error *e)
 {
-    return ask_recollections(rq, cJSON_AddArrayToObject(rq->answer, "witnesses"), "trace", id, e);
+    return ask_recollections(rq, rq->answer, id, e);
 }
 
 unsigned admin_find_unprepared(const struct admin_request *rq)
@@ -231,6 +232,8 @@ unsigned admin_find_unprepared(const struct admin_request *rq)
  * the answer arrives, the lists of transactions contain what they found. */
 int admin_scan(struct admin_request *rq, struct tx_error *e)
 {
+    const struct question question = {.kind = QUESTION_SCAN, .repeats_resource = true};
+
     rq->before_answer = take_scans;
-    return ask_recollections(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", NULL, e);
+    return ask_agents(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", &question, e);
 }

@@ -365,7 +365,7 @@ static cJSON *agent_answer(struct admin_request *rq, const char *json, char *pro
         return NULL;
     }
     answer = json_parse(json);
-    error = json_string(answer, "error");
+    error = json_string(answer, ANSWER_ERROR);
     if (cJSON_IsObject(answer) && error == NULL)
         return answer;
     utf8_format(problem, size, "%s", error != NULL ? error : "the agent's answer is malformed");
@@ -389,19 +389,14 @@ static void on_inspection_answered(void *arg, const char *json)
 int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, struct tx_error *e)
 {
     struct admin_awaited *w = awaited_new(rq, q);
-    char *text = cJSON_PrintUnformatted(q->question);
+    const struct leader_inspection inspection = {
+        .question = q->question, .agent = q->agent, .timeout_ms = q->timeout_ms};
     struct tx_error why;
     int rc;
 
-    cJSON_Delete(q->question);
-    if (w == NULL || text == NULL || q->resource == NULL) {
-        cJSON_free(text);
+    if (w == NULL || q->question.resource == NULL)
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
-    }
-    rc = leader_inspect(rq->with->leader, rq->now,
-                        &(struct leader_inspection){q->resource, text, q->agent, q->timeout_ms, 0},
-                        on_inspection_answered, w, &why);
-    cJSON_free(text);
+    rc = leader_inspect(rq->with->leader, rq->now, &inspection, on_inspection_answered, w, &why);
     if (rc == TX_OK)
         admin_request_ref(rq);
     else

@@ -174,14 +174,15 @@ void admin_add_text(cJSON *object, const char *name, const char *text);
 /* Questions to agents */
 
 struct admin_inspection {
-    const char *resource, *name;
+    struct question question;
+    const char *name;
     const char *agent;   /* NULL: the agent that gets the resource's work first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
-    cJSON *question, *into;
+    cJSON *into;
 };
-/* Asks an agent of q->resource, and keeps a reference to the request until it answers. The agent's answer, an
- * object, is added to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must
- * live as long as the request. Always frees `question`. May return TX_ENOMEM. */
+/* Asks an agent of the question's resource, and keeps a reference to the request until it answers. The agent's
+ * answer, an object, is added to `into` under `name`; if none comes, the reason is added under "unanswered".
+ * `into` must live as long as the request. May return TX_ENOMEM. */
 int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, struct tx_error *e);
 
 /* Changes and their audit */

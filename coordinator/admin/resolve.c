@@ -104,7 +104,7 @@ int admin_resolve(struct admin_request *rq, struct tx_error *e)
         if (rc != TX_OK)
             return rc;
         rq->before_answer = commit_if_prepared;
-        return admin_ask_recollections(rq, id_text, e);
+        return admin_ask_recollections(rq, &id, e);
     }
     rc = leader_resolve(rq->with->leader, rq->now, rq->wall, &id, verdict, on_resolved, rq, e);
     if (rc == TX_EREFUSED)

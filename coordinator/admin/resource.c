@@ -347,16 +347,14 @@ static void accept_if_scanned(struct admin_request *rq)
  * has just restarted, may not know them yet. So the agent scans first. */
 int admin_accept_resource(struct admin_request *rq, struct tx_error *e)
 {
-    struct admin_inspection q = {.name = "scan", .into = rq->answer};
-    int rc = name_resource(rq, "accept_resource", &q.resource, e);
+    struct admin_inspection q = {.question.kind = QUESTION_SCAN, .name = "scan", .into = rq->answer};
+    int rc = name_resource(rq, "accept_resource", &q.question.resource, e);
 
     if (rc != TX_OK)
         return rc;
     rq->before_answer = accept_if_scanned;
-    if (ledger_get_resource(leader_ledger(rq->with->leader), q.resource) == NULL)
+    if (ledger_get_resource(leader_ledger(rq->with->leader), q.question.resource) == NULL)
         return TX_OK; /* the leader refuses it */
-    q.question = cJSON_CreateObject();
-    cJSON_AddStringToObject(q.question, "scan", q.resource);
     return admin_inspect(rq, &q, e);
 }
 
@@ -374,15 +372,16 @@ struct test_walk {
 static void test_agent(void *arg, const char *agent)
 {
     struct test_walk *w = arg;
-    struct admin_inspection q = {.resource = w->name, .name = "tested", .agent = agent, .timeout_ms = TEST_MS};
+    struct admin_inspection q = {.question = {.kind = QUESTION_TEST, .resource = w->name},
+                                 .name = "tested",
+                                 .agent = agent,
+                                 .timeout_ms = TEST_MS};
 
     if (w->rc != TX_OK)
         return;
     q.into = cJSON_CreateObject();
     cJSON_AddItemToArray(w->agents, q.into);
     cJSON_AddStringToObject(q.into, "agent", agent);
-    q.question = cJSON_CreateObject();
-    cJSON_AddStringToObject(q.question, "test", w->name);
     w->rc = admin_inspect(w->request, &q, w->error);
 }
 

@@ -101,7 +101,7 @@ static void member_answered(void *arg, const char *json)
     m->is_asked = false;
     cJSON_Delete(m->answer);
     m->answer = json != NULL && strlen(json) <= POINT_ANSWER_LIMIT ? json_parse(json) : NULL;
-    error = json_text(m->answer, "error");
+    error = json_text(m->answer, ANSWER_ERROR);
     if (json == NULL)
         member_late(m);
     else if (m->point->step == POINT_VERIFY && strcmp(error, POINT_UNKNOWN_STEP_TEXT) == 0)
@@ -110,7 +110,7 @@ static void member_answered(void *arg, const char *json)
         member_fail(m, TX_EREFUSED, "its agent is too old; upgrade it");
     else if (*error != '\0')
         member_fail(m, TX_EREFUSED, error);
-    else if (strcmp(json_text(m->answer, "target"), m->point->target) != 0)
+    else if (strcmp(json_text(m->answer, ANSWER_TARGET), m->point->target) != 0)
         member_fail(m, TX_EPROTO, "the agent's answer is too long, or belongs to another question");
     point_advance(m->point);
 }
@@ -118,14 +118,13 @@ static void member_answered(void *arg, const char *json)
 static int member_ask(struct point_member *m, uint64_t now, leader_answer_cb answered, struct tx_error *e)
 {
     const struct point *p = m->point;
-    char question[4 * NAME_LIMIT];
-    const struct leader_inspection q = {.resource = m->resource,
-                                        .question = question,
+    const struct leader_inspection q = {.question = {.kind = QUESTION_POINT,
+                                                     .resource = m->resource,
+                                                     .target = p->target,
+                                                     .step = point_step_name(p->step)},
                                         .agent = m->agent,
                                         .timeout_ms = p->pause_id != 0 ? p->limit_ms : POINT_STEP_MS};
 
-    snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
-             point_step_name(p->step), m->resource, p->target);
     return leader_inspect(p->leader, now, &q, answered, m, e);
 }
 

@@ -227,18 +227,15 @@ static int nothing_known(const struct ledger *l, const struct txid *id, struct t
 
 static int inspect(struct admin_request *rq, const struct txid *id, cJSON *branch, struct tx_error *e)
 {
-    char text[TXID_TEXT_SIZE];
-    struct admin_inspection q = {
-        .resource = json_string(branch, "resource"),
+    const struct admin_inspection q = {
+        .question = {.kind = QUESTION_BRANCH,
+                     .resource = json_string(branch, "resource"),
+                     .id = *id,
+                     .branch = (uint16_t)json_number(json_member(branch, "branch"), 0)},
         .name = "inspection",
-        .question = cJSON_CreateObject(),
         .into = branch,
     };
 
-    txid_format(id, text);
-    cJSON_AddStringToObject(q.question, "inspect", text);
-    json_add_number(q.question, "branch", json_number(json_member(branch, "branch"), 0));
-    admin_add_text(q.question, "resource", q.resource);
     return admin_inspect(rq, &q, e);
 }
 
@@ -256,7 +253,7 @@ int admin_show(struct admin_request *rq, struct tx_error *e)
     cJSON_AddItemToObject(rq->answer, "transaction", transaction);
     if (json_is_true(transaction, "incomplete"))
         add_unseen(rq, transaction);
-    rc = admin_advise(rq, transaction, e);
+    rc = admin_advise(rq, &id, transaction, e);
     if (json_is_true(rq->question, "brief"))
         return rc;
     cJSON_ArrayForEach(branch, json_member(transaction, "branches"))

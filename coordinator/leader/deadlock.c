@@ -384,13 +384,12 @@ static void round_answered(void *arg, const char *json)
 static void round_ask_agent(struct leader *ld, const struct agent_resource *ar)
 {
     struct waits_question *q = &ld->deadlocks->current->questions[ld->deadlocks->current->n_questions++];
-    char text[NAME_LIMIT + 32];
-    const struct leader_inspection inspection = {
-        .resource = q->resource, .question = text, .agent = ar->agent->name, .timeout_ms = ROUND_ANSWER_MS};
+    const struct leader_inspection inspection = {.question = {.kind = QUESTION_WAITS, .resource = q->resource},
+                                                 .agent = ar->agent->name,
+                                                 .timeout_ms = ROUND_ANSWER_MS};
 
     q->leader = ld;
     memcpy(q->resource, ar->served->name, sizeof q->resource);
-    snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
     ld->deadlocks->current->n_unanswered++;
     pending_add_inspection(ld, &inspection, round_answered, q);
 }

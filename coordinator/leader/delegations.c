@@ -1,5 +1,4 @@
-/* delegations: chooses an agent for each delegation, asks it, and passes its answer to the client.
- * participant/agent/inspect.h has the form of the question and of its answer. */
+/* delegations: chooses an agent for each delegation, asks it, and passes its answer to the client. */
 #include "coordinator/leader/delegations.h"
 
 #include <inttypes.h>
@@ -37,7 +36,8 @@ struct delegation {
     /* The agent echoes it. An inspection's number is not enough: it may be that of a former leader's
      * question, whose answer is still under way. */
     char token[NAME_LIMIT + 1];
-    char *question; /* owned */
+    struct wire_delegation request; /* its strings are `resource` and the next three fields */
+    char identity[IDENTITY_LIMIT + 1], xid[EVIDENCE_LIMIT + 1], incarnation[EVIDENCE_LIMIT + 1];
     size_t n_asked;
     uint64_t asked[DELEGATION_AGENT_LIMIT]; /* known_agent.instance; the last one has the delegation now */
     char refusal[TEXT_LIMIT + 1];           /* why the last agent refused; "": none did */
@@ -64,7 +64,6 @@ static void delegation_reply(struct leader *ld, const struct reply_to *to, int c
 static void delegation_free(struct delegation *d)
 {
     DL_DELETE(d->leader->delegations->open, d);
-    cJSON_free(d->question);
     free(d);
 }
 
@@ -151,8 +150,12 @@ static void delegation_ask_next(struct delegation *d)
     } else if (ld->now >= d->deadline_ms || pending_is_full(ld)) {
         delegation_end(d, TX_EINDOUBT, "the leader is busy with other questions to agents");
     } else {
-        const struct leader_inspection q = {d->resource, d->question, a->name,
-                                            (unsigned)(d->deadline_ms - ld->now), 0};
+        const struct leader_inspection q = {.question = {.kind = QUESTION_DELEGATION,
+                                                         .resource = d->resource,
+                                                         .target = d->token,
+                                                         .delegation = d->request},
+                                            .agent = a->name,
+                                            .timeout_ms = (unsigned)(d->deadline_ms - ld->now)};
 
         d->asked[d->n_asked++] = a->instance;
         pending_add_inspection(ld, &q, delegation_answered, d);
@@ -170,24 +173,23 @@ static void delegation_end_unanswered(struct delegation *d, const char *error)
     delegation_end(d, TX_EINDOUBT, text);
 }
 
-static void delegation_take_answer(struct delegation *d, const cJSON *answer)
+static void delegation_take_answer(struct delegation *d, const cJSON *json)
 {
-    const char *result = strcmp(json_text(answer, "target"), d->token) == 0 ? json_text(answer, "result") : "";
-    const char *text = json_text(answer, "text");
+    const struct delegation_answer a = delegation_answer_read(json, d->token);
 
-    if (strcmp(result, "done") == 0) {
+    if (a.result == DELEGATION_DONE) {
         delegation_end(d, TX_OK, NULL);
-    } else if (strcmp(result, "rolled back") == 0) {
-        delegation_end(d, TX_EROLLBACK, text);
-    } else if (strcmp(result, "unknowable") == 0) {
-        delegation_end(d, TX_EHAZARD, text);
-    } else if (strcmp(result, "later") == 0) {
-        delegation_end(d, TX_EINDOUBT, text);
-    } else if (strcmp(result, "refused") == 0 && !d->is_answered) {
-        utf8_format(d->refusal, sizeof d->refusal, "%s", text);
+    } else if (a.result == DELEGATION_ROLLED_BACK) {
+        delegation_end(d, TX_EROLLBACK, a.text);
+    } else if (a.result == DELEGATION_UNKNOWABLE) {
+        delegation_end(d, TX_EHAZARD, a.text);
+    } else if (a.result == DELEGATION_LATER) {
+        delegation_end(d, TX_EINDOUBT, a.text);
+    } else if (a.result == DELEGATION_REFUSED && !d->is_answered) {
+        utf8_format(d->refusal, sizeof d->refusal, "%s", a.text);
         delegation_ask_next(d);
     } else {
-        delegation_end_unanswered(d, json_text(answer, "error"));
+        delegation_end_unanswered(d, a.text);
     }
 }
 
@@ -272,32 +274,18 @@ static bool delegations_have_room(const struct leader *ld, const struct wire_del
                      : n < DELEGATION_LIMIT && n_of_resource < DELEGATION_RESOURCE_LIMIT;
 }
 
-/* A member that is missing for lack of memory would change the question, so the program ends instead. */
-static char *delegation_format_question(const struct wire_delegation *m, uint64_t stamp, const char *token)
+/* Copies the request, because it may go to several agents one after another. */
+static void delegation_keep_request(struct delegation *d, const struct wire_delegation *m)
 {
-    enum { MEMBERS = 13 };
-    cJSON *o = cJSON_CreateObject();
-    char id[TXID_TEXT_SIZE], *question;
-
-    txid_format(&m->id, id);
-    cJSON_AddStringToObject(o, "job", m->resource);
-    cJSON_AddStringToObject(o, "target", token);
-    json_add_number(o, "op", m->op);
-    cJSON_AddStringToObject(o, "transaction", id);
-    json_add_number(o, "branch", m->branch);
-    cJSON_AddStringToObject(o, "identity", m->identity);
-    json_add_number(o, "backend", m->backend);
-    json_add_number(o, "stamp", stamp);
-    json_add_number(o, "statement", m->statement);
-    json_add_number(o, "age_ms", m->age_ms);
-    cJSON_AddStringToObject(o, "xid", m->xid);
-    cJSON_AddStringToObject(o, "incarnation", m->incarnation);
-    json_add_number(o, "level", m->level);
-    question = cJSON_GetArraySize(o) == MEMBERS ? cJSON_PrintUnformatted(o) : NULL;
-    cJSON_Delete(o);
-    if (question == NULL)
-        memory_exhausted("a question to an agent");
-    return question;
+    snprintf(d->resource, sizeof d->resource, "%s", m->resource);
+    snprintf(d->identity, sizeof d->identity, "%s", m->identity);
+    snprintf(d->xid, sizeof d->xid, "%s", m->xid);
+    snprintf(d->incarnation, sizeof d->incarnation, "%s", m->incarnation);
+    d->request = *m;
+    d->request.resource = d->resource;
+    d->request.identity = d->identity;
+    d->request.xid = d->xid;
+    d->request.incarnation = d->incarnation;
 }
 
 static void delegation_begin(struct leader *ld, const struct reply_to *from, const struct wire_delegation *m,
@@ -310,10 +298,10 @@ static void delegation_begin(struct leader *ld, const struct reply_to *from, con
     d->is_cancel = m->op == DELEGATION_OP_CANCEL;
     d->number = ld->delegations->n_begun++;
     d->deadline_ms = ld->now + DELEGATION_ANSWER_MS;
-    snprintf(d->resource, sizeof d->resource, "%s", m->resource);
     snprintf(d->token, sizeof d->token, "%" PRIx64 "-%" PRIx64 "-%" PRIx64, ld->options.node_id,
              leader_wall(ld), d->number);
-    d->question = delegation_format_question(m, stamp, d->token);
+    delegation_keep_request(d, m);
+    d->request.stamp = stamp;
     DL_APPEND(ld->delegations->open, d);
     delegation_ask_next(d);
 }

@@ -39,7 +39,7 @@ static void identity_answered(void *arg, const char *json)
 {
     struct served_identity *i = arg;
     cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(answer, "identity"));
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(answer, ANSWER_IDENTITY));
 
     snprintf(i->text, sizeof i->text, "%s", text != NULL && strlen(text) <= IDENTITY_LIMIT ? text : "");
     cJSON_Delete(answer);
@@ -63,12 +63,10 @@ static struct served_identity *identity_of(struct leader *ld, struct served_reso
 
 static void identity_ask_agent(struct leader *ld, struct served_identity *i, const char *resource)
 {
-    char question[NAME_LIMIT + 32];
-    const struct leader_inspection q = {
-        .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
+    const struct leader_inspection q = {.question = {.kind = QUESTION_IDENTIFY, .resource = resource},
+                                        .timeout_ms = IDENTITY_WAIT_MS};
 
     i->asking = true;
-    snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
     pending_add_inspection(ld, &q, identity_answered, i);
 }
 

@@ -37,6 +37,7 @@
 #include "coordinator/leader/view_state.h"
 #include "coordinator/ledger/ledger.h"
 #include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/question.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
 
@@ -337,7 +338,7 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
 
 typedef void (*leader_answer_cb)(void *arg, const char *json);
 struct leader_inspection {
-    const char *resource, *question;
+    struct question question;
     const char *agent;   /* the agent to ask; NULL: the one that gets the resource's tasks first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
     uint64_t generation; /* see struct wire_task */

@@ -302,21 +302,17 @@ static void check_refuse(struct lineage *g, const char *problem, bool is_lasting
         check_end(g, false);
 }
 
-static void check_inspect_request(struct lineage *g, cJSON *question, leader_answer_cb answer)
+static void check_inspect_request(struct lineage *g, const struct question *question, leader_answer_cb answer)
 {
     const struct agent_resource *ar = asked_agent(g);
-    char *json = cJSON_PrintUnformatted(question);
-    struct leader_inspection q = {.resource = g->served->name, .question = json};
+    struct leader_inspection q = {.question = *question, .generation = g->generation};
 
-    cJSON_Delete(question);
-    if (json == NULL || ar == NULL) {
+    if (ar == NULL) {
         check_end(g, true);
     } else {
         q.agent = ar->agent->name;
-        q.generation = g->generation;
         pending_add_inspection(g->leader, &q, answer, g);
     }
-    free(json);
 }
 
 static void check_scanned(void *arg, const char *json)
@@ -324,7 +320,7 @@ static void check_scanned(void *arg, const char *json)
     struct lineage *g = arg;
     cJSON *answer = json != NULL ? json_parse(json) : NULL;
 
-    g->has_scanned = answer != NULL && json_member(answer, "error") == NULL;
+    g->has_scanned = answer != NULL && json_member(answer, ANSWER_ERROR) == NULL;
     cJSON_Delete(answer);
     if (g->has_scanned)
         check_ask(g);
@@ -337,11 +333,10 @@ static void check_scanned(void *arg, const char *json)
  * there, an agent commits the branch, and the next check passes. */
 static void check_scan(struct lineage *g)
 {
-    cJSON *question = cJSON_CreateObject();
+    const struct question question = {.kind = QUESTION_SCAN, .resource = g->served->name};
 
     g->saw_forgotten = g->saw_committed = false;
-    cJSON_AddStringToObject(question, "scan", g->served->name);
-    check_inspect_request(g, question, check_scanned);
+    check_inspect_request(g, &question, check_scanned);
 }
 
 /* If the server has stayed the same, a missing reference commit is ignored: its client has reported a commit
@@ -386,11 +381,12 @@ static void check_answered(void *arg, const char *json)
 
 static void check_ask(struct lineage *g)
 {
-    cJSON *question = position_write_question(g->leader, g->served->name);
+    char position[TEXT_LIMIT + 1];
+    struct question question = position_make_question(g->leader, g->served->name, position);
 
-    cJSON_AddStringToObject(question, "gid", g->asked.gid);
-    cJSON_AddStringToObject(question, "proof", g->asked.evidence);
-    check_inspect_request(g, question, check_answered);
+    question.lineage.gid = g->asked.gid;
+    question.lineage.evidence = g->asked.evidence;
+    check_inspect_request(g, &question, check_answered);
 }
 
 static bool check_is_due(const struct lineage *g)

@@ -47,7 +47,7 @@ static bool can_answer(const struct leader *ld, const struct leader_inspection *
     const struct known_agent *a;
 
     if (q->agent == NULL)
-        return resources_first_agent(ld, q->resource) != NULL;
+        return resources_first_agent(ld, q->question.resource) != NULL;
     HASH_FIND_STR(ld->agents, q->agent, a);
     return a != NULL && leader_agent_is_alive(ld, a);
 }
@@ -59,7 +59,7 @@ int leader_inspect(struct leader *ld, uint64_t now, const struct leader_inspecti
     if (!ld->leading)
         return refuse_as_follower(ld, e);
     if (!can_answer(ld, q))
-        return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s", q->resource);
+        return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s", q->question.resource);
     if (pending_is_full(ld))
         return refuse_as_busy(e);
     pending_add_inspection(ld, q, answer, arg);

@@ -173,10 +173,9 @@ void pending_add_inspection(struct leader *ld, const struct leader_inspection *q
     i->since_ms = ld->now;
     i->generation = q->generation;
     i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INSPECTION_MS;
-    snprintf(i->resource, sizeof i->resource, "%s", q->resource);
+    snprintf(i->resource, sizeof i->resource, "%s", q->question.resource);
     snprintf(i->agent, sizeof i->agent, "%s", q->agent != NULL ? q->agent : "");
-    i->question = leader_alloc(1, strlen(q->question) + 1);
-    strcpy(i->question, q->question);
+    i->question = question_write(&q->question);
     i->answer = answer;
     i->arg = arg;
     DL_APPEND(ld->pending->inspections, i);

@@ -9,15 +9,16 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* The fields mean the same as in struct rm_lineage_answer. */
+/* The fields mean the same as in struct lineage_answer. */
 struct position_answer {
     char position[TEXT_LIMIT + 1];
     const char *lacks; /* borrowed from the JSON; NULL: the server has the position's commit */
     bool is_successor, lacks_reference;
 };
 
-/* Returns the question, which the caller frees. NULL: out of memory. */
-cJSON *position_write_question(const struct leader *ld, const char *resource);
+/* Returns the QUESTION_LINEAGE about the resource. It borrows `resource`, and its position is in `text`. */
+struct question position_make_question(const struct leader *ld, const char *resource,
+                                       char text[TEXT_LIMIT + 1]);
 /* Returns false if `json` is NULL, or the agent could not check its server. */
 bool position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                           struct position_answer *out);

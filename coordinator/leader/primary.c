@@ -198,25 +198,16 @@ static void question_answered(void *arg, const char *json)
 static void question_ask(struct primary *p, const struct agent_resource *waiting,
                          const struct agent_resource *asked)
 {
-    cJSON *question;
-    char *json = NULL;
+    struct leader_inspection q = {.agent = asked->agent->name, .generation = asked->server.generation};
+    char position[TEXT_LIMIT + 1];
 
     if (p->asked != 0 || p->leader->now < asked->verdict->retry_ms || pending_is_full(p->leader))
         return;
-    question = position_write_question(p->leader, p->served->name);
-    if (cJSON_AddBoolToObject(question, "reconnect", asked != waiting) != NULL)
-        json = cJSON_PrintUnformatted(question);
-    cJSON_Delete(question);
-    if (json == NULL)
-        return;
+    q.question = position_make_question(p->leader, p->served->name, position);
+    q.question.lineage.reconnects = asked != waiting;
     p->waiting = waiting->server.generation;
     p->asked = asked->server.generation;
-    pending_add_inspection(
-        p->leader,
-        &(struct leader_inspection){
-            .resource = p->served->name, .agent = asked->agent->name, .question = json, .generation = p->asked},
-        question_answered, p);
-    free(json);
+    pending_add_inspection(p->leader, &q, question_answered, p);
 }
 
 /* Judging */

@@ -32,27 +32,26 @@ struct restore_xids *restore_xid_new(void)
     return leader_alloc(1, sizeof(struct restore_xids));
 }
 
-/* Takes the agent's answer, whose field "moment" has the current xid. The field is missing if the agent is of
+/* Takes the agent's answer, whose ANSWER_MOMENT has the current xid. It is missing if the agent is of
  * an older release, or if this kind of resource does not number its transactions. */
 static void restore_xid_answered(void *arg, const char *json)
 {
     struct restore_xid *m = arg;
     cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
 
-    m->known = pg_xid_info_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "moment")), &m->xid_info);
+    m->known =
+        pg_xid_info_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, ANSWER_MOMENT)), &m->xid_info);
     cJSON_Delete(answer);
 }
 
 static void restore_xid_ask(struct leader *ld, struct served_resource *s)
 {
-    char question[NAME_LIMIT + 32];
-    const struct leader_inspection q = {
-        .resource = s->name, .question = question, .timeout_ms = RESTORE_XID_AGAIN_MS / 2};
+    const struct leader_inspection q = {.question = {.kind = QUESTION_MOMENT, .resource = s->name},
+                                        .timeout_ms = RESTORE_XID_AGAIN_MS / 2};
 
     if (s->restore_xid == NULL)
         s->restore_xid = leader_alloc(1, sizeof *s->restore_xid);
     s->restore_xid->asked_ms = ld->now;
-    snprintf(question, sizeof question, "{\"moment\":\"%s\"}", s->name);
     pending_add_inspection(ld, &q, restore_xid_answered, s->restore_xid);
 }
 

@@ -333,9 +333,10 @@ static void on_answer(void *arg, const char *json)
     snprintf(o->json, sizeof o->json, "%s", json != NULL ? json : "none");
 }
 
-static int ask_to_inspect(struct kit *k, const char *agent, const char *question, struct outcome *o)
+static int ask_to_inspect(struct kit *k, const char *agent, struct outcome *o)
 {
-    const struct leader_inspection q = {.resource = "bank_a", .question = question, .agent = agent};
+    const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_a"},
+                                        .agent = agent};
 
     return leader_inspect(k->d, k->now, &q, on_answer, o, NULL);
 }
@@ -349,18 +350,18 @@ static void test_inspection_request(void **state)
     uint32_t pull = kit_pull(k, NULL, 0);
 
     (void)state;
-    assert_int_equal(ask_to_inspect(k, "agent-b", "{}", &o), TX_ENOTFOUND);
-    assert_int_equal(ask_to_inspect(k, NULL, "{\"q\":1}", &o), 0);
+    assert_int_equal(ask_to_inspect(k, "agent-b", &o), TX_ENOTFOUND);
+    assert_int_equal(ask_to_inspect(k, NULL, &o), 0);
     kit_turn(k);
     w = kit_work(k, pull, TASK_INSPECT, 0);
     assert_non_null(w);
-    assert_string_equal(w->text, "{\"q\":1}");
+    assert_string_equal(w->text, "{\"diagnose\":\"bank_a\"}");
     r.id = w->id;
     (void)kit_pull(k, &r, 1);
     (void)kit_pull(k, &r, 1);
     assert_int_equal(o.calls, 1);
     assert_string_equal(o.json, "{\"a\":1}");
-    assert_int_equal(ask_to_inspect(k, NULL, "{}", &o), 0);
+    assert_int_equal(ask_to_inspect(k, NULL, &o), 0);
     kit_pass(k, 3100);
     assert_int_equal(o.calls, 2);
     assert_string_equal(o.json, "none");

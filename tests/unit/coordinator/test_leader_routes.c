@@ -270,7 +270,7 @@ static void ignore_answer(void *arg, const char *json)
 
 static void test_an_inspection_moves_on(void **state)
 {
-    const struct leader_inspection q = {.resource = "bank", .question = "{}"};
+    const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank"}};
 
     (void)state;
     assert_int_equal(leader_inspect(k->d, k->now, &q, ignore_answer, NULL, NULL), 0);

@@ -301,8 +301,9 @@ static struct kit *two_agents(const struct leader_options *options)
 
 static void test_answers_of_others(void **state)
 {
-    const struct leader_inspection q = {.resource = "bank_c", .question = "{}"};
-    const struct leader_inspection named = {.resource = "bank_a", .question = "{}", .agent = "agent-a"};
+    const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_c"}};
+    const struct leader_inspection named = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_a"},
+                                            .agent = "agent-a"};
     struct kit *k = two_agents(NULL);
     uint32_t pull = kit_pull_as(k, "agent-c", 7, false, NULL, 0);
     uint64_t number;
