@@ -176,8 +176,8 @@ static void add_point_backup(struct admin_request *rq, struct buf *file)
 
 static bool is_passing_failure(const struct admin_request *rq, int code)
 {
-    /* TX_ENOTFOUND: the agent that keeps a snapshot is not connected. A finished dump waits for it even if the
-     * leader is not new any more. */
+    /* TX_ENOTFOUND: the agent that keeps a snapshot is not connected. After a finished dump (`verify`), txadmin
+     * waits for that agent even if the leader is not new any more. */
     return !leader_is_active(rq->with->leader) ||
            (code == TX_ENOTFOUND && transient_is_new(rq->with->leader, rq->now)) ||
            (code != TX_EREFUSED && json_is_true(rq->question, "verify"));

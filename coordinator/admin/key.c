@@ -137,7 +137,8 @@ static void note_if_added(struct admin_request *rq, const struct key_entry *entr
         describe_added_key(rq, k);
 }
 
-/* Like admin_act_begin(). TX_EBUSY may also mean that the group has too many keys, and that stays so. */
+/* Like admin_act_begin(). TX_EBUSY may also mean that the group has too many keys, which no retry can change.
+ */
 static int key_change_begin(struct admin_request *rq, int rc)
 {
     rq->is_final = rc == TX_EBUSY && !transient_keys_are_busy(rq->with->leader);

@@ -70,7 +70,7 @@ int admin_nodes(struct admin_request *rq, struct tx_error *e)
 /* node_init: {min_uptime_ms} -> node, group */
 
 /* A request is resent until the node answers. If the node has restarted since txadmin checked it, that check
- * is stale, and the node has forgotten who called it. */
+ * is stale, and the node has forgotten which programs sent it requests. */
 static int check_creation(const struct admin_request *rq, struct tx_error *e)
 {
     const char *earlier = group_earlier_warning(rq->with->group);

@@ -153,7 +153,7 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
 {
     const struct wire_error *err = &reply->error;
 
-    /* The connection may lead to a server that has taken over the address of the one that is meant. */
+    /* The connection may lead to a server that has taken over the intended server's address. */
     if (reply->type == WIRE_ERROR &&
         (err->code == TX_ENOTLEADER || (c->agent != NULL && err->code != TX_ESTATEMENT)))
         channel_check_name(&from->channel);

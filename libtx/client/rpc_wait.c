@@ -15,7 +15,8 @@ struct poll_set {
     size_t n_own, n;
 };
 
-/* Returns how long poll() may sleep until a loan (reader.h) ends, at most `ms`. */
+/* Adds the channels to `watch`, except those that a step-wise caller reads itself for now (reader.h). Returns
+ * how long poll() may sleep until it must watch one of those again, at most `ms`. */
 static int watch_channels(struct poll_set *watch, const struct rpcs *cs, uint64_t now, int ms)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {

@@ -116,8 +116,8 @@ static void agent_note_backend(struct agent_branch *branch, const char *backend)
 }
 
 /* Returns the decision that a task proves. The leader also asks to roll back a discovered branch whose
- * transaction it has forgotten, and after a late scan that transaction may be committed. Such a task has
- * nothing that only a record knows: neither evidence nor that the branch is remote. */
+ * transaction it has forgotten, and after a late scan that transaction may be committed. Such a task carries no
+ * evidence and does not call the branch remote, because only the ledger's record could supply either. */
 static enum verdict agent_task_verdict(const struct wire_task *task)
 {
     if (task->kind == TASK_ROLLBACK && (task->evidence != NULL || task->branch_kind == BRANCH_REMOTE))
@@ -125,8 +125,9 @@ static enum verdict agent_task_verdict(const struct wire_task *task)
     return task->kind == TASK_COMMIT ? VERDICT_COMMIT : VERDICT_NONE;
 }
 
-/* Refuses to prepare or commit a Redis branch for a leader that does not know the order. A prepared branch
- * stays as it is, until a rollback or a newer leader finishes it. Returns whether the task was refused. */
+/* Refuses to prepare or commit a Redis branch if the leader is too old to commit such a branch last. A prepared
+ * branch stays as it is, until a rollback or a newer leader finishes it. Returns whether the task was refused.
+ */
 static bool agent_refuse_unordered(struct agent_branch *branch, enum task_kind kind)
 {
     const struct wire_report report = {.kind = kind == TASK_PREPARE ? REPORT_REFUSED : REPORT_STUCK,

@@ -109,7 +109,7 @@ struct resource *agent_resource_named(struct agent *a, const char *name);
 uint64_t agent_generation(const struct resource *r);
 /* Returns why the agent must not list or finish branches on the resource's server now, or NULL. */
 const char *agent_why_unchecked(const struct resource *r);
-/* Returns why the present leader cannot commit the branches of this open resource in order, or NULL. */
+/* Returns why the present leader cannot make this open resource's branches commit last, or NULL. */
 const char *agent_why_unordered(const struct resource *r);
 
 /* Adds a branch of this resource in state NONE. Returns NULL if the table is full, or memory runs out. */

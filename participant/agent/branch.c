@@ -110,7 +110,8 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
     }
 }
 
-/* ◆ Returns false if the action must not reach the present server. The branch has then got an event instead. */
+/* ◆ Returns false if the action must not reach the present server. It has then applied an event to the branch
+ * instead. */
 static bool agent_pass_gate(struct agent_branch *branch, unsigned actions)
 {
     const char *why = agent_why_unchecked(branch->resource);
@@ -120,7 +121,7 @@ static bool agent_pass_gate(struct agent_branch *branch, unsigned actions)
         agent_event(branch, ON_RECONNECTED);
         return false;
     }
-    /* ◆ A staged branch that is missing on a server that lacks commits may be prepared on the right one. */
+    /* ◆ If this server lacks commits, a staged branch that is missing here may still be prepared on another. */
     if (why == NULL && (actions & DO_RESOLVE_STAGED) != 0)
         why = rm_gate_refusal(branch->resource->gate, 0);
     if (why == NULL)
@@ -219,8 +220,8 @@ static bool agent_is_in_phase_two(const struct agent_branch *branch)
     return branch->state == AT_COMMITTING || branch->state == AT_ROLLING_BACK;
 }
 
-/* Reports to a new leader why the branch is stuck. It resends the task if it has a decision's record. A
- * presumed abort has none, so any leader knows of that branch only while scans report it. */
+/* Reports to a new leader why the branch is stuck. A leader resends the task if the ledger has the decision. A
+ * presumed abort is not in the ledger, so a leader knows of that branch only while scans report it. */
 static void agent_repeat_stuck(struct agent_branch *branch, enum branch_event event)
 {
     bool scanned = event == ON_FOUND && branch->state == AT_ROLLING_BACK;
@@ -243,8 +244,9 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }
-    /* The branch was still prepared after the leader's request, so the scan was not late. A failure does not
-     * prove that, so it does not count for a forgotten branch, whose order names a generation. */
+    /* A rollback that succeeds shows that the branch was still prepared, so the leader did not act on an
+     * outdated scan, and the decision is ABORT. A failed one shows nothing. So it does not count if the leader
+     * has forgotten the transaction; its task then names a generation. */
     if (before == AT_ROLLING_BACK && branch->asked &&
         (event == ON_DONE || (event == ON_FAILED && branch->generation == 0)))
         agent_note_verdict(branch, VERDICT_ABORT);

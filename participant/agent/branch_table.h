@@ -135,7 +135,7 @@ struct agent_branch {
     char *backend;           /* owned; the database session to end when resolving a staged branch (struct
                                 rm_find_request), or NULL */
     char *stuck;             /* owned; the last reported reason for being stuck, to avoid repeating it */
-    struct wire_cause cause; /* goes with `text` */
+    struct wire_cause cause; /* why the branch has failed, as codes; `text` explains it */
     struct branch_statements *statements; /* owned; NULL: no application used the branch here */
 };
 

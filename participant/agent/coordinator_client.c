@@ -253,7 +253,7 @@ static void coord_ask(struct coordinator_client *p, struct coordinator_conn *con
     (void)coord_send_message(p, conn, &m);
 }
 
-/* The leader is missing or slow, so any of the names may have moved. */
+/* The leader is missing or slow, so any coordinator's host name may have a new address. */
 static void coord_ask_others(struct coordinator_client *p)
 {
     for (size_t i = 0; i < p->n_conns; i++) {

@@ -54,10 +54,11 @@ struct coordinator_conn {
     bool refusal_logged;       /* the log already says that the handshake was refused */
     uv_poll_t *poll;           /* NULL: not connected */
     uint64_t avoided_until_ms; /* until then the agent ignores its claim to lead */
-    uint32_t last_too_new;     /* the last request before `known.version` was set */
+    uint32_t last_too_new;     /* number of the last request that was sent before `known.version` was set */
 };
 
-/* The best answer that the present leader has given to a PULL. */
+/* How the present leader has answered PULL requests: not at all, only with refusals, or at least once with
+ * WORK. */
 enum coordinator_reception { RECEPTION_NONE, RECEPTION_REFUSED, RECEPTION_WORK };
 
 struct coordinator_client {

@@ -420,8 +420,8 @@ static bool exec_is_down(const struct resource *r)
     return r->up ? rm_gate_refusal(r->gate, 0) != NULL : strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
 }
 
-/* A stopping agent waits for the transactions that have a branch here. So if no other agent can take a further
- * branch of theirs, it must, or both would wait for each other. */
+/* A stopping agent waits for the transactions that have a branch here. So it must begin a further branch of
+ * theirs if no other agent can. Otherwise the agent and the transaction would wait for each other. */
 static bool exec_is_draining(const struct agent *a, const struct wire_exec *x)
 {
     return a->stopping && !(x->insists && drain_awaits_transaction(a, &x->id));

@@ -56,7 +56,8 @@ static void resource_follow_server(struct resource *r)
     if (agent_generation(r) == 0 || rm_gate_is_open(r->gate))
         return;
     if (r->gate->standing == STANDING_UNCHECKED) {
-        r->agent->must_report_resources = true; /* all work waits, and the last report may be lost */
+        /* All work waits for the leader's verdict, and the last report may be lost. */
+        r->agent->must_report_resources = true;
         if (coordinator_client_leader_is_older(&r->agent->coordinator, WIRE_STANDING_VERSION))
             resource_take_verdict(r, r->gate->generation, STANDING_PRIMARY);
     } else if (agent_now(r->agent) >= r->reconnect_ms) {

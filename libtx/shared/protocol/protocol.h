@@ -62,7 +62,7 @@ enum heuristic { HEURISTIC_NONE, HEURISTIC_COMMIT, HEURISTIC_ROLLBACK, HEURISTIC
 /* A branch commits after those of a lower rank (docs/architecture.md, "The order of commits"). */
 enum branch_rank {
     RANK_WRITER,
-    RANK_MARKED, /* by txn_commit_last() */
+    RANK_MARKED, /* the application has passed it to txn_commit_last() */
     RANK_LOCKER, /* it has written nothing, but may hold locks */
 };
 

@@ -9,7 +9,7 @@
 /* Where a connection leads. Both members are hashes. */
 struct server_id {
     uint64_t run;      /* differs between servers, and after a restart; 0: unknown */
-    uint64_t database; /* the database's name; 0: it makes no difference to this agent's work */
+    uint64_t database; /* of the database's name; 0: the agent's work does not depend on the database */
 };
 
 enum standing {

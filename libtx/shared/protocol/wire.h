@@ -134,7 +134,8 @@ struct wire_heartbeat_ok {
 enum wire_wait {
     WAIT_DECIDED,   /* answer as soon as the decision is in the log */
     WAIT_COMPLETED, /* answer when the decision is logged and every remote branch is finished */
-    /* Like WAIT_COMPLETED, but only for RANK_WRITER, and not for Redis. WAIT_DECIDED before version 10. */
+    /* Like WAIT_COMPLETED, but waits only for the branches of RANK_WRITER that are not in Redis. Versions
+     * before 10 send WAIT_DECIDED instead. */
     WAIT_WRITERS,
 };
 
@@ -155,7 +156,7 @@ struct wire_decide {
 
 enum wire_reason {
     WIRE_REASON_UNSTATED,    /* only the text says why, as before version 10 */
-    WIRE_REASON_REFUSED,     /* the error's code, or the database's, says all that is known */
+    WIRE_REASON_REFUSED,     /* nothing is known beyond the error's code or the database's */
     WIRE_REASON_UNAVAILABLE, /* a connection, server, agent or session was lost, or takes no work for now */
     WIRE_REASON_CONFLICT,    /* the database has rolled the branch back in favour of another transaction */
 };
@@ -175,7 +176,7 @@ struct wire_decided {
     /* 1 asks the client to report its finished direct branches at once, because a snapshot or a Redis branch
      * may be waiting for them. Since version 8. */
     uint8_t report_at_once;
-    struct wire_cause cause; /* of an ABORT */
+    struct wire_cause cause; /* why the verdict is ABORT, as codes */
     const char *resource;    /* the resource to blame for an ABORT; may be NULL. Since version 10 */
 };
 
@@ -307,7 +308,7 @@ struct wire_report {
     uint64_t age_ms;
     const char *evidence; /* may be NULL */
     const char *text;     /* may be NULL */
-    /* Of REPORT_REFUSED. */
+    /* REPORT_REFUSED: why the branch has failed, as codes. */
     struct wire_cause cause;
 };
 
@@ -382,7 +383,8 @@ struct wire_task {
     const char *text;     /* TASK_INSPECT: the question (question.h); else NULL */
     const char *owner;    /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label;    /* the name from txn_set_name(); may be NULL */
-    /* If not 0, the task is void outside of this generation (struct wire_resource). Since version 10. */
+    /* If not 0, the agent carries out the task only while its resource has this generation (struct
+     * wire_resource). Since version 10. */
     uint64_t generation;
 };
 

@@ -1,4 +1,4 @@
-/* wire_cause: makes values of struct wire_cause. */
+/* wire_cause: constants and a parser for the cause of a failure (struct wire_cause). */
 #ifndef ASSENT_PROTOCOL_WIRE_CAUSE_H
 #define ASSENT_PROTOCOL_WIRE_CAUSE_H
 
