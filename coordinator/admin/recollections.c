@@ -152,8 +152,8 @@ static bool list_agents(void *arg, const struct leader_resource *r)
 
 /* Asks all agents a QUESTION_RECALL, or one agent of each resource any other question. Adds an item to `list`
  * for each, with the answer under `name`. */
-static int ask_agents(struct admin_request *rq, cJSON *list, const char *name, const struct question *question,
-                      struct tx_error *e)
+static int ask_agents(struct admin_request *rq, cJSON *list, const char *name,
+                      const struct agent_question *question, struct tx_error *e)
 {
     cJSON *item;
     int rc = TX_OK;
@@ -178,7 +178,7 @@ static int ask_agents(struct admin_request *rq, cJSON *list, const char *name, c
 /* Adds the list "witnesses" to `into`. */
 static int ask_recollections(struct admin_request *rq, cJSON *into, const struct txid *id, struct tx_error *e)
 {
-    const struct question question = {.kind = QUESTION_RECALL, .id = *id};
+    const struct agent_question question = {.kind = QUESTION_RECALL, .id = *id};
 
     return ask_agents(rq, cJSON_AddArrayToObject(into, "witnesses"), "trace", &question, e);
 }
@@ -232,7 +232,7 @@ unsigned admin_find_unprepared(const struct admin_request *rq)
  * the answer arrives, the lists of transactions contain what they found. */
 int admin_scan(struct admin_request *rq, struct tx_error *e)
 {
-    const struct question question = {.kind = QUESTION_SCAN, .repeats_resource = true};
+    const struct agent_question question = {.kind = QUESTION_SCAN, .repeats_resource = true};
 
     rq->before_answer = take_scans;
     return ask_agents(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", &question, e);

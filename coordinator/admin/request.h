@@ -174,7 +174,7 @@ void admin_add_text(cJSON *object, const char *name, const char *text);
 /* Questions to agents */
 
 struct admin_inspection {
-    struct question question;
+    struct agent_question question;
     const char *name;
     const char *agent;   /* NULL: the agent that gets the resource's work first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */

@@ -338,7 +338,7 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
 
 typedef void (*leader_answer_cb)(void *arg, const char *json);
 struct leader_inspection {
-    struct question question;
+    struct agent_question question;
     const char *agent;   /* the agent to ask; NULL: the one that gets the resource's tasks first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
     uint64_t generation; /* see struct wire_task */

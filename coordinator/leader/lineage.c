@@ -302,7 +302,8 @@ static void check_refuse(struct lineage *g, const char *problem, bool is_lasting
         check_end(g, false);
 }
 
-static void check_inspect_request(struct lineage *g, const struct question *question, leader_answer_cb answer)
+static void check_inspect_request(struct lineage *g, const struct agent_question *question,
+                                  leader_answer_cb answer)
 {
     const struct agent_resource *ar = asked_agent(g);
     struct leader_inspection q = {.question = *question, .generation = g->generation};
@@ -333,7 +334,7 @@ static void check_scanned(void *arg, const char *json)
  * there, an agent commits the branch, and the next check passes. */
 static void check_scan(struct lineage *g)
 {
-    const struct question question = {.kind = QUESTION_SCAN, .resource = g->served->name};
+    const struct agent_question question = {.kind = QUESTION_SCAN, .resource = g->served->name};
 
     g->saw_forgotten = g->saw_committed = false;
     check_inspect_request(g, &question, check_scanned);
@@ -382,7 +383,7 @@ static void check_answered(void *arg, const char *json)
 static void check_ask(struct lineage *g)
 {
     char position[TEXT_LIMIT + 1];
-    struct question question = position_make_question(g->leader, g->served->name, position);
+    struct agent_question question = position_make_question(g->leader, g->served->name, position);
 
     question.lineage.gid = g->asked.gid;
     question.lineage.evidence = g->asked.evidence;

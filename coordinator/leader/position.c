@@ -8,7 +8,8 @@
 
 #define POSITION_DATABASE " db="
 
-struct question position_make_question(const struct leader *ld, const char *resource, char text[TEXT_LIMIT + 1])
+struct agent_question position_make_question(const struct leader *ld, const char *resource,
+                                             char text[TEXT_LIMIT + 1])
 {
     char *database;
 
@@ -16,7 +17,7 @@ struct question position_make_question(const struct leader *ld, const char *reso
     database = strstr(text, POSITION_DATABASE);
     if (database != NULL)
         *database = '\0';
-    return (struct question){.kind = QUESTION_LINEAGE, .resource = resource, .lineage.position = text};
+    return (struct agent_question){.kind = QUESTION_LINEAGE, .resource = resource, .lineage.position = text};
 }
 
 static uint64_t position_database(const struct leader *ld, const char *resource)

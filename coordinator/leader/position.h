@@ -17,8 +17,8 @@ struct position_answer {
 };
 
 /* Returns the QUESTION_LINEAGE about the resource. It borrows `resource`, and its position is in `text`. */
-struct question position_make_question(const struct leader *ld, const char *resource,
-                                       char text[TEXT_LIMIT + 1]);
+struct agent_question position_make_question(const struct leader *ld, const char *resource,
+                                             char text[TEXT_LIMIT + 1]);
 /* Returns false if `json` is NULL, or the agent could not check its server. */
 bool position_read_answer(const struct leader *ld, const struct agent_resource *from, const cJSON *json,
                           struct position_answer *out);

@@ -241,7 +241,7 @@ static void gather_txn_facts(struct resource *r, const struct txid *id, rm_json_
 }
 
 static void inspect_txn_facts(struct agent *a, const struct txid *id, struct resource *r,
-                              const struct question *question)
+                              const struct agent_question *question)
 {
     struct agent_inspection *q = inspection_new(a, id, r);
 
@@ -252,7 +252,7 @@ static void inspect_txn_facts(struct agent *a, const struct txid *id, struct res
 /* Branches, scans, checks and restore points */
 
 static void inspect_branch(struct agent *a, const struct txid *id, struct resource *r,
-                           const struct question *question)
+                           const struct agent_question *question)
 {
     struct agent_inspection *q = inspection_new(a, id, r);
     char gid[GID_SIZE];
@@ -265,7 +265,7 @@ static void inspect_branch(struct agent *a, const struct txid *id, struct resour
 
 /* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */
 static void inspect_scan(struct agent *a, const struct txid *id, struct resource *r,
-                         const struct question *question)
+                         const struct agent_question *question)
 {
     struct agent_inspection *q;
 
@@ -293,7 +293,7 @@ void inspect_scanned(struct resource *r, bool complete)
 }
 
 static void inspect_resource(struct agent *a, const struct txid *id, struct resource *r,
-                             const struct question *question)
+                             const struct agent_question *question)
 {
     char prefix[GID_SIZE];
     struct agent_inspection *q = inspection_new(a, id, r);
@@ -324,7 +324,7 @@ static void inspect_bad_definition(struct agent *a, const struct txid *id, const
 }
 
 static void inspect_check_setup(struct agent *a, const struct txid *id, struct resource *r,
-                                const struct question *question)
+                                const struct agent_question *question)
 {
     struct txid trial = {.group = a->group, .session = 1, .sequence = TXID_TRIAL};
     char gid[GID_SIZE];
@@ -370,14 +370,14 @@ static void inspect_text(struct agent *a, const struct txid *id, struct resource
 }
 
 static void inspect_identity(struct agent *a, const struct txid *id, struct resource *r,
-                             const struct question *question)
+                             const struct agent_question *question)
 {
     (void)question;
     inspect_text(a, id, r, ANSWER_IDENTITY, r->ops->identify);
 }
 
 static void inspect_moment(struct agent *a, const struct txid *id, struct resource *r,
-                           const struct question *question)
+                           const struct agent_question *question)
 {
     (void)question;
     inspect_text(a, id, r, ANSWER_MOMENT, r->ops->moment);
@@ -394,7 +394,7 @@ static void lineage_done(void *arg, const struct rm_lineage_answer *answer, cons
 }
 
 static void inspect_lineage(struct agent *a, const struct txid *id, struct resource *r,
-                            const struct question *question)
+                            const struct agent_question *question)
 {
     const struct rm_lineage l = {question->lineage.position, question->lineage.gid, question->lineage.evidence};
     struct agent_inspection *q;
@@ -408,7 +408,7 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
 }
 
 static void inspect_restore_point(struct agent *a, const struct txid *id, struct resource *r,
-                                  const struct question *question)
+                                  const struct agent_question *question)
 {
     const char *target = question->target;
     enum point_step step = POINT_CHECK;
@@ -466,7 +466,7 @@ static void waits_done(void *arg, const char *json, const char *error)
 /* Reads the lock waits, one request at a time. Otherwise these requests would occupy all connections to a slow
  * database. */
 static void inspect_waits(struct agent *a, const struct txid *id, struct resource *r,
-                          const struct question *question)
+                          const struct agent_question *question)
 {
     struct agent_inspection *q;
 
@@ -514,7 +514,7 @@ static void delegation_done(void *arg, const struct rm_answer *answer)
 }
 
 static void inspect_delegation(struct agent *a, const struct txid *id, struct resource *r,
-                               const struct question *question)
+                               const struct agent_question *question)
 {
     static const struct rm_answer other_kind = {
         .outcome = RM_NOT_FOUND,
@@ -544,7 +544,8 @@ enum inspection_need { NEEDS_NOTHING, NEEDS_OPEN_RESOURCE, NEEDS_CHECKED_SERVER 
 
 struct question_handler {
     enum inspection_need needs;
-    void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const struct question *question);
+    void (*answer)(struct agent *a, const struct txid *id, struct resource *r,
+                   const struct agent_question *question);
 };
 
 /* A switch without a default, so that the compiler reports a question without a handler. */
@@ -581,7 +582,7 @@ static struct question_handler question_handler(enum question_kind kind)
 
 static void inspect_question(struct agent *a, const struct wire_task *task, const cJSON *json)
 {
-    struct question q;
+    struct agent_question q;
     const char *malformed = question_read(json, &q);
     const struct question_handler handler = question_handler(q.kind);
     struct resource *r = q.resource == NULL ? NULL : agent_resource_named(a, q.resource);

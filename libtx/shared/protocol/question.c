@@ -53,32 +53,32 @@ static uint16_t get_branch(const cJSON *o)
 
 /* Questions. `name` is the member that only this kind of question has. A reader returns NULL, or the error. */
 
-static void write_resource(cJSON *o, const char *name, const struct question *q)
+static void write_resource(cJSON *o, const char *name, const struct agent_question *q)
 {
     put_text(o, name, q->resource);
 }
 
-static const char *read_resource(const cJSON *o, const char *name, struct question *q)
+static const char *read_resource(const cJSON *o, const char *name, struct agent_question *q)
 {
     q->resource = json_string(o, name);
     return NULL;
 }
 
-static void write_scan(cJSON *o, const char *name, const struct question *q)
+static void write_scan(cJSON *o, const char *name, const struct agent_question *q)
 {
     put_text(o, name, q->resource);
     if (q->repeats_resource)
         put_text(o, "resource", q->resource);
 }
 
-static void write_branch(cJSON *o, const char *name, const struct question *q)
+static void write_branch(cJSON *o, const char *name, const struct agent_question *q)
 {
     put_txid(o, name, &q->id);
     put_number(o, "branch", q->branch);
     put_text(o, "resource", q->resource);
 }
 
-static const char *read_branch(const cJSON *o, const char *name, struct question *q)
+static const char *read_branch(const cJSON *o, const char *name, struct agent_question *q)
 {
     q->branch = get_branch(o);
     q->resource = json_string(o, "resource");
@@ -86,19 +86,19 @@ static const char *read_branch(const cJSON *o, const char *name, struct question
                                                                     : "not a transaction and branch number";
 }
 
-static void write_recall(cJSON *o, const char *name, const struct question *q)
+static void write_recall(cJSON *o, const char *name, const struct agent_question *q)
 {
     put_txid(o, name, &q->id);
     put_text(o, "resource", q->resource);
 }
 
-static const char *read_recall(const cJSON *o, const char *name, struct question *q)
+static const char *read_recall(const cJSON *o, const char *name, struct agent_question *q)
 {
     q->resource = json_string(o, "resource");
     return txid_parse(json_text(o, name), &q->id) ? NULL : "not a transaction";
 }
 
-static void write_lineage(cJSON *o, const char *name, const struct question *q)
+static void write_lineage(cJSON *o, const char *name, const struct agent_question *q)
 {
     put_text(o, name, q->resource);
     put_text(o, "position", q->lineage.position);
@@ -110,7 +110,7 @@ static void write_lineage(cJSON *o, const char *name, const struct question *q)
     }
 }
 
-static const char *read_lineage(const cJSON *o, const char *name, struct question *q)
+static const char *read_lineage(const cJSON *o, const char *name, struct agent_question *q)
 {
     q->resource = json_string(o, name);
     q->lineage.position = json_text(o, "position");
@@ -120,7 +120,7 @@ static const char *read_lineage(const cJSON *o, const char *name, struct questio
     return NULL;
 }
 
-static void write_point(cJSON *o, const char *name, const struct question *q)
+static void write_point(cJSON *o, const char *name, const struct agent_question *q)
 {
     put_text(o, name, q->step);
     put_text(o, "resource", q->resource);
@@ -128,7 +128,7 @@ static void write_point(cJSON *o, const char *name, const struct question *q)
 }
 
 /* The agent checks the step and the target. */
-static const char *read_point(const cJSON *o, const char *name, struct question *q)
+static const char *read_point(const cJSON *o, const char *name, struct agent_question *q)
 {
     q->step = json_text(o, name);
     q->resource = json_string(o, "resource");
@@ -136,7 +136,7 @@ static const char *read_point(const cJSON *o, const char *name, struct question 
     return NULL;
 }
 
-static void write_delegation(cJSON *o, const char *name, const struct question *q)
+static void write_delegation(cJSON *o, const char *name, const struct agent_question *q)
 {
     const struct wire_delegation *d = &q->delegation;
 
@@ -155,7 +155,7 @@ static void write_delegation(cJSON *o, const char *name, const struct question *
     put_number(o, "level", d->level);
 }
 
-static const char *read_delegation(const cJSON *o, const char *name, struct question *q)
+static const char *read_delegation(const cJSON *o, const char *name, struct agent_question *q)
 {
     struct wire_delegation *d = &q->delegation;
     uint64_t op = get_number(o, "op"), level = get_number(o, "level");
@@ -180,8 +180,8 @@ static const char *read_delegation(const cJSON *o, const char *name, struct ques
 
 struct question_form {
     const char *name; /* the reader recognises the kind by this member, whose value is a string */
-    void (*write)(cJSON *o, const char *name, const struct question *q);
-    const char *(*read)(const cJSON *o, const char *name, struct question *q);
+    void (*write)(cJSON *o, const char *name, const struct agent_question *q);
+    const char *(*read)(const cJSON *o, const char *name, struct agent_question *q);
 };
 
 /* A switch without a default, so that the compiler reports a kind without a form. */
@@ -216,7 +216,7 @@ static struct question_form question_form(enum question_kind kind)
     return (struct question_form){0};
 }
 
-char *question_write(const struct question *q)
+char *question_write(const struct agent_question *q)
 {
     const struct question_form form = question_form(q->kind);
     cJSON *o = cJSON_CreateObject();
@@ -231,9 +231,9 @@ char *question_write(const struct question *q)
     return json;
 }
 
-const char *question_read(const cJSON *json, struct question *q)
+const char *question_read(const cJSON *json, struct agent_question *q)
 {
-    for (*q = (struct question){0}; q->kind < QUESTION_UNKNOWN; q->kind++) {
+    for (*q = (struct agent_question){0}; q->kind < QUESTION_UNKNOWN; q->kind++) {
         const struct question_form form = question_form(q->kind);
 
         if (json_string(json, form.name) != NULL)

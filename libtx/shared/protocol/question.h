@@ -24,7 +24,7 @@ enum question_kind {
 };
 
 /* It borrows its strings. The comments say which kinds have each field. */
-struct question {
+struct agent_question {
     enum question_kind kind;
     const char *resource;
     struct txid id;  /* BRANCH, RECALL */
@@ -46,10 +46,10 @@ struct question {
 
 /* Returns the question's JSON, which the caller frees. Ends the program if memory runs out, because a missing
  * member would change the question. */
-char *question_write(const struct question *q);
+char *question_write(const struct agent_question *q);
 /* Reads a question, which borrows from `json`; that may be NULL. Always sets `kind`, and `resource` (NULL if it
  * is missing). Returns NULL, or the error to answer with if the question is unknown or malformed. */
-const char *question_read(const cJSON *json, struct question *q);
+const char *question_read(const cJSON *json, struct agent_question *q);
 
 /* Answers. Those to BRANCH, DIAGNOSE, POINT, WAITS and TEST come from the driver; see struct rm_ops. */
 

@@ -13,7 +13,7 @@
 #define ID_TEXT "\"000000000000000a-2-3-000000000000000b\""
 
 static const struct {
-    struct question question;
+    struct agent_question question;
     const char *json;
 } questions[] = {
     {{QUESTION_BRANCH, "a", .id = ID, .branch = 7},
@@ -43,7 +43,7 @@ static const struct {
     {{QUESTION_TEST, .resource = "a"}, "{\"test\":\"a\"}"},
 };
 
-static void assert_written(const struct question *q, const char *expected)
+static void assert_written(const struct agent_question *q, const char *expected)
 {
     char *json = question_write(q);
 
@@ -68,9 +68,9 @@ static void test_the_reader_loses_nothing(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
-        const struct question *sent = &questions[i].question;
+        const struct agent_question *sent = &questions[i].question;
         cJSON *json = json_parse(questions[i].json);
-        struct question q;
+        struct agent_question q;
 
         assert_null(question_read(json, &q));
         assert_int_equal(q.kind, sent->kind);
@@ -103,7 +103,7 @@ static void test_malformed_questions(void **state)
         {DELEGATION("\"op\":1"), "not a job"},
         {DELEGATION("\"op\":1,\"branch\":1,\"level\":3"), "not a job"},
     };
-    struct question q;
+    struct agent_question q;
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
