@@ -27,10 +27,13 @@
 extern "C" {
 #endif
 
-/* The version of the interface that the program is written for; see tx_client_open_2(). */
+/* The version of the interface that the program is written for. Version 1 does not know TX_EDEADLOCK, so its
+ * clients return TX_EROLLBACK instead. */
 #ifndef TX_INTERFACE
 #define TX_INTERFACE 2
 #endif
+
+/* Only for programs that took it from an earlier header. */
 #if defined(__GNUC__) && TX_INTERFACE >= 2
 #define TX_LINK_AS(symbol) __asm__(symbol)
 #else
@@ -94,59 +97,79 @@ TX_API const char *tx_strerror(int code);
 
 typedef struct tx_client tx_client;
 
-/* A field that is zero or NULL means the default, given in [brackets]. */
+/* A field that is zero or NULL means the default. Later releases may add fields at the end, so zero the struct
+ * and set its fields by name. libtx(3) says more about each. */
 struct tx_client_options {
-    const char
-        *coordinators; /* "tcp://host:port[,…]" [environment ASSENT_COORDINATORS, else tcp://127.0.0.1:7401] */
-    const char *application_name;    /* one line of UTF-8, at most 63 bytes [the program's name] */
-    unsigned connect_timeout_ms;     /* time limit for opening a session [5000] */
-    unsigned session_timeout_ms;     /* the session expires if the client is silent this long [30000] */
-    unsigned transaction_timeout_ms; /* an undecided transaction is rolled back at this age [60000] */
-    unsigned commit_timeout_ms;      /* a commit returns TX_EINDOUBT if it has no outcome by then [30000] */
-    const char *identity; /* file with this program's own key (txadmin keygen); required unless `insecure`
-                             [environment ASSENT_IDENTITY] */
-    const char *keys;     /* file with the keys of the trusted coordinators [environment ASSENT_KEYS, else
-                             /etc/assent/keys] */
-    int insecure; /* 1: no encryption, for coordinators on this machine only [environment ASSENT_INSECURE, if no
-                     identity is given here] */
-    /* 1: parallel commit; -1: no parallel commit [environment ASSENT_PARALLEL_COMMIT, "on" or "off"; else off].
-     *
-     * With parallel commit, the group logs the transaction while its branches prepare, so txn_commit() returns
-     * one round trip to the group earlier. The result is as certain as without it. The library uses it only if
-     * the caller asks for TXN_DECISION_LOGGED and every branch is an enlisted PostgreSQL connection that is
-     * expected to write. All other transactions commit as usual. The costs:
-     * - If the program dies during such a commit, agents must end its database sessions before they can say
-     *   whether a branch is prepared. Their role needs pg_signal_backend and pg_read_all_stats for this.
-     *   Without these rights the branches stay prepared and hold their locks.
-     * - For a moment after the commit, tx_client_outcome() may report the transaction as not decided yet.
-     * - If somebody rolls back a branch by hand in that moment, or its database loses it, the other branches
-     *   are rolled back too, although txn_commit() had reported that all are committed. This is not reported as
-     * a heuristic outcome. */
+    /* make manual: fields, from libtx/client/options.toml */
+    /* The coordinators, as "tcp://host:port,…". Default: $ASSENT_COORDINATORS, else tcp://127.0.0.1:7401. */
+    const char *coordinators;
+    /* The name that txadmin shows: one line of UTF-8, at most 63 bytes. Default: the program's name. */
+    const char *application_name;
+    /* The wait for a coordinator, before TX_EUNREACHABLE. Default: 5000. */
+    unsigned connect_timeout_ms;
+    /* How long the coordinators wait for a silent program before they finish its transactions. Default:
+     * 30000. */
+    unsigned session_timeout_ms;
+    /* The age at which an undecided transaction is rolled back. Default: 60000. */
+    unsigned transaction_timeout_ms;
+    /* The wait for a commit's outcome, before TX_EINDOUBT. Default: 30000. */
+    unsigned commit_timeout_ms;
+    /* The file with this program's key, from txadmin keygen. Default: $ASSENT_IDENTITY. */
+    const char *identity;
+    /* The file with the public keys of the trusted coordinators. Default: $ASSENT_KEYS, else
+     * /etc/assent/keys. */
+    const char *keys;
+    /* No key and no encryption, for coordinators on this machine only. 1 means on. Default:
+     * $ASSENT_INSECURE. */
+    int insecure;
+    /* Saves TXN_DECISION_LOGGED a round trip; libtx(3) has the risks. 1 means on, and -1 off. Default:
+     * $ASSENT_PARALLEL_COMMIT, else off. */
     int parallel_commit;
+    /* end */
 };
+
+/* The function behind the next three, for bindings that cannot call an inline function. `size` is the size of
+ * the caller's struct. The library reads no further, and uses the defaults for the rest. If the struct is
+ * larger than the library's, the extra bytes must be zero, or the result is TX_EINVAL. `version` is
+ * TX_INTERFACE. `connects` is 1 to open the session now, or 0 to leave that to the first use. */
+TX_API TX_MUST_USE int tx_client_create(tx_client **out, const struct tx_client_options *options, size_t size,
+                                        int version, int connects, struct tx_error *error);
+
+/* Programs of 0.3.0 and before call symbols with the next three names. The library still has them, but they
+ * read no option after parallel_commit. */
+#if defined(__GNUC__)
+#define TX_INLINE static __inline__ __attribute__((unused)) TX_MUST_USE
+#else
+#define TX_INLINE static inline
+#endif
 
 /* Opens a session with the coordinator group. On success the caller owns *out and frees it with
  * tx_client_close(). Errors: TX_EINVAL (wrong options, or no identity), TX_EIO, TX_EREFUSED (other users may
  * read the key file; or `insecure` with a coordinator on another machine), TX_EDENIED (no coordinator accepts
  * this program's key, or this program trusts none of them), TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM.
  */
-TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
-                                      struct tx_error *error) TX_LINK_AS("tx_client_open_2");
+TX_INLINE int tx_client_open(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return tx_client_create(out, options, sizeof *options, TX_INTERFACE, 1, error);
+}
 
-/* The symbol behind tx_client_open(), unless TX_INTERFACE is 1. Bindings for other languages call it by name.
- *
- * Programs built for the first release do not know TX_EDEADLOCK. They link to the symbol tx_client_open, whose
- * clients return TX_EROLLBACK instead. */
-TX_API TX_MUST_USE int tx_client_open_2(tx_client **out, const struct tx_client_options *options,
-                                        struct tx_error *error);
+/* Like tx_client_open(), but for version 2 whatever TX_INTERFACE is. */
+TX_INLINE int tx_client_open_2(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return tx_client_create(out, options, sizeof *options, 2, 1, error);
+}
 
-/* Like tx_client_open(), but needs no coordinator yet: the client opens its session when it is first used. So
+/* Like tx_client_open_2(), but needs no coordinator yet: the client opens its session when it is first used. So
  * an outage does not keep the program from starting. Errors: TX_EINVAL, TX_EIO, TX_EREFUSED, TX_ENOMEM. */
-TX_API TX_MUST_USE int tx_client_new(tx_client **out, const struct tx_client_options *options,
-                                     struct tx_error *error);
+TX_INLINE int tx_client_new(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return tx_client_create(out, options, sizeof *options, 2, 0, error);
+}
 
-/* Ends the session and frees the client. The caller must free all its transactions first. Waits up to
- * two seconds if coordinators do not answer. `client` may be NULL. */
+#undef TX_INLINE
+
+/* Ends the session and frees the client. The caller must first free its transactions and snapshots, and release
+ * its locks. Waits up to two seconds if coordinators do not answer. `client` may be NULL. */
 TX_API void tx_client_close(tx_client *client);
 
 #define TX_BUCKETS 18

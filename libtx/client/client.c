@@ -1,4 +1,4 @@
-/* client: see client.h, and libtx.h for the public functions. */
+/* client: creates and closes a tx_client, looks up outcomes, and keeps its notes about resources. */
 #include "libtx/client/client.h"
 
 #include <errno.h>
@@ -7,15 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/client/options.h"
 #include "libtx/client/own_pid.h"
 #include "libtx/libtx.h"
-
-enum {
-    DEFAULT_CONNECT_MS = 5000,
-    DEFAULT_SESSION_MS = 30000,
-    DEFAULT_TRANSACTION_MS = 60000,
-    DEFAULT_COMMIT_MS = 30000,
-};
 
 struct driver_memory {
     struct driver_memory *next;
@@ -26,11 +20,6 @@ struct driver_memory {
 static const char this_library;
 
 /* opening and closing */
-
-static uint32_t value_or_default(unsigned value, unsigned otherwise)
-{
-    return value != 0 ? value : otherwise;
-}
 
 static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct tx_error *e)
 {
@@ -55,18 +44,17 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
 
     if (rc != TX_OK)
         return rc;
-    s->connect_timeout_ms = value_or_default(o->connect_timeout_ms, DEFAULT_CONNECT_MS);
-    s->session_timeout_ms = value_or_default(o->session_timeout_ms, DEFAULT_SESSION_MS);
-    s->transaction_timeout_ms = value_or_default(o->transaction_timeout_ms, DEFAULT_TRANSACTION_MS);
-    c->transaction_timeout_ms = s->transaction_timeout_ms;
-    c->commit_timeout_ms = value_or_default(o->commit_timeout_ms, DEFAULT_COMMIT_MS);
-    rc = settings_parallel(o->parallel_commit, &c->parallel, e);
-    if (rc == TX_OK)
-        rc = settings_commit_delay(&delay, e);
+    s->connect_timeout_ms = o->connect_timeout_ms;
+    s->session_timeout_ms = o->session_timeout_ms;
+    s->transaction_timeout_ms = o->transaction_timeout_ms;
+    c->transaction_timeout_ms = o->transaction_timeout_ms;
+    c->commit_timeout_ms = o->commit_timeout_ms;
+    c->parallel = o->parallel_commit > 0;
+    rc = settings_commit_delay(&delay, e);
     if (rc == TX_OK)
         rc = settings_security(&settings, &c->security, e);
     if (rc == TX_OK)
-        rc = rpcs_new(&c->rpcs, settings_coordinators(o->coordinators), &c->security, e);
+        rc = rpcs_new(&c->rpcs, o->coordinators, &c->security, e);
     if (rc != TX_OK)
         return rc;
     rpcs_set_commit_delay(c->rpcs, delay);
@@ -91,45 +79,31 @@ static void client_free(struct tx_client *c)
     free(c);
 }
 
-static int client_open(unsigned version, bool is_lazy, tx_client **out, const struct tx_client_options *options,
-                       struct tx_error *error)
+int tx_client_create(tx_client **out, const struct tx_client_options *options, size_t size, int version,
+                     int connects, struct tx_error *error)
 {
-    static const struct tx_client_options defaults;
-    struct tx_client *c = calloc(1, sizeof *c);
-    int rc;
+    struct tx_client_options filled;
+    struct tx_client *c;
+    int rc = options_read(&filled, options, size, error);
 
+    if (rc != TX_OK)
+        return rc;
+    c = calloc(1, sizeof *c);
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
     c->library = &this_library;
     c->process = own_pid();
     c->knows_deadlock = version >= 2;
     pthread_mutex_init(&c->mutex, NULL);
-    rc = client_configure(c, options != NULL ? options : &defaults, error);
+    rc = client_configure(c, &filled, error);
     if (rc == TX_OK)
-        rc = session_open(&c->session, is_lazy, error);
+        rc = session_open(&c->session, !connects, error);
     if (rc != TX_OK) {
         client_free(c);
         return rc;
     }
     *out = c;
     return TX_OK;
-}
-
-TX_API __typeof__(tx_client_open) client_open_1 __asm__("tx_client_open");
-
-int client_open_1(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
-{
-    return client_open(1, false, out, options, error);
-}
-
-int tx_client_open_2(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
-{
-    return client_open(2, false, out, options, error);
-}
-
-int tx_client_new(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
-{
-    return client_open(2, true, out, options, error);
 }
 
 void tx_client_close(tx_client *client)

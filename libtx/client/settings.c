@@ -1,19 +1,10 @@
-/* settings: see settings.h. */
+/* settings: loads a program's keys, and reads ASSENT_COMMIT_DELAY. */
 #include "libtx/client/settings.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-enum { DEFAULT_PARALLEL = false };
-
-#define DEFAULT_COORDINATORS "tcp://127.0.0.1:7401"
-
-const char *settings_coordinators(const char *option)
-{
-    const char *known = option != NULL && *option != '\0' ? option : secure_getenv("ASSENT_COORDINATORS");
-
-    return known != NULL && *known != '\0' ? known : DEFAULT_COORDINATORS;
-}
+#include "libtx/client/options.h"
 
 int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e)
 {
@@ -29,24 +20,8 @@ int settings_security(const struct client_settings *s, struct security *out, str
     if (rc == TX_OK)
         rc = security_open(out, &o, e);
     if (rc == TX_OK)
-        rc = security_check_address(out, "coordinators", settings_coordinators(s->coordinators), e);
+        rc = security_check_address(out, "coordinators", options_coordinators(s->coordinators), e);
     return rc;
-}
-
-int settings_parallel(int option, bool *out, struct tx_error *e)
-{
-    const char *value = secure_getenv("ASSENT_PARALLEL_COMMIT");
-
-    if (option < -1 || option > 1)
-        return err_set(e, TX_EINVAL, "parallel_commit: %d; write 1 for on, -1 for off, 0 for the default",
-                       option);
-    *out = option != 0 ? option > 0 : DEFAULT_PARALLEL;
-    if (option != 0 || value == NULL || *value == '\0')
-        return TX_OK;
-    *out = strcmp(value, "on") == 0;
-    if (!*out && strcmp(value, "off") != 0)
-        return err_set(e, TX_EINVAL, "ASSENT_PARALLEL_COMMIT \"%.40s\"; write on or off", value);
-    return TX_OK;
 }
 
 int settings_commit_delay(enum commit_delay *out, struct tx_error *e)

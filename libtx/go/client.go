@@ -20,20 +20,33 @@ import (
 	"assent/internal/seam"
 )
 
-// Options are those of tx_client_options in libtx(3). A zero field means the default, given in brackets.
-type Options struct {
-	Coordinators    string // "tcp://host:port,…" [ASSENT_COORDINATORS, else tcp://127.0.0.1:7401]
-	ApplicationName string // at most 63 bytes [the program's name]
-	Identity        string // the file with this program's key [ASSENT_IDENTITY]
-	Keys            string // the file with the coordinators' keys [ASSENT_KEYS, else /etc/assent/keys]
-	Insecure        bool   // no encryption, for coordinators on this machine only [ASSENT_INSECURE]
-	ParallelCommit  *bool  // [ASSENT_PARALLEL_COMMIT, else false]
+// make manual: go_struct, from libtx/client/options.toml
 
-	ConnectTimeout     time.Duration // for opening a session [5s]
-	SessionTimeout     time.Duration // the session expires if the client is silent this long [30s]
-	TransactionTimeout time.Duration // an undecided transaction is rolled back at this age [60s]
-	CommitTimeout      time.Duration // a commit without an outcome by then returns ErrInDoubt [30s]
+// Options are those of tx_client_options in libtx(3). A zero field means the default.
+type Options struct {
+	// The coordinators, as "tcp://host:port,…". Default: $ASSENT_COORDINATORS, else tcp://127.0.0.1:7401.
+	Coordinators string
+	// The name that txadmin shows: one line of UTF-8, at most 63 bytes. Default: the program's name.
+	ApplicationName string
+	// The file with this program's key, from txadmin keygen. Default: $ASSENT_IDENTITY.
+	Identity string
+	// The file with the public keys of the trusted coordinators. Default: $ASSENT_KEYS, else /etc/assent/keys.
+	Keys string
+	// No key and no encryption, for coordinators on this machine only. Default: $ASSENT_INSECURE.
+	Insecure bool
+	// Saves NoWait() a round trip; libtx(3) has the risks. Default: $ASSENT_PARALLEL_COMMIT, else off.
+	ParallelCommit *bool
+	// The wait for a coordinator, before ErrUnreachable. Default: 5s.
+	ConnectTimeout time.Duration
+	// How long the coordinators wait for a silent program before they finish its transactions. Default: 30s.
+	SessionTimeout time.Duration
+	// The age at which an undecided transaction is rolled back. Default: 60s.
+	TransactionTimeout time.Duration
+	// The wait for a commit's outcome, before ErrInDoubt. Default: 30s.
+	CommitTimeout time.Duration
 }
+
+// end
 
 // A Client is a session with the coordinators. Make one for the whole program.
 type Client struct {

@@ -63,20 +63,6 @@ func (a *arena) text(text string) *C.char {
 	return a.bytes(text)
 }
 
-func (a *arena) option(text string) *C.char {
-	if text == "" {
-		return nil
-	}
-	return a.text(text)
-}
-
-func (a *arena) timeout(name string, d time.Duration) C.uint {
-	if d < 0 {
-		a.err = invalid("%s is %v; pass a positive time, or 0 for the default", name, d)
-	}
-	return C.uint(toMilliseconds(d))
-}
-
 func (a *arena) free() {
 	for _, block := range a.blocks {
 		C.free(block)
@@ -112,24 +98,7 @@ func convertError(e *C.struct_tx_error) *Error {
 func newLibtxClient(o Options) (seam.Backend, error) {
 	var a arena
 	defer a.free()
-	options := C.struct_tx_client_options{
-		coordinators:           a.option(o.Coordinators),
-		application_name:       a.option(o.ApplicationName),
-		identity:               a.option(o.Identity),
-		keys:                   a.option(o.Keys),
-		connect_timeout_ms:     a.timeout("ConnectTimeout", o.ConnectTimeout),
-		session_timeout_ms:     a.timeout("SessionTimeout", o.SessionTimeout),
-		transaction_timeout_ms: a.timeout("TransactionTimeout", o.TransactionTimeout),
-		commit_timeout_ms:      a.timeout("CommitTimeout", o.CommitTimeout),
-	}
-	if o.Insecure {
-		options.insecure = 1
-	}
-	if o.ParallelCommit != nil {
-		if options.parallel_commit = -1; *o.ParallelCommit {
-			options.parallel_commit = 1
-		}
-	}
+	options := a.convertOptions(o)
 	if a.err != nil {
 		return nil, a.err
 	}
@@ -155,7 +124,7 @@ func (c *libtxClient) Close() {
 func (c *libtxClient) IsTemporary(sqlstate string, number int) bool {
 	var a arena
 	defer a.free()
-	return C.tx_is_temporary(a.option(sqlstate), C.uint(number)) != 0
+	return C.tx_is_temporary(a.textOption(sqlstate), C.uint(number)) != 0
 }
 
 func (c *libtxClient) Outcome(id string) (int, error) {

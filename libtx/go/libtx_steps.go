@@ -237,7 +237,7 @@ func (t *libtxTxn) reply(p *peer, answer seam.Reply) {
 		}
 	} else if found, ok := findServerError(answer.Err); ok {
 		reply = C.struct_tx_reply{kind: C.TX_REPLY_ERROR, text: texts.bytes(found.message),
-			sqlstate: texts.option(found.sqlstate), number: C.uint(found.number)}
+			sqlstate: texts.textOption(found.sqlstate), number: C.uint(found.number)}
 	} else {
 		reply.text = texts.bytes(answer.Err.Error())
 	}

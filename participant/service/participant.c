@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "libtx/client/client.h"
+#include "libtx/client/options.h"
 #include "libtx/libtx_participant.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/protocol/txid.h"
@@ -111,7 +112,7 @@ static int participant_copy_options(tx_participant *p, const struct tx_participa
 {
     const struct address address = participant_address(o);
 
-    p->coordinators = participant_copy(settings_coordinators(o->coordinators));
+    p->coordinators = participant_copy(options_coordinators(o->coordinators));
     p->name = participant_copy(o->name != NULL ? o->name : o->resource);
     p->listen = participant_copy(o->listen);
     p->advertise = participant_copy(address_advertised(&address));

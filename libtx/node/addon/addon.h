@@ -11,7 +11,7 @@
 
 #include "libtx/libtx_step.h"
 
-enum { MAX_ARGUMENTS = 10 };
+enum { MAX_ARGUMENTS = 7 };
 
 /* The end of a thread frees them in this order, because each kind may use the later ones. */
 enum object_kind { OBJECT_JOB, OBJECT_TRANSACTION, OBJECT_CONN, OBJECT_LOCK, OBJECT_CLIENT, OBJECT_KINDS };

@@ -3,6 +3,8 @@
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdlib.h>
 
 #include "libtx/node/addon/addon.h"
@@ -23,34 +25,61 @@ static void lock_dispose(struct object *o)
     free(o);
 }
 
-static const char *client_option(const char *text)
+/* clang-format off */
+static const struct {
+    const char *name; /* in JavaScript */
+    size_t offset;
+    bool is_text; /* otherwise it is an int or an unsigned */
+} fields[] = {
+    /* make manual: addon_table, from libtx/client/options.toml */
+    {"coordinators", offsetof(struct tx_client_options, coordinators), true},
+    {"applicationName", offsetof(struct tx_client_options, application_name), true},
+    {"connectTimeoutMs", offsetof(struct tx_client_options, connect_timeout_ms), false},
+    {"sessionTimeoutMs", offsetof(struct tx_client_options, session_timeout_ms), false},
+    {"transactionTimeoutMs", offsetof(struct tx_client_options, transaction_timeout_ms), false},
+    {"commitTimeoutMs", offsetof(struct tx_client_options, commit_timeout_ms), false},
+    {"identity", offsetof(struct tx_client_options, identity), true},
+    {"keys", offsetof(struct tx_client_options, keys), true},
+    {"insecure", offsetof(struct tx_client_options, insecure), false},
+    {"parallelCommit", offsetof(struct tx_client_options, parallel_commit), false},
+    /* end */
+};
+/* clang-format on */
+
+enum { N_FIELDS = sizeof fields / sizeof *fields };
+
+/* Sets the options from the call's argument. They point to the `texts`, which the caller frees. Returns false
+ * if memory has run out. */
+static bool client_read_options(const struct call *c, struct tx_client_options *options, char *texts[N_FIELDS])
 {
-    return text != NULL && text[0] != '\0' ? text : NULL;
+    for (size_t i = 0; i < N_FIELDS; i++) {
+        void *field = (char *)options + fields[i].offset;
+        struct call property = {.env = c->env};
+
+        napi_get_named_property(c->env, c->arguments[0], fields[i].name, &property.arguments[0]);
+        if (!fields[i].is_text) {
+            *(int *)field = (int)call_number(&property, 0);
+            continue;
+        }
+        texts[i] = call_copy_text(&property, 0);
+        if (texts[i] == NULL)
+            return false;
+        *(const char **)field = texts[i][0] != '\0' ? texts[i] : NULL;
+    }
+    return true;
 }
 
 static napi_value client_new(const struct call *c)
 {
-    char *texts[] = {call_copy_text(c, 0), call_copy_text(c, 1), call_copy_text(c, 2), call_copy_text(c, 3)};
-    const struct tx_client_options options = {
-        .coordinators = client_option(texts[0]),
-        .application_name = client_option(texts[1]),
-        .identity = client_option(texts[2]),
-        .keys = client_option(texts[3]),
-        .connect_timeout_ms = (unsigned)call_number(c, 4),
-        .session_timeout_ms = (unsigned)call_number(c, 5),
-        .transaction_timeout_ms = (unsigned)call_number(c, 6),
-        .commit_timeout_ms = (unsigned)call_number(c, 7),
-        .insecure = (int)call_number(c, 8),
-        .parallel_commit = (int)call_number(c, 9),
-    };
+    struct tx_client_options options = {0};
+    char *texts[N_FIELDS] = {NULL};
     struct object *o = malloc(sizeof *o);
     struct tx_error e = {TX_ENOMEM, "out of memory"};
     tx_client *client = NULL;
-    int rc = o != NULL && texts[0] != NULL && texts[1] != NULL && texts[2] != NULL && texts[3] != NULL
-                 ? tx_client_new(&client, &options, &e)
-                 : TX_ENOMEM;
+    int rc =
+        o != NULL && client_read_options(c, &options, texts) ? tx_client_new(&client, &options, &e) : TX_ENOMEM;
 
-    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+    for (size_t i = 0; i < N_FIELDS; i++)
         free(texts[i]);
     if (rc != TX_OK) {
         free(o);

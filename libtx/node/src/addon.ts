@@ -24,8 +24,8 @@ interface Addon {
   /** Returns the `enum tx_result` for a commit's code. */
   resultOf(code: number): number;
 
-  /** Takes the fields of `tx_client_options`: the texts, then the numbers. '' and 0 mean the default. */
-  newClient(...options: (string | number)[]): Client;
+  /** Takes every field of `tx_client_options`, in camel case. '' and 0 mean the default. */
+  newClient(options: Record<string, string | number>): Client;
   closeClient(done: Done<unknown>, client: Client): void;
   lookUpOutcome(done: Done<number>, client: Client, id: string): void;
   acquireLock(done: Done<Lock>, client: Client, name: string, mode: number, waitMs: number, owner: number): void;

@@ -15,9 +15,6 @@ export interface LockRequest {
   waitMs: number;
 }
 
-/** libtx's default. */
-export const TRANSACTION_TIMEOUT_MS = 60_000;
-
 export interface Backend {
   /** The age at which a transaction rolls back. */
   readonly timeoutMs: number;

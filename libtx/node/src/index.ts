@@ -1,6 +1,7 @@
 /** Assent: one transaction across PostgreSQL, MariaDB, MySQL and Redis. */
 import { BaseClient } from './client';
-import { type ClientOptions, LibtxBackend } from './libtx';
+import { LibtxBackend } from './libtx';
+import type { ClientOptions } from './options';
 
 /** One for the whole program, or for each worker thread. It reads its keys at once, and connects at its first use. */
 export class Client extends BaseClient {
@@ -12,7 +13,7 @@ export class Client extends BaseClient {
 export * from './errors';
 export { retry, type RetryOptions } from './retry';
 export type { Outcome } from './backend';
-export type { ClientOptions } from './libtx';
+export type { ClientOptions } from './options';
 export type { Lock } from './lock';
 export type { Connection, Pool } from './pools';
 export type { Transaction, TransactionOptions } from './transaction';

@@ -1,37 +1,12 @@
 /** The real backend. It runs the steps that libtx hands out, and judges nothing. */
-import { basename } from 'node:path';
 import { addon, type Done, type Handle, setUpAddon } from './addon';
-import { type Backend, type BackendLock, type BackendTransaction, type LockRequest, type Outcome, TRANSACTION_TIMEOUT_MS } from './backend';
+import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
 import { isFinal } from './causes';
 import { type AssentError, InDoubtError, UsageError } from './errors';
 import type { Link } from './link';
-import { checkMs, checkOptions, checkSwitch, checkText, decodeRows, type Result, type Value } from './values';
+import { checkClientOptions, type ClientOptions, TRANSACTION_TIMEOUT_MS } from './options';
+import { decodeRows, type Result, type Value } from './values';
 
-export interface ClientOptions {
-  /** "tcp://host:port,…". The default is `$ASSENT_COORDINATORS`, else tcp://127.0.0.1:7401. */
-  coordinators?: string;
-  /** The name that `txadmin` shows. The default is the script's name. */
-  applicationName?: string;
-  /** The file with this program's key. The default is `$ASSENT_IDENTITY`. */
-  identity?: string;
-  /** The file with the coordinators' public keys. The default is `$ASSENT_KEYS`, else /etc/assent/keys. */
-  keys?: string;
-  /** The wait for a coordinator, before `UnreachableError`. The default is 5000. */
-  connectTimeoutMs?: number;
-  /** How long the coordinators wait for a silent program before they finish its transactions. The default is 30000. */
-  sessionTimeoutMs?: number;
-  /** The age at which an undecided transaction is rolled back. The default is 60000. */
-  transactionTimeoutMs?: number;
-  /** The wait for the outcome, before `InDoubtError`. The default is 30000. */
-  commitTimeoutMs?: number;
-  /** No key and no encryption, for a coordinator on this machine. The default is `$ASSENT_INSECURE`. */
-  insecure?: boolean;
-  /** Saves `wait: false` a round trip; libtx(3) has the risks. The default is `$ASSENT_PARALLEL_COMMIT`, else off. */
-  parallelCommit?: boolean;
-}
-
-const TEXTS = ['coordinators', 'applicationName', 'identity', 'keys'] as const;
-const TIMEOUTS = ['connectTimeoutMs', 'sessionTimeoutMs', 'transactionTimeoutMs', 'commitTimeoutMs'] as const;
 const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
 const TX_POSTGRESQL = 1, TX_MYSQL = 3;
 const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4, TX_TAGS = 8, TX_ANNOUNCES = 32, TX_ONE_SESSION = 64;
@@ -39,20 +14,6 @@ const TXN_IDLE = 4;
 const TXN_COMPLETED = 0, TXN_DECISION_LOGGED = 1;
 const TX_RESULT_COMMITTED = 0, TX_RESULT_ROLLED_BACK = 1;
 const INTERRUPT_INTERVAL_MS = 20;
-
-/** Returns the arguments of `addon.newClient()`. */
-export function checkClientOptions(options: ClientOptions): (string | number)[] {
-  checkOptions(options, [...TEXTS, ...TIMEOUTS, 'insecure', 'parallelCommit']);
-  // libtx's default would call every program "node".
-  const script = basename(process.argv[1] ?? '').replace(/[^\w.-]/g, '_').slice(0, 63);
-  const parallelCommit = checkSwitch('parallelCommit', options.parallelCommit);
-  return [
-    ...TEXTS.map(name => checkText(name, options[name] ?? (name === 'applicationName' ? script : ''))),
-    ...TIMEOUTS.map(name => checkMs(name, options[name], 1) ?? 0),
-    Number(checkSwitch('insecure', options.insecure) ?? false),
-    parallelCommit === undefined ? 0 : parallelCommit ? 1 : -1,
-  ];
-}
 
 function inThread<T>(start: (done: Done<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => start(result => (result instanceof Error ? reject(result) : resolve(result))));
@@ -94,7 +55,7 @@ export class LibtxBackend implements Backend {
   readonly timeoutMs: number;
 
   constructor(options: ClientOptions) {
-    this.client = setUpAddon().newClient(...checkClientOptions(options));
+    this.client = setUpAddon().newClient(checkClientOptions(options));
     this.timeoutMs = options.transactionTimeoutMs ?? TRANSACTION_TIMEOUT_MS;
     forgottenClients.register(this, this.client, this);
   }

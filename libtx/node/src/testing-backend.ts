@@ -1,11 +1,12 @@
 /** The stand-in for libtx and the coordinators. */
 /* eslint-disable @typescript-eslint/require-await -- the interfaces are asynchronous, also for errors */
 import { randomUUID } from 'node:crypto';
-import { type Backend, type BackendLock, type BackendTransaction, type LockRequest, type Outcome, TRANSACTION_TIMEOUT_MS } from './backend';
+import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
 import {
   type AssentError, DeadlockError, HazardError, HeuristicError, LockedError, NotFoundError, RefusedError, RolledBackError, UsageError,
 } from './errors';
 import type { Link } from './link';
+import { TRANSACTION_TIMEOUT_MS } from './options';
 import { findControls } from './sql';
 import { Branch } from './testing-branch';
 import { Owner } from './testing-locks';

@@ -1,7 +1,7 @@
 /** A client for your own tests. It needs no daemon, key or addon, and its commits are not atomic. */
 import { BaseClient } from './client';
 import { DeadlockError, InDoubtError, RolledBackError, UsageError } from './errors';
-import { checkClientOptions, type ClientOptions } from './libtx';
+import { checkClientOptions, type ClientOptions } from './options';
 import { type RedisCommand, StandIn } from './testing-backend';
 import { checkOptions, checkSwitch } from './values';
 

@@ -31,10 +31,14 @@ def timeout_option(name: str, value: int | None) -> int:
     return value or 0
 
 
-def switch_option(name: str, value: bool | None, off: int) -> int:
+def switch_option(name: str, value: bool | None) -> int:
     if value not in (None, True, False):  # "false" from a settings file must not switch encryption off
         raise UsageError(f"{name} is {value!r}; pass True or False")
-    return 0 if value is None else 1 if value else off
+    return 0 if value is None else 1 if value else -1
+
+
+def flag_option(name: str, value: bool | None) -> int:
+    return max(switch_option(name, value), 0)
 
 
 def lock_arguments(name: str, shared: bool, wait_ms: int | None) -> tuple[bytes, int, int]:

@@ -4,7 +4,7 @@ import contextlib
 import os
 from typing import Any
 
-from ._arguments import script_name, switch_option, text_option, timeout_option
+from ._arguments import flag_option, script_name, switch_option, text_option, timeout_option
 from ._backend import Backend, Holder
 from ._core import Core
 from ._libtx import TxClientOptions
@@ -14,23 +14,36 @@ from ._stats import Stats
 
 class BaseClient:
     def __init__(
-        self, coordinators: str | None = None, *, application_name: str | None = None,
-        identity: str | os.PathLike[str] | None = None, keys: str | os.PathLike[str] | None = None,
-        connect_timeout_ms: int | None = None, session_timeout_ms: int | None = None,
-        transaction_timeout_ms: int | None = None, commit_timeout_ms: int | None = None,
-        insecure: bool = False, parallel_commit: bool | None = None,
+        self,
+        # make manual: parameters, from libtx/client/options.toml
+        coordinators: str | None = None,
+        *,
+        application_name: str | None = None,
+        identity: str | os.PathLike[str] | None = None,
+        keys: str | os.PathLike[str] | None = None,
+        connect_timeout_ms: int | None = None,
+        session_timeout_ms: int | None = None,
+        transaction_timeout_ms: int | None = None,
+        commit_timeout_ms: int | None = None,
+        insecure: bool = False,
+        parallel_commit: bool | None = None,
+        # end
     ) -> None:
+        application_name = application_name or script_name()
         self._backend = self._make_backend(TxClientOptions(
-            text_option("coordinators", coordinators),
-            text_option("application_name", application_name or script_name()),
-            timeout_option("connect_timeout_ms", connect_timeout_ms),
-            timeout_option("session_timeout_ms", session_timeout_ms),
-            timeout_option("transaction_timeout_ms", transaction_timeout_ms),
-            timeout_option("commit_timeout_ms", commit_timeout_ms),
-            text_option("identity", identity),
-            text_option("keys", keys),
-            switch_option("insecure", insecure, off=0),
-            switch_option("parallel_commit", parallel_commit, off=-1)))
+            # make manual: arguments, from libtx/client/options.toml
+            coordinators=text_option("coordinators", coordinators),
+            application_name=text_option("application_name", application_name),
+            connect_timeout_ms=timeout_option("connect_timeout_ms", connect_timeout_ms),
+            session_timeout_ms=timeout_option("session_timeout_ms", session_timeout_ms),
+            transaction_timeout_ms=timeout_option("transaction_timeout_ms", transaction_timeout_ms),
+            commit_timeout_ms=timeout_option("commit_timeout_ms", commit_timeout_ms),
+            identity=text_option("identity", identity),
+            keys=text_option("keys", keys),
+            insecure=flag_option("insecure", insecure),
+            parallel_commit=switch_option("parallel_commit", parallel_commit),
+            # end
+        ))
 
     def _make_backend(self, options: TxClientOptions) -> Backend:
         return Session(options)

@@ -7,7 +7,9 @@ from collections.abc import Callable
 from ._drivers.watchdog import call_later
 from ._runtime import Runtime
 
-DEFAULT_TIMEOUT_MS = 60_000  # libtx's
+# make manual: python_timeout, from libtx/client/options.toml
+DEFAULT_TIMEOUT_MS = 60000
+# end
 GRACE_MS = 1000  # A block whose wait for a lock ends at the timeout keeps its connections.
 POLL_MS = 5
 

@@ -10,6 +10,7 @@ from . import errors
 
 SONAME = "libtx.so.0"
 BUNDLED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libtx-core.so.0")  # only in a wheel
+TX_INTERFACE = 2
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
 TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME, TXN_BYTES = range(5)
 TX_RESULT_COMMITTED = 0
@@ -47,10 +48,18 @@ class TxReply(ctypes.Structure):
 
 class TxClientOptions(ctypes.Structure):
     _fields_ = [
-        ("coordinators", c_char_p), ("application_name", c_char_p),
-        ("connect_timeout_ms", c_uint), ("session_timeout_ms", c_uint),
-        ("transaction_timeout_ms", c_uint), ("commit_timeout_ms", c_uint),
-        ("identity", c_char_p), ("keys", c_char_p), ("insecure", c_int), ("parallel_commit", c_int),
+        # make manual: ctypes_fields, from libtx/client/options.toml
+        ("coordinators", c_char_p),
+        ("application_name", c_char_p),
+        ("connect_timeout_ms", c_uint),
+        ("session_timeout_ms", c_uint),
+        ("transaction_timeout_ms", c_uint),
+        ("commit_timeout_ms", c_uint),
+        ("identity", c_char_p),
+        ("keys", c_char_p),
+        ("insecure", c_int),
+        ("parallel_commit", c_int),
+        # end
     ]
 
 
@@ -71,8 +80,7 @@ _ERROR, _OUT = POINTER(TxError), POINTER(c_void_p)
 
 # The result's type, then those of the arguments.
 PROTOTYPES: dict[str, tuple[Any, ...]] = {
-    "tx_client_new": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
-    "tx_client_open_2": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
+    "tx_client_create": (c_int, _OUT, POINTER(TxClientOptions), c_size_t, c_int, c_int, _ERROR),
     "tx_client_close": (None, c_void_p),
     "tx_client_outcome": (c_int, c_void_p, c_char_p, POINTER(c_int), _ERROR),
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),

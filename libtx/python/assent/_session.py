@@ -3,12 +3,11 @@
 import ctypes
 import os
 import weakref
-from typing import Any
 
 from ._backend import Backend, Holder, Outcome, Snapshot
 from ._core import Core
 from ._handle import Handle
-from ._libtx import TxClientOptions, call, libtx
+from ._libtx import TX_INTERFACE, TxClientOptions, call, libtx
 from ._lock import LibtxHolder
 from ._runtime import THREADS, Runtime, run_now
 from ._snapshot import LibtxSnapshot
@@ -46,12 +45,13 @@ class Session(Backend):
         self._options = options
         self._is_closed = False
         # By process. An entry never changes, so threads agree on the first one.
-        self._handles = {_SPARE: self._open(libtx().tx_client_new)}
+        self._handles = {_SPARE: self._open(connects=False)}
         weakref.finalize(self, _close_all, self._handles)
 
-    def _open(self, function: Any) -> Handle:
+    def _open(self, connects: bool) -> Handle:
         handle = Handle(libtx().tx_client_close, _CLOSED)
-        call(function, handle.pointer, self._options)
+        size = ctypes.sizeof(self._options)
+        call(libtx().tx_client_create, handle.pointer, self._options, size, TX_INTERFACE, connects)
         return handle
 
     def _adopt(self, new: Handle) -> Handle:
@@ -67,14 +67,14 @@ class Session(Backend):
             raise UsageError(_CLOSED)
         if (handle := self._handles.get(os.getpid())) is None:
             spare = self._handles[_SPARE]
-            handle = self._adopt(self._open(libtx().tx_client_new) if spare.is_inherited() else spare)
+            handle = self._adopt(self._open(connects=False) if spare.is_inherited() else spare)
         handle.acquire()
         return handle
 
     async def connect(self, runtime: Runtime) -> None:
         """libtx opens a session either with a client or for a transaction. So the spare one will not do."""
         if os.getpid() not in self._handles and not self._is_closed:
-            await runtime.call_detached(lambda: self._adopt(self._open(libtx().tx_client_open_2)))
+            await runtime.call_detached(lambda: self._adopt(self._open(connects=True)))
 
     async def close(self, runtime: Runtime) -> None:
         self._is_closed = True

@@ -130,8 +130,9 @@ static void test_uninstall(void **state)
  * suffix. */
 static void assert_exports(const char *library, const char *headers)
 {
-    char *declared = shell("cd %s/usr/include && sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s | sort -u",
-                           root, headers);
+    char *declared = shell(
+        "cd %s/usr/include && sed -n 's/^TX_\\(API\\|INLINE\\) [^(]*[ *]\\(\\w*\\)(.*/\\2/p' %s | sort -u",
+        root, headers);
     char *shared = shell("nm -D --defined-only --without-symbol-versions %s/usr/lib/%s.so | awk '$2 != \"A\" "
                          "{print $3}' | sort -u",
                          root, library);
@@ -311,6 +312,10 @@ static void test_headers_alone(void **state)
     free(shell("! command -v c++ || c++ -Wall -Werror -fsyntax-only $(pkg-config --cflags libpq libmariadb) "
                "-I%s/usr/include %s/h.cc",
                root, root));
+    free(shell(
+        "for compiler in cc 'cc -std=c99 -pedantic -DTX_INTERFACE=1' $(command -v c++); do $compiler -Wall"
+        " -Wextra -Werror -fsyntax-only -I%s/usr/include %s/tests/e2e/packages/old_source.c || exit; done",
+        root, source));
 }
 
 /* systemd must accept the units without a warning, and rate their exposure at SCORE tenths or less. A unit

@@ -87,7 +87,7 @@ def test_a_first_transaction_overtakes_the_connect(monkeypatch):
     client = assent.Client(application_name="overtaken")
     t = client.transaction()
     with concurrent.futures.ThreadPoolExecutor(1) as other:
-        before_next(monkeypatch, "tx_client_open_2", lambda: other.submit(t.__enter__).result())
+        before_next(monkeypatch, "tx_client_create", lambda: other.submit(t.__enter__).result())
         with client:
             assert t.execute("bank_a", "SELECT 1") == [("1",)]
             t.commit()

@@ -9,8 +9,12 @@ import (
 	"time"
 )
 
+// make manual: go_timeout, from libtx/client/options.toml
+
 // TransactionTimeout is the default of assent.Options.TransactionTimeout.
-const TransactionTimeout = time.Minute
+const TransactionTimeout = 60000 * time.Millisecond
+
+// end
 
 // The package assent sets these when it is initialized.
 var (

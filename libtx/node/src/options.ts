@@ -1,0 +1,60 @@
+/** The client's options, and their conversion to the values of `tx_client_options`. */
+import { basename } from 'node:path';
+import { checkMs, checkOptions, checkSwitch, checkText } from './values';
+
+const textOption = (name: string, value?: string) => checkText(name, value ?? '');
+const timeoutOption = (name: string, value?: number) => checkMs(name, value, 1) ?? 0;
+const flagOption = (name: string, value?: boolean) => Number(checkSwitch(name, value) ?? false);
+const switchOption = (name: string, value?: boolean) => (checkSwitch(name, value) === undefined ? 0 : value ? 1 : -1);
+
+// make manual: typescript, from libtx/client/options.toml
+export interface ClientOptions {
+  /** The coordinators, as "tcp://host:port,…". Default: `$ASSENT_COORDINATORS`, else tcp://127.0.0.1:7401. */
+  coordinators?: string;
+  /** The name that txadmin shows: one line of UTF-8, at most 63 bytes. Default: the script's name. */
+  applicationName?: string;
+  /** The file with this program's key, from txadmin keygen. Default: `$ASSENT_IDENTITY`. */
+  identity?: string;
+  /** The file with the public keys of the trusted coordinators. Default: `$ASSENT_KEYS`, else
+   * /etc/assent/keys. */
+  keys?: string;
+  /** The wait for a coordinator, before `UnreachableError`. Default: 5000. */
+  connectTimeoutMs?: number;
+  /** How long the coordinators wait for a silent program before they finish its transactions. Default:
+   * 30000. */
+  sessionTimeoutMs?: number;
+  /** The age at which an undecided transaction is rolled back. Default: 60000. */
+  transactionTimeoutMs?: number;
+  /** The wait for a commit's outcome, before `InDoubtError`. Default: 30000. */
+  commitTimeoutMs?: number;
+  /** No key and no encryption, for coordinators on this machine only. Default: `$ASSENT_INSECURE`. */
+  insecure?: boolean;
+  /** Saves `wait: false` a round trip; libtx(3) has the risks. Default: `$ASSENT_PARALLEL_COMMIT`, else off. */
+  parallelCommit?: boolean;
+}
+
+const CONVERTERS = {
+  coordinators: textOption,
+  applicationName: textOption,
+  identity: textOption,
+  keys: textOption,
+  connectTimeoutMs: timeoutOption,
+  sessionTimeoutMs: timeoutOption,
+  transactionTimeoutMs: timeoutOption,
+  commitTimeoutMs: timeoutOption,
+  insecure: flagOption,
+  parallelCommit: switchOption,
+};
+
+/** libtx's default. */
+export const TRANSACTION_TIMEOUT_MS = 60000;
+// end
+
+/** Returns the argument of `addon.newClient()`. */
+export function checkClientOptions(options: ClientOptions): Record<string, string | number> {
+  checkOptions(options, Object.keys(CONVERTERS));
+  // libtx's default would call every program "node".
+  const script = basename(process.argv[1] ?? '').replace(/[^\w.-]/g, '_').slice(0, 63);
+  const read = (name: string) => (name === 'applicationName' ? (options[name] ?? script) : options[name as keyof ClientOptions]);
+  return Object.fromEntries(Object.entries(CONVERTERS).map(([name, convert]) => [name, convert(name, read(name) as never)]));
+}

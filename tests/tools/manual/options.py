@@ -1,0 +1,312 @@
+#!/usr/bin/python3
+"""options.py [--check] writes the options of libtx/client/options.toml into the code and the manual.
+
+It replaces the lines between the comments "make manual: NAME" and "end" with those of the function NAME. With
+--check it writes nothing, and fails if a file is out of date. Run it in the repository's root.
+"""
+
+import dataclasses
+import difflib
+import json
+import re
+import sys
+import textwrap
+import tomllib
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+TABLE = "libtx/client/options.toml"
+WIDTH = 112
+
+
+@dataclasses.dataclass(frozen=True)
+class Type:
+    """How each language declares a type. The bindings' converters have the name `converter`."""
+
+    converter: str
+    c: str
+    ctypes: str
+    python: str
+    typescript: str
+    go: str
+    c_values: str = ""
+
+
+TYPES = {
+    "text": Type("text", "const char *", "c_char_p", "str | None = None", "string", "string"),
+    "path": Type("text", "const char *", "c_char_p", "str | os.PathLike[str] | None = None", "string",
+                 "string"),
+    "milliseconds": Type("timeout", "unsigned ", "c_uint", "int | None = None", "number", "time.Duration"),
+    "flag": Type("flag", "int ", "c_int", "bool = False", "boolean", "bool", "1 means on."),
+    "switch": Type("switch", "int ", "c_int", "bool | None = None", "boolean", "*bool",
+                   "1 means on, and -1 off."),
+}
+WORDS = {
+    "c": dict(program="program", in_doubt="TX_EINDOUBT", unreachable="TX_EUNREACHABLE",
+              no_wait="TXN_DECISION_LOGGED"),
+    "python": dict(program="script", in_doubt="`InDoubt`", unreachable="`Unreachable`", no_wait="`wait=False`"),
+    "node": dict(program="script", in_doubt="`InDoubtError`", unreachable="`UnreachableError`",
+                 no_wait="`wait: false`"),
+    "go": dict(program="program", in_doubt="ErrInDoubt", unreachable="ErrUnreachable", no_wait="NoWait()"),
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Option:
+    """A section of the table, which explains the fields."""
+
+    name: str
+    type: str
+    description: str
+    environment: str | None = None
+    default: str | int | None = None
+    range: list[int] | None = None
+    filled_by: str | None = None
+    manual: str | None = None
+
+    def __post_init__(self) -> None:
+        for is_wrong, problem in [
+            (self.type not in TYPES, f"the type must be one of {', '.join(TYPES)}"),
+            (self.is_time != self.name.endswith("_ms"), "exactly the names of milliseconds end in _ms"),
+            (self.range and not self.is_time, "only milliseconds have a range"),
+            (self.type == "flag" and not self.filled_by, "a flag needs filled_by; use a switch"),
+        ]:
+            if is_wrong:
+                sys.exit(f"{TABLE}: {self.name}: {problem}")
+
+    @property
+    def is_time(self) -> bool:
+        return self.type == "milliseconds"
+
+    @property
+    def is_text(self) -> bool:
+        return self.type in ("text", "path")
+
+    @property
+    def camel_name(self) -> str:
+        return re.sub("_(.)", lambda match: match[1].upper(), self.name)
+
+    @property
+    def go_name(self) -> str:
+        return (self.name[0].upper() + self.camel_name[1:]).removesuffix("Ms")
+
+    def format_value(self, value: str | int, language: str) -> str:
+        if language == "go" and self.is_time:
+            return f"{value}ms" if int(value) % 1000 else f"{int(value) // 1000}s"
+        return str(value).format(**WORDS[language])
+
+    def describe_default(self, language: str) -> str:
+        quote = "`" if language in ("python", "node") else ""
+        sources = [f"{quote}${self.environment}{quote}"] if self.environment else []
+        if self.default is not None:
+            sources.append(self.format_value(self.default, language))
+        return ", else ".join(sources) or "none"
+
+    def describe_range(self, language: str) -> str:
+        limits = [self.format_value(limit, language) for limit in self.range or ()]
+        return f"From {limits[0]} to {limits[1]}." if limits else ""
+
+    def describe_meaning(self, language: str) -> str:
+        values = TYPES[self.type].c_values if language == "c" else ""
+        sentences = self.description.format(**WORDS[language]), values, self.describe_range(language)
+        return " ".join(filter(None, sentences))
+
+    def describe(self, language: str) -> str:
+        return f"{self.describe_meaning(language)} Default: {self.describe_default(language)}."
+
+
+OPTIONS = [Option(name, **fields) for name, fields in tomllib.loads(Path(TABLE).read_text("utf-8")).items()]
+BY_TYPE = sorted(OPTIONS, key=lambda option: 0 if option.is_text else list(TYPES).index(option.type))
+TIMEOUT_MS = next(option.default for option in OPTIONS if option.name == "transaction_timeout_ms")
+
+Region = Callable[[], Iterator[str]]
+REGIONS: dict[str, dict[str, Region]] = {}
+
+
+def region(path: str) -> Callable[[Region], Region]:
+    return lambda function: REGIONS.setdefault(path, {}).setdefault(function.__name__, function)
+
+
+def wrap(text: str, first: str, later: str, width: int = WIDTH) -> list[str]:
+    return textwrap.wrap(text, width, initial_indent=first, subsequent_indent=later, break_on_hyphens=False)
+
+
+def comment(text: str, start: str, later: str) -> list[str]:
+    """Return a comment that ends in */, which never stands alone in a line."""
+    return [line.replace("~*/", " */") for line in wrap(f"{text}~*/", start, later)]
+
+
+def lay_out() -> Iterator[Option | str]:
+    """Yield the struct's fields: the options, and the names of the ints that take the place of padding.
+
+    An initializer need not zero padding. An older library would take it for an option that it lacks, and a
+    newer one for a value.
+    """
+    is_aligned = True
+    for number, option in enumerate(OPTIONS):
+        yield option
+        is_aligned = option.is_text or not is_aligned
+        if not is_aligned and all(following.is_text for following in OPTIONS[number + 1:number + 2]):
+            yield f"reserved_{number + 1}"
+            is_aligned = True
+
+
+@region("libtx/libtx.h")
+def fields() -> Iterator[str]:
+    for field in lay_out():
+        if isinstance(field, str):
+            yield f"    int {field}; /* must be zero */"
+        else:
+            yield from comment(field.describe("c"), "    /* ", "     * ")
+            yield f"    {TYPES[field.type].c}{field.name};"
+
+
+@region("libtx/client/options.c")
+def table() -> Iterator[str]:
+    for option in OPTIONS:
+        row = [f"FIELD({option.name})"]
+        if not option.filled_by:
+            row.append(f".type = OPTION_{'TEXT' if option.is_text else option.type.upper()}")
+            if option.environment:
+                row.append(f'.environment = "{option.environment}"')
+            if option.default is not None:
+                row.append(f".fallback = {json.dumps(str(option.default))}")
+            if option.range:
+                row.append(".minimum = {}, .maximum = {}".format(*option.range))
+        text = ", ".join(part.replace(" = ", "~") for part in row)
+        yield from (line.replace("~", " = ") for line in wrap(f"{{{text}}},", "    ", "     ", WIDTH - 8))
+
+
+@region("libtx/python/assent/_libtx.py")
+def ctypes_fields() -> Iterator[str]:
+    for field in lay_out():
+        name, ctype = (field, "c_int") if isinstance(field, str) else (field.name, TYPES[field.type].ctypes)
+        yield f'        ("{name}", {ctype}),'
+
+
+@region("libtx/python/assent/_base.py")
+def parameters() -> Iterator[str]:
+    for option in BY_TYPE:
+        yield f"        {option.name}: {TYPES[option.type].python},"
+        if option.name == "coordinators":
+            yield "        *,"
+
+
+@region("libtx/python/assent/_base.py")
+def arguments() -> Iterator[str]:
+    for option in OPTIONS:
+        name, converter = option.name, TYPES[option.type].converter
+        yield from wrap(f'{name}={converter}_option("{name}", {name}),', " " * 12, " " * 16)
+
+
+@region("libtx/python/assent/_expiry.py")
+def python_timeout() -> Iterator[str]:
+    yield f"DEFAULT_TIMEOUT_MS = {TIMEOUT_MS}"
+
+
+@region("libtx/node/src/options.ts")
+def typescript() -> Iterator[str]:
+    yield "export interface ClientOptions {"
+    for option in BY_TYPE:
+        yield from comment(option.describe("node"), "  /** ", "   * ")
+        yield f"  {option.camel_name}?: {TYPES[option.type].typescript};"
+    yield from ("}", "", "const CONVERTERS = {")
+    for option in BY_TYPE:
+        yield f"  {option.camel_name}: {TYPES[option.type].converter}Option,"
+    yield from ("};", "", "/** libtx's default. */", f"export const TRANSACTION_TIMEOUT_MS = {TIMEOUT_MS};")
+
+
+@region("libtx/node/addon/client.c")
+def addon_table() -> Iterator[str]:
+    for option in OPTIONS:
+        offset = f"offsetof(struct tx_client_options, {option.name})"
+        yield f'    {{"{option.camel_name}", {offset}, {json.dumps(option.is_text)}}},'
+
+
+@region("libtx/go/libtx_options.go")
+def go_assignments() -> Iterator[str]:
+    for option in OPTIONS:
+        name = f'"{option.go_name}", ' if option.is_time else ""
+        yield f"\tc.{option.name} = a.{TYPES[option.type].converter}Option({name}o.{option.go_name})"
+
+
+@region("libtx/go/client.go")
+def go_struct() -> Iterator[str]:
+    yield from ("", "// Options are those of tx_client_options in libtx(3). A zero field means the default.")
+    yield "type Options struct {"
+    for option in sorted(OPTIONS, key=lambda option: option.is_time):
+        yield from wrap(option.describe("go"), "\t// ", "\t// ")
+        yield f"\t{option.go_name} {TYPES[option.type].go}"
+    yield from ("}", "")
+
+
+@region("libtx/go/internal/seam/seam.go")
+def go_timeout() -> Iterator[str]:
+    yield from ("", "// TransactionTimeout is the default of assent.Options.TransactionTimeout.")
+    yield from (f"const TransactionTimeout = {TIMEOUT_MS} * time.Millisecond", "")
+
+
+@region("docs/python.md")
+def markdown() -> Iterator[str]:
+    yield from ("| argument | meaning | default |", "|---|---|---|")
+    for option in BY_TYPE:
+        meaning = option.describe_meaning("python").replace("libtx(3)", "[libtx(3)](man/libtx.3)")
+        yield f"| `{option.name}` | {meaning} | {option.describe_default('python')} |"
+
+
+@region("docs/man/libtx.3")
+def mdoc() -> Iterator[str]:
+    for option in OPTIONS:
+        c = TYPES[option.type]
+        yield f'.It Vt "{c.c}" Ns Fa {option.name}' if option.is_text else f".It Vt {c.c}Fa {option.name}"
+        description = re.sub(r" *{(\w+)}([.,;]?) *", r"\n.Dv {\1} \2\n", option.description)
+        text = option.manual or description.format(**WORDS["c"]).replace(". ", ".\n")
+        yield from (line.strip() for line in text.splitlines())
+        if option.type == "switch":
+            yield c.c_values.replace("-", r"\-")
+        if option.range:
+            yield option.describe_range("c")
+        yield from mdoc_default(option)
+
+
+def mdoc_default(option: Option) -> Iterator[str]:
+    yield "Default:"
+    if option.default is None:
+        yield f".Ev {option.environment} ." if option.environment else "none."
+        return
+    if option.environment and option.type == "switch":
+        yield from (f".Ev {option.environment}", "(on or off), else")
+    elif option.environment:
+        yield from (f".Ev {option.environment} ,", "else")
+    value = option.format_value(option.default, "c")
+    is_literal = option.is_text and " " not in value
+    yield f".{'Pa' if option.type == 'path' else 'Ql'} {value} ." if is_literal else f"{value}."
+
+
+def regenerate(path: str, text: str) -> str:
+    for name, function in REGIONS[path].items():
+        pattern = rf"(make manual: {name}\b[^\n]*\n).*?^([^\w\n]*end[^\w\n]*\n)"
+        lines = "".join(f"{line}\n" for line in function())
+        text, count = re.subn(pattern, lambda match: match[1] + lines + match[2], text, flags=re.M | re.S)
+        if count != 1:
+            sys.exit(f'{path} must have one part between the comments "make manual: {name}" and "end"')
+    return text
+
+
+def main() -> int:
+    status = 0
+    for path in REGIONS:
+        old = Path(path).read_text("utf-8")
+        if (new := regenerate(path, old)) == old:
+            continue
+        if "--check" in sys.argv[1:]:
+            sys.stdout.writelines(difflib.unified_diff(old.splitlines(True), new.splitlines(True), path, TABLE))
+            print(f"{path} is out of date: run make manual")
+            status = 1
+        else:
+            Path(path).write_text(new, "utf-8")
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

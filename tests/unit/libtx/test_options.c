@@ -1,0 +1,190 @@
+/* test_options: libtx takes the options of earlier and later releases, and fills in the defaults. */
+
+/* This file calls the library's symbols, not the header's inline functions with the same names. */
+#define tx_client_open inline_open
+#define tx_client_open_2 inline_open_2
+#define tx_client_new inline_new
+#include "libtx/libtx.h"
+#undef tx_client_open
+#undef tx_client_open_2
+#undef tx_client_new
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "libtx/client/client.h"
+#include "libtx/client/options.h"
+
+typedef int create_function(tx_client **out, const void *options, struct tx_error *error);
+create_function tx_client_open, tx_client_open_2, tx_client_new;
+
+/* The struct of 0.1.0 to 0.3.0. */
+struct released_options {
+    const char *coordinators, *application_name;
+    unsigned connect_timeout_ms, session_timeout_ms, transaction_timeout_ms, commit_timeout_ms;
+    const char *identity, *keys;
+    int insecure, parallel_commit;
+};
+
+struct later_options {
+    struct tx_client_options known;
+    char added[16];
+};
+
+/* No test needs a coordinator. */
+static const struct released_options released = {"ipc:///nonexistent", "old", 1, 2, 3, 4, NULL, NULL, 1, 1};
+
+static struct released_options *place_before_unreadable_page(void)
+{
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    char *pages = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+    assert_ptr_not_equal(pages, MAP_FAILED);
+    assert_int_equal(mprotect(pages + page, page, PROT_NONE), 0);
+    return memcpy(pages + page - sizeof released, &released, sizeof released);
+}
+
+static void assert_has_released_options(const tx_client *client)
+{
+    assert_string_equal(client->session.name, "old");
+    assert_int_equal(client->session.connect_timeout_ms, 1);
+    assert_int_equal(client->session.session_timeout_ms, 2);
+    assert_int_equal(client->session.transaction_timeout_ms, 3);
+    assert_int_equal(client->commit_timeout_ms, 4);
+    assert_true(client->security.insecure);
+    assert_true(client->parallel);
+}
+
+static void test_a_released_struct_is_read_to_its_end_and_no_further(void **state)
+{
+    create_function *const symbols[] = {tx_client_open, tx_client_open_2, tx_client_new};
+    struct released_options *options = place_before_unreadable_page();
+    tx_client *client;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(sizeof released, OPTIONS_FIRST_SIZE);
+    assert_int_equal(tx_client_new(&client, options, &e), TX_OK);
+    assert_has_released_options(client);
+    tx_client_close(client);
+    assert_int_equal(tx_client_create(&client, (void *)options, sizeof *options, 2, 0, &e), TX_OK);
+    assert_has_released_options(client);
+    tx_client_close(client);
+
+    options->parallel_commit = 7;
+    for (size_t i = 0; i < sizeof symbols / sizeof *symbols; i++) {
+        assert_int_equal(symbols[i](&client, options, &e), TX_EINVAL);
+        assert_string_equal(e.msg, "parallel_commit: 7; write 1 for on, -1 for off, 0 for the default");
+    }
+}
+
+static void test_a_later_struct_must_leave_its_own_options_unset(void **state)
+{
+    struct later_options options = {0};
+    tx_client *client;
+    struct tx_error e;
+
+    (void)state;
+    memcpy(&options, &released, sizeof released);
+    assert_int_equal(tx_client_create(&client, &options.known, sizeof options, 2, 0, &e), TX_OK);
+    assert_has_released_options(client);
+    tx_client_close(client);
+
+    for (size_t i = 0; i < sizeof options.added; i++) {
+        options.added[i] = 1;
+        assert_int_equal(tx_client_create(&client, &options.known, sizeof options, 2, 0, &e), TX_EINVAL);
+        assert_non_null(strstr(e.msg, "the program sets an option that libtx " TX_VERSION " lacks"));
+        options.added[i] = 0;
+    }
+}
+
+static void test_no_struct_was_ever_smaller(void **state)
+{
+    struct tx_client_options filled;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(options_read(&filled, &released, sizeof released - 1, &e), TX_EINVAL);
+    assert_non_null(strstr(e.msg, "pass the size of struct tx_client_options"));
+}
+
+static void test_the_defaults_and_the_environment(void **state)
+{
+    const struct tx_client_options given = {.coordinators = "", .parallel_commit = -1};
+    struct tx_client_options o;
+    struct tx_error e;
+
+    (void)state;
+    setenv("ASSENT_COORDINATORS", "", 1);
+    unsetenv("ASSENT_PARALLEL_COMMIT");
+    assert_int_equal(options_read(&o, NULL, 0, &e), TX_OK);
+    assert_string_equal(o.coordinators, "tcp://127.0.0.1:7401");
+    assert_int_equal(o.connect_timeout_ms, 5000);
+    assert_int_equal(o.session_timeout_ms, 30000);
+    assert_int_equal(o.transaction_timeout_ms, 60000);
+    assert_int_equal(o.commit_timeout_ms, 30000);
+    assert_int_equal(o.parallel_commit, -1);
+
+    setenv("ASSENT_COORDINATORS", "ipc:///nonexistent", 1);
+    setenv("ASSENT_PARALLEL_COMMIT", "on", 1);
+    assert_int_equal(options_read(&o, NULL, 0, &e), TX_OK);
+    assert_int_equal(o.parallel_commit, 1);
+    assert_int_equal(options_read(&o, &given, sizeof given, &e), TX_OK);
+    assert_string_equal(o.coordinators, "ipc:///nonexistent");
+    assert_int_equal(o.parallel_commit, -1);
+
+    setenv("ASSENT_PARALLEL_COMMIT", "yes", 1);
+    assert_int_equal(options_read(&o, NULL, 0, &e), TX_EINVAL);
+    assert_string_equal(e.msg, "ASSENT_PARALLEL_COMMIT \"yes\"; write on or off");
+    unsetenv("ASSENT_PARALLEL_COMMIT");
+}
+
+static void test_milliseconds_stay_in_their_range(void **state)
+{
+    const struct client_option option = {.name = "nap_ms",
+                                         .type = OPTION_MILLISECONDS,
+                                         .environment = "ASSENT_NAP_MS",
+                                         .fallback = "50",
+                                         .minimum = 10,
+                                         .maximum = 99};
+    static const struct {
+        unsigned given;
+        const char *variable;
+        unsigned filled; /* 0: refused */
+    } cases[] = {{0, "", 50}, {10, "x", 10}, {99, "", 99},  {9, "", 0},    {100, "", 0},  {0, "10", 10},
+                 {0, "9", 0}, {0, "100", 0}, {0, "20s", 0}, {0, "-20", 0}, {0, " 20", 0}, {0, "4294967316", 0}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        unsigned field = cases[i].given;
+        struct tx_error e;
+
+        setenv(option.environment, cases[i].variable, 1);
+        assert_int_equal(options_fill(&option, &field, &e), cases[i].filled != 0 ? TX_OK : TX_EINVAL);
+        if (cases[i].filled != 0) {
+            assert_int_equal(field, cases[i].filled);
+        } else {
+            assert_non_null(strstr(e.msg, cases[i].given != 0 ? option.name : option.environment));
+            assert_non_null(strstr(e.msg, "from 10 to 99"));
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_released_struct_is_read_to_its_end_and_no_further),
+        cmocka_unit_test(test_a_later_struct_must_leave_its_own_options_unset),
+        cmocka_unit_test(test_no_struct_was_ever_smaller),
+        cmocka_unit_test(test_the_defaults_and_the_environment),
+        cmocka_unit_test(test_milliseconds_stay_in_their_range),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
