@@ -50,7 +50,7 @@ run-mallocs:
 
 # Runs the parsers of external input, both daemons and their clients under valgrind. It detects reads of
 # uninitialized memory, which the sanitizers miss.
-MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,handshake wire record ledger commit_fsm leader)
+MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,handshake wire record ledger commit_fsm leader process)
 VALGRIND := valgrind -q --error-exitcode=9 --leak-check=full --show-leak-kinds=definite --errors-for-leak-kinds=definite \
             --child-silent-after-fork=yes
 memcheck:

@@ -29,7 +29,8 @@ struct capabilities {
 static int capabilities_get(struct capabilities *c)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct half[_LINUX_CAPABILITY_U32S_3];
+    /* The kernel fills both halves, but valgrind knows only of the first, and reports the second as unset. */
+    struct __user_cap_data_struct half[_LINUX_CAPABILITY_U32S_3] = {0};
 
     if (syscall(SYS_capget, &header, half) != 0)
         return -1;
