@@ -1,4 +1,4 @@
-/* agent_directory: see agent_directory.h. */
+/* agent_directory: keeps each resource's list of agents up to date, and chooses the agent for a branch. */
 #include "libtx/client/agent_directory.h"
 
 #include <stdlib.h>

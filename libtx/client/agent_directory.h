@@ -33,14 +33,14 @@ struct directory {
     struct wire_scratch scratch;
 };
 
-/* A question to the leader, on which a function depends that must not block. Such a function returns
+/* Lets a function ask the leader without blocking. The function returns
  * RPC_PENDING until the question is answered. The caller sets `waiter`, and zeroes the rest. To give up, it
  * calls rpc_end(). */
 struct question {
     struct waiter *waiter;
     struct rpc rpc;
     bool is_optional;    /* directory_join() can do without the answer */
-    unsigned generation; /* for directory_note_fact(), from before the question */
+    unsigned generation; /* the connection's generation before the question, for directory_note_fact() */
 };
 
 /* A branch that needs an agent. */
@@ -48,7 +48,7 @@ struct placement {
     const char *resource;
     const struct txid *id; /* breaks ties between agents */
     bool is_retry;         /* an agent has declined the branch, or could not be reached */
-    /* Addresses of agents that come before the leader's choice, if no agent is usable. */
+    /* If no agent is usable, these addresses are tried before the leader's choice. */
     const char *const *preferred;
     size_t n_preferred;
     /* The results. */

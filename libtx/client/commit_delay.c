@@ -1,4 +1,4 @@
-/* commit_delay: see commit_delay.h. */
+/* commit_delay: tracks the transactions that are preparing, and samples the machine's load. */
 #include "libtx/client/commit_delay.h"
 
 #include <stdio.h>

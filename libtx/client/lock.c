@@ -1,4 +1,4 @@
-/* lock: see lock.h. */
+/* lock: sends a request for a named lock, waits for the grant, and undoes a request that has failed. */
 #include "libtx/client/lock.h"
 
 #include <sys/param.h>

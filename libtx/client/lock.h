@@ -32,13 +32,13 @@ enum lock_ask_state {
     LOCK_ASK_OVER,
 };
 
-/* The way from a request to its grant. The caller sets the first five fields, and zeroes the rest. */
+/* The state of a request until it is granted. The caller sets the first five fields, and zeroes the rest. */
 struct lock_ask {
     struct tx_client *client;
     struct waiter *waiter;     /* NULL makes the request fail with TX_ENOMEM */
     struct wire_lock *request; /* its number rises each time it is asked anew */
     struct open_txn_entry *listed;
-    uint64_t until_ms; /* ends the wait for other owners, as does `listed` if it becomes a victim */
+    uint64_t until_ms; /* the wait for other owners ends then, or when `listed` becomes a victim */
 
     enum lock_ask_state state;
     uint64_t deadline_ms; /* for the leader's answer */
@@ -60,7 +60,7 @@ void lock_ask_start(struct lock_ask *a);
  * it.
  */
 int lock_ask_step(struct lock_ask *a, uint64_t *due_ms, struct tx_error *e);
-/* Runs these two to the end, and blocks meanwhile. */
+/* Calls lock_ask_start(), and then lock_ask_step() until it has a result. Blocks meanwhile. */
 int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed,
                   uint64_t until_ms, uint64_t *token, struct tx_error *e);
 /* Waits up to until_ms for the loss of the lock. Errors are those of tx_lock_watch(), and TX_ESESSION.

@@ -27,7 +27,7 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     m->request.thread = open_txns_thread();
     m->request.handle = m->id.sequence;
     m->request.name = lock->name;
-    /* Without lockers nobody can depend on this thread, so the wait needs no reports. */
+    /* If this client owns no lock, nobody can wait for this thread, so its wait need not be reported. */
     if (open_txns_has_lockers(open_txns))
         open_txns_add(open_txns, &listed, &m->id, clock_now_ms());
     open_txns_add_acquirer(open_txns, &listed);

@@ -1,4 +1,4 @@
-/* open_txns: see open_txns.h. */
+/* open_txns: lists the open transactions, writes their reports, and cancels a victim's statement. */
 #include "libtx/client/open_txns.h"
 
 #include <stdio.h>

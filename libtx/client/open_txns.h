@@ -120,7 +120,8 @@ void open_txns_begin_end(struct open_txn_entry *t);
 /* These two follow open_txns_begin_end(). The second one waits for a cancel request that is under way. */
 bool open_txns_is_cancelling(const struct open_txn_entry *t);
 void open_txns_join_canceller(struct open_txn_entry *t);
-/* Does all that, and removes the transaction from the list of open transactions. A second call is harmless. */
+/* Does the work of open_txns_begin_end() and open_txns_join_canceller(), and removes the transaction from the
+ * list. A second call is harmless. */
 void open_txns_remove(struct open_txn_entry *t);
 
 /* The session's background thread calls the following functions. */

@@ -1,4 +1,4 @@
-/* own_pid: see own_pid.h. */
+/* own_pid: caches the pid in a page that the kernel clears in a child. */
 #include "libtx/client/own_pid.h"
 
 #include <pthread.h>

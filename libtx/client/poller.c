@@ -1,4 +1,4 @@
-/* poller: see poller.h. */
+/* poller: the thread that polls for step-wise callers, and the descriptors on which they sleep. */
 #include "libtx/client/poller.h"
 
 #include <assert.h>
@@ -9,7 +9,7 @@
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/util/thread.h"
 
-/* The thread is an ordinary waiter without RPCs, so it takes turns with threads that wait in rpcs_wait(). */
+/* The thread is an ordinary waiter without RPCs, so it shares the polling with threads in rpcs_wait(). */
 static void *poller_run(void *arg)
 {
     struct waiter *w = arg;

@@ -18,12 +18,12 @@ void poller_give_waiter(struct waiter *w);
 void poller_stop(struct rpcs *cs);
 
 int poller_fd(const struct waiter *w);
-/* Lets news make the descriptor readable. Returns false instead if there has been news since poller_resume().
- */
+/* Makes the descriptor readable as soon as one of the waiter's RPCs changes, or poller_wake() is called.
+ * Returns false instead if that has already happened since poller_resume(). */
 bool poller_park(struct waiter *w);
 /* Afterwards the descriptor is not readable until the next poller_park(). */
 void poller_resume(struct waiter *w);
-/* Reports news that does not come from an RPC. Any thread may call it. */
+/* Wakes the caller for a reason other than an RPC. Any thread may call it. */
 void poller_wake(struct waiter *w);
 
 #endif

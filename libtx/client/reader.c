@@ -1,4 +1,4 @@
-/* reader: see reader.h. */
+/* reader: lends connections to the only step-wise caller, and returns them to the polling thread. */
 #include "libtx/client/reader.h"
 
 #include <sys/epoll.h>

@@ -1,4 +1,4 @@
-/* resends: see resends.h. */
+/* resends: keeps decisions and releases of locks, and resends them until a coordinator answers. */
 #include "libtx/client/resends.h"
 
 #include <stdlib.h>

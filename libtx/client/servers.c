@@ -1,4 +1,4 @@
-/* servers: see servers.h. This file keeps the configured coordinators, those that the leader reports, and the
+/* servers: keeps the configured coordinators, those that the leader reports, and the
  * agents, each with its connection. It decides whom to trust, which coordinator to ask next, when to reconnect,
  * and which coordinators to forget.
  *

@@ -66,8 +66,8 @@ struct rpc_server {
     struct rpc_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
     /* See reader.h. */
     enum { READING_UNLISTED, READING_LISTED, READING_WATCHED } reading; /* its entry in rpcs.reader_fd */
-    uint64_t lent_until_ms;
-    bool is_left_out; /* of the present poll(), because of a loan */
+    uint64_t lent_until_ms; /* until then, the polling thread leaves it to the reader */
+    bool is_left_out;       /* the present poll() skips it, because the reader watches it */
 };
 
 struct waiter {
@@ -93,10 +93,10 @@ struct rpcs {
     struct rpc_server *rotation;     /* the last result of rpcs_rotate() */
     const struct security *security; /* NULL: no encryption */
     struct trusted_keys trusted;
-    bool admitted; /* a coordinator has accepted this program's key before */
-    struct waiter *poller;
+    bool admitted;         /* a coordinator has accepted this program's key before */
+    struct waiter *poller; /* the one whose thread is in poll(), or NULL */
     struct waiters asleep, idle, idle_external;
-    struct waiter *background; /* of the thread that polls for external waiters; NULL: not started */
+    struct waiter *background; /* belongs to the thread of poller.h; NULL: that is not started */
     pthread_t background_thread;
     _Atomic bool is_closing; /* that thread must end */
     size_t n_external;       /* external waiters in use */
@@ -163,7 +163,7 @@ bool server_was_silent(const struct rpc_server *server, uint64_t now);
 struct rpc_server *server_after(struct rpcs *cs, const struct rpc_server *server);
 /* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
 struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *server, uint64_t now);
-/* Returns each coordinator in turn, except those that were silent recently. */
+/* Returns the coordinators one after the other, and skips those that were silent recently. */
 struct rpc_server *rpcs_rotate(struct rpcs *cs, uint64_t now);
 /* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now);

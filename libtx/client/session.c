@@ -1,4 +1,4 @@
-/* session: see session.h. */
+/* session: opens and closes the session, collects acknowledgements, and runs the thread for heartbeats. */
 #include "libtx/client/session.h"
 
 #include <assert.h>

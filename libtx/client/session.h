@@ -32,7 +32,7 @@ struct session_acks {
 struct session_want {
     struct waiter *waiter; /* NULL: not listed */
     struct session_want *prev, *next;
-    struct tx_error failure; /* of the attempt that it waited for */
+    struct tx_error failure; /* why the attempt to open a session has failed */
 };
 
 /* Only session.c may use the fields, except the settings, which must be set before session_open() and stay the

@@ -1,4 +1,4 @@
-/* stats: see stats.h. */
+/* stats: sorts commits by result and duration, and copies the counters for a caller of any release. */
 #include "libtx/client/stats.h"
 
 #include <string.h>

@@ -63,8 +63,8 @@ func (t *Tx) finish(wantsCommit, isAbort bool) {
 	t.ending.deadlock = t.txn.Check()
 	t.ending.triedCommit = t.collectVetoes() && wantsCommit && t.stop(t.history.checkRemoteCalls()) == nil
 
-	t.gate.turn <- struct{}{} // for ID
-	defer func() { <-t.gate.turn }()
+	t.gate.lock <- struct{}{} // ID reads the backend under this lock.
+	defer func() { <-t.gate.lock }()
 	if t.ending.triedCommit {
 		t.ending.err = t.txn.Commit(t.waits)
 	} else {
@@ -104,7 +104,7 @@ func (t *Tx) tidy(b *branch) bool {
 	return false
 }
 
-// collectVetoes reports whether there is none.
+// collectVetoes gathers the reasons that forbid the commit, and reports whether there are none.
 func (t *Tx) collectVetoes() bool {
 	t.forbidCommit("", t.ctx.Err())
 	t.mu.Lock()
@@ -151,7 +151,7 @@ func (t *Tx) end(workErr error) error {
 	return err
 }
 
-// explainHalt lets the function's error stand, unless that would invite a retry or hide a possible commit.
+// explainHalt returns the function's error unchanged, unless that would invite a retry or hide a possible commit.
 func (t *Tx) explainHalt(halt *Error, workErr, chosen error) error {
 	result := *halt
 	result.TransactionID = t.ID()

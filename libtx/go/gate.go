@@ -15,14 +15,14 @@ type gate struct {
 	link        seam.Link // nil for the transaction's own gate
 	kind        seam.Kind
 	front       *Conn         // nil unless the link is of database/sql
-	turn        chan struct{} // full while a goroutine is inside
-	stream      *stream       // the open result; needs the turn
-	hasWritten  bool          // known from a statement's result; needs the turn
-	hasPanicked bool          // a call has not returned; needs the turn
+	lock        chan struct{} // a mutex whose wait a context can end: full while held. It guards the next three fields
+	stream      *stream       // the open result
+	hasWritten  bool          // a statement's result has shown a write
+	hasPanicked bool          // a call has panicked
 
 	mu       sync.Mutex
-	calls    int                // inside, or waiting for the turn
-	cancel   context.CancelFunc // of the latest call or its stream
+	calls    int                // how many hold the lock or wait for it
+	cancel   context.CancelFunc // cancels the latest call or its stream
 	isSealed bool
 }
 
@@ -34,7 +34,7 @@ type stream struct {
 }
 
 func newGate(t *Tx, resource string) *gate {
-	return &gate{tx: t, resource: resource, turn: make(chan struct{}, 1)}
+	return &gate{tx: t, resource: resource, lock: make(chan struct{}, 1)}
 }
 
 func errOver() error {
@@ -58,15 +58,15 @@ func (g *gate) count(n int) bool {
 
 var errPanicked = errors.New("a call on the transaction has panicked")
 
-// pass runs call in its turn.
+// pass runs call while it holds the lock.
 func (g *gate) pass(ctx context.Context, call func() error) error {
 	defer g.count(-1)
 	if !g.count(1) {
 		return g.explainSeal()
 	}
 	select {
-	case g.turn <- struct{}{}:
-		defer func() { <-g.turn }()
+	case g.lock <- struct{}{}:
+		defer func() { <-g.lock }()
 	case <-ctx.Done():
 		g.tx.forbidCommit(g.resource, ctx.Err())
 		return ctx.Err()
@@ -86,7 +86,7 @@ func (g *gate) pass(ctx context.Context, call func() error) error {
 	return g.noteError(ctx, err)
 }
 
-// noteError is Tx.noteError for a call in its turn. If an abort has cancelled the call, it names the abort's reason.
+// noteError is Tx.noteError for a call that holds the lock. If an abort has cancelled the call, it names the abort's reason.
 func (g *gate) noteError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -153,15 +153,15 @@ func (s *stream) Do(call func() error) error {
 }
 
 func (s *stream) Close() error {
-	s.gate.turn <- struct{}{}
-	defer func() { <-s.gate.turn }()
+	s.gate.lock <- struct{}{}
+	defer func() { <-s.gate.lock }()
 	if !s.gate.count(0) && s.gate.stream != s {
 		return s.gate.tx.checkHalt()
 	}
-	return s.closeInTurn()
+	return s.closeLocked()
 }
 
-func (s *stream) closeInTurn() error {
+func (s *stream) closeLocked() error {
 	if s == nil || s.gate.stream != s {
 		return nil
 	}
@@ -189,8 +189,8 @@ func (g *gate) seal(isAbort bool) {
 // isTidy reports whether a sealed gate's connection has no running call, open rows or statements.
 func (g *gate) isTidy() bool {
 	select {
-	case g.turn <- struct{}{}:
-		defer func() { <-g.turn }()
+	case g.lock <- struct{}{}:
+		defer func() { <-g.lock }()
 		return g.stream == nil && (g.front == nil || g.front.link.statements == nil)
 	default:
 		return false
@@ -199,7 +199,7 @@ func (g *gate) isTidy() bool {
 
 // drain waits until a sealed gate's connection is idle.
 func (g *gate) drain() {
-	g.turn <- struct{}{}
-	defer func() { <-g.turn }()
-	_ = g.stream.closeInTurn() // It has noted the error.
+	g.lock <- struct{}{}
+	defer func() { <-g.lock }()
+	_ = g.stream.closeLocked() // It has noted the error.
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // The steps run this often while nothing watches the transaction's descriptor: its goroutine is executing a request, or
-// the kernel has refused. They also do during a rollback's grace.
+// the kernel has refused to watch it. They also run this often while an interrupted rollback waits for rollbackGrace.
 const blindInterval = 10 * time.Millisecond
 
 // A peer is an enlisted connection. During an operation its fields need the transaction's mu.

@@ -26,7 +26,7 @@ type libtxTxn struct {
 	handle *C.txn     // nil after the end
 
 	request       C.struct_tx_request
-	ctx           context.Context // the operation's, until it has interrupted the operation
+	ctx           context.Context // the operation's context, until its end has interrupted the operation
 	isDone        bool            // the operation's result is in request
 	isExecuting   bool            // the transaction's goroutine is in executeHere
 	wakeup        chan struct{}

@@ -12,7 +12,7 @@ const (
 	defaultAttempts = 5
 	firstPause      = 20 * time.Millisecond
 	maxPause        = time.Second
-	maxFailures     = 1024 // that a run remembers; one that polls for ever must not grow
+	maxFailures     = 1024 // the most that a run remembers, so that one which polls for ever does not grow
 )
 
 // A RetryOption is an option of Retry.

@@ -19,7 +19,7 @@ type resourceHistory struct {
 type savepoint struct {
 	name    string
 	calls   int   // history.calls when it was set
-	failure error // the resource's when it was set
+	failure error // the resource's failure when it was set
 }
 
 type remoteCall struct {
@@ -62,7 +62,7 @@ func (r *resourceHistory) apply(effect sqltext.Effect, calls int) savepoint {
 }
 
 // noteStatements notes a call on a connection, which began after this many remote calls. If it has failed, any of its
-// statements may have run, so each counts in the way that forbids more.
+// statements may or may not have run, so it assumes whichever is more likely to forbid the commit.
 func (h *history) noteStatements(resource string, effects []sqltext.Effect, calls int, hasFailed bool) {
 	r := h.of(resource)
 	for _, effect := range effects {

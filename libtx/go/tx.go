@@ -39,7 +39,7 @@ type Tx struct {
 	txn      seam.Txn
 	gate     *gate
 	poolGate *gate     // for taking connections; the end does not wait for it, because a login may ignore its context
-	branches []*branch // changes only in the turn of both gates
+	branches []*branch // changes only while the locks of both gates are held
 	deadline time.Time
 	endOnce  sync.Once
 	ending   ending
@@ -213,8 +213,8 @@ func explainConnect(ctx context.Context, backend seam.Backend, resource string, 
 // ID returns the transaction's id, for txadmin and Client.Outcome. Call it before the commit if you may want to look
 // up the outcome: the coordinators otherwise keep no record of a transaction that writes to one resource only.
 func (t *Tx) ID() string {
-	t.gate.turn <- struct{}{}
-	defer func() { <-t.gate.turn }()
+	t.gate.lock <- struct{}{}
+	defer func() { <-t.gate.lock }()
 	return t.txn.ID()
 }
 

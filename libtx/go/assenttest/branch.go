@@ -21,17 +21,17 @@ type branch struct {
 	mark         string // names the transaction, and disappears with it
 	isPostgreSQL bool
 	writes       string // the result of readWrites at the begin
-	rollbacks    string // and that of readRollbacks
-	turn         turn
+	rollbacks    string // the result of readRollbacks at the begin
+	rank         rank
 }
 
 const fromOwnLocks = " FROM pg_locks WHERE pid = pg_backend_pid() AND "
 
 // Branches commit in this order.
-type turn int
+type rank int
 
 const (
-	writers turn = iota
+	writers rank = iota
 	marked       // by Tx.CommitLast
 	readers
 )
@@ -114,7 +114,7 @@ func (b *branch) vote(isWriter bool) error {
 	if writes, err := b.readWrites(context.Background()); err != nil {
 		return err
 	} else if writes == b.writes && !isWriter {
-		b.turn = readers
+		b.rank = readers
 	}
 	if rollbacks, err := b.readRollbacks(context.Background()); err != nil {
 		return err

@@ -75,7 +75,7 @@ func (t *txn) CommitLast(resource string) error {
 	}
 	for _, b := range t.branches {
 		if b.resource == resource {
-			b.turn = marked
+			b.rank = marked
 		}
 	}
 	return nil
@@ -170,7 +170,7 @@ func (t *txn) commit() (assent.Outcome, error) {
 	if failure != 0 && failure != InDoubtCommitted {
 		return assent.Aborted, t.explain(failure)
 	}
-	sort.SliceStable(t.branches, func(i, j int) bool { return t.branches[i].turn < t.branches[j].turn })
+	sort.SliceStable(t.branches, func(i, j int) bool { return t.branches[i].rank < t.branches[j].rank })
 	for i, b := range t.branches {
 		if err := b.commit(); i == 0 && strings.HasPrefix(findSQLState(err), "40") { // a serialization failure
 			return assent.Aborted, t.blame(assent.ErrRolledBack, b, "rolled back", err)

@@ -1,4 +1,4 @@
-/* addon: see addon.h. */
+/* addon: converts values, calls into JavaScript, and starts and ends the addon for each thread. */
 #include "libtx/node/addon/addon.h"
 
 #include <stdlib.h>

@@ -14,7 +14,14 @@
 enum { MAX_ARGUMENTS = 7 };
 
 /* The end of a thread frees them in this order, because each kind may use the later ones. */
-enum object_kind { OBJECT_JOB, OBJECT_TRANSACTION, OBJECT_CONN, OBJECT_LOCK, OBJECT_CLIENT, OBJECT_KINDS };
+enum object_kind {
+    OBJECT_OPERATION,
+    OBJECT_TRANSACTION,
+    OBJECT_CONN,
+    OBJECT_LOCK,
+    OBJECT_CLIENT,
+    OBJECT_KINDS
+};
 
 /* Something of libtx that JavaScript holds. */
 struct object {

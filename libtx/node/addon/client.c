@@ -1,5 +1,5 @@
-/* client: clients, lock handles and outcomes. Each call that blocks is a job with a thread of its own, because
- * a few long waits would fill libuv's pool. */
+/* client: clients, lock handles and outcomes. Each call that blocks is an operation with a thread of its own,
+ * because a few long waits would fill libuv's pool. */
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -89,187 +89,187 @@ static napi_value client_new(const struct call *c)
     return addon_add_object(c->addon, OBJECT_CLIENT, o);
 }
 
-/* Jobs */
+/* Operations */
 
-struct job {
+struct operation {
     struct object object;
     struct addon *addon;
     napi_ref callback;
     uv_async_t done;
     pthread_t thread;
     atomic_bool is_done;
-    int (*work)(struct job *j);
+    int (*work)(struct operation *op);
     struct object *subject; /* the client or the lock */
     char *text;             /* the lock's name, or the transaction's id */
     enum tx_lock_mode mode;
     int wait_ms;
-    uint64_t owner; /* not 0 if the job acquires a lock */
+    uint64_t owner; /* not 0 if the operation acquires a lock */
     int rc;
     struct tx_error error;
     struct object *lock; /* the acquired lock, until JavaScript has it */
     enum tx_outcome outcome;
 };
 
-static void *job_run(void *data)
+static void *operation_run(void *data)
 {
-    struct job *j = data;
+    struct operation *op = data;
 
-    j->rc = j->work(j);
-    j->is_done = true;
-    uv_async_send(&j->done);
+    op->rc = op->work(op);
+    op->is_done = true;
+    uv_async_send(&op->done);
     return NULL;
 }
 
-static void job_free(uv_handle_t *handle)
+static void operation_free(uv_handle_t *handle)
 {
-    struct job *j = handle->data;
+    struct operation *op = handle->data;
 
-    addon_drop_user(j->addon);
-    free(j->text);
-    free(j);
+    addon_drop_user(op->addon);
+    free(op->text);
+    free(op);
 }
 
-static void job_close(struct job *j)
+static void operation_close(struct operation *op)
 {
-    napi_delete_reference(j->addon->env, j->callback);
-    uv_close((uv_handle_t *)&j->done, job_free);
+    napi_delete_reference(op->addon->env, op->callback);
+    uv_close((uv_handle_t *)&op->done, operation_free);
 }
 
-static void job_dispose(struct object *o)
+static void operation_dispose(struct object *o)
 {
-    struct job *j = o->pointer;
+    struct operation *op = o->pointer;
 
-    while (j->owner != 0 && !j->is_done) {
-        tx_lock_interrupt(j->subject->pointer, j->owner);
+    while (op->owner != 0 && !op->is_done) {
+        tx_lock_interrupt(op->subject->pointer, op->owner);
         (void)poll(NULL, 0, INTERRUPT_INTERVAL_MS);
     }
-    pthread_join(j->thread, NULL);
-    if (j->lock != NULL)
-        LIST_INSERT_HEAD(&j->addon->objects[OBJECT_LOCK], j->lock, link);
+    pthread_join(op->thread, NULL);
+    if (op->lock != NULL)
+        LIST_INSERT_HEAD(&op->addon->objects[OBJECT_LOCK], op->lock, link);
     LIST_REMOVE(o, link);
-    job_close(j);
+    operation_close(op);
 }
 
-static napi_value job_make_result(void *data)
+static napi_value operation_make_result(void *data)
 {
-    struct job *j = data;
+    struct operation *op = data;
 
-    if (j->rc != TX_OK)
-        return addon_make_error(j->addon, &j->error, NULL);
-    if (j->lock != NULL)
-        return addon_add_object(j->addon, OBJECT_LOCK, j->lock);
-    return addon_make_number(j->addon->env, j->outcome);
+    if (op->rc != TX_OK)
+        return addon_make_error(op->addon, &op->error, NULL);
+    if (op->lock != NULL)
+        return addon_add_object(op->addon, OBJECT_LOCK, op->lock);
+    return addon_make_number(op->addon->env, op->outcome);
 }
 
-static void job_finish(uv_async_t *handle)
+static void operation_finish(uv_async_t *handle)
 {
-    struct job *j = handle->data;
+    struct operation *op = handle->data;
 
-    pthread_join(j->thread, NULL);
-    LIST_REMOVE(&j->object, link);
-    addon_call_back(j->addon, j->callback, job_make_result, j);
-    job_close(j);
+    pthread_join(op->thread, NULL);
+    LIST_REMOVE(&op->object, link);
+    addon_call_back(op->addon, op->callback, operation_make_result, op);
+    operation_close(op);
 }
 
 /* The arguments are the callback, the subject, and those of the work. */
-static napi_value job_start(const struct call *c, int (*work)(struct job *j))
+static napi_value operation_start(const struct call *c, int (*work)(struct operation *op))
 {
-    struct job *j = malloc(sizeof *j);
+    struct operation *op = malloc(sizeof *op);
 
-    if (j == NULL)
+    if (op == NULL)
         return addon_throw_no_memory(c->addon);
-    *j = (struct job){.object = {.pointer = j, .dispose = job_dispose},
-                      .addon = c->addon,
-                      .done.data = j,
-                      .work = work,
-                      .subject = call_object(c, 1),
-                      .text = call_copy_text(c, 2),
-                      .mode = (enum tx_lock_mode)call_number(c, 3),
-                      .wait_ms = (int)call_number(c, 4),
-                      .owner = (uint64_t)call_number(c, 5)};
-    if (uv_async_init(c->addon->loop, &j->done, job_finish) != 0) {
-        free(j->text);
-        free(j);
+    *op = (struct operation){.object = {.pointer = op, .dispose = operation_dispose},
+                             .addon = c->addon,
+                             .done.data = op,
+                             .work = work,
+                             .subject = call_object(c, 1),
+                             .text = call_copy_text(c, 2),
+                             .mode = (enum tx_lock_mode)call_number(c, 3),
+                             .wait_ms = (int)call_number(c, 4),
+                             .owner = (uint64_t)call_number(c, 5)};
+    if (uv_async_init(c->addon->loop, &op->done, operation_finish) != 0) {
+        free(op->text);
+        free(op);
         return addon_throw_no_memory(c->addon);
     }
     c->addon->n_users++;
-    napi_create_reference(c->env, c->arguments[0], 1, &j->callback);
-    if (pthread_create(&j->thread, NULL, job_run, j) != 0) {
-        job_close(j);
+    napi_create_reference(c->env, c->arguments[0], 1, &op->callback);
+    if (pthread_create(&op->thread, NULL, operation_run, op) != 0) {
+        operation_close(op);
         return addon_throw(c->addon, &(struct tx_error){TX_ENOMEM, "cannot start a thread"}, NULL);
     }
-    LIST_INSERT_HEAD(&c->addon->objects[OBJECT_JOB], &j->object, link);
+    LIST_INSERT_HEAD(&c->addon->objects[OBJECT_OPERATION], &op->object, link);
     return NULL;
 }
 
-static int work_acquire(struct job *j)
+static int work_acquire(struct operation *op)
 {
     struct object *o = malloc(sizeof *o);
     tx_lock *lock;
     int rc = TX_ENOMEM;
 
-    j->error = (struct tx_error){TX_ENOMEM, "out of memory"};
-    tx_set_owner(j->owner);
+    op->error = (struct tx_error){TX_ENOMEM, "out of memory"};
+    tx_set_owner(op->owner);
     if (o != NULL)
-        rc = tx_lock_acquire(j->subject->pointer, j->text, j->mode, j->wait_ms, &lock, &j->error);
+        rc = tx_lock_acquire(op->subject->pointer, op->text, op->mode, op->wait_ms, &lock, &op->error);
     if (rc != TX_OK) {
         free(o);
         return rc;
     }
     *o = (struct object){.pointer = lock, .dispose = lock_dispose};
-    j->lock = o;
+    op->lock = o;
     return TX_OK;
 }
 
-static int work_check(struct job *j)
+static int work_check(struct operation *op)
 {
-    return tx_lock_watch(j->subject->pointer, 0, &j->error);
+    return tx_lock_watch(op->subject->pointer, 0, &op->error);
 }
 
 /* This and work_close() leave an empty object, which JavaScript then frees without blocking. */
-static int work_release(struct job *j)
+static int work_release(struct operation *op)
 {
-    tx_lock *lock = j->subject->pointer;
+    tx_lock *lock = op->subject->pointer;
 
-    j->subject->pointer = NULL;
-    return tx_lock_release(lock, &j->error);
+    op->subject->pointer = NULL;
+    return tx_lock_release(lock, &op->error);
 }
 
-static int work_close(struct job *j)
+static int work_close(struct operation *op)
 {
-    tx_client_close(j->subject->pointer);
-    j->subject->pointer = NULL;
+    tx_client_close(op->subject->pointer);
+    op->subject->pointer = NULL;
     return TX_OK;
 }
 
-static int work_look_up(struct job *j)
+static int work_look_up(struct operation *op)
 {
-    return tx_client_outcome(j->subject->pointer, j->text, &j->outcome, &j->error);
+    return tx_client_outcome(op->subject->pointer, op->text, &op->outcome, &op->error);
 }
 
 static napi_value client_acquire_lock(const struct call *c)
 {
-    return job_start(c, work_acquire);
+    return operation_start(c, work_acquire);
 }
 
 static napi_value client_check_lock(const struct call *c)
 {
-    return job_start(c, work_check);
+    return operation_start(c, work_check);
 }
 
 static napi_value client_release_lock(const struct call *c)
 {
-    return job_start(c, work_release);
+    return operation_start(c, work_release);
 }
 
 static napi_value client_close(const struct call *c)
 {
-    return job_start(c, work_close);
+    return operation_start(c, work_close);
 }
 
 static napi_value client_look_up(const struct call *c)
 {
-    return job_start(c, work_look_up);
+    return operation_start(c, work_look_up);
 }
 
 /* Calls that do not block */

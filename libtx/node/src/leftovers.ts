@@ -29,7 +29,7 @@ function installFilter(): void {
   }, { [MARK]: true });
 }
 
-/** Only for an error that adds nothing to the one from `client.transaction()`. */
+/** Use it only for an error that adds nothing to the one from `client.transaction()`. */
 export function allowUnhandled(error: Error): Error {
   installFilter();
   return Object.defineProperty(error, MARK, { value: true });

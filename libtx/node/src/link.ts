@@ -25,7 +25,7 @@ export const CANCEL_TIMEOUT_MS = 5000;
  */
 export type Fault = 'timeout' | 'read-only' | 'refused end';
 
-/** By the connections' prototype. With one for each connection, V8 would see each wrapper as another class. */
+/** The key is the connections' prototype. With one entry for each connection, V8 would see each wrapper as another class. */
 const knownRefusals = new WeakMap<object, object>();
 
 /** Returns a prototype that refuses each method of a driver's connection. The type of `t.connect()` promises them all. */

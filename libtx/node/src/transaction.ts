@@ -31,8 +31,8 @@ export class Transaction {
   readonly #links = new Map<Link, string>();
   readonly #timeoutMs: number;
   #isExpired = false;
-  /** Settles when the latest call has. The calls take turns, so connections are taken in the order of the calls. */
-  #turn: Promise<unknown> = Promise.resolve();
+  /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
+  #lastCall: Promise<unknown> = Promise.resolve();
   /** The call that the backend is running. A wait for a pool is none. */
   #operation?: Promise<unknown>;
   #id?: string;
@@ -144,7 +144,7 @@ export class Transaction {
       this.#guard.checkOpen('a call');
       return run();
     };
-    return (this.#turn = this.#turn.then(start, start));
+    return (this.#lastCall = this.#lastCall.then(start, start));
   }
 
   /** @internal */
@@ -212,7 +212,7 @@ export class Transaction {
     }
   }
 
-  /** Closes the connections that owe an answer. Their servers then roll back by themselves. */
+  /** Closes the connections that have not answered. Their servers then roll back by themselves. */
   #dropSilentLinks(): void {
     for (const link of [...this.#links.keys()].filter(({ awaitsReply }) => awaitsReply)) link.destroy();
   }

@@ -77,7 +77,7 @@ class AsyncTransaction(BaseTransaction):
 
     async def _finish(self, function: Callable[[Any], Coroutine[Any, Any, None]], argument: object) -> None:
         async def work() -> None:
-            while not await take_turn():
+            while not await acquire():
                 self._core.interrupt()
             try:
                 for name in self._unawaited:
@@ -86,7 +86,7 @@ class AsyncTransaction(BaseTransaction):
             finally:
                 self._mutex.release()
 
-        async def take_turn() -> bool:
+        async def acquire() -> bool:
             """Only the end of the loop cancels this, and the transaction must end then too."""
             try:
                 return await self._mutex.acquire()

@@ -9,7 +9,7 @@ from ._core import Core
 from ._runtime import Runtime
 from ._stats import Stats
 
-WATCH_SLICE_MS = 500  # so that signals, a cancellation and the end of the lock's block get their turn
+WATCH_SLICE_MS = 500  # so that signals, a cancellation and the end of the lock's block are noticed
 
 
 class Outcome(enum.Enum):

@@ -71,8 +71,8 @@ class BaseTransaction:
     def __init__(self, core: Core) -> None:
         self._core = core
 
-    def _turn(self) -> contextlib.AbstractContextManager[Any]:
-        """Wait for other threads' calls."""
+    def _exclusive(self) -> contextlib.AbstractContextManager[Any]:
+        """Return a context that waits for other threads' calls, and keeps them out."""
         return contextlib.nullcontext()
 
     @property
@@ -97,12 +97,12 @@ class BaseTransaction:
         Reading it before the commit makes the coordinators log the outcome even if only one resource is
         written. After a transaction that they did not log, it is "".
         """
-        with self._turn():
+        with self._exclusive():
             return self._core.id
 
     def set_name(self, name: str) -> None:
         """Set the label that `Client.transaction()` takes, if you only know it later. "" removes it."""
-        with self._turn():
+        with self._exclusive():
             self._core.set_name(name)
 
     def commit_last(self, resource: str) -> None:
@@ -112,7 +112,7 @@ class BaseTransaction:
         ...     t.enlist("bank_a", conn_a)
         ...     t.commit_last("bank_a")
         """
-        with self._turn():
+        with self._exclusive():
             self._core.commit_last(resource)
 
     def export(self, resource: str) -> str:
@@ -124,5 +124,5 @@ class BaseTransaction:
         ...     ask_stock(f"take {t.export('stock')} bolt 3")
         'ok'
         """
-        with self._turn():
+        with self._exclusive():
             return self._core.export(resource)

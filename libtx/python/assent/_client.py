@@ -42,13 +42,13 @@ class Transaction(BaseTransaction):
         super().__init__(core)
         self._mutex = mutex
 
-    def _turn(self) -> contextlib.AbstractContextManager[Any]:
+    def _exclusive(self) -> contextlib.AbstractContextManager[Any]:
         self._core.check_process()
         return self._mutex
 
     def __enter__(self) -> Self:
         try:
-            with self._turn():
+            with self._exclusive():
                 run_now(self._core.enter())
             return self
         except BaseException as mishap:
@@ -59,7 +59,7 @@ class Transaction(BaseTransaction):
         try:
             if exception is not None and self._core.is_inherited():
                 return  # a forked child on its way out
-            with self._turn():
+            with self._exclusive():
                 run_now(self._core.leave(exception))
         except BaseException as mishap:
             self._recover(mishap)
@@ -84,7 +84,7 @@ class Transaction(BaseTransaction):
         For Redis, pass a pipeline of redis-py, and leave out its execute(): the commit sends its commands.
         Or pass a Celery application: the tasks that this thread then sends are queued by the commit.
         """
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.enlist(resource, connection))
 
     def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
@@ -113,7 +113,7 @@ class Transaction(BaseTransaction):
         ...     t.execute_all({"bank_a": (add, [-10]), "bank_b": (add, [10])}, last=True)
         {'bank_a': [('990',)], 'bank_b': [('1010',)]}
         """
-        with self._turn():
+        with self._exclusive():
             return run_now(self._core.execute(statements, last))
 
     def lock(self, name: str, *, wait_ms: int | None = None, shared: bool = False) -> None:
@@ -122,7 +122,7 @@ class Transaction(BaseTransaction):
         Raises `Locked` if others still hold it after `wait_ms`, or at the transaction's timeout. After any
         other exception the transaction cannot commit.
         """
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.lock(name, shared, wait_ms))
 
     def require(self, lock: Lock) -> None:
@@ -130,7 +130,7 @@ class Transaction(BaseTransaction):
 
         Raises `LockLost` if it is lost now. After any exception the transaction cannot commit.
         """
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.require(lock))
 
     def commit(self) -> None:
@@ -138,22 +138,22 @@ class Transaction(BaseTransaction):
 
         If the rest of the block then fails, its end raises `CommittedWithError`.
         """
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.end_early(commit=True))
 
     def rollback(self) -> None:
         """Roll back before the end of the block. Raises `Heuristic` or `Hazard`."""
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.end_early(commit=False))
 
     # For the frameworks
 
     def _enlist_managed(self, resource: str, connection: object, is_begun: bool = False) -> None:
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.enlist(resource, connection, is_managed=True, is_begun=is_begun))
 
     def _end(self, commit: bool) -> None:
-        with self._turn():
+        with self._exclusive():
             run_now(self._core.end(commit))
 
 

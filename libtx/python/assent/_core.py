@@ -40,7 +40,7 @@ _log = logging.getLogger("assent")
 
 
 class Core(abc.ABC):
-    """The state behind a `Transaction` or `AsyncTransaction`, which makes its callers take turns."""
+    """The state behind a `Transaction` or `AsyncTransaction`, which serializes its calls."""
 
     # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
     is_real = True

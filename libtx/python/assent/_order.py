@@ -2,7 +2,7 @@
 
 import re
 
-# A false match, as in a string, only makes the databases commit in turn.
+# A false match, as in a string, only makes the databases commit one after the other.
 _LOCKING = re.compile(r"FOR\s+(?:NO\s+)?(?:KEY\s+)?(?:UPDATE|SHARE)|LOCK\s+(?:TABLE|IN)\s|_XACT_LOCK")
 
 

@@ -40,7 +40,7 @@ class Outbox:
         # A framework replaces this. The result says at the commit whether work from this moment has survived.
         self.watch_savepoints: Callable[[], Callable[[], bool]] = lambda: _always
         self.bypasses: set[Callable[[], bool]] = set()  # those results, for work that was not kept here
-        self._mutex = threading.RLock()  # A pipeline does not take turns with the commit.
+        self._mutex = threading.RLock()  # A pipeline does not hold the transaction's mutex.
         self._is_closed = False
         self._entries: list[tuple[Command, Callable[[], bool]]] = []
         self._databases: dict[str, int] = {}

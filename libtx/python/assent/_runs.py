@@ -16,7 +16,7 @@ class Run:
     def __init__(self, is_repetition: bool) -> None:
         self.is_repetition = is_repetition
         self.begun: weakref.WeakSet[object] = weakref.WeakSet()  # connections whose transactions it has begun
-        self.has_older_work = False  # which a rollback undoes, and the next run would not do again
+        self.has_older_work = False  # work from before the run: a rollback undoes it, and no retry redoes it
         self.cores: list["Core"] = []
         self.escaped: list[BaseException] = []  # exceptions that have left a block
         self.exhausted: list[BaseException] = []  # exceptions for which an inner helper has used all attempts

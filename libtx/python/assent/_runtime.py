@@ -107,7 +107,7 @@ class Threads(BlockingRuntime):
         return threading.RLock()
 
 
-class Job(Generic[T]):
+class Operation(Generic[T]):
     """A call in a thread of its own. In a pool, waits for a lock could starve the call that releases it."""
 
     is_done = False
@@ -153,25 +153,25 @@ class Cooperative(Runtime):
 
     async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
         cancel: BaseException | None = None
-        with contextlib.closing(Job(function, owner := self.owner())) as job:
-            while not job.is_done:
+        with contextlib.closing(Operation(function, owner := self.owner())) as operation:
+            while not operation.is_done:
                 if cancel and interrupt:
                     interrupt(owner)
                 try:
-                    await self.wait([job.awaited], INTERRUPT_EVERY_MS if cancel else IDLE_WAIT_MS)
+                    await self.wait([operation.awaited], INTERRUPT_EVERY_MS if cancel else IDLE_WAIT_MS)
                 except GeneratorExit:
                     raise
                 except BaseException as exception:
                     cancel = cancel or exception
         if cancel:
             raise cancel
-        return job.result()
+        return operation.result()
 
     async def call_detached(self, function: Callable[[], T]) -> T:
-        with contextlib.closing(Job(function, self.owner())) as job:
-            while not job.is_done:
-                await self.wait([job.awaited], IDLE_WAIT_MS)
-        return job.result()
+        with contextlib.closing(Operation(function, self.owner())) as operation:
+            while not operation.is_done:
+                await self.wait([operation.awaited], IDLE_WAIT_MS)
+        return operation.result()
 
 
 class Greenlets(Cooperative, BlockingRuntime):

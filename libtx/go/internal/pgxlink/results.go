@@ -189,7 +189,7 @@ func (r *row) Scan(targets ...any) (answer error) {
 // A Batch is the gate for the results of a batch, so Do, Query and QueryRow work for them too.
 type Batch struct {
 	reader
-	finishPart func() error // of the result that is being read; needs the gate's turn
+	finishPart func() error // finishes the result that is being read; the gate's lock guards it
 }
 
 // SendBatch needs the Close of pgx.BatchResults from send.

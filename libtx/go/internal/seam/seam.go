@@ -79,7 +79,7 @@ type Session struct {
 	HasScriptValue bool
 	IsPlain        bool // MariaDB and MySQL: the driver adds no statement, and never changes its session
 	Backend        uint64
-	Conn           net.Conn // the driver's, if closing it does all that cancelling Run's context does
+	Conn           net.Conn // the driver's socket, if closing it has the same effect as cancelling Run's context
 }
 
 // A Reply answers Link.Run. Err is the driver's error, unchanged.

@@ -17,7 +17,7 @@ class Session:
 
     last_link: "weakref.ref[Any] | None" = None
     n_calls = 0  # under way
-    is_settled = False  # False: a statement may be running that is cancelled, a cursor's, or older than this
+    is_settled = False  # False: a cancelled or earlier statement, or a cursor's, may still be running
 
     def __call__(self, connection: object) -> None:
         pass

@@ -71,7 +71,7 @@ class Link(abc.ABC):
     then requests. At the end of the block come `seize()`, more requests, and `give_back()`.
     """
 
-    kind: int  # A link may narrow these two down before it calls find_tx_conn().
+    kind: int  # A link may change `kind` and `abilities` before it calls find_tx_conn().
     abilities: int
     is_async: ClassVar[bool] = False
     _tx_conns: ClassVar["weakref.WeakKeyDictionary[Any, TxConn]"] = weakref.WeakKeyDictionary()

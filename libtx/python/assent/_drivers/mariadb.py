@@ -1,4 +1,4 @@
-"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. PyMySQL blocks, so its branches take turns."""
+"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. PyMySQL blocks, so its branches run serially."""
 
 import contextlib
 import functools
@@ -207,22 +207,22 @@ class AiomysqlLink(CoroutineLink, MariadbLink):
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         import asyncio
         super().__init__(resource, connection, purpose, runtime)
-        self._turn = asyncio.Lock()
+        self._query_lock = asyncio.Lock()
 
     def _is_open(self) -> bool:
         return not self.connection.closed
 
     async def begin(self) -> None:
         """aiomysql does not notice two statements at once, and could give libtx the other one's reply."""
-        async def query_in_turn(*arguments: object, **options: object) -> object:
+        async def locked_query(*arguments: object, **options: object) -> object:
             if sentry := MariadbSentry.find(self.connection):
-                sentry.admit("")  # Its turn might come only after the block.
-            async with self._turn:
+                sentry.admit("")  # It might get the lock only after the block has ended.
+            async with self._query_lock:
                 return await query(*arguments, **options)
 
         await super().begin()
         query = self.connection.query
-        self._replace("query", query_in_turn)
+        self._replace("query", locked_query)
 
     @contextlib.contextmanager
     def _without_warnings(self) -> Iterator[None]:
@@ -248,7 +248,7 @@ class AiomysqlLink(CoroutineLink, MariadbLink):
             return self._read_error(error)
 
     async def seize(self) -> bool:
-        if is_busy := self._turn.locked():
+        if is_busy := self._query_lock.locked():
             self.close()  # aiomysql cannot cancel a statement
         return not is_busy
 

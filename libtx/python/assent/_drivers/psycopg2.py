@@ -1,4 +1,4 @@
-"""psycopg2. It blocks, so its branches take turns unless libtx can drive them."""
+"""psycopg2. It blocks, so its branches run serially unless libtx can drive them."""
 
 import contextlib
 import gc

@@ -143,7 +143,7 @@ class Sentry:
 
     @classmethod
     def note_unwatched(cls, target: Any, sql: Any) -> None:
-        """A call begins that no sentry must admit."""
+        """Note the start of a call that needs no admission by a sentry."""
 
     @classmethod
     def find_own_sql(cls, target: Any) -> Any:

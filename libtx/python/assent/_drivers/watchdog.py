@@ -54,7 +54,7 @@ class Watch:
             _libc.shutdown(copy, SHUT_RDWR)
             _libc.close(copy)
 
-        # The driver closes its own if the connection breaks, and the number gets reused.
+        # The driver closes its own descriptor if the connection breaks, and the number gets reused.
         self.fd = copy = _brief.fcntl(fd, F_DUPFD_CLOEXEC, 0)
         if copy < 0:
             raise OSError(number := ctypes.get_errno(), os.strerror(number))

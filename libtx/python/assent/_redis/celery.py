@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
 
 def _divert_publishing(channel: Any, core: "Core", resource: str) -> Callable[..., object]:
-    """Only the message waits. The bindings are written at once, because kombu declares each only once."""
+    """Only the message waits. Kombu's routes are written at once, because it declares each only once."""
     publish = functools.partial(type(channel).basic_publish, channel)
 
     def publish_to_redis(*arguments: object, **options: object) -> None:
         with channel.conn_or_acquire() as client:
             pipeline = client.pipeline()
             enlist_pipeline(core, resource, pipeline)
-            pipeline.smembers = client.smembers  # reads an exchange's bindings
+            pipeline.smembers = client.smembers  # reads an exchange's routes
             with replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
                 publish(*arguments, **options)
 

@@ -36,10 +36,10 @@ class _InnerBlock:
 
 
 @dataclasses.dataclass(eq=False)
-class _Witness:
+class _Marker:
     """An on_commit hook on each database of an inner block. It vanishes when Django undoes that part."""
 
-    parts: int
+    parts: int  # the number of databases that got the hook
     left: int = 0  # the parts that are known to remain
 
     def __call__(self) -> None:
@@ -84,7 +84,7 @@ class _Work:
         self.transaction = LazyTransaction(get_client(), name, self.journal.watch)
         self.databases: dict[str, Database] = {}
         self.inner: list[_InnerBlock] = []
-        self.witnesses: list[_Witness] = []
+        self.markers: list[_Marker] = []
 
     def add(self, aliases: Sequence[str]) -> None:
         """An alias that an inner block adds stays until the end, because a branch cannot end earlier."""
@@ -143,18 +143,18 @@ class _Work:
         """One of Django's own blocks around this one can still undo it in a single database."""
         used = [self.databases[alias] for alias in block.aliases if self.databases[alias].is_active]
         if len(used) > 1 and any(database.has_foreign_block for database in used):
-            self.witnesses.append(_Witness(parts=len(used)))
+            self.markers.append(_Marker(parts=len(used)))
             for database in used:
-                database.wrapper.on_commit(self.witnesses[-1])
+                database.wrapper.on_commit(self.markers[-1])
 
-    def hear_witnesses(self) -> None:
+    def check_markers(self) -> None:
         for database in self.databases.values():
             hooks = database.wrapper.run_on_commit
             for hook in hooks:
-                if isinstance(hook[1], _Witness):
+                if isinstance(hook[1], _Marker):
                     hook[1]()
-            hooks[:] = [hook for hook in hooks if not isinstance(hook[1], _Witness)]
-        if any(0 < witness.left < witness.parts for witness in self.witnesses):
+            hooks[:] = [hook for hook in hooks if not isinstance(hook[1], _Marker)]
+        if any(0 < marker.left < marker.parts for marker in self.markers):
             self.transaction._core.veto("rolled back, because Django's own atomic() undid only one database's "
                                         "part of an assent.django.atomic() inside it. Use "
                                         "assent.django.atomic() for both blocks")
@@ -173,8 +173,8 @@ class _Work:
     def end(self, commit: bool) -> None:
         with contextlib.ExitStack() as afterwards:
             try:
-                if self.witnesses:
-                    self.hear_witnesses()
+                if self.markers:
+                    self.check_markers()
                 if commit:
                     self.check_databases()
                 self.transaction._end(commit)

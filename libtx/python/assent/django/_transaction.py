@@ -25,8 +25,8 @@ class LazyTransaction(Transaction):
         self._core.outbox.watch_savepoints = self._watch_savepoints
         self._core.announce()
 
-    def _turn(self) -> contextlib.AbstractContextManager[Any]:
-        with super()._turn():
+    def _exclusive(self) -> contextlib.AbstractContextManager[Any]:
+        with super()._exclusive():
             if self._is_waiting:
                 try:
                     run_now(self._core.enter())
