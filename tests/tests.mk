@@ -62,7 +62,7 @@ $(UNITS): $(COUNTDOWN) $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/cou
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(COUNTDOWN)) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka -lraft $(AGENT_LIBS)
 
-$(UNITS) $(E2ES) $(UPGRADES): $(B)/tests/lib/filter.o
+$(E2ES) $(UPGRADES): $(B)/tests/lib/test_e2e.o
 $(B)/tests/e2e/test_drivers: $(call obj,$(wildcard tests/e2e/drivers/*.c))
 $(B)/tests/e2e/test_remote_requests: $(B)/tests/e2e/drivers/requests.o
 

@@ -120,9 +120,10 @@ test-go-newest: deps go-newest
 
 # The status page, the alert rules and the dashboard
 
-$(B)/tests/e2e/page/scene $(B)/tests/e2e/admin/test_prometheus: %: %.o $(B)/tests/lib/filter.o $(B)/tests/all.a
+$(B)/tests/e2e/admin/test_prometheus: $(B)/tests/lib/test_e2e.o
+$(B)/tests/e2e/page/scene $(B)/tests/e2e/admin/test_prometheus: %: %.o $(B)/tests/all.a
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcmocka $(AGENT_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/all.a -lcmocka $(AGENT_LIBS)
 
 NODE_MODULES := build/npm/node_modules
 $(NODE_MODULES)/.package-lock.json: tests/e2e/page/package.json tests/e2e/page/package-lock.json

@@ -7,31 +7,26 @@
 static tx_client *client;
 static PGconn *conn[2];
 
-static inline int set_up_client(void **state)
+FIXTURE(set_up_client)
 {
-    set_up_banks(state);
     client = kit_client(&kit);
-    return 0;
 }
 
-static inline int tear_down_client(void **state)
+FIXTURE(tear_down_client)
 {
-    (void)state;
     tx_client_close(client);
-    return 0;
 }
 
-static inline int set_up_connections(void **state)
+FIXTURE(set_up_connections)
 {
     set_up_client(state);
     kit_connect_both(&kit, conn);
-    return 0;
 }
 
-static inline int tear_down_connections(void **state)
+FIXTURE(tear_down_connections)
 {
     kit_disconnect_both(conn);
-    return tear_down_client(state);
+    tear_down_client(state);
 }
 
 #endif

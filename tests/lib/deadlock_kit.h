@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 __typeof__(tx_client_open) open_as_released __asm__("tx_client_open");
 
@@ -15,7 +15,6 @@ enum { PG_A, MARIA_B, PG_C, BANKS };
 
 static const char *const bank_names[BANKS] = {"bank_a", "bank_b", "bank_c"};
 static struct world_server *banks[BANKS];
-static struct kit kit;
 
 struct player {
     /* Set by the test. */
@@ -149,6 +148,14 @@ static inline void player_close(struct player *p)
     mysql_close(p->my);
     tx_client_close(p->client);
     memset(p, 0, sizeof *p);
+}
+
+/* Closes all players, and waits until nothing is prepared. */
+static inline void players_close(struct player *all, int n, struct world *w)
+{
+    for (int i = 0; i < n; i++)
+        player_close(&all[i]);
+    assert_true(world_wait_nothing_prepared(w, KIT_SETTLE_MS));
 }
 
 #endif

@@ -165,7 +165,7 @@ static int try_once(struct job_records *records, unsigned client, struct session
 }
 
 /* argv: the job's name and the client's number. */
-static int run_client(int argc, char **argv)
+int job_load_client(int argc, char **argv)
 {
     const struct tx_client_options options = {
         .application_name = "job_load", .session_timeout_ms = 2000, .transaction_timeout_ms = 8000};
@@ -273,7 +273,7 @@ static bool take_from_stream(struct worker *w, const char *from)
 }
 
 /* argv: the job's name and the worker's number. It runs until it is killed. */
-static int run_worker(int argc, char **argv)
+int job_load_worker(int argc, char **argv)
 {
     struct worker w = {.records = map_records(".", 0), .number = (unsigned)atoi(argv[argc - 1])};
     bool has_list = w.number < 2;
@@ -290,13 +290,6 @@ static int run_worker(int argc, char **argv)
         redisFree(w.redis);
     }
     return 0;
-}
-
-void job_load_main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"client", run_client}, {"worker", run_worker}, {NULL, NULL}};
-
-    world_client_main(argc, argv, jobs);
 }
 
 /* In the test */

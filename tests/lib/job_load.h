@@ -28,8 +28,9 @@ struct job_span {
     unsigned clients, first, last;
 };
 
-/* Call this first in main(). In a client or worker it does the work and exits. */
-void job_load_main(int argc, char **argv);
+/* The program must be able to run these as the clients "client" and "worker". */
+int job_load_client(int argc, char **argv);
+int job_load_worker(int argc, char **argv);
 
 /* Starts the workers and clients on a settled kit, and waits until every client commits. */
 void job_load_begin(struct job_load *l, struct kit *k);

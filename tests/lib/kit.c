@@ -236,6 +236,7 @@ int kit_close(struct kit *k, int failed)
 {
     bool sound = k->world == NULL || world_free(k->world, failed != 0);
 
+    k->world = NULL;
     return failed != 0 || !sound;
 }
 
@@ -297,19 +298,29 @@ void kit_settle(struct kit *k)
     }
 }
 
-tx_client *kit_client(struct kit *k)
+tx_client *kit_open_client(struct world *w, struct tx_client_options options)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(k->world),
-                                        .application_name = "test",
-                                        .connect_timeout_ms = KIT_SETTLE_MS,
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = 4000};
     struct tx_error e;
     tx_client *client;
 
+    if (options.coordinators == NULL)
+        options.coordinators = world_coordinators(w);
     if (tx_client_open(&client, &options, &e) != TX_OK)
         fail_msg("tx_client_open: %s", e.msg);
     return client;
+}
+
+tx_client *kit_default_client(struct kit *k)
+{
+    return kit_open_client(k->world, (struct tx_client_options){0});
+}
+
+tx_client *kit_client(struct kit *k)
+{
+    return kit_open_client(k->world, (struct tx_client_options){.application_name = "test",
+                                                                .connect_timeout_ms = KIT_SETTLE_MS,
+                                                                .session_timeout_ms = 2000,
+                                                                .transaction_timeout_ms = 4000});
 }
 
 PGconn *kit_connect(struct kit *k, int bank)

@@ -7,8 +7,8 @@
 #include "libtx/libtx_mariadb.h"
 #include "libtx/libtx_pg.h"
 #include "libtx/shared/net/channel.h"
-#include "tests/lib/assertions.h"
 #include "tests/lib/stock.h"
+#include "tests/lib/test.h"
 #include "tests/lib/world.h"
 #include "tests/lib/world_redis.h"
 
@@ -76,16 +76,22 @@ struct kit_options {
      * adds. */
     bool late_keys;
     const char *host; /* see world.h */
+    bool no_reset;    /* KIT() does not call kit_settle() before each test */
 };
 
-/* Call this first in main(). In a client process it runs the client's job and exits. */
-/* It also leaves out the tests whose names end in _only_mariadb or _only_mysql, unless that is the server. */
-void kit_main(int argc, char **argv);
+/* Lets the tests start this program as a client that runs the function: see world_client_start(). */
+#define CLIENT(name, function)                                           \
+    __attribute__((constructor)) static void add_client_##function(void) \
+    {                                                                    \
+        kit_add_client(name, function);                                  \
+    }                                                                    \
+    struct kit /* takes the semicolon */
+
 /* Fails the running test. Use it as world_options.fail. */
 void kit_fail(const char *message);
 /* Sets up the kit for a group of tests. `options` may be NULL. */
 void kit_open(struct kit *k, const char *name, const struct kit_options *options);
-/* Tears the kit down. `failed` is cmocka's result. Returns the program's exit code. */
+/* Tears the kit down, and prints its logs if `failed` is not 0. Returns 1 then, or if a log reports a fault. */
 int kit_close(struct kit *k, int failed);
 /* Creates node `id` without adding it to the group. */
 void kit_new_node(struct kit *k, unsigned id, bool listed);
@@ -100,9 +106,12 @@ void kit_settle(struct kit *k);
 /* Waits until the coordinator has heard of all agents, and each can reach its server. */
 void kit_await_agents(struct kit *k);
 
-/* Opens a client in this process; the test closes it. The session timeout is 2 s, the transaction timeout 4
- * s. */
+/* These open a client in this process; the test closes it. kit_client() has a session timeout of 2 s and a
+ * transaction timeout of 4 s. The others have libtx's defaults. */
 tx_client *kit_client(struct kit *k);
+tx_client *kit_default_client(struct kit *k);
+/* Unless the options name coordinators, it uses the world's. */
+tx_client *kit_open_client(struct world *w, struct tx_client_options options);
 /* Connects to bank 0 or 1 as role app. The bank must be a PostgreSQL server. */
 PGconn *kit_connect(struct kit *k, int bank);
 /* Terminates the connection's backend and waits until it is gone. */
@@ -153,6 +162,10 @@ enum kit_mode {
 
 enum { KIT_CROWD_THREADS = 4 };
 
+/* For CLIENT(). */
+void kit_add_client(const char *name, int (*run)(int argc, char **argv));
+/* If this process was started as a client, runs it and exits. */
+void kit_client_main(int argc, char **argv);
 /* Starts a client that makes `count` transfers. env: "ASSENT_CRASH=…" or NULL. */
 struct world_process *kit_start_transfers(struct kit *k, enum kit_mode mode, int count, const char *env);
 /* Starts a client that makes one transfer with timeouts of an hour or more, so that its branches do not

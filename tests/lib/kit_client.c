@@ -236,12 +236,22 @@ static int transfer_job(int argc, char **argv)
     return 0;
 }
 
-void kit_main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"transfer", transfer_job}, {NULL, NULL}};
+enum { CLIENT_LIMIT = 8 };
 
-    world_client_main(argc, argv, jobs);
-    cmocka_set_skip_filter(world_is_mysql() ? "*_only_mariadb" : "*_only_mysql");
+static struct world_job clients[CLIENT_LIMIT + 1] = {{"transfer", transfer_job}};
+
+void kit_add_client(const char *name, int (*run)(int argc, char **argv))
+{
+    static size_t n = 1;
+
+    if (n == CLIENT_LIMIT)
+        abort();
+    clients[n++] = (struct world_job){name, run};
+}
+
+void kit_client_main(int argc, char **argv)
+{
+    world_client_main(argc, argv, clients);
 }
 
 /* In the test */

@@ -7,23 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/commit_kit.h"
-#include "tests/lib/kit.h"
 #include "tests/lib/step_kit.h"
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *pg;
 static MYSQL *my;
-
-static inline int open_group(void **state)
-{
-    struct kit_options options = {.mariadb = true};
-
-    (void)state;
-    kit_open(&kit, "mariadb-direct", &options);
-    return 0;
-}
 
 static inline void connect_mariadb(void)
 {
@@ -31,23 +21,18 @@ static inline void connect_mariadb(void)
     assert_non_null(my);
 }
 
-static inline int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     client = kit_client(&kit);
     pg = kit_connect(&kit, 0);
     connect_mariadb();
-    return 0;
 }
 
-static inline int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     mysql_close(my);
     PQfinish(pg);
     tx_client_close(client);
-    return 0;
 }
 
 /* helpers */
@@ -185,7 +170,5 @@ static inline MYSQL *connect_root(void)
         fail_msg("%s", mysql_error(root));
     return root;
 }
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 #endif

@@ -7,51 +7,37 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/commit_kit.h"
-#include "tests/lib/kit.h"
 
 enum { COMMIT_MS = 60000 /* a server may crash and come back meanwhile */, BACKEND_SIZE = 24 };
 
-static struct kit kit;
 static tx_client *client;
 
-static inline int open_group(void **state)
+KIT();
+
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "one_phase", NULL);
     /* Delay the WAL writer, so that only commits flush the log and a crash loses uncommitted xids. */
     world_sql(kit.bank[0], "ALTER SYSTEM SET wal_writer_delay = '10s'");
     world_sql(kit.bank[0], "SELECT pg_reload_conf()");
-    return 0;
 }
 
 static inline tx_client *open_client(unsigned transaction_ms, unsigned commit_ms)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = transaction_ms,
-                                        .commit_timeout_ms = commit_ms};
-    struct tx_error e;
-    tx_client *opened;
-
-    if (tx_client_open(&opened, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return opened;
+    return kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                                 .transaction_timeout_ms = transaction_ms,
+                                                                 .commit_timeout_ms = commit_ms});
 }
 
-static inline int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     client = open_client(4000, COMMIT_MS);
-    return 0;
 }
 
-static inline int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     tx_client_close(client);
-    return 0;
 }
 
 static inline void restart_server(void)
@@ -76,7 +62,5 @@ static inline bool reuse_xid(const char *xid)
     return world_sql_number(kit.bank[0],
                             "SELECT coalesce(pg_xact_status('%s'::xid8) = 'committed', false)::int", xid) == 1;
 }
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 #endif

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "coordinator/txadmin/txadmin.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/world_internal.h"
 
 #define PATIENT "--max-pause=5s"
@@ -19,7 +19,6 @@ enum { LOAD_CLIENTS = 4, ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE };
 
 enum { POLL_MS = 30 /* each poll starts a backend in the server */ };
 
-static struct kit kit;
 static struct world_process *load_clients[LOAD_CLIENTS];
 
 /* Restore points go into the world's directory by default. */

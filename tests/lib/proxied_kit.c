@@ -1,5 +1,6 @@
 /* proxied_kit: puts a proxy in front of each node and agent of a kit. */
 #include "tests/lib/proxied_kit.h"
+#include "tests/lib/test.h"
 
 #include <stdio.h>
 
@@ -33,14 +34,15 @@ void proxied_open(struct proxied_kit *m, const char *name)
         open_agent(m, i);
 }
 
-int proxied_close(struct proxied_kit *m, int failed)
+void proxied_close(struct proxied_kit *m)
 {
-    failed = kit_close(&m->kit, failed);
+    int failed = kit_close(&m->kit, test_has_failed());
+
     for (int i = PROXIED_FIRST_AGENT; i < PROXIED_ADDRESSES; i++) {
         if (m->proxies[i] != NULL)
             message_proxy_free(m->proxies[i]);
     }
-    return failed;
+    assert_int_equal(failed, 0);
 }
 
 void proxied_settle(struct proxied_kit *m)

@@ -20,8 +20,7 @@ struct proxied_kit {
 };
 
 void proxied_open(struct proxied_kit *m, const char *name);
-/* Tears everything down. `failed` is cmocka's result. Returns the program's exit code. */
-int proxied_close(struct proxied_kit *m, int failed);
+void proxied_close(struct proxied_kit *m);
 /* Resets all proxies to pass messages unchanged, then calls kit_settle(). Call it before each test. */
 void proxied_settle(struct proxied_kit *m);
 struct world_process *proxied_daemon(struct proxied_kit *m, int proxy);

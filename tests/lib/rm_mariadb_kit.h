@@ -316,29 +316,23 @@ static inline void open_world(const struct mariadb_dialect *dialect)
     uv_loop_init(&loop);
 }
 
-static inline int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     open_world(NULL);
-    return 0;
 }
 
-static inline int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     open_rm("");
     if (!seen.up)
         fail_msg("the resource is down: %s", seen.error);
-    return 0;
 }
 
-static inline int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     if (rm != NULL)
         close_rm();
     assert_int_equal(world_prepared_count(bank), 0);
-    return 0;
 }
 
 static inline enum rm_outcome prove(struct rm_branch *w)
@@ -382,14 +376,6 @@ static inline void assert_down(const char *settings, const char *words)
     assert_false(seen.up);
     if (strstr(seen.error, words) == NULL)
         fail_msg("\"%s\" does not say \"%s\"", seen.error, words);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-/* Shuts the server down after the last test. `failed` is cmocka's result. Returns the program's exit code. */
-static inline int close_group(int failed)
-{
-    return world == NULL || !world_free(world, failed != 0) || failed != 0;
 }
 
 #endif

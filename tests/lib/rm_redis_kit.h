@@ -9,6 +9,7 @@
 
 #include "participant/redis/driver.h"
 #include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/lib/world_redis.h"
 
 enum { PATIENCE_MS = 120000, LISTED_SIZE = 1024 };
@@ -279,39 +280,32 @@ static inline void check_large_branches(struct world_server *s)
     }
 }
 
-static inline int open_world(void **state)
+FIXTURE(open_world)
 {
-    (void)state;
     signal(SIGPIPE, SIG_IGN);
     world = world_new(&(struct world_options){.name = "rm-redis"});
     server = world_redis_new(world, "jobs", NULL);
-    return uv_loop_init(&loop);
+    assert_int_equal(uv_loop_init(&loop), 0);
 }
 
-/* `failed` is cmocka's result. Returns the program's exit code. */
-static inline int close_world(int failed)
+FIXTURE(close_world)
 {
     uv_run(&loop, UV_RUN_NOWAIT);
-    return !world_free(world, failed != 0) || failed != 0 || uv_loop_close(&loop) != 0;
+    assert_true(world_free(world, test_has_failed()));
+    assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-static inline int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     got.has_come = false;
     world_redis_do(server, "FLUSHALL");
     reopen(server, "");
     await_up(&jobs);
-    return 0;
 }
 
-static inline int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     close_driver(&jobs);
-    return 0;
 }
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 #endif

@@ -1,18 +1,17 @@
 /* step_banks_kit: a test program's client and its step-wise connections to two PostgreSQL banks. The program
- * opens `kit` itself. */
+ * declares its KIT(). */
 #ifndef ASSENT_TESTS_STEP_BANKS_KIT_H
 #define ASSENT_TESTS_STEP_BANKS_KIT_H
 
 #include <signal.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 enum { ALL_ABILITIES = TX_SCRIPT_VALUE | TX_WARNINGS };
 
 static const char *const banks[] = {"bank_a", "bank_b"};
-static struct kit kit;
 static struct step_conn conns[2];
 static tx_client *client;
 static struct tx_error e;
@@ -26,26 +25,21 @@ static inline void new_client(unsigned connect_timeout_ms)
     assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
 }
 
-static inline int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     new_client(KIT_SETTLE_MS);
     for (int i = 0; i < 2; i++)
         step_open_pg(&conns[i], kit_connect(&kit, i), ALL_ABILITIES, true);
-    return 0;
 }
 
-static inline int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     world_process_signal(kit.coordinator, SIGCONT);
     for (int i = 0; i < 2; i++)
         step_close(&conns[i]);
     tx_client_close(client);
     client = NULL;
     kit_assert_sound(&kit);
-    return 0;
 }
 
 static inline void assert_error(int rc, int code, const char *part)
@@ -120,7 +114,5 @@ static inline void freeze_coordinator(void)
     while (!world_process_stopped(kit.coordinator))
         world_sleep_ms(1);
 }
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 #endif

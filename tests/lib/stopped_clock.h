@@ -15,6 +15,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/lib/test.h"
+
 enum { STOPPED_CLOCK_JUMP_MS = 600000 };
 
 static _Thread_local struct {
@@ -50,11 +52,9 @@ static inline void stopped_clock_move(unsigned ms)
 }
 
 /* Returns to the real clock. It also serves as a cmocka teardown, and then `state` is unused. */
-static inline int stopped_clock_end(void **state)
+FIXTURE(stopped_clock_end)
 {
-    (void)state;
     stopped_clock.now_ms = 0;
-    return 0;
 }
 
 /* Replaces the C library's function, also for libuv. */

@@ -9,10 +9,8 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/sp.h"
-
-static struct kit kit;
 
 enum {
     TARGETS = 3,

@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include <utlist.h>
 
 #include "tests/lib/world_internal.h"
 
@@ -73,6 +74,8 @@ static void find_build(struct world *w)
     world_fail(w, "no txcoordd was built above the running program; set ASSENT_BUILD");
 }
 
+static struct world *open_worlds;
+
 struct world *world_new(const struct world_options *options)
 {
     struct world *w = calloc(1, sizeof *w);
@@ -97,6 +100,7 @@ struct world *world_new(const struct world_options *options)
     if (options->network)
         world_net_open(w);
     world_keys_open(w);
+    LL_PREPEND(open_worlds, w);
     return w;
 }
 
@@ -176,6 +180,7 @@ bool world_free(struct world *w, bool failed)
 {
     bool clean;
 
+    LL_DELETE(open_worlds, w);
     for (size_t i = 0; i < w->n_servers; i++)
         world_server_release(w->servers[i]);
     for (size_t i = 0; i < w->n_processes; i++)
@@ -191,6 +196,15 @@ bool world_free(struct world *w, bool failed)
         nftw(w->dir, remove_one, 32, FTW_DEPTH | FTW_PHYS);
     close(w->ports);
     free(w);
+    return clean;
+}
+
+bool world_free_all(bool failed)
+{
+    bool clean = true;
+
+    while (open_worlds != NULL)
+        clean = world_free(open_worlds, failed) && clean;
     return clean;
 }
 

@@ -50,6 +50,8 @@ struct world *world_new(const struct world_options *options);
 /* Ends every process and removes the directory. After a failure it prints the end of each log, and keeps the
  * directory if ASSENT_KEEP is set. If a log has a sanitizer's report, it prints that log and returns false. */
 bool world_free(struct world *w, bool failed);
+/* Frees every world that is still open, in the same way. */
+bool world_free_all(bool failed);
 
 const char *world_dir(const struct world *w);
 /* Writes the path of a built program, such as "txcoordd", to `out` and returns it. The build tree is
@@ -206,6 +208,7 @@ void world_process_fault(struct world_process *p, struct world_fault fault);
 const struct mariadb_dialect *world_dialect(void);
 /* Whether MySQL stands in for MariaDB. */
 bool world_is_mysql(void);
+bool world_lacks_mysql(void);
 
 struct world_server_options {
     bool mariadb;                       /* MariaDB or its stand-in; false means PostgreSQL */

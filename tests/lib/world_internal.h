@@ -87,7 +87,8 @@ struct world_server {
 
 struct world {
     struct world_options options;
-    pid_t owner; /* the process that created the world */
+    struct world *next; /* in the list of open worlds */
+    pid_t owner;        /* the process that created the world */
     char dir[WORLD_PATH_SIZE];
     char build[WORLD_PATH_SIZE];
     char client[WORLD_PATH_SIZE];     /* the program for clients; "" for the running one */

@@ -70,6 +70,11 @@ bool world_is_mysql(void)
     return prefix != NULL && *prefix != '\0';
 }
 
+bool world_lacks_mysql(void)
+{
+    return !world_is_mysql();
+}
+
 const struct mariadb_dialect *world_dialect(void)
 {
     return world_is_mysql() ? &dialect_mysql : &dialect_mariadb;

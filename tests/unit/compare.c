@@ -22,9 +22,7 @@ static void add_source(char message[MESSAGE], const char *file, long line)
     if (f != NULL)
         fclose(f);
     text[strcspn(text, "\n")] = '\0';
-    if (strstr(text, "cmocka_run_group_tests") == NULL)
-        snprintf(message + used, MESSAGE - used, "\ncalled from %s:%ld: %s", file, line,
-                 text + strspn(text, " "));
+    snprintf(message + used, MESSAGE - used, "\ncalled from %s:%ld: %s", file, line, text + strspn(text, " "));
 }
 
 /* Starts addr2line on the current stack. With -i it also lists inlined functions. */

@@ -14,13 +14,6 @@
 /* The exit codes from txadmin's manual page. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };
 
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "admin", NULL);
-    return 0;
-}
-
 /* Helpers */
 
 /* Runs txadmin, and expects this exit code and each of `words` (separated by "|") in its output. */
@@ -107,11 +100,12 @@ static void forget(const char *id)
     assert_true(world_wait(KIT_SETTLE_MS, disappears, &e));
 }
 
+KIT();
+
 /* Inspecting a group */
 
-static void test_looking_at_a_quiet_group(void **state)
+TEST(test_looking_at_a_quiet_group)
 {
-    (void)state;
     assert_admin(WORLD_ARGS("status"), DONE, "leader|Group|Resources");
     assert_admin(WORLD_ARGS("resources"), DONE, "bank_a|bank_b|agent_a|agent_b");
     assert_admin(WORLD_ARGS("sessions"), DONE, "");
@@ -123,19 +117,17 @@ static void test_looking_at_a_quiet_group(void **state)
     assert_admin(WORLD_ARGS("doctor"), DONE, "bank_a|bank_b");
 }
 
-static void test_a_session_is_shown(void **state)
+TEST(test_a_session_is_shown)
 {
     tx_client *client = kit_client(&kit);
 
-    (void)state;
     assert_true(json_has(WORLD_ARGS("sessions"), "\"test\""));
     assert_admin(WORLD_ARGS("sessions"), DONE, "test");
     tx_client_close(client);
 }
 
-static void test_usage(void **state)
+TEST(test_usage)
 {
-    (void)state;
     assert_admin(WORLD_ARGS("--no-such-option", "status"), USAGE, "no-such-option");
     assert_admin(WORLD_ARGS("dance"), USAGE, "dance");
     assert_admin(WORLD_ARGS("show"), USAGE, "show ID");
@@ -148,12 +140,11 @@ static void test_usage(void **state)
 }
 
 /* A backup must not replace a special file, such as a device or a pipe. */
-static void test_a_backup_replaces_files_alone(void **state)
+TEST(test_a_backup_replaces_files_alone)
 {
     char path[WORLD_PATH_SIZE];
     struct stat st;
 
-    (void)state;
     snprintf(path, sizeof path, "%s/pipe", world_dir(kit.world));
     assert_int_equal(mkfifo(path, 0600), 0);
     assert_admin(WORLD_ARGS("backup", path), USAGE, "is not a file");
@@ -162,11 +153,10 @@ static void test_a_backup_replaces_files_alone(void **state)
 }
 
 /* An empty name, as from an unset shell variable, fails only when the finished file gets its name. */
-static void test_a_backup_names_why_it_failed(void **state)
+TEST(test_a_backup_names_why_it_failed)
 {
     char *before = getcwd(NULL, 0);
 
-    (void)state;
     assert_int_equal(chdir(world_dir(kit.world)), 0);
     assert_admin(WORLD_ARGS("backup", ""), REFUSED, "cannot rename \".part\" to \"\": No such file");
     assert_int_equal(access(".part", F_OK), -1);
@@ -174,13 +164,12 @@ static void test_a_backup_names_why_it_failed(void **state)
     free(before);
 }
 
-static void test_a_failure_is_json_too(void **state)
+TEST(test_a_failure_is_json_too)
 {
     int code;
     cJSON *answer = world_admin_json(
         kit.world, WORLD_ARGS("--coordinators", "tcp://127.0.0.1:1", "--timeout", "300ms", "status"), &code);
 
-    (void)state;
     assert_int_equal(code, SILENCE);
     assert_true(cJSON_IsFalse(cJSON_GetObjectItem(answer, "ok")));
     assert_true(cJSON_GetNumberValue(cJSON_GetObjectItem(answer, "code")) == TX_EUNREACHABLE);
@@ -193,12 +182,11 @@ static void test_a_failure_is_json_too(void **state)
 
 /* A transaction in doubt */
 
-static void test_a_stuck_transaction_is_shown(void **state)
+TEST(test_a_stuck_transaction_is_shown)
 {
     PGconn *blocked = kit_connect(&kit, 0);
     char id[KIT_ID_SIZE];
 
-    (void)state;
     leave_in_doubt(id);
     assert_admin(WORLD_ARGS("transactions"), DONE, id);
     assert_admin(WORLD_ARGS("transactions", "--in-doubt"), DONE, id);
@@ -220,12 +208,11 @@ static void test_a_stuck_transaction_is_shown(void **state)
     forget(id);
 }
 
-static void test_show_says_that_it_omits_locks(void **state)
+TEST(test_show_says_that_it_omits_locks)
 {
     PGconn *conn = kit_connect(&kit, 0);
     char id[KIT_ID_SIZE], sql[256];
 
-    (void)state;
     leave_in_doubt(id);
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION 'assent-%s-3'", id);
     kit_exec(conn, "BEGIN; SELECT pg_advisory_xact_lock(n) FROM generate_series(1, 101) n");
@@ -238,11 +225,10 @@ static void test_show_says_that_it_omits_locks(void **state)
     forget(id);
 }
 
-static void test_resolve_commit(void **state)
+TEST(test_resolve_commit)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     leave_in_doubt(id);
     assert_admin(WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "commit");
     kit_assert_sound(&kit);
@@ -252,11 +238,10 @@ static void test_resolve_commit(void **state)
 }
 
 /* `resolve` needs a confirmation. If it cannot ask for one, it changes nothing. */
-static void test_resolve_without_yes(void **state)
+TEST(test_resolve_without_yes)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     leave_in_doubt(id);
     assert_admin(WORLD_ARGS("resolve", id, "abort"), USAGE, "--yes");
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
@@ -265,11 +250,10 @@ static void test_resolve_without_yes(void **state)
     forget(id);
 }
 
-static void test_resolve_refuses_what_is_decided(void **state)
+TEST(test_resolve_refuses_what_is_decided)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     world_process_kill(kit.agent[0]);
     world_process_kill(kit.agent[1]);
     leave_stuck("ASSENT_CRASH=client.decided=kill", id);
@@ -282,13 +266,12 @@ static void test_resolve_refuses_what_is_decided(void **state)
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
-static void test_nothing_known(void **state)
+TEST(test_nothing_known)
 {
     tx_client *client = kit_client(&kit);
     struct tx_error e;
     txn *t;
 
-    (void)state;
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     assert_admin(WORLD_ARGS("show", txn_id(t)), REFUSED, "");
     assert_admin(WORLD_ARGS("resolve", txn_id(t), "abort", "--yes"), REFUSED, "");
@@ -300,14 +283,13 @@ static void test_nothing_known(void **state)
 /* A heuristic outcome */
 
 /* Somebody rolls a branch back by hand after the decision to commit. */
-static void test_a_heuristic_outcome_stays_until_it_is_forgotten(void **state)
+TEST(test_a_heuristic_outcome_stays_until_it_is_forgotten)
 {
     char id[KIT_ID_SIZE];
     PGconn *conn;
     PGresult *r;
     char sql[256];
 
-    (void)state;
     world_process_kill(kit.agent[1]);
     leave_stuck("ASSENT_CRASH=client.decided=kill", id);
     conn = kit_connect(&kit, 1);
@@ -363,7 +345,7 @@ static void refuse_late(PGconn *conn)
 
 /* Somebody commits one branch by hand before the other votes no. ROLLBACK PREPARED then fails with "not found",
  * just as if an agent had already rolled the branch back. */
-static void test_committed_by_hand_before_it_was_rolled_back(void **state)
+TEST(test_committed_by_hand_before_it_was_rolled_back)
 {
     PGconn *conn[2], *hand = kit_connect(&kit, 0);
     tx_client *client = kit_client(&kit);
@@ -372,7 +354,6 @@ static void test_committed_by_hand_before_it_was_rolled_back(void **state)
     void *done;
     txn *t = kit_begin(client);
 
-    (void)state;
     kit_connect_both(&kit, conn);
     kit_enlist(t, "bank_a", conn[0]);
     kit_enlist(t, "bank_b", conn[1]);
@@ -395,9 +376,8 @@ static void test_committed_by_hand_before_it_was_rolled_back(void **state)
 
 /* Resources */
 
-static void test_doctor_counts_unnamed_orphans(void **state)
+TEST(test_doctor_counts_unnamed_orphans)
 {
-    (void)state;
     for (int i = 1; i <= 12; i++)
         world_sql(kit.bank[0], "BEGIN; PREPARE TRANSACTION 'assent-00000000000000aa-1-%d-00000000000000bb-1'",
                   i);
@@ -406,13 +386,12 @@ static void test_doctor_counts_unnamed_orphans(void **state)
         world_sql(kit.bank[0], "ROLLBACK PREPARED 'assent-00000000000000aa-1-%d-00000000000000bb-1'", i);
 }
 
-static void test_doctor_finds_an_orphan(void **state)
+TEST(test_doctor_finds_an_orphan)
 {
     static const char gid[] = "assent-00000000000000aa-1-1-00000000000000bb-1";
     PGconn *conn = kit_connect(&kit, 0);
     char sql[128];
 
-    (void)state;
     kit_exec(conn, "BEGIN");
     kit_exec(conn, "UPDATE accounts SET balance = balance WHERE id = 50");
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);
@@ -429,12 +408,11 @@ static void test_doctor_finds_an_orphan(void **state)
 
 /* The only coordinator loses its disk and starts a new group in an empty directory. The old group's agents make
  * it notice the mistake. Prepared branches stay untouched, and work resumes when the disk is back. */
-static void test_a_lost_data_directory_is_reported(void **state)
+TEST(test_a_lost_data_directory_is_reported)
 {
     char data[WORLD_PATH_SIZE], away[WORLD_PATH_SIZE], empty[WORLD_PATH_SIZE], id[KIT_ID_SIZE];
     size_t n = WORLD_PATH_SIZE - 32;
 
-    (void)state;
     snprintf(data, sizeof data, "%.*s/coordinator.data", (int)n, world_dir(kit.world));
     snprintf(away, sizeof away, "%.*s/coordinator.away", (int)n, world_dir(kit.world));
     snprintf(empty, sizeof empty, "%.*s/coordinator.empty", (int)n, world_dir(kit.world));
@@ -472,13 +450,12 @@ static void test_a_lost_data_directory_is_reported(void **state)
 
 /* The name has this group's prefix but no valid transaction id. No agent will finish it, so `doctor` must warn.
  */
-static void test_doctor_finds_a_name_that_is_no_branch(void **state)
+TEST(test_doctor_finds_a_name_that_is_no_branch)
 {
     cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
     PGconn *conn = kit_connect(&kit, 0);
     char gid[128], sql[256];
 
-    (void)state;
     snprintf(gid, sizeof gid, "assent-%s-by-hand", cJSON_GetStringValue(cJSON_GetObjectItem(status, "group")));
     cJSON_Delete(status);
     kit_exec(conn, "BEGIN");
@@ -496,12 +473,11 @@ static void test_doctor_finds_a_name_that_is_no_branch(void **state)
 }
 
 /* The two agents serve different resources, so one must not silently replace the other. */
-static void test_two_agents_of_one_name(void **state)
+TEST(test_two_agents_of_one_name)
 {
     static const char *const same[] = {"--name", "agent_a", NULL};
     struct world_process *other = world_agent_new(kit.world, "agent_c", &kit.bank[1], 1, same);
 
-    (void)state;
     world_process_start_ready(other, NULL);
     world_process_await(kit.agent[0], "the name agent_a is used by two agents", KIT_SETTLE_MS);
     world_process_await(kit.coordinator, "event=agent_refused agent=agent_a", KIT_SETTLE_MS);
@@ -512,9 +488,8 @@ static void test_two_agents_of_one_name(void **state)
 }
 
 /* txadmin shows the current cause with its remedy, and the agent reconnects once the cause is fixed. */
-static void test_a_wrong_password(void **state)
+TEST(test_a_wrong_password)
 {
-    (void)state;
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
     world_sql(kit.bank[1], "ALTER ROLE assent_agent PASSWORD 'right'");
     world_server_let_in(kit.bank[1], "host all assent_agent all scram-sha-256");
@@ -534,12 +509,11 @@ static void test_a_wrong_password(void **state)
 }
 
 /* The agent cannot finish a branch until it is granted the role that owns the branch. */
-static void test_a_missing_grant(void **state)
+TEST(test_a_missing_grant)
 {
     static const char grant[] = "GRANT \\\"app\\\" TO \\\"assent_agent\\\"";
     char id[KIT_ID_SIZE];
 
-    (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     world_sql(kit.bank[0], "REVOKE app FROM assent_agent");
     leave_stuck("ASSENT_CRASH=client.decided=kill", id);
@@ -567,11 +541,10 @@ static void show_statement(const char *id, char out[256])
 }
 
 /* txadmin must not advise a GRANT here, because the owner's role would make the agent a superuser. */
-static void test_a_superusers_branch(void **state)
+TEST(test_a_superusers_branch)
 {
     char id[KIT_ID_SIZE], statement[256];
 
-    (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     world_sql(kit.bank[0], "REVOKE app FROM assent_agent");
     world_sql(kit.bank[0], "ALTER ROLE app SUPERUSER");
@@ -590,13 +563,12 @@ static void test_a_superusers_branch(void **state)
     world_sql(kit.bank[0], "GRANT app TO assent_agent");
 }
 
-static void test_doctor_finds_what_a_server_lacks(void **state)
+TEST(test_doctor_finds_what_a_server_lacks)
 {
     struct world_server_options none = {.no_prepared_transactions = true};
     struct world_server *server = world_server_new(kit.world, "bank_0", &none);
     struct world_process *agent = world_agent_new(kit.world, "agent_0", &server, 1, NULL);
 
-    (void)state;
     world_process_start_ready(agent, NULL);
     await_json(WORLD_ARGS("resources"), "\"bank_0\"");
     await_json(WORLD_ARGS("doctor"), "max_prepared_transactions = 0");
@@ -606,47 +578,11 @@ static void test_doctor_finds_what_a_server_lacks(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
-static void test_doctor_finds_a_server_that_is_down(void **state)
+TEST(test_doctor_finds_a_server_that_is_down)
 {
-    (void)state;
     world_server_stop(kit.bank[1]);
     await_json(WORLD_ARGS("resources"), "\"up\":false");
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "bank_b");
     world_server_start(kit.bank[1]);
     kit_assert_sound(&kit);
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_looking_at_a_quiet_group),
-        TEST(test_a_session_is_shown),
-        TEST(test_usage),
-        TEST(test_a_backup_replaces_files_alone),
-        TEST(test_a_backup_names_why_it_failed),
-        TEST(test_a_failure_is_json_too),
-        TEST(test_a_stuck_transaction_is_shown),
-        TEST(test_show_says_that_it_omits_locks),
-        TEST(test_resolve_commit),
-        TEST(test_resolve_without_yes),
-        TEST(test_resolve_refuses_what_is_decided),
-        TEST(test_nothing_known),
-        TEST(test_a_heuristic_outcome_stays_until_it_is_forgotten),
-        TEST(test_committed_by_hand_before_it_was_rolled_back),
-        TEST(test_doctor_counts_unnamed_orphans),
-        TEST(test_doctor_finds_an_orphan),
-        TEST(test_a_lost_data_directory_is_reported),
-        TEST(test_doctor_finds_a_name_that_is_no_branch),
-        TEST(test_two_agents_of_one_name),
-        TEST(test_a_wrong_password),
-        TEST(test_a_missing_grant),
-        TEST(test_a_superusers_branch),
-        TEST(test_doctor_finds_what_a_server_lacks),
-        TEST(test_doctor_finds_a_server_that_is_down),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

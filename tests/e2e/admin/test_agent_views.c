@@ -6,24 +6,21 @@
 #include <string.h>
 
 #include "libtx/shared/util/json.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/monitored.h"
 
 #define AGENT(metric, name) "assent_resource_agent_" metric "{resource=\"bank_a\",agent=\"" name "\""
 
-static struct kit kit;
 static struct monitored leader;
 static struct world_process *heavy;
 
-static int open_world(void **state)
+FIXTURE(open_world)
 {
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "agent_views", .no_fsync = true, .fail = kit_fail});
     monitored_init(&leader, kit.world);
     leader.process = world_coordinator_new(kit.world, "coordinator", WORLD_ARGS(MONITORED_FLAGS(&leader)));
     world_process_start_ready(leader.process, NULL);
     kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
-    return 0;
 }
 
 static struct world_process *start_agent(const char *name, const char *weight)
@@ -49,21 +46,21 @@ static void await_output(const char *verb, const char *part)
     kit_await_admin(&kit, WORLD_ARGS(verb), 0, part);
 }
 
-static void test_a_lone_spare(void **state)
+SUITE(.open = open_world);
+
+TEST(test_a_lone_spare)
 {
-    (void)state;
     start_agent("spare", "0");
     await_output("doctor", "all its healthy agents have weight 0");
     monitored_await(&leader, "/metrics", AGENT("state", "spare") ",state=\"spare\"} 1");
     assert_false(prints("resources", "WEIGHT"));
 }
 
-static void test_shares_follow_weights(void **state)
+TEST(test_shares_follow_weights)
 {
     cJSON *answer;
     const cJSON *agents, *first;
 
-    (void)state;
     heavy = start_agent("heavy", "3");
     start_agent("light", "1");
     await_output("resources", "bank_a    heavy  serving       3    75%");
@@ -80,9 +77,8 @@ static void test_shares_follow_weights(void **state)
     cJSON_Delete(answer);
 }
 
-static void test_a_frozen_agent(void **state)
+TEST(test_a_frozen_agent)
 {
-    (void)state;
     world_process_signal(heavy, SIGSTOP);
     await_output("doctor", "agent heavy has been silent for");
     monitored_await(&leader, "/metrics", AGENT("state", "heavy") ",state=\"silent\"} 1");
@@ -97,19 +93,17 @@ static bool is_heavy_unlisted(void *unused)
     return !prints("resources", "heavy");
 }
 
-static void test_a_stopped_agent_leaves_without_a_warning(void **state)
+TEST(test_a_stopped_agent_leaves_without_a_warning)
 {
-    (void)state;
     assert_int_equal(world_process_stop(heavy), 0);
     assert_true(world_wait(KIT_SETTLE_MS, is_heavy_unlisted, NULL));
     assert_false(prints("doctor", "heavy"));
 }
 
-static void test_an_agent_that_cannot_log_in(void **state)
+TEST(test_an_agent_that_cannot_log_in)
 {
     char conninfo[WORLD_PATH_SIZE], flag[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(flag, sizeof flag, "--resource.bank_a=postgresql %s",
              world_server_conninfo(kit.bank[0], "nobody", conninfo));
     world_process_start_ready(world_agent_new(kit.world, "locked", NULL, 0, WORLD_ARGS(flag)), NULL);
@@ -118,20 +112,4 @@ static void test_an_agent_that_cannot_log_in(void **state)
     await_output("resources", "\"nobody\"");
     monitored_await(&leader, "/metrics", AGENT("state", "locked") ",state=\"down\"} 1");
     monitored_await_value(&leader, "assent_resource_up{resource=\"bank_a\"}", 1, 1);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_lone_spare),
-        cmocka_unit_test(test_shares_follow_weights),
-        cmocka_unit_test(test_a_frozen_agent),
-        cmocka_unit_test(test_a_stopped_agent_leaves_without_a_warning),
-        cmocka_unit_test(test_an_agent_that_cannot_log_in),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_world, NULL);
-    return world_free(kit.world, failed != 0) && failed == 0 ? 0 : 1;
 }

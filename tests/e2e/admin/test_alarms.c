@@ -8,19 +8,15 @@
 
 #include "libtx/libtx_lock.h"
 #include "libtx/shared/util/json.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { NODES = 3 };
 
-static struct kit kit;
 static struct kit_account heard;
 
-static int settle(void **state)
+FIXTURE(settle)
 {
-    (void)state;
-    kit_settle(&kit);
     heard.n = 0;
-    return 0;
 }
 
 static void change_the_leader(void)
@@ -53,11 +49,13 @@ static const char *leave_in_doubt(void)
     return id;
 }
 
-static void test_a_clean_abort_is_listed_without_an_alarm(void **state)
+KIT(.nodes = NODES, .mariadb = true);
+SUITE(.set_up = settle);
+
+TEST(test_a_clean_abort_is_listed_without_an_alarm)
 {
     const char *id = leave_in_doubt();
 
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
     kit_assert_sound(&kit);
     for (int leaders = 0; leaders < 2; leaders++) {
@@ -73,11 +71,10 @@ static void test_a_clean_abort_is_listed_without_an_alarm(void **state)
 }
 
 /* The transaction may have had a branch that was never prepared. */
-static void test_a_forced_commit_raises_the_alarm(void **state)
+TEST(test_a_forced_commit_raises_the_alarm)
 {
     const char *id = leave_in_doubt();
 
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "Decided: commit");
     kit_assert_sound(&kit);
     change_the_leader();
@@ -147,36 +144,12 @@ static void freeze(const char *crash, long long receipts)
     assert_int_equal(unsetenv("KIT_LOCK"), 0);
 }
 
-static void test_frozen_after_the_decision(void **state)
+TEST(test_frozen_after_the_decision)
 {
-    (void)state;
     freeze("ASSENT_CRASH=client.decided=stop", 2);
 }
 
-static void test_frozen_before_the_decision(void **state)
+TEST(test_frozen_before_the_decision)
 {
-    (void)state;
     freeze("ASSENT_CRASH=client.all_prepared=stop", 0);
-}
-
-static int open_group(void **state)
-{
-    const struct kit_options options = {.nodes = NODES, .mariadb = true};
-
-    (void)state;
-    kit_open(&kit, "alarms", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_a_clean_abort_is_listed_without_an_alarm, settle),
-        cmocka_unit_test_setup(test_a_forced_commit_raises_the_alarm, settle),
-        cmocka_unit_test_setup(test_frozen_after_the_decision, settle),
-        cmocka_unit_test_setup(test_frozen_before_the_decision, settle),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -1,11 +1,9 @@
 /* test_application_name: an application's name is any line of UTF-8, and an operator sees it as text. */
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 #define TWO_BYTES_31_TIMES "ééééééééééééééééééééééééééééééé"
-
-static struct kit kit;
 
 static int open_named(tx_client **client, const char *name, struct tx_error *e)
 {
@@ -15,7 +13,9 @@ static int open_named(tx_client **client, const char *name, struct tx_error *e)
     return tx_client_open(client, &options, e);
 }
 
-static void a_name_is_shown_as_given_and_survives_a_restart(void **state)
+KIT(.no_agents = true, .no_reset = true);
+
+TEST(a_name_is_shown_as_given_and_survives_a_restart)
 {
     static const struct {
         const char *name, *json;
@@ -29,7 +29,6 @@ static void a_name_is_shown_as_given_and_survives_a_restart(void **state)
     tx_client *clients[N];
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < N; i++)
         if (open_named(&clients[i], cases[i].name, &e) != TX_OK)
             fail_msg("%s", e.msg);
@@ -42,32 +41,15 @@ static void a_name_is_shown_as_given_and_survives_a_restart(void **state)
     }
 }
 
-static void other_names_are_refused(void **state)
+TEST(other_names_are_refused)
 {
     static const char *const names[] = {"",        "two\nlines",          "\033[2J", "\x7f", "\xc2\x9b",
                                         "caf\xe9", TWO_BYTES_31_TIMES "é"};
     tx_client *client;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         assert_int_equal(open_named(&client, names[i], &e), TX_EINVAL);
         assert_non_null(strstr(e.msg, "application_name"));
     }
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "application_name", &(struct kit_options){.no_agents = true});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_name_is_shown_as_given_and_survives_a_restart),
-                                       cmocka_unit_test(other_names_are_refused)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -5,9 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/lib/banks_kit.h"
 
 enum { MORE_LIMIT = 8 };
 
@@ -98,9 +96,11 @@ static const char *peer(const char *name, const char *deed, char flag[2 * WORLD_
     return flag;
 }
 
+KIT(.no_reset = true);
+
 /* Tests */
 
-static void test_modes_compared(void **state)
+TEST(test_modes_compared)
 {
     static const char *const modes[] = {"floor",  "plain",  "journal",  "step",  "direct",
                                         "remote", "logged", "parallel", "apart", "other"};
@@ -109,7 +109,6 @@ static void test_modes_compared(void **state)
         bench_rows(WORLD_ARGS("--modes=floor,plain,journal,step,direct,remote,logged,parallel,apart,peer",
                               "--peer_name=other", peer("good", "echo 7 8 9", flag)));
 
-    (void)state;
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         assert_true(number(find(rows, modes[i], 2), "transactions_per_second") > 1);
         assert_true(number(find(rows, modes[i], 2), "throughput_to_base") > 0);
@@ -122,12 +121,11 @@ static void test_modes_compared(void **state)
 
 /* A decision costs one forced write and one request, and is needed only if two databases were written to. The
  * tolerance covers the background traffic of the agents and the session. */
-static void test_profile(void **state)
+TEST(test_profile)
 {
     char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], status[3 * WORLD_PATH_SIZE];
     cJSON *rows;
 
-    (void)state;
     snprintf(status, sizeof status, "--status='%s' --identity '%s' --json status",
              world_program(kit.world, "txadmin", program), world_identity(kit.world, "operator", key));
     rows = bench_rows(WORLD_ARGS("--profile=true", "--modes=floor,direct", "--branches=1,2", status));
@@ -145,14 +143,13 @@ static void test_profile(void **state)
 }
 
 /* The commit's latency must be below that of the whole transaction. */
-static void test_commit_alone(void **state)
+TEST(test_commit_alone)
 {
     cJSON *alone = bench_rows(WORLD_ARGS("--modes=floor", "--branches=1,2", "--latency=commit"));
     cJSON *steps = bench_rows(WORLD_ARGS("--modes=floor", "--profile=true"));
     const cJSON *row = find(alone, "floor", 2),
                 *step = cJSON_GetObjectItem(find(steps, "floor", 2), "steps_p50_ms");
 
-    (void)state;
     assert_true(number(row, "p50_ms") < 1000 / number(row, "transactions_per_second"));
     assert_true(number(step, "work") > 0 && number(step, "prepare") > 0 && number(step, "commit") > 0);
     (void)find(alone, "floor", 1);
@@ -162,11 +159,10 @@ static void test_commit_alone(void **state)
 
 /* The modes share their connections, and with them the prepared statement. With two accounts in a single
  * database, most transfers wait for a row lock that the same thread must release. */
-static void test_one_thread_for_many_clients(void **state)
+TEST(test_one_thread_for_many_clients)
 {
     cJSON *rows = bench_rows(WORLD_ARGS("--modes=step,direct", "--clients=4", "--prepared=true", "--rounds=2"));
 
-    (void)state;
     assert_true(number(find(rows, "step", 2), "transactions_per_second") > 0);
     cJSON_Delete(rows);
     rows = bench_rows(
@@ -175,11 +171,10 @@ static void test_one_thread_for_many_clients(void **state)
     cJSON_Delete(rows);
 }
 
-static void test_a_failed_step_ends_the_run(void **state)
+TEST(test_a_failed_step_ends_the_run)
 {
     char flag[2 * WORLD_PATH_SIZE], deed[2 * WORLD_PATH_SIZE], a[WORLD_PATH_SIZE];
 
-    (void)state;
     expect_failure(WORLD_ARGS("--modes=step", "--clients=2", "--resources=bank_a,no name"), 1,
                    "step: txn_enlist");
     snprintf(deed, sizeof deed,
@@ -189,47 +184,27 @@ static void test_a_failed_step_ends_the_run(void **state)
                    "step: UPDATE");
 }
 
-static void test_lost_money_found(void **state)
+TEST(test_lost_money_found)
 {
     char flag[2 * WORLD_PATH_SIZE], deed[2 * WORLD_PATH_SIZE], a[WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(deed, sizeof deed,
              "psql -qX '%s' -c 'UPDATE accounts SET balance = 1 WHERE id = 1' >&2; echo 7 8 9",
              world_server_conninfo(kit.bank[0], "app", a));
     expect_failure(WORLD_ARGS("--modes=peer", peer("thief", deed, flag)), 1, "balances changed");
 }
 
-static void test_processor_time_by_process(void **state)
-{
-    char below[32];
-    cJSON *rows;
-    const cJSON *cpu;
-
-    (void)state;
-    snprintf(below, sizeof below, "--cpu_below=%d", (int)getpid());
-    rows = bench_rows(WORLD_ARGS("--modes=logged", "--prepared=true", below));
-    cpu = cJSON_GetObjectItem(find(rows, "logged", 2), "cpu_ms");
-    assert_true(number(cpu, "databases") > 0);
-    assert_true(number(cpu, "application") > 0);
-    assert_true(number(cpu, "coordinators") > 0);
-    assert_true(number(cpu, "agents") > 0);
-    cJSON_Delete(rows);
-}
-
-static void test_bad_peer(void **state)
+TEST(test_bad_peer)
 {
     char flag[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     expect_failure(WORLD_ARGS("--modes=floor,peer", peer("silent", "exit 3", flag)), 1, "exit code 3");
     expect_failure(WORLD_ARGS("--modes=peer", peer("wrong", "echo many", flag)), 1, "answered \"many\"");
     expect_failure(WORLD_ARGS("--modes=peer", "--peer=/nowhere"), 1, "exit code 127");
 }
 
-static void test_wrong_settings(void **state)
+TEST(test_wrong_settings)
 {
-    (void)state;
     expect_failure(WORLD_ARGS("--modes=floor,best"), 2, "\"best\"");
     expect_failure(WORLD_ARGS("--branches=3"), 2, "branches: \"3\"");
     expect_failure(WORLD_ARGS("--clients=0"), 2, "clients: \"0\"");
@@ -240,29 +215,18 @@ static void test_wrong_settings(void **state)
     expect_failure(WORLD_ARGS("--modes=direct", "--profile=true", "--status=false"), 1, "status");
 }
 
-static int open_world(void **state)
+TEST(test_processor_time_by_process)
 {
-    static const struct kit_options options;
+    char below[32];
+    cJSON *rows;
+    const cJSON *cpu;
 
-    (void)state;
-    kit_open(&kit, "txbench", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_modes_compared),
-        cmocka_unit_test(test_profile),
-        cmocka_unit_test(test_commit_alone),
-        cmocka_unit_test(test_one_thread_for_many_clients),
-        cmocka_unit_test(test_a_failed_step_ends_the_run),
-        cmocka_unit_test(test_lost_money_found),
-        cmocka_unit_test(test_bad_peer),
-        cmocka_unit_test(test_wrong_settings),
-        cmocka_unit_test(test_processor_time_by_process),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_world, NULL));
+    snprintf(below, sizeof below, "--cpu_below=%d", (int)getpid());
+    rows = bench_rows(WORLD_ARGS("--modes=logged", "--prepared=true", below));
+    cpu = cJSON_GetObjectItem(find(rows, "logged", 2), "cpu_ms");
+    assert_true(number(cpu, "databases") > 0);
+    assert_true(number(cpu, "application") > 0);
+    assert_true(number(cpu, "coordinators") > 0);
+    assert_true(number(cpu, "agents") > 0);
+    cJSON_Delete(rows);
 }

@@ -9,19 +9,16 @@
 #include <unistd.h>
 
 #include "libtx/libtx.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit; /* only kit.world is used */
 static unsigned refused_port;
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "config", .fail = kit_fail};
 
-    (void)state;
     kit.world = world_new(&options);
     refused_port = world_port(kit.world);
-    return 0;
 }
 
 /* Helpers */
@@ -88,9 +85,11 @@ static const char *write_file(const char *name, const char *text, char path[2 * 
     return path;
 }
 
+SUITE(.open = open_group);
+
 /* Wrong settings */
 
-static void test_wrong_flags_of_the_coordinator(void **state)
+TEST(test_wrong_flags_of_the_coordinator)
 {
     static const struct {
         const char *flag, *value, *words;
@@ -120,12 +119,11 @@ static void test_wrong_flags_of_the_coordinator(void **state)
         {"--listen", NULL, "listen"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_refuses("txcoordd", WORLD_ARGS(cases[i].flag, cases[i].value), cases[i].words);
 }
 
-static void test_wrong_flags_of_the_agent(void **state)
+TEST(test_wrong_flags_of_the_agent)
 {
     static const struct {
         const char *flag, *value, *words;
@@ -149,7 +147,6 @@ static void test_wrong_flags_of_the_agent(void **state)
         {"--config", "/no/such/file", "/no/such/file"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_refuses("txagentd",
                        WORLD_ARGS("--resource.good", "postgresql dbname=bank", cases[i].flag, cases[i].value),
@@ -157,11 +154,10 @@ static void test_wrong_flags_of_the_agent(void **state)
     assert_refuses("txagentd", WORLD_ARGS("--name", "idle"), "resource");
 }
 
-static void test_wrong_lines_in_a_file(void **state)
+TEST(test_wrong_lines_in_a_file)
 {
     char path[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     write_file("unknown.conf", "# a comment\n\nnode_id = 1\nnot_a_key = 2\n", path);
     assert_refuses("txcoordd", WORLD_ARGS("--config", path), "unknown.conf|4|not_a_key");
     write_file("value.conf", "node_id = one\n", path);
@@ -172,43 +168,20 @@ static void test_wrong_lines_in_a_file(void **state)
     assert_refuses("txagentd", WORLD_ARGS("--config", path), "twice.conf|1|no_such.thing");
 }
 
-static void test_directories_that_cannot_be_used(void **state)
+TEST(test_directories_that_cannot_be_used)
 {
     char path[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     write_file("a_file", "", path);
     assert_refuses("txcoordd", WORLD_ARGS("--data_dir", path), "a_file");
     assert_refuses("txcoordd", WORLD_ARGS("--data_dir", "/proc/assent"), "/proc/assent");
     assert_refuses("txcoordd", WORLD_ARGS("--data_dir", in_world("no/such/parent", path)), "no/such/parent");
 }
 
-static void test_taken_port(void **state)
-{
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    char listen_at[64], data[2 * WORLD_PATH_SIZE], port_text[8];
-    unsigned port = world_port(kit.world);
-    int s = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-    (void)state;
-    a.sin_port = htons((uint16_t)port);
-    assert_int_equal(setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
-    assert_int_equal(bind(s, (struct sockaddr *)&a, sizeof a), 0);
-    assert_int_equal(listen(s, 1), 0);
-    snprintf(listen_at, sizeof listen_at, "tcp://127.0.0.1:%u", port);
-    snprintf(port_text, sizeof port_text, "%u", port);
-    in_world("taken.data", data);
-    assert_refuses("txcoordd", WORLD_ARGS("--data_dir", data, "--listen", listen_at), port_text);
-    assert_refuses("txagentd", WORLD_ARGS("--listen", listen_at, "--resource.bank_a", "postgresql dbname=bank"),
-                   port_text);
-    close(s);
-}
-
-static void test_keys_and_insecure(void **state)
+TEST(test_keys_and_insecure)
 {
     char mine[2 * WORLD_PATH_SIZE], text[128], peer[128];
 
-    (void)state;
     write_file("mine.key", "assent-secret-key AAAA\n", mine);
     assert_refuses("txcoordd", WORLD_ARGS("--identity", mine), "identity|mine.key|chmod 600");
     assert_refuses("txagentd", WORLD_ARGS("--identity", mine, "--resource.a", "postgresql dbname=bank"),
@@ -239,9 +212,29 @@ static void test_keys_and_insecure(void **state)
                    "coordinators|insecure|loopback");
 }
 
+TEST(test_taken_port)
+{
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    char listen_at[64], data[2 * WORLD_PATH_SIZE], port_text[8];
+    unsigned port = world_port(kit.world);
+    int s = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    a.sin_port = htons((uint16_t)port);
+    assert_int_equal(setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    assert_int_equal(bind(s, (struct sockaddr *)&a, sizeof a), 0);
+    assert_int_equal(listen(s, 1), 0);
+    snprintf(listen_at, sizeof listen_at, "tcp://127.0.0.1:%u", port);
+    snprintf(port_text, sizeof port_text, "%u", port);
+    in_world("taken.data", data);
+    assert_refuses("txcoordd", WORLD_ARGS("--data_dir", data, "--listen", listen_at), port_text);
+    assert_refuses("txagentd", WORLD_ARGS("--listen", listen_at, "--resource.bank_a", "postgresql dbname=bank"),
+                   port_text);
+    close(s);
+}
+
 /* Right settings */
 
-static void test_flag_wins_over_file(void **state)
+TEST(test_flag_wins_over_file)
 {
     char conf[2 * WORLD_PATH_SIZE], text[128], listen_at[64];
     struct world_process *p;
@@ -249,7 +242,6 @@ static void test_flag_wins_over_file(void **state)
     char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
     unsigned in_file = world_port(kit.world), in_flag = world_port(kit.world);
 
-    (void)state;
     snprintf(text, sizeof text, "listen = tcp://127.0.0.1:%u\nlog_level=debug\n", in_file);
     write_file("wins.conf", text, conf);
     snprintf(listen_at, sizeof listen_at, "--listen=tcp://127.0.0.1:%u", in_flag);
@@ -263,12 +255,11 @@ static void test_flag_wins_over_file(void **state)
     assert_int_equal(world_process_stop(p), 0);
 }
 
-static void test_second_coordinator_on_one_directory(void **state)
+TEST(test_second_coordinator_on_one_directory)
 {
     struct world_process *p = world_coordinator_new(kit.world, "first", NULL);
     char data[2 * WORLD_PATH_SIZE], listen_at[64];
 
-    (void)state;
     world_process_start_ready(p, NULL);
     snprintf(listen_at, sizeof listen_at, "tcp://127.0.0.1:%u", world_port(kit.world));
     assert_refuses("txcoordd", WORLD_ARGS("--data_dir", in_world("first.data", data), "--listen", listen_at),
@@ -280,13 +271,12 @@ static void test_second_coordinator_on_one_directory(void **state)
     world_process_kill(p);
 }
 
-static void test_help_and_version(void **state)
+TEST(test_help_and_version)
 {
     static const char *const programs[] = {"txcoordd", "txagentd", "txadmin"};
     char path[WORLD_PATH_SIZE], version[64];
     struct world_output o;
 
-    (void)state;
     for (size_t i = 0; i < sizeof programs / sizeof *programs; i++) {
         o = world_run(kit.world, WORLD_ARGS(world_program(kit.world, programs[i], path), "--help"));
         assert_int_equal(o.code, 0);
@@ -299,21 +289,4 @@ static void test_help_and_version(void **state)
         assert_string_equal(o.text, version);
         world_output_release(&o);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_wrong_flags_of_the_coordinator),
-        cmocka_unit_test(test_wrong_flags_of_the_agent),
-        cmocka_unit_test(test_wrong_lines_in_a_file),
-        cmocka_unit_test(test_directories_that_cannot_be_used),
-        cmocka_unit_test(test_keys_and_insecure),
-        cmocka_unit_test(test_taken_port),
-        cmocka_unit_test(test_flag_wins_over_file),
-        cmocka_unit_test(test_second_coordinator_on_one_directory),
-        cmocka_unit_test(test_help_and_version),
-    };
-
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -3,17 +3,14 @@
 
 static struct line line; /* too large for the stack */
 
-static int open_coordinator(void **state)
+FIXTURE(open_coordinator)
 {
-    (void)state;
     open_world("doctor");
-    return 0;
 }
 
-static int close_coordinator(void **state)
+FIXTURE(close_coordinator)
 {
-    (void)state;
-    return world_free(world, false) ? 0 : -1;
+    assert_true(world_free(world, false));
 }
 
 /* Introduces an agent whose databases are all unreachable. They are called r<set>_0, r<set>_1 and so on. */
@@ -56,14 +53,15 @@ static bool are_registered(void *n)
     return are_all;
 }
 
-static void test_every_resource_is_examined(void **state)
+SUITE(.set_up = open_coordinator, .tear_down = close_coordinator);
+
+TEST(test_every_resource_is_examined)
 {
     enum { AGENTS = 16 };
     const struct wire_message unpaged = {.type = WIRE_ADMIN, .admin = {.json = "{\"verb\": \"doctor\"}"}};
     int n = AGENTS * RESOURCE_LIMIT, code;
     cJSON *answer;
 
-    (void)state;
     for (unsigned i = 0; i < AGENTS; i++)
         introduce_agent(i, NULL, 0);
     assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
@@ -96,12 +94,11 @@ static cJSON *ask_admin(cJSON *question)
     return question;
 }
 
-static void test_a_removal_between_pages_hides_no_resource(void **state)
+TEST(test_a_removal_between_pages_hides_no_resource)
 {
     int n = 1 + 2 * RESOURCE_LIMIT;
     cJSON *first, *second, *question = cJSON_Parse("{\"verb\": \"doctor_page\"}");
 
-    (void)state;
     assert_admin(WORLD_ARGS("resource", "add", "idle", "postgresql", "dbname=idle"), DONE, "idle");
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "txadmin resource remove idle");
     introduce_agent(0, NULL, 0);
@@ -137,34 +134,8 @@ static struct wire_report old_branch(uint64_t age_ms, bool is_closed)
     return r;
 }
 
-static void test_each_finding_has_its_own_age(void **state)
-{
-    const struct wire_report reports[] = {old_branch(700000, true), old_branch(200000, false)};
-    int n = RESOURCE_LIMIT;
-
-    (void)state;
-    introduce_agent(0, reports, 2);
-    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
-    /* Only the hundreds are compared, because the branches keep ageing. */
-    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "(oldest 7|undecided for over a minute: 1, the oldest for 2");
-}
-
-static void test_a_full_list_of_lockouts_says_so(void **state)
-{
-    char who[32], key[KEY_TEXT_SIZE];
-
-    (void)state;
-    for (int i = 0; i < 9; i++) {
-        snprintf(who, sizeof who, "unlisted_%d", i);
-        world_identity_make(world, who, key);
-        assert_false(line_open(&line, who));
-        line_close(&line);
-    }
-    assert_admin(WORLD_ARGS("doctor"), DONE, "only the last 8 refused programs are listed|audit log");
-}
-
 /* The whole list is larger than a message. */
-static void test_many_agents_of_many_resources_are_listed(void **state)
+TEST(test_many_agents_of_many_resources_are_listed)
 {
     char error[TEXT_LIMIT + 1] = "\033[2J";
     const cJSON *resources, *r;
@@ -172,7 +143,6 @@ static void test_many_agents_of_many_resources_are_listed(void **state)
     cJSON *answer;
     int n = RESOURCE_LIMIT;
 
-    (void)state;
     memset(error + strlen(error), '"', TEXT_LIMIT - strlen(error));
     for (unsigned i = 0; i < 33; i++)
         introduce_for(i, 0, error, NULL, 0);
@@ -191,18 +161,26 @@ static void test_many_agents_of_many_resources_are_listed(void **state)
     world_output_release(&o);
 }
 
-int main(void)
+TEST(test_each_finding_has_its_own_age)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_every_resource_is_examined, open_coordinator, close_coordinator),
-        cmocka_unit_test_setup_teardown(test_a_removal_between_pages_hides_no_resource, open_coordinator,
-                                        close_coordinator),
-        cmocka_unit_test_setup_teardown(test_many_agents_of_many_resources_are_listed, open_coordinator,
-                                        close_coordinator),
-        cmocka_unit_test_setup_teardown(test_each_finding_has_its_own_age, open_coordinator, close_coordinator),
-        cmocka_unit_test_setup_teardown(test_a_full_list_of_lockouts_says_so, open_coordinator,
-                                        close_coordinator),
-    };
+    const struct wire_report reports[] = {old_branch(700000, true), old_branch(200000, false)};
+    int n = RESOURCE_LIMIT;
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    introduce_agent(0, reports, 2);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    /* Only the hundreds are compared, because the branches keep ageing. */
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "(oldest 7|undecided for over a minute: 1, the oldest for 2");
+}
+
+TEST(test_a_full_list_of_lockouts_says_so)
+{
+    char who[32], key[KEY_TEXT_SIZE];
+
+    for (int i = 0; i < 9; i++) {
+        snprintf(who, sizeof who, "unlisted_%d", i);
+        world_identity_make(world, who, key);
+        assert_false(line_open(&line, who));
+        line_close(&line);
+    }
+    assert_admin(WORLD_ARGS("doctor"), DONE, "only the last 8 refused programs are listed|audit log");
 }

@@ -14,12 +14,10 @@
 
 static struct monitored_group group;
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     monitored_group_open(&group,
                          &(struct world_options){.name = "metrics", .no_fsync = true, .fail = kit_fail});
-    return 0;
 }
 
 static void await_equal(const struct monitored *m, const char *series, double value)
@@ -56,14 +54,15 @@ static int commit_a_note(tx_client *client)
     return rc;
 }
 
-static void test_a_commit_and_an_abort(void **state)
+SUITE(.open = open_group);
+
+TEST(test_a_commit_and_an_abort)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(group.world)};
     const struct monitored *leader = monitored_leader(&group);
     struct tx_error e;
     tx_client *client;
 
-    (void)state;
     world_sql(group.bank, "CREATE TABLE notes (n int UNIQUE INITIALLY DEFERRED); GRANT ALL ON notes TO PUBLIC");
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
     assert_int_equal(commit_a_note(client), TX_OK);
@@ -91,13 +90,12 @@ static void run_txadmin(const char *const *args)
 }
 
 /* The application asks for a commit, and the ledger turns it into an abort. */
-static void test_an_abort_for_a_broken_lock(void **state)
+TEST(test_an_abort_for_a_broken_lock)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(group.world)};
     tx_client *client;
     txn *t;
 
-    (void)state;
     assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
     t = kit_begin(client);
     assert_int_equal(txn_lock(t, "a", TX_LOCK_EXCLUSIVE, KIT_SETTLE_MS, NULL), TX_OK);
@@ -109,11 +107,10 @@ static void test_an_abort_for_a_broken_lock(void **state)
     assert_int_equal(sum_of_nodes("assent_aborts_total{cause=\"refused\"}"), 1);
 }
 
-static void test_branches_that_the_agent_may_not_finish(void **state)
+TEST(test_branches_that_the_agent_may_not_finish)
 {
     const struct monitored *leader = monitored_leader(&group);
 
-    (void)state;
     assert_int_equal(world_process_stop(group.agent.process), 0);
     world_sql(group.bank, "REVOKE app FROM assent_agent");
     doubts_make(group.world, group.bank, &(struct doubts){.commits = 2, .aborts = 1});
@@ -131,7 +128,7 @@ static void test_branches_that_the_agent_may_not_finish(void **state)
     await_equal(&group.agent, "assent_agent_rollbacks_total", 1);
 }
 
-static void test_a_heuristic_outcome(void **state)
+TEST(test_a_heuristic_outcome)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(group.world)};
     const struct monitored *leader = monitored_leader(&group);
@@ -140,7 +137,6 @@ static void test_a_heuristic_outcome(void **state)
     tx_client *client;
     txn *t;
 
-    (void)state;
     assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
     t = kit_begin(client);
     snprintf(id, sizeof id, "%s", txn_id(t));
@@ -161,12 +157,11 @@ static void test_a_heuristic_outcome(void **state)
     PQfinish(conn);
 }
 
-static void test_figures_of_a_dead_database_are_absent(void **state)
+TEST(test_figures_of_a_dead_database_are_absent)
 {
     const struct monitored *leader = monitored_leader(&group);
     double now_s = (double)time(NULL);
 
-    (void)state;
     world_server_kill(group.bank);
     await_equal(leader, "assent_resource_up" BANK, 0);
     await_equal(leader, "assent_resource_agents" BANK, 1);
@@ -177,12 +172,11 @@ static void test_figures_of_a_dead_database_are_absent(void **state)
     assert_true(isnan(monitored_value(&group.agent, "assent_prepared_free_slots" BANK)) != 0);
 }
 
-static void test_nodes_fail(void **state)
+TEST(test_nodes_fail)
 {
     struct monitored *first = monitored_leader(&group), *second;
     char series[64];
 
-    (void)state;
     world_process_kill(first->process);
     second = monitored_leader(&group);
     monitored_await_value(second, "assent_elections_total", 2, INFINITY);
@@ -199,9 +193,8 @@ static void test_nodes_fail(void **state)
     world_process_start_ready(first->process, NULL);
 }
 
-static void test_readiness_needs_a_majority(void **state)
+TEST(test_readiness_needs_a_majority)
 {
-    (void)state;
     world_process_kill(group.node[1].process);
     world_process_kill(group.node[2].process);
     monitored_await(&group.node[3], "/readyz", " 503 ");
@@ -214,11 +207,10 @@ static void test_readiness_needs_a_majority(void **state)
     monitored_await(&group.agent, "/readyz", " 200 OK");
 }
 
-static void test_a_refused_agent_is_not_ready(void **state)
+TEST(test_a_refused_agent_is_not_ready)
 {
     const char *node = world_node_address(group.world, 3);
 
-    (void)state;
     run_txadmin(WORLD_ARGS("--coordinators", node, "key", "revoke", "agent", "--yes"));
     monitored_await(&group.agent, "/readyz", " 503 ");
     assert_int_equal(world_process_stop(group.agent.process), 0);
@@ -232,7 +224,7 @@ static bool pass_small_messages(void *ctx, struct message_proxy *p, struct proxi
 }
 
 /* Node 3 knows its leader and gets the others' greetings, but not the entries that it has missed. */
-static void test_a_node_is_ready_only_after_catching_up(void **state)
+TEST(test_a_node_is_ready_only_after_catching_up)
 {
     struct world *w = world_new(
         &(struct world_options){.name = "catch_up", .no_fsync = true, .proxies = true, .fail = kit_fail});
@@ -241,7 +233,6 @@ static void test_a_node_is_ready_only_after_catching_up(void **state)
     struct tx_error e;
     uint64_t done;
 
-    (void)state;
     for (unsigned id = 1; id <= 3; id++) {
         monitored_init(&node[id], w);
         node[id].process =
@@ -261,7 +252,7 @@ static void test_a_node_is_ready_only_after_catching_up(void **state)
     assert_true(world_free(w, false));
 }
 
-static void test_a_snapshot(void **state)
+TEST(test_a_snapshot)
 {
     struct world *w = world_new(&(struct world_options){.name = "snapshot", .fail = kit_fail});
     const struct decisions_options load = {
@@ -270,7 +261,6 @@ static void test_a_snapshot(void **state)
     struct tx_error e;
     uint64_t done;
 
-    (void)state;
     monitored_init(&m, w);
     m.process = world_coordinator_new(w, "coordinator", WORLD_ARGS(MONITORED_FLAGS(&m), "--snapshot_size=64k"));
     world_process_start_ready(m.process, NULL);
@@ -283,25 +273,4 @@ static void test_a_snapshot(void **state)
     world_process_start_ready(m.process, NULL);
     await_equal(&m, "assent_commits_total{cause=\"application\"}", 0);
     assert_true(world_free(w, false));
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_commit_and_an_abort),
-        cmocka_unit_test(test_an_abort_for_a_broken_lock),
-        cmocka_unit_test(test_branches_that_the_agent_may_not_finish),
-        cmocka_unit_test(test_a_heuristic_outcome),
-        cmocka_unit_test(test_figures_of_a_dead_database_are_absent),
-        cmocka_unit_test(test_nodes_fail),
-        cmocka_unit_test(test_readiness_needs_a_majority),
-        cmocka_unit_test(test_a_refused_agent_is_not_ready),
-        cmocka_unit_test(test_a_node_is_ready_only_after_catching_up),
-        cmocka_unit_test(test_a_snapshot),
-    };
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
-    return world_free(group.world, failed) && !failed ? 0 : 1;
 }

@@ -146,7 +146,28 @@ static const struct wire_message *commit(uint8_t kind, const char *resource, con
     return ask_spoiled(&client, &m, ms);
 }
 
-static void test_free_texts_are_repaired_and_escaped(void **state)
+FIXTURE(open_group)
+{
+    world = world_new(&(struct world_options){.name = "page-texts", .fail = kit_fail});
+    monitored_init(&node, world);
+    node.process = world_coordinator_new(world, "coordinator", WORLD_ARGS(MONITORED_FLAGS(&node)));
+    world_process_start_ready(node.process, NULL);
+    assert_true(line_open(&client, "client"));
+    assert_true(line_open(&agent, "agent"));
+    id.session = open_session(&client, id.nonce);
+    id.group = client.answer.session.group;
+    assert_true(setlocale(LC_CTYPE, "C.UTF-8") != NULL);
+}
+
+FIXTURE(close_group)
+{
+    line_close(&client);
+    line_close(&agent);
+}
+
+SUITE(.open = open_group, .close = close_group);
+
+TEST(test_free_texts_are_repaired_and_escaped)
 {
     static const struct route routes[] = {
         {"resources", 0, NULL, NULL, SERVED("error")},
@@ -160,7 +181,6 @@ static void test_free_texts_are_repaired_and_escaped(void **state)
         {"status", 0, NULL, NULL, "\"ok\":true"},
     };
 
-    (void)state;
     await_served(&routes[0]);
     assert_non_null(commit(BRANCH_DIRECT, "bank", "<b>\"label\\", LINE_MS));
     for (size_t i = 1; i < sizeof routes / sizeof *routes; i++)
@@ -176,11 +196,10 @@ static void assert_malformed(const struct wire_message *m)
     assert_int_equal(m->error.code, TX_EPROTO);
 }
 
-static void test_bad_names_are_rejected(void **state)
+TEST(test_bad_names_are_rejected)
 {
     static const char *const names[] = {"a" GAP, "a\x1b", "<b>"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {1, 5000, 5000, names[i], 0}};
         const struct wire_resource resources[] = {{.name = names[i], .kind = "postgresql"},
@@ -198,36 +217,4 @@ static void test_bad_names_are_rejected(void **state)
             assert_malformed(ask_spoiled(&agent, &m, LINE_MS));
         }
     }
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    world = world_new(&(struct world_options){.name = "page-texts", .fail = kit_fail});
-    monitored_init(&node, world);
-    node.process = world_coordinator_new(world, "coordinator", WORLD_ARGS(MONITORED_FLAGS(&node)));
-    world_process_start_ready(node.process, NULL);
-    assert_true(line_open(&client, "client"));
-    assert_true(line_open(&agent, "agent"));
-    id.session = open_session(&client, id.nonce);
-    id.group = client.answer.session.group;
-    return setlocale(LC_CTYPE, "C.UTF-8") != NULL ? 0 : -1;
-}
-
-static int close_group(void **state)
-{
-    (void)state;
-    line_close(&client);
-    line_close(&agent);
-    return world_free(world, false) ? 0 : -1;
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_free_texts_are_repaired_and_escaped),
-        cmocka_unit_test(test_bad_names_are_rejected),
-    };
-
-    return cmocka_run_group_tests(tests, open_group, close_group);
 }

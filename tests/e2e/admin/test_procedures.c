@@ -11,12 +11,11 @@
 #include <string.h>
 
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/manual.h"
 
 enum { NODES = 3 };
 
-static struct kit kit;
 static tx_client *quiet;
 static char old_key[NODES + 1][KEY_TEXT_SIZE];
 
@@ -182,21 +181,13 @@ static void assert_at_work(void)
     kit_transfer(&kit, quiet);
 }
 
-static int begin_work(void **state)
+FIXTURE(begin_work)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .application_name = "quiet",
-                                        .session_timeout_ms = 12000,
-                                        .transaction_timeout_ms = 60000};
-    struct tx_error e;
-
-    (void)state;
-    kit_settle(&kit);
-    if (tx_client_open(&quiet, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
+    quiet = kit_open_client(kit.world, (struct tx_client_options){.application_name = "quiet",
+                                                                  .session_timeout_ms = 12000,
+                                                                  .transaction_timeout_ms = 60000});
     kit_load_begin(&kit, KIT_MIXED);
     assert_at_work();
-    return 0;
 }
 
 static void end_work(void)
@@ -207,11 +198,13 @@ static void end_work(void)
     kit_load_end_mixed(&kit);
 }
 
+KIT(.nodes = NODES, .late_keys = true);
+SUITE(.set_up = begin_work);
+
 /* Adding and rotating an application's key */
 
-static void test_add_and_rotate_a_key(void **state)
+TEST(test_add_and_rotate_a_key)
 {
-    (void)state;
     follow("docs/keys.md", "## Add a key", 1);
     follow("docs/keys.md", "## Rotate a key", 1);
     assert_int_equal(open_as("billing"), TX_EDENIED);
@@ -221,11 +214,10 @@ static void test_add_and_rotate_a_key(void **state)
 
 /* Rotating a coordinator's key */
 
-static void test_rotate_node_by_node(void **state)
+TEST(test_rotate_node_by_node)
 {
     static const unsigned order[] = {2, 3, 1};
 
-    (void)state;
     for (size_t i = 0; i < NODES; i++) {
         follow("docs/keys.md", "## Rotate a coordinator's key", order[i]);
         assert_at_work();
@@ -234,11 +226,10 @@ static void test_rotate_node_by_node(void **state)
 }
 
 /* A node starts with its revoked key, as it would after a mistake or a theft. */
-static void test_a_revoked_key_stays_out(void **state)
+TEST(test_a_revoked_key_stays_out)
 {
     char refused[32];
 
-    (void)state;
     add_new_key(3);
     restart(3);
     await_all();
@@ -258,9 +249,8 @@ static void test_a_revoked_key_stays_out(void **state)
     end_work();
 }
 
-static void test_rotate_all_at_once(void **state)
+TEST(test_rotate_all_at_once)
 {
-    (void)state;
     for (unsigned id = 1; id <= NODES; id++)
         add_new_key(id);
     for (unsigned id = 1; id <= NODES; id++)
@@ -271,9 +261,8 @@ static void test_rotate_all_at_once(void **state)
     end_work();
 }
 
-static void test_power_fails_while_keys_are_rotated(void **state)
+TEST(test_power_fails_while_keys_are_rotated)
 {
-    (void)state;
     for (unsigned id = 1; id <= NODES; id++)
         add_new_key(id);
     restart(2);
@@ -291,11 +280,10 @@ static void test_power_fails_while_keys_are_rotated(void **state)
 /* Losing the last operator key */
 
 /* The procedure works on any single node, whether or not it leads. */
-static void test_the_last_operators_key_is_lost(void **state)
+TEST(test_the_last_operators_key_is_lost)
 {
     char path[WORLD_PATH_SIZE];
 
-    (void)state;
     for (unsigned id = 1; id <= NODES; id++) {
         follow("docs/keys.md", "## Replace a lost operator key", id);
         kit_await_admin(&kit, WORLD_ARGS("key", "list", "--identity", world_identity(kit.world, "ops2", path)),
@@ -307,12 +295,11 @@ static void test_the_last_operators_key_is_lost(void **state)
 
 /* `key add` names a hung application that has not received the key. Its session lasts for an hour, so later
  * tests must not add keys: they would wait for it too. */
-static void test_who_has_not_heard_of_a_key(void **state)
+TEST(test_who_has_not_heard_of_a_key)
 {
     struct world_process *hangs = kit_start_patient(&kit, "KIT_PAUSE_MS=600000");
     char line[WORLD_LINE_SIZE], text[KEY_TEXT_SIZE];
 
-    (void)state;
     assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS)); /* the attempt; its result comes next */
     assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS));
     assert_memory_equal(line, "told 0 ", 7);
@@ -325,9 +312,8 @@ static void test_who_has_not_heard_of_a_key(void **state)
 
 /* Three or five coordinators */
 
-static void test_restart_one_after_the_other(void **state)
+TEST(test_restart_one_after_the_other)
 {
-    (void)state;
     follow("docs/groups.md", "## Restart the nodes", 1);
     end_work();
 }
@@ -347,54 +333,8 @@ static void restore_group(void)
     end_work();
 }
 
-/* All nodes lose their data. */
-static void test_restore_from_a_backup(void **state)
+TEST(test_nodes_move)
 {
-    (void)state;
-    follow("docs/backup.md", "## Take a backup", 1);
-    assert_at_work();
-    restore_group();
-}
-
-/* The power fails under load, and only one node comes back. */
-static void test_restore_from_a_survivor(void **state)
-{
-    char path[WORLD_PATH_SIZE + 16];
-
-    (void)state;
-    for (unsigned id = 1; id <= NODES; id++)
-        world_process_kill(kit.node[id]);
-    world_process_start(kit.node[3], NULL);
-    snprintf(path, sizeof path, "%s/assent.backup", world_dir(kit.world));
-    unlink(path);
-    kit_await_admin(&kit, WORLD_ARGS("backup", "--salvage", path), 0, "may not have been committed");
-    restore_group();
-}
-
-static void test_a_node_has_lost_its_data(void **state)
-{
-    (void)state;
-    world_process_kill(kit.node[2]);
-    world_node_wipe(kit.world, 2);
-    follow("docs/groups.md", "## Rejoin a node that lost its data", 1);
-    await_all();
-    end_work();
-}
-
-static void test_a_node_is_dead_for_good(void **state)
-{
-    (void)state;
-    world_process_kill(kit.node[2]);
-    kit_new_node(&kit, 4, true);
-    world_process_start(kit.node[4], NULL);
-    follow("docs/groups.md", "## Replace a dead node", 1);
-    await_all();
-    end_work();
-}
-
-static void test_nodes_move(void **state)
-{
-    (void)state;
     for (unsigned id = 1; id <= NODES; id++) {
         assert_int_equal(world_process_stop(kit.node[id]), 0);
         kit_new_node(&kit, id, true); /* the same data, other ports */
@@ -409,35 +349,43 @@ static void test_nodes_move(void **state)
     end_work();
 }
 
-static int open_group(void **state)
+/* All nodes lose their data. */
+TEST(test_restore_from_a_backup)
 {
-    struct kit_options options = {.nodes = NODES, .late_keys = true};
-
-    (void)state;
-    kit_open(&kit, "procedures", &options);
-    return 0;
+    follow("docs/backup.md", "## Take a backup", 1);
+    assert_at_work();
+    restore_group();
 }
 
-#define PROCEDURE(f) cmocka_unit_test_setup(f, begin_work)
-
-int main(int argc, char **argv)
+/* The power fails under load, and only one node comes back. */
+TEST(test_restore_from_a_survivor)
 {
-    const struct CMUnitTest tests[] = {
-        PROCEDURE(test_add_and_rotate_a_key),
-        PROCEDURE(test_rotate_node_by_node),
-        PROCEDURE(test_a_revoked_key_stays_out),
-        PROCEDURE(test_rotate_all_at_once),
-        PROCEDURE(test_power_fails_while_keys_are_rotated),
-        PROCEDURE(test_the_last_operators_key_is_lost),
-        PROCEDURE(test_who_has_not_heard_of_a_key),
-        PROCEDURE(test_restart_one_after_the_other),
-        PROCEDURE(test_nodes_move),
-        PROCEDURE(test_restore_from_a_backup),
-        PROCEDURE(test_restore_from_a_survivor),
-        PROCEDURE(test_a_node_has_lost_its_data),
-        PROCEDURE(test_a_node_is_dead_for_good),
-    };
+    char path[WORLD_PATH_SIZE + 16];
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_kill(kit.node[id]);
+    world_process_start(kit.node[3], NULL);
+    snprintf(path, sizeof path, "%s/assent.backup", world_dir(kit.world));
+    unlink(path);
+    kit_await_admin(&kit, WORLD_ARGS("backup", "--salvage", path), 0, "may not have been committed");
+    restore_group();
+}
+
+TEST(test_a_node_has_lost_its_data)
+{
+    world_process_kill(kit.node[2]);
+    world_node_wipe(kit.world, 2);
+    follow("docs/groups.md", "## Rejoin a node that lost its data", 1);
+    await_all();
+    end_work();
+}
+
+TEST(test_a_node_is_dead_for_good)
+{
+    world_process_kill(kit.node[2]);
+    kit_new_node(&kit, 4, true);
+    world_process_start(kit.node[4], NULL);
+    follow("docs/groups.md", "## Replace a dead node", 1);
+    await_all();
+    end_work();
 }

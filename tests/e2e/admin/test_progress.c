@@ -35,33 +35,25 @@ static void assert_shown(const char *verb, const char *text)
     world_output_release(&x.output);
 }
 
-static void test_the_slowest_resource_sets_the_remaining_time(void **state)
+FIXTURE(open_world)
 {
-    (void)state;
+    world = world_new(&(struct world_options){.name = "progress", .no_fsync = true});
+    world_process_start_ready(world_coordinator_new(world, "coordinator", NULL), NULL);
+}
+
+SUITE(.open = open_world);
+
+TEST(test_the_slowest_resource_sets_the_remaining_time)
+{
     assert_shown("status", "2000 of 14000 resolved, 12000 remaining, 2100/s, about 40s to go");
     assert_shown(
         "doctor",
         "1000 of 9000 branches in doubt are resolved, 2000 per second; the remaining ones take about 5 s");
 }
 
-static void test_a_stuck_resource_leaves_the_time_open(void **state)
+TEST(test_a_stuck_resource_leaves_the_time_open)
 {
-    (void)state;
     banks[1].rate = 0;
     assert_shown("status", "12000 remaining, 2000/s\n");
     assert_shown("doctor", "1000 of 5000 branches in doubt are resolved, with no recent progress");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_slowest_resource_sets_the_remaining_time),
-        cmocka_unit_test(test_a_stuck_resource_leaves_the_time_open),
-    };
-    int failed;
-
-    world = world_new(&(struct world_options){.name = "progress", .no_fsync = true});
-    world_process_start_ready(world_coordinator_new(world, "coordinator", NULL), NULL);
-    failed = cmocka_run_group_tests(tests, NULL, NULL);
-    return world_free(world, failed != 0) && failed == 0 ? 0 : 1;
 }

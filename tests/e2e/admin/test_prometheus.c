@@ -25,11 +25,10 @@ static const char *script_path(const char *relative)
     return path;
 }
 
-static int start_prometheus(void **state)
+FIXTURE(start_prometheus)
 {
     char nodes[WORLD_LINE_SIZE];
 
-    (void)state;
     monitored_group_open(&group,
                          &(struct world_options){.name = "prometheus", .no_fsync = true, .fail = kit_fail});
     monitored_init(&prometheus, group.world);
@@ -41,12 +40,12 @@ static int start_prometheus(void **state)
                                      prometheus.listen, nodes, group.agent.listen));
     world_process_start(prometheus.process, NULL);
     monitored_await(&prometheus, "/api/v1/query?query=sum(up)", ",\"4\"]");
-    return 0;
 }
 
-static void test_a_database_dies_and_returns(void **state)
+SUITE(.open = start_prometheus);
+
+TEST(test_a_database_dies_and_returns)
 {
-    (void)state;
     monitored_await(&prometheus, FIRING, NOTHING);
     world_server_kill(group.bank);
     monitored_await(&prometheus, FIRING, "\"AssentResourceDown\"");
@@ -55,14 +54,13 @@ static void test_a_database_dies_and_returns(void **state)
     monitored_await(&prometheus, FIRING, NOTHING);
 }
 
-static void test_promtool_and_the_manual_agree_with_the_daemons(void **state)
+TEST(test_promtool_and_the_manual_agree_with_the_daemons)
 {
     char *of_leader = strdup(monitored_get(monitored_leader(&group), "/metrics"));
     struct world_output o =
         world_run(group.world, WORLD_ARGS(script_path("tests/e2e/admin/check-metrics"), of_leader,
                                           monitored_get(&group.agent, "/metrics")));
 
-    (void)state;
     free(of_leader);
     if (o.code != 0)
         fail_msg("%s%s", o.text, o.error);
@@ -81,19 +79,17 @@ static bool dashboard_is_filled(void *arg)
 }
 
 /* A rate needs two scrapes, and some metrics appear only after the agent's next scan. */
-static void test_each_query_of_the_dashboard_has_a_result(void **state)
+TEST(test_each_query_of_the_dashboard_has_a_result)
 {
     struct world_output o = {0};
 
-    (void)state;
     if (!world_wait(DASHBOARD_WAIT_MS, dashboard_is_filled, &o))
         fail_msg("%s", o.error);
     world_output_release(&o);
 }
 
-static void test_the_daemons_die_one_by_one(void **state)
+TEST(test_the_daemons_die_one_by_one)
 {
-    (void)state;
     world_process_kill(group.agent.process);
     monitored_await(&prometheus, FIRING, "\"AssentScrapeFails\"");
     world_process_kill(monitored_leader(&group)->process);
@@ -101,19 +97,4 @@ static void test_the_daemons_die_one_by_one(void **state)
     monitored_await(&prometheus, FIRING, "\"AssentAgentMissing\"");
     world_process_kill(monitored_leader(&group)->process);
     monitored_await(&prometheus, FIRING, "\"AssentNoLeader\"");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_database_dies_and_returns),
-        cmocka_unit_test(test_promtool_and_the_manual_agree_with_the_daemons),
-        cmocka_unit_test(test_each_query_of_the_dashboard_has_a_result),
-        cmocka_unit_test(test_the_daemons_die_one_by_one),
-    };
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, start_prometheus, NULL) != 0;
-    return world_free(group.world, failed) && !failed ? 0 : 1;
 }

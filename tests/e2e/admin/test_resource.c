@@ -108,12 +108,8 @@ static bool is_unknown_to_bank_b(void *arg)
     return !is_known_to_bank_b(arg);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    static const struct kit_options options = {.no_agents = true};
-
-    (void)state;
-    kit_open(&kit, "resource", &options);
     kit.agent[0] = world_agent_new(kit.world, "agent", NULL, 0, serve);
     world_process_start_ready(kit.agent[0], NULL);
     await_list("not in the registry: txadmin resource add bank_a");
@@ -121,14 +117,15 @@ static int open_group(void **state)
     add(0);
     add(1);
     kit_await_agents(&kit);
-    return 0;
 }
+
+KIT(.no_agents = true);
+SUITE(.open = open_group);
 
 /* The registry */
 
-static void test_what_add_refuses(void **state)
+TEST(test_what_add_refuses)
 {
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_a", "postgresql", "host=x"), REFUSED,
                      "txadmin resource alter bank_a");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank a", "postgresql"), REFUSED, "not a valid name");
@@ -151,9 +148,8 @@ static void test_what_add_refuses(void **state)
 }
 
 /* Only agents know which kinds exist, so txadmin accepts an unknown kind with a warning. */
-static void test_kinds_that_nobody_serves(void **state)
+TEST(test_kinds_that_nobody_serves)
 {
-    (void)state;
     kit_await_agents(&kit);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_z", "postgre", "host=x"), DONE,
                      "of kind \"postgre\" (kinds that are served: postgresql)");
@@ -163,37 +159,6 @@ static void test_kinds_that_nobody_serves(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "shop", "host=x"), REFUSED, "serves itself");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), REFUSED, "start the service itself");
     assert_done(WORLD_ARGS("resource", "remove", "shop"));
-}
-
-static void test_definitions_outlive_a_restart(void **state)
-{
-    (void)state;
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "list"), DONE, "operator");
-    assert_int_equal(world_process_stop(kit.coordinator), 0);
-    world_process_start_ready(kit.coordinator, NULL);
-    kit_await_agents(&kit);
-    await_list("dbname=bank user=assent_agent");
-    assert_int_equal(world_process_stop(kit.agent[0]), 0);
-    world_process_start_ready(kit.agent[0], NULL);
-    kit_await_agents(&kit);
-}
-
-static void test_altered_while_transactions_run(void **state)
-{
-    (void)state;
-    kit_load_begin(&kit, KIT_MIXED);
-    for (int i = 0; i < 6; i++) {
-        char name[32], more[64];
-
-        snprintf(name, sizeof name, "altered_%d", i);
-        snprintf(more, sizeof more, "application_name=%s", name);
-        alter(1, more);
-        assert_true(world_wait(KIT_SETTLE_MS, is_known_to_bank_b, name));
-        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
-    }
-    kit_load_end_mixed(&kit);
-    alter(1, "");
-    assert_true(world_wait(KIT_SETTLE_MS, is_unknown_to_bank_b, "altered_5"));
 }
 
 /* An agent that is asked to finish a branch after its resource has moved rightly reports a hazard. */
@@ -213,14 +178,97 @@ static void commit_on(tx_client *client, PGconn *bank_a, PGconn *bank_b, const c
     kit_commit(t, TXN_COMPLETED);
 }
 
+/* txadmin resource test */
+
+static void assert_test(int code, const char *part)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), code, part);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 0);
+}
+
+static bool test_names_the_password(void *arg)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("resource", "test", "bank_b"));
+    bool named = o.code == FINDINGS && strstr(o.text, "passfile") != NULL;
+
+    (void)arg;
+    world_output_release(&o);
+    return named;
+}
+
+static void set_up_again(const char *variable)
+{
+    char conninfo[WORLD_PATH_SIZE];
+    struct world_output o = world_psql(kit.world, world_server_conninfo(kit.bank[1], "postgres", conninfo),
+                                       "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", variable));
+
+    if (o.code != 0)
+        fail_msg("the set-up failed: %s", o.error);
+    world_output_release(&o);
+}
+
+static bool inherits(void)
+{
+    return world_sql_number(kit.bank[1],
+                            "SELECT rolinherit::int FROM pg_roles WHERE rolname = 'assent_agent'") == 1;
+}
+
+/* Adds or removes resources that no agent serves. */
+static void change_spare_resources(const char *action, const char *kind, int n)
+{
+    char name[32];
+
+    for (int i = 0; i < n; i++) {
+        snprintf(name, sizeof name, "spare_%d", i);
+        assert_done(WORLD_ARGS("resource", action, name, kind));
+    }
+}
+
+/* A resource that was not asked may hold a branch, so it must not be left out silently. */
+TEST(test_more_resources_than_can_be_asked)
+{
+    change_spare_resources("add", "postgresql", 200);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), FINDINGS, "only 200 resources");
+    change_spare_resources("remove", NULL, 200);
+    assert_done(WORLD_ARGS("resolve", "--all", "--yes"));
+}
+
+TEST(test_definitions_outlive_a_restart)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "list"), DONE, "operator");
+    assert_int_equal(world_process_stop(kit.coordinator), 0);
+    world_process_start_ready(kit.coordinator, NULL);
+    kit_await_agents(&kit);
+    await_list("dbname=bank user=assent_agent");
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_process_start_ready(kit.agent[0], NULL);
+    kit_await_agents(&kit);
+}
+
+TEST(test_altered_while_transactions_run)
+{
+    kit_load_begin(&kit, KIT_MIXED);
+    for (int i = 0; i < 6; i++) {
+        char name[32], more[64];
+
+        snprintf(name, sizeof name, "altered_%d", i);
+        snprintf(more, sizeof more, "application_name=%s", name);
+        alter(1, more);
+        assert_true(world_wait(KIT_SETTLE_MS, is_known_to_bank_b, name));
+        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    }
+    kit_load_end_mixed(&kit);
+    alter(1, "");
+    assert_true(world_wait(KIT_SETTLE_MS, is_unknown_to_bank_b, "altered_5"));
+}
+
 /* The banks swap servers. A client that used the old locations must pick up the new ones. */
-static void test_moved(void **state)
+TEST(test_moved)
 {
     char conninfo[WORLD_PATH_SIZE], settings[WORLD_PATH_SIZE + 32];
     tx_client *client = kit_client(&kit);
     PGconn *conn[2];
 
-    (void)state;
     kit_connect_both(&kit, conn);
     commit_on(client, conn[0], conn[1], "before");
     await_all_finished();
@@ -238,12 +286,11 @@ static void test_moved(void **state)
 }
 
 /* If a resource is reopened while a branch is prepared, the new connections finish that branch. */
-static void test_altered_with_a_branch_prepared(void **state)
+TEST(test_altered_with_a_branch_prepared)
 {
     static struct kit_account account;
     struct world_process *client;
 
-    (void)state;
     account.n = 0;
     client = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill");
     kit_hear(client, &account, KIT_SETTLE_MS);
@@ -260,9 +307,8 @@ static void test_altered_with_a_branch_prepared(void **state)
     assert_done(WORLD_ARGS("forget", account.results[0].id, "--yes"));
 }
 
-static void test_unusable_settings_change_nothing(void **state)
+TEST(test_unusable_settings_change_nothing)
 {
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "bank_b", "nonsense"), REFUSED, "keyword=value");
     assert_done(WORLD_ARGS("resource", "alter", "bank_b", "password_file=/nonexistent"));
     await_list("it stays as it was before");
@@ -272,12 +318,11 @@ static void test_unusable_settings_change_nothing(void **state)
     kit_await_agents(&kit);
 }
 
-static void test_an_unknown_kind(void **state)
+TEST(test_an_unknown_kind)
 {
     struct world_process *agent =
         world_agent_new(kit.world, "agent_odd", NULL, 0, WORLD_ARGS("--serve", "odd"));
 
-    (void)state;
     assert_done(WORLD_ARGS("resource", "add", "odd", "oracle", "sid=x"));
     world_process_start_ready(agent, NULL);
     await_list("this agent knows no kind oracle; it knows postgresql");
@@ -288,11 +333,10 @@ static void test_an_unknown_kind(void **state)
 }
 
 /* The agent's configuration and the registry give different kinds for the same resource. */
-static void test_kinds_that_disagree(void **state)
+TEST(test_kinds_that_disagree)
 {
     struct world_process *agent = world_agent_new(kit.world, "agent_local", &kit.bank[0], 1, NULL);
 
-    (void)state;
     remove_quiet((char[]){"bank_a"});
     assert_done(WORLD_ARGS("resource", "add", "bank_a", "oracle"));
     world_process_start_ready(agent, NULL);
@@ -310,12 +354,11 @@ static void test_kinds_that_disagree(void **state)
 
 /* A transaction that uses a removed resource rolls back with the reason. The agent closes the resource, and
  * reopens it when it is added again. */
-static void test_removed_while_transactions_run(void **state)
+TEST(test_removed_while_transactions_run)
 {
     static struct kit_account account;
     struct world_process *client;
 
-    (void)state;
     remove_quiet((char[]){"bank_b"});
     world_process_await(kit.agent[0], "name=bank_b state=closed", KIT_SETTLE_MS);
     account.n = 0;
@@ -333,17 +376,8 @@ static void test_removed_while_transactions_run(void **state)
     kit_load_end(&kit);
 }
 
-/* txadmin resource test */
-
-static void assert_test(int code, const char *part)
+TEST(test_a_resource_that_is_well)
 {
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), code, part);
-    assert_int_equal(world_prepared_count(kit.bank[1]), 0);
-}
-
-static void test_a_resource_that_is_well(void **state)
-{
-    (void)state;
     assert_test(DONE, "prepare and roll back");
     kit_assert_admin(&kit, WORLD_ARGS("--json", "resource", "test", "bank_b"), DONE, "\"failed\":");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "nobodys"), REFUSED, "txadmin resource add");
@@ -354,9 +388,8 @@ static void test_a_resource_that_is_well(void **state)
                      "no running agent serves resource bank_b");
 }
 
-static void test_a_server_that_is_down(void **state)
+TEST(test_a_server_that_is_down)
 {
-    (void)state;
     world_server_stop(kit.bank[1]);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), FINDINGS, "start the server");
     world_server_start(kit.bank[1]);
@@ -364,19 +397,8 @@ static void test_a_server_that_is_down(void **state)
     assert_test(DONE, "ok");
 }
 
-static bool test_names_the_password(void *arg)
+TEST(test_a_wrong_password)
 {
-    struct world_output o = world_admin(kit.world, WORLD_ARGS("resource", "test", "bank_b"));
-    bool named = o.code == FINDINGS && strstr(o.text, "passfile") != NULL;
-
-    (void)arg;
-    world_output_release(&o);
-    return named;
-}
-
-static void test_a_wrong_password(void **state)
-{
-    (void)state;
     world_sql(kit.bank[1], "ALTER ROLE assent_agent PASSWORD 'right'");
     world_server_let_in(kit.bank[1], "host all assent_agent all scram-sha-256");
     assert_true(world_wait(KIT_SETTLE_MS, test_names_the_password, NULL));
@@ -384,20 +406,8 @@ static void test_a_wrong_password(void **state)
     kit_await_agents(&kit);
 }
 
-static void set_up_again(const char *variable)
+TEST(test_missing_grants)
 {
-    char conninfo[WORLD_PATH_SIZE];
-    struct world_output o = world_psql(kit.world, world_server_conninfo(kit.bank[1], "postgres", conninfo),
-                                       "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", variable));
-
-    if (o.code != 0)
-        fail_msg("the set-up failed: %s", o.error);
-    world_output_release(&o);
-}
-
-static void test_missing_grants(void **state)
-{
-    (void)state;
     world_sql(kit.bank[1], "REVOKE app FROM assent_agent");
     assert_test(FINDINGS, "GRANT the applications' roles TO assent_agent");
     world_sql(kit.bank[1], "GRANT app TO assent_agent");
@@ -414,16 +424,9 @@ static void test_missing_grants(void **state)
     assert_test(DONE, "ok");
 }
 
-static bool inherits(void)
-{
-    return world_sql_number(kit.bank[1],
-                            "SELECT rolinherit::int FROM pg_roles WHERE rolname = 'assent_agent'") == 1;
-}
-
 /* An operator who reruns the script to add an application need not repeat the options of the first run. */
-static void test_set_up_again_widens_no_rights(void **state)
+TEST(test_set_up_again_widens_no_rights)
 {
-    (void)state;
     assert_true(inherits());
     set_up_again("inherit=off");
     assert_false(inherits());
@@ -435,27 +438,12 @@ static void test_set_up_again_widens_no_rights(void **state)
     assert_true(inherits());
 }
 
-static void test_no_prepared_transactions(void **state)
-{
-    struct world_server_options none = {.no_prepared_transactions = true};
-    struct world_server *server = world_server_new(kit.world, "bank_0", &none);
-    struct world_process *agent = world_agent_new(kit.world, "agent_0", &server, 1, NULL);
-
-    (void)state;
-    world_process_start_ready(agent, NULL);
-    await_list("bank_0");
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_0"), FINDINGS,
-                     "max_prepared_transactions = 200");
-    assert_int_equal(world_process_stop(agent), 0);
-}
-
 /* A standby is refused with a remedy. If the settings list both servers, the agent picks the primary. */
-static void test_a_standby(void **state)
+TEST(test_a_standby)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], true);
     char settings[WORLD_PATH_SIZE], host[128];
 
-    (void)state;
     kit_await_agents(&kit);
     world_server_conninfo(standby, "assent_agent", settings);
     assert_done(WORLD_ARGS("resource", "alter", "bank_b", settings));
@@ -472,52 +460,15 @@ static void test_a_standby(void **state)
     alter(1, "");
 }
 
-/* Adds or removes resources that no agent serves. */
-static void change_spare_resources(const char *action, const char *kind, int n)
+TEST(test_no_prepared_transactions)
 {
-    char name[32];
+    struct world_server_options none = {.no_prepared_transactions = true};
+    struct world_server *server = world_server_new(kit.world, "bank_0", &none);
+    struct world_process *agent = world_agent_new(kit.world, "agent_0", &server, 1, NULL);
 
-    for (int i = 0; i < n; i++) {
-        snprintf(name, sizeof name, "spare_%d", i);
-        assert_done(WORLD_ARGS("resource", action, name, kind));
-    }
-}
-
-/* A resource that was not asked may hold a branch, so it must not be left out silently. */
-static void test_more_resources_than_can_be_asked(void **state)
-{
-    (void)state;
-    change_spare_resources("add", "postgresql", 200);
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), FINDINGS, "only 200 resources");
-    change_spare_resources("remove", NULL, 200);
-    assert_done(WORLD_ARGS("resolve", "--all", "--yes"));
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_what_add_refuses),
-        TEST(test_kinds_that_nobody_serves),
-        TEST(test_more_resources_than_can_be_asked),
-        TEST(test_definitions_outlive_a_restart),
-        TEST(test_altered_while_transactions_run),
-        TEST(test_moved),
-        TEST(test_altered_with_a_branch_prepared),
-        TEST(test_unusable_settings_change_nothing),
-        TEST(test_an_unknown_kind),
-        TEST(test_kinds_that_disagree),
-        TEST(test_removed_while_transactions_run),
-        TEST(test_a_resource_that_is_well),
-        TEST(test_a_server_that_is_down),
-        TEST(test_a_wrong_password),
-        TEST(test_missing_grants),
-        TEST(test_set_up_again_widens_no_rights),
-        TEST(test_a_standby),
-        TEST(test_no_prepared_transactions),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    world_process_start_ready(agent, NULL);
+    await_list("bank_0");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_0"), FINDINGS,
+                     "max_prepared_transactions = 200");
+    assert_int_equal(world_process_stop(agent), 0);
 }

@@ -4,9 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/lib/banks_kit.h"
 
 /* Each function takes a kind and settings. */
 static const char functions[] =
@@ -31,16 +29,9 @@ static void assert_shell(const char *script, const char *kind, const char *setti
     world_output_release(&o);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "settings",
-             &(struct kit_options){.mariadb = true,
-                                   .redis = true,
-                                   .no_agents = true,
-                                   .redis_settings = WORLD_ARGS("user assent_agent on >sesame ~* &* +@all")});
     world_sql(kit.bank[1], "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY 'sesame'");
-    return 0;
 }
 
 static void assert_serves(const char *name, const char *flag)
@@ -76,21 +67,23 @@ static void assert_all_accept(struct world_server *s, const char *kind, const ch
     assert_serves(name, flag);
 }
 
-static void test_urls_and_other_names_of_kinds(void **state)
+KIT(.mariadb = true, .redis = true, .no_agents = true,
+    .redis_settings = WORLD_ARGS("user assent_agent on >sesame ~* &* +@all"), .no_reset = true);
+SUITE(.open = open_group);
+
+TEST(test_urls_and_other_names_of_kinds)
 {
-    (void)state;
     assert_all_accept(kit.bank[0], "Postgres", "postgres", "bank");
     assert_all_accept(kit.bank[1], world_dialect()->name, "mysql", "bank");
     assert_all_accept(kit.redis, "Valkey", "redis", "2");
 }
 
-static void test_mistyped_passwords(void **state)
+TEST(test_mistyped_passwords)
 {
     static const char *const kinds[] = {"mysql", "mariadb", "postgresql", "redis"};
     static const char *const texts[] = {"port=x;user=u;password=hunter", "port=x;pass=hunter",
                                         "u:hunter@tcp(h)/d?a=b", "password:hunter"};
 
-    (void)state;
     for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {
         for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
             assert_shell("agent \"$@\"", kinds[k], texts[i], 1, "resource r: ");
@@ -103,25 +96,12 @@ static void test_mistyped_passwords(void **state)
     assert_false(world_process_logged(kit.coordinator, "hunter"));
 }
 
-static void test_misplaced_settings(void **state)
+TEST(test_misplaced_settings)
 {
-    (void)state;
     assert_shell("add \"$@\"", "mysql://u:hunter@h", "", 1, "not a valid kind");
     assert_shell("add \"$@\"", "mysq", "u:hunter@h", 1, "contain a secret");
     assert_shell("line resource.r \"$@\"", "mysql", "mysql://u:hunter@h", 1, "agent.conf:1");
     assert_shell("line resource.r \"$@\"", "mysql", "mysql://u:hunter@h?ssl=on", 1, "agent.conf:1");
     assert_shell("$bin/txagentd --resource.r \"$@\"", "mysql", "password=hunter", 1, "not a flag");
     assert_false(world_process_logged(kit.coordinator, "hunter"));
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_urls_and_other_names_of_kinds),
-        cmocka_unit_test(test_mistyped_passwords),
-        cmocka_unit_test(test_misplaced_settings),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -6,9 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit; /* only its world and banks are used */
 static unsigned ports[2];
 
 /* Every command starts in the world's directory. The node's name needs quoting in settings and shell.
@@ -66,11 +65,10 @@ static void link_client(const char *name)
     assert_command(command, 0, "");
 }
 
-static int open_servers(void **state)
+FIXTURE(open_servers)
 {
     char certificate[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE], plugins[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "setup", .no_fsync = true, .fail = kit_fail});
     world_tls_authority(kit.world, "right");
     world_tls_authority(kit.world, "wrong");
@@ -101,7 +99,6 @@ static int open_servers(void **state)
         link_client("mysql");
         link_client("my_print_defaults");
     }
-    return 0;
 }
 
 /* The daemons are not the world's processes. Each holds a lock on its pid file while it runs. */
@@ -127,15 +124,15 @@ static bool daemons_have_ended(void *arg)
     return !signal_daemon("txagentd", 0) && !signal_daemon("txcoordd", 0);
 }
 
-static int end_daemons(void **state)
+FIXTURE(end_daemons)
 {
-    (void)state;
     signal_daemon("txagentd", SIGKILL);
     signal_daemon("txcoordd", SIGKILL);
-    return 0;
 }
 
-static void test_mistakes_change_nothing(void **state)
+SUITE(.open = open_servers, .close = end_daemons);
+
+TEST(test_mistakes_change_nothing)
 {
     static const char *const mistakes[][2] = {
         {"setup", "name at least one database"},
@@ -161,23 +158,20 @@ static void test_mistakes_change_nothing(void **state)
         {"mkdir -m 777 open; setup --directory open", "only you can write"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof mistakes / sizeof *mistakes; i++)
         assert_command(mistakes[i][0], 2, mistakes[i][1]);
     assert_command("rmdir \"$node\"", 0, "");
 }
 
-static void test_a_node_made_by_hand_is_refused(void **state)
+TEST(test_a_node_made_by_hand_is_refused)
 {
-    (void)state;
     assert_command("mkdir -m 700 own; echo 'identity = x' >own/txagentd.conf; setup --directory own", 1,
                    "configured by hand");
     assert_command("mv own/txagentd.conf own/keys; setup --directory own", 1, "configured by hand");
 }
 
-static void test_failed_sql_configures_nothing(void **state)
+TEST(test_failed_sql_configures_nothing)
 {
-    (void)state;
     assert_command("setup --database \"a postgresql $A\" --applications nobody", 1,
                    "role \"nobody\" does not exist");
     assert_command("setup --database \"b $K $B\" --applications nobody", 1, "check --database, --applications");
@@ -185,9 +179,8 @@ static void test_failed_sql_configures_nothing(void **state)
 }
 
 /* script(1) supplies the terminal. The first answers contain a mistake. */
-static void test_questions_lead_to_a_running_node(void **state)
+TEST(test_questions_lead_to_a_running_node)
 {
-    (void)state;
     assert_command("export node listen agent; export -f setup;"
                    "printf '%s\\n' bank_a oracle \"$A\" bank_a '' \"$A\" '' app |"
                    "SHELL=/bin/bash script -qec setup /dev/null",
@@ -195,9 +188,8 @@ static void test_questions_lead_to_a_running_node(void **state)
     assert_command("stat -c %a \"$node\"/*.{key,pass} | uniq | xargs echo modes", 0, "modes 600\n");
 }
 
-static void test_a_second_run_adds_a_database(void **state)
+TEST(test_a_second_run_adds_a_database)
 {
-    (void)state;
     assert_command("sha256sum \"$node\"/{*.key,*.pass,keys,txcoordd.pid} >sums;"
                    "printf 'connections = 8 # mine\\r\\n' >>\"$node/txagentd.conf\";"
                    "setup --database \"bank_b $K $B\" --applications app >said || { cat said; false; };"
@@ -213,9 +205,8 @@ static void test_a_second_run_adds_a_database(void **state)
         0);
 }
 
-static void test_the_application_commits(void **state)
+TEST(test_the_application_commits)
 {
-    (void)state;
     assert_command("eval \"$(grep '^  .*ASSENT_' said)\"; ${1%/*}/examples/mariadb \"$A user=app\" 127.0.0.1 "
                    "$5 app '' bank",
                    0, "committed");
@@ -223,9 +214,8 @@ static void test_the_application_commits(void **state)
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT balance FROM accounts"), 1010);
 }
 
-static void test_printed_sql_works_and_quotes_names(void **state)
+TEST(test_printed_sql_works_and_quotes_names)
 {
-    (void)state;
     world_sql(kit.bank[0], "CREATE DATABASE shop");
     world_sql(kit.bank[0], "CREATE ROLE \"o'b\\n `x`;\"");
     world_sql(kit.bank[1], "CREATE USER 'o''b\\\\n `x`;'@'127.0.0.1'");
@@ -242,9 +232,8 @@ static void test_printed_sql_works_and_quotes_names(void **state)
                    0, "shop");
 }
 
-static void test_a_postgresql_administrator_with_a_password(void **state)
+TEST(test_a_postgresql_administrator_with_a_password)
 {
-    (void)state;
     world_sql(kit.bank[0], "CREATE ROLE boss LOGIN SUPERUSER PASSWORD 'sesame'");
     world_server_let_in(kit.bank[0], "host all assent_agent,boss all scram-sha-256");
     assert_command("PGPASSWORD=wrong setup --admin boss --database \"bank_a postgresql $A\" --applications app",
@@ -256,9 +245,8 @@ static void test_a_postgresql_administrator_with_a_password(void **state)
 }
 
 /* The client discards what is typed before its prompt, so the password is typed again and again. */
-static void test_a_mariadb_administrator_is_asked_for_the_password(void **state)
+TEST(test_a_mariadb_administrator_is_asked_for_the_password)
 {
-    (void)state;
     world_sql(kit.bank[1],
               "CREATE USER boss@localhost IDENTIFIED BY 'sesame', boss@'127.0.0.1' IDENTIFIED BY 'sesame';"
               "GRANT ALL ON *.* TO boss@localhost, boss@'127.0.0.1' WITH GRANT OPTION");
@@ -272,7 +260,7 @@ static void test_a_mariadb_administrator_is_asked_for_the_password(void **state)
 }
 
 /* Before each form, the agent loses a right that only a run of the script in its database gives back. */
-static void test_every_form_of_postgresql_settings(void **state)
+TEST(test_every_form_of_postgresql_settings)
 {
     static const char *const forms[] = {
         "postgresql://127.0.0.1:$a/b%61nk?application_name=a%20b",
@@ -285,7 +273,6 @@ static void test_every_form_of_postgresql_settings(void **state)
     };
     char command[512];
 
-    (void)state;
     assert_command(
         "printf '[bank]\\nhost=127.0.0.1\\nport=%s\\ndbname=bank\\nuser=assent_agent\\n' $a >.pg_service.conf;"
         "printf '[other]\\ndbname=gone\\n' >>.pg_service.conf; echo '\\q' >.psqlrc",
@@ -299,37 +286,6 @@ static void test_every_form_of_postgresql_settings(void **state)
         assert_command(command, 0, "The node is running");
         assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(to_regnamespace('assent'))"), 1);
     }
-}
-
-static void test_a_service_with_its_own_login(void **state)
-{
-    (void)state;
-    world_server_let_in(kit.bank[0], "host all assent_agent,boss,served all scram-sha-256");
-    assert_command(
-        "printf '[own]\\nhost=127.0.0.1\\nport=%s\\nuser=served\\npassword=its own\\n' $a >>.pg_service.conf;"
-        "PGPASSWORD=sesame add 'bank_a postgresql service=own dbname=bank' --admin boss",
-        0, "The node is running");
-    assert_true(
-        world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_stat_activity WHERE usename = 'served'") > 0);
-}
-
-static void test_a_new_role_gets_the_password_in_its_passfile(void **state)
-{
-    (void)state;
-    world_server_let_in(kit.bank[0], "host all assent_agent,boss,filed all scram-sha-256");
-    assert_command(
-        "umask 077; printf '%s\\n' '*:*:*:other:wrong' \"127.0.0.1:$a:bank:filed:a\\\\:b\" >filed.pass;"
-        "PGPASSWORD=sesame add \"bank_a postgresql $A user=filed passfile=filed.pass\" --admin boss",
-        0, "The node is running");
-}
-
-static void test_a_new_role_gets_the_password_in_its_password_file(void **state)
-{
-    (void)state;
-    world_server_let_in(kit.bank[0], "host all assent_agent,boss,bare all scram-sha-256");
-    assert_command("umask 077; printf %s 'a:b c' >bare.pass; PGPASSWORD=sesame add \"bank_a postgresql "
-                   "postgresql://bare@127.0.0.1:$a/bank?password_file=bare.pass\" --admin boss",
-                   0, "The node is running");
 }
 
 /* Of the option file, only the administrator's password may count. */
@@ -361,9 +317,8 @@ static void assert_every_form_of_settings(void)
     assert_command("rm .my.cnf; add \"bank_b $K host=localhost port=$b ssl-ca=tls-wrong.crt\"", 1, "SSL");
 }
 
-static void test_every_form_of_mariadb_settings(void **state)
+TEST(test_every_form_of_mariadb_settings)
 {
-    (void)state;
     assert_every_form_of_settings();
     if (world_is_mysql()) {
         assert_command("mv clients unused; mysql --version", 0, "MariaDB");
@@ -373,9 +328,8 @@ static void test_every_form_of_mariadb_settings(void **state)
 }
 
 /* In the locale C, the clients of MariaDB and MySQL announce Latin-1. */
-static void test_names_do_not_depend_on_the_locale(void **state)
+TEST(test_names_do_not_depend_on_the_locale)
 {
-    (void)state;
     world_sql(kit.bank[0], "CREATE DATABASE café");
     world_sql(kit.bank[0], "CREATE ROLE касса");
     world_sql(kit.bank[1], "SET NAMES utf8mb4; CREATE DATABASE café CHARACTER SET latin1; CREATE USER касса");
@@ -385,9 +339,8 @@ static void test_names_do_not_depend_on_the_locale(void **state)
                    0, "The node is running");
 }
 
-static void test_validates_passwords_only_mysql(void **state)
+TEST(test_validates_passwords_only_mysql)
 {
-    (void)state;
     world_sql(kit.bank[1], "INSTALL COMPONENT 'file://component_validate_password'");
     assert_command("add \"bank_b mysql $B user=checked\"", 0, "The node is running");
     assert_command("umask 077; echo simple >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 1,
@@ -398,9 +351,8 @@ static void test_validates_passwords_only_mysql(void **state)
                    1, "");
 }
 
-static void test_validates_passwords_only_mariadb(void **state)
+TEST(test_validates_passwords_only_mariadb)
 {
-    (void)state;
     assert_command(
         "cc -shared -fPIC -o policy.so ${1%/*}/../../tests/e2e/admin/password_policy.c; chmod 755 policy.so", 0,
         "");
@@ -415,9 +367,8 @@ static void test_validates_passwords_only_mariadb(void **state)
                    0, "This server validates passwords");
 }
 
-static void test_a_new_shell_finds_the_operators_key(void **state)
+TEST(test_a_new_shell_finds_the_operators_key)
 {
-    (void)state;
     assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; export ASSENT_COORDINATORS=$listen; "
                    "ASSENT_KEYS=$node/keys txadmin status",
                    0, "leader");
@@ -430,65 +381,58 @@ static void test_a_new_shell_finds_the_operators_key(void **state)
                    0, "held");
 }
 
-static void test_a_purged_daemon_is_explained(void **state)
+TEST(test_a_purged_daemon_is_explained)
 {
-    (void)state;
     assert_command("mkdir -m 700 half; cp \"$node\"/{keys,agent.key} half;"
                    "setup --directory half --print-sql --database \"a postgresql $A\" --applications app",
                    1, "node1.key is missing");
 }
 
-static void test_an_existing_role_keeps_its_password(void **state)
+TEST(test_an_existing_role_keeps_its_password)
 {
-    (void)state;
     world_sql(kit.bank[0], "ALTER ROLE assent_agent PASSWORD 'theirs'");
     assert_command("setup --database \"bank_a postgresql $A\" --applications app", 3,
                    "#1/postgresql.pass, or name your own");
     assert_command("echo '*:*:*:*:theirs' >\"$node/postgresql.pass\"; setup", 0, "The node is running");
 }
 
-static void test_a_taken_port_is_explained(void **state)
+TEST(test_a_service_with_its_own_login)
 {
-    (void)state;
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,served all scram-sha-256");
+    assert_command(
+        "printf '[own]\\nhost=127.0.0.1\\nport=%s\\nuser=served\\npassword=its own\\n' $a >>.pg_service.conf;"
+        "PGPASSWORD=sesame add 'bank_a postgresql service=own dbname=bank' --admin boss",
+        0, "The node is running");
+    assert_true(
+        world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_stat_activity WHERE usename = 'served'") > 0);
+}
+
+TEST(test_a_new_role_gets_the_password_in_its_passfile)
+{
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,filed all scram-sha-256");
+    assert_command(
+        "umask 077; printf '%s\\n' '*:*:*:other:wrong' \"127.0.0.1:$a:bank:filed:a\\\\:b\" >filed.pass;"
+        "PGPASSWORD=sesame add \"bank_a postgresql $A user=filed passfile=filed.pass\" --admin boss",
+        0, "The node is running");
+}
+
+TEST(test_a_new_role_gets_the_password_in_its_password_file)
+{
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,bare all scram-sha-256");
+    assert_command("umask 077; printf %s 'a:b c' >bare.pass; PGPASSWORD=sesame add \"bank_a postgresql "
+                   "postgresql://bare@127.0.0.1:$a/bank?password_file=bare.pass\" --admin boss",
+                   0, "The node is running");
+}
+
+TEST(test_a_taken_port_is_explained)
+{
     assert_command("setup --agent-listen $listen", 1, "in use");
     assert_command("setup --agent-listen $agent", 0, "The node is running");
 }
 
-static void test_the_printed_command_stops_the_node(void **state)
+TEST(test_the_printed_command_stops_the_node)
 {
-    (void)state;
     assert_false(daemons_have_ended(NULL));
     assert_command("eval \"$(grep '^  kill' said)\"", 0, "");
     assert_true(world_wait(KIT_SETTLE_MS, daemons_have_ended, NULL));
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_mistakes_change_nothing),
-        cmocka_unit_test(test_a_node_made_by_hand_is_refused),
-        cmocka_unit_test(test_failed_sql_configures_nothing),
-        cmocka_unit_test(test_questions_lead_to_a_running_node),
-        cmocka_unit_test(test_a_second_run_adds_a_database),
-        cmocka_unit_test(test_the_application_commits),
-        cmocka_unit_test(test_printed_sql_works_and_quotes_names),
-        cmocka_unit_test(test_a_postgresql_administrator_with_a_password),
-        cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
-        cmocka_unit_test(test_every_form_of_postgresql_settings),
-        cmocka_unit_test(test_every_form_of_mariadb_settings),
-        cmocka_unit_test(test_names_do_not_depend_on_the_locale),
-        cmocka_unit_test(test_validates_passwords_only_mysql),
-        cmocka_unit_test(test_validates_passwords_only_mariadb),
-        cmocka_unit_test(test_a_new_shell_finds_the_operators_key),
-        cmocka_unit_test(test_a_purged_daemon_is_explained),
-        cmocka_unit_test(test_an_existing_role_keeps_its_password),
-        cmocka_unit_test(test_a_service_with_its_own_login),
-        cmocka_unit_test(test_a_new_role_gets_the_password_in_its_passfile),
-        cmocka_unit_test(test_a_new_role_gets_the_password_in_its_password_file),
-        cmocka_unit_test(test_a_taken_port_is_explained),
-        cmocka_unit_test(test_the_printed_command_stops_the_node),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_servers, end_daemons));
 }

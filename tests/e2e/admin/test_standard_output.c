@@ -7,23 +7,18 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { DONE = 0, REFUSED = 1, USAGE = 2, SILENCE = 4 };
 
-static struct kit kit; /* only its world and its nodes */
-
-static int open_world(void **state)
+FIXTURE(open_world)
 {
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "output", .no_fsync = true, .fail = kit_fail});
-    return 0;
 }
 
-static int close_world(void **state)
+FIXTURE(close_world)
 {
-    (void)state;
-    return world_free(kit.world, false) ? 0 : -1;
+    assert_true(world_free(kit.world, false));
 }
 
 /* Runs txadmin in the world's directory. `words` is the rest of a shell command. */
@@ -59,11 +54,12 @@ static void assert_needs_a_sound_output(const char *command)
     assert_shell(words, USAGE, "--json");
 }
 
-static void test_backup(void **state)
+SUITE(.set_up = open_world, .tear_down = close_world);
+
+TEST(test_backup)
 {
     char path[WORLD_PATH_SIZE];
 
-    (void)state;
     kit.node[1] = world_node_new(kit.world, 1, true, NULL);
     assert_shell("backup - --timeout=200ms", SILENCE, "no coordinator");
     world_node_begin(kit.world, kit.node[1], 1);
@@ -77,9 +73,8 @@ static void test_backup(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("resources"), DONE, "stock");
 }
 
-static void test_keygen_refusals(void **state)
+TEST(test_keygen_refusals)
 {
-    (void)state;
     assert_needs_a_sound_output("keygen --kubernetes assent");
     assert_shell("keygen --kubernetes Assent", USAGE, "not a valid name");
     assert_shell("keygen --kubernetes=-a", USAGE, "not a valid name");
@@ -126,13 +121,12 @@ static unsigned mount_secrets(char *yaml)
 
 #define AS(secret, file) "--identity", mounted(secret, file, key), "--keys", mounted(secret, "keys", keys)
 
-static void test_the_secrets_run_an_installation(void **state)
+TEST(test_the_secrets_run_an_installation)
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("keygen", "--kubernetes", "shop"));
     struct world_server *bank = world_server_new(kit.world, "bank", NULL);
     char key[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE], file[16];
 
-    (void)state;
     assert_int_equal(o.code, DONE);
     assert_string_equal(o.error, "");
     assert_int_equal(mount_secrets(o.text), 15);
@@ -155,15 +149,4 @@ static void test_the_secrets_run_an_installation(void **state)
     }
     kit_assert_admin(&kit, WORLD_ARGS(AS("client", "client.key"), "lock", "a", "--", "echo", "locked"), DONE,
                      "locked");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, open_world, close_world)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {TEST(test_backup), TEST(test_keygen_refusals),
-                                       TEST(test_the_secrets_run_an_installation)};
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }

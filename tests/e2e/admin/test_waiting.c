@@ -1,6 +1,7 @@
 /* test_waiting: txadmin waits for whatever passes by itself: another change, an election, and agents that are
  * on their way to a new leader. It does not wait if the refusal is final. */
 #include "tests/lib/points_kit.h"
+#include "tests/lib/test.h"
 
 enum {
     NODES = 3,
@@ -38,12 +39,27 @@ static void signal_followers(unsigned leader, int number)
     }
 }
 
-static void test_changes_of_keys_take_turns(void **state)
+FIXTURE(set_up)
+{
+    setenv("ASSENT_COORDINATORS", world_coordinators(kit.world), 1);
+    kit_settle(&kit);
+}
+
+FIXTURE(open_group)
+{
+    static const char *const calm[] = {"--election", "1s", NULL};
+
+    points_open("waiting", &(struct kit_options){.nodes = NODES, .coordinator_flags = calm});
+    gate_install();
+}
+
+SUITE(.open = open_group, .set_up = set_up);
+
+TEST(test_changes_of_keys_take_turns)
 {
     unsigned leader = kit_await_group(&kit);
     struct world_process *first, *second;
 
-    (void)state;
     setenv("ASSENT_COORDINATORS", world_node_address(kit.world, leader), 1);
     signal_followers(leader, SIGSTOP);
     first = start_key_add("first");
@@ -54,12 +70,11 @@ static void test_changes_of_keys_take_turns(void **state)
     assert_ends(second, 0, "now has the role");
 }
 
-static void test_a_change_outlasts_its_leader(void **state)
+TEST(test_a_change_outlasts_its_leader)
 {
     unsigned leader = kit_await_group(&kit);
     struct world_process *txadmin;
 
-    (void)state;
     setenv("ASSENT_COORDINATORS", world_node_address(kit.world, leader), 1);
     signal_followers(leader, SIGSTOP);
     txadmin = start_key_add("unsure");
@@ -70,13 +85,12 @@ static void test_a_change_outlasts_its_leader(void **state)
 }
 
 /* The transfer lasts as long as its target is frozen. */
-static void test_changes_wait_for_a_transfer(void **state)
+TEST(test_changes_wait_for_a_transfer)
 {
     unsigned target = kit_await_group(&kit) % NODES + 1;
     struct world_process *transfer, *add, *remove;
     char number[16];
 
-    (void)state;
     snprintf(number, sizeof number, "%u", target);
     setenv("ASSENT_COORDINATORS", world_node_address(kit.world, kit_await_group(&kit)), 1);
     world_process_signal(kit.node[target], SIGSTOP);
@@ -91,11 +105,21 @@ static void test_changes_wait_for_a_transfer(void **state)
     assert_ends(remove, 0, "spare");
 }
 
-static void test_an_agent_is_late_at_the_new_leader(void **state)
+TEST(test_leadership_moves_during_a_restore_point)
+{
+    PGconn *gate = gate_shut();
+    struct world_process *txadmin = txadmin_start(WORLD_ARGS("restore-point", "moved", PATIENT));
+
+    gate_await_agent();
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "transferred");
+    PQfinish(gate);
+    assert_ends(txadmin, 0, "bank_b: PostgreSQL");
+}
+
+TEST(test_an_agent_is_late_at_the_new_leader)
 {
     struct world_process *point, *snapshot, *test, *doctor, *remove;
 
-    (void)state;
     world_process_signal(kit.agent[0], SIGSTOP);
     kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "transferred");
     point = txadmin_start(WORLD_ARGS("restore-point", "late", PATIENT));
@@ -112,24 +136,11 @@ static void test_an_agent_is_late_at_the_new_leader(void **state)
     assert_ends(remove, 1, "serves bank_a by its own configuration");
 }
 
-static void test_leadership_moves_during_a_restore_point(void **state)
-{
-    PGconn *gate = gate_shut();
-    struct world_process *txadmin = txadmin_start(WORLD_ARGS("restore-point", "moved", PATIENT));
-
-    (void)state;
-    gate_await_agent();
-    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "transferred");
-    PQfinish(gate);
-    assert_ends(txadmin, 0, "bank_b: PostgreSQL");
-}
-
 /* With this timeout, a txadmin that waited would outlast the test. */
-static void test_final_refusals_do_not_wait(void **state)
+TEST(test_final_refusals_do_not_wait)
 {
     char key[KEY_TEXT_SIZE];
 
-    (void)state;
     world_identity_make(kit.world, "twice", key);
     kit_assert_admin(&kit, WORLD_ARGS("key", "add", "twice", "client", key), 0, "now has the role");
     setenv("ASSENT_COORDINATORS", world_node_address(kit.world, kit_await_group(&kit) % NODES + 1), 1);
@@ -138,37 +149,4 @@ static void test_final_refusals_do_not_wait(void **state)
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "transferred");
     assert_ends(txadmin_start(WORLD_ARGS("restore-point", "none", LONG)), 1, "bank_a: no running agent");
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    setenv("ASSENT_COORDINATORS", world_coordinators(kit.world), 1);
-    kit_settle(&kit);
-    return 0;
-}
-
-static int open_group(void **state)
-{
-    static const char *const calm[] = {"--election", "1s", NULL};
-
-    (void)state;
-    points_open("waiting", &(struct kit_options){.nodes = NODES, .coordinator_flags = calm});
-    gate_install();
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_changes_of_keys_take_turns, set_up),
-        cmocka_unit_test_setup(test_a_change_outlasts_its_leader, set_up),
-        cmocka_unit_test_setup(test_changes_wait_for_a_transfer, set_up),
-        cmocka_unit_test_setup(test_leadership_moves_during_a_restore_point, set_up),
-        cmocka_unit_test_setup(test_an_agent_is_late_at_the_new_leader, set_up),
-        cmocka_unit_test_setup(test_final_refusals_do_not_wait, set_up),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

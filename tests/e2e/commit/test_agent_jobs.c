@@ -9,7 +9,7 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/delegation.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { PG, MARIA, HOUR_MS = 3600000 /* the deadline of a job that must end by itself */ };
 
@@ -24,7 +24,6 @@ struct app {
     char identity[IDENTITY_LIMIT + 1], xid[PG_XID_SIZE], incarnation[PG_INCARNATION_SIZE];
 };
 
-static struct kit kit;
 static tx_client *client;
 static txn *t;
 static struct app apps[3];
@@ -170,13 +169,40 @@ static void expect(struct app *a, enum delegation_kind kind, enum branch_answer 
     expect_end(answer, reason);
 }
 
+FIXTURE(set_up)
+{
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
+                                    NULL),
+                     TX_OK);
+    t = kit_begin(client);
+    t->waiter = rpcs_waiter_take(client->rpcs);
+    chosen = 0;
+}
+
+FIXTURE(tear_down)
+{
+    delegation_end(&job);
+    rpcs_waiter_give(client->rpcs, t->waiter);
+    t->waiter = NULL;
+    txn_free(t);
+    tx_client_close(client);
+    for (size_t i = 0; i < sizeof apps / sizeof *apps; i++)
+        disconnect(&apps[i]);
+}
+
+#define TEST_IN_MARIADB(f) TEST_AS(#f "_in_mariadb", f, .state = &kit)
+
+KIT(.coordinator_flags = WORLD_ARGS("--deadlock_timeout", "200ms"),
+    .agent_flags = WORLD_ARGS("--listen", "none"), .mariadb = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* Look-ups */
 
-static void a_look_up_waits_until_the_outcome_is_final(void **state)
+TEST(a_look_up_waits_until_the_outcome_is_final)
 {
     static const char *const still[] = {[PG] = "still open", [MARIA] = "still connected"};
 
-    (void)state;
     for (int bank = PG; bank <= MARIA; bank++) {
         struct app *a = write_branch(0, bank);
 
@@ -196,12 +222,11 @@ static void a_look_up_waits_until_the_outcome_is_final(void **state)
 }
 
 /* The session may be about to write the receipt. */
-static void a_mariadb_session_without_a_receipt_may_still_commit(void **state)
+TEST(a_mariadb_session_without_a_receipt_may_still_commit)
 {
     struct app *a = begin(0, MARIA);
     enum branch_answer answer;
 
-    (void)state;
     start(a, DELEGATION_LOOK_UP);
     expect_pending("still connected");
     delegation_end(&job);
@@ -212,11 +237,10 @@ static void a_mariadb_session_without_a_receipt_may_still_commit(void **state)
     expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "session's id is unknown");
 }
 
-static void a_pruned_receipt_proves_nothing(void **state)
+TEST(a_pruned_receipt_proves_nothing)
 {
     struct app *a = write_branch(0, MARIA);
 
-    (void)state;
     disconnect(a);
     world_sql(kit.bank[MARIA], "REPLACE INTO assent.receipt VALUES ('', 0, NOW())");
     expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "have been deleted");
@@ -224,50 +248,10 @@ static void a_pruned_receipt_proves_nothing(void **state)
     expect(a, DELEGATION_LOOK_UP, ANSWER_NO, "");
 }
 
-/* After the restart, a stranger has the session's id. */
-static void a_restart_of_mariadb_ends_the_session(void **state)
-{
-    struct app *committed = commit_branch(0, MARIA), *lost = write_branch(1, MARIA);
-
-    (void)state;
-    world_server_kill(kit.bank[MARIA]);
-    start(lost, DELEGATION_LOOK_UP);
-    expect_pending("cannot reach the database");
-    delegation_end(&job);
-    world_server_start(kit.bank[MARIA]);
-    lost->target.backend = begin(2, MARIA)->target.backend;
-    expect(lost, DELEGATION_LOOK_UP, ANSWER_NO, "");
-    expect(committed, DELEGATION_LOOK_UP, ANSWER_YES, "");
-}
-
-static void the_agent_of_another_database_refuses(void **state)
-{
-    static const char *const replica[] = {"replica", "3306", "/run/mysqld.sock", "/var/lib/mysql/"};
-    struct world_server *other = world_server_new(kit.world, "bank_c", NULL);
-    struct world_process *agent = world_agent_new(kit.world, "agent_c", &other, 1, NULL);
-    struct app *pg = commit_branch(0, PG), *maria = write_branch(1, MARIA);
-
-    (void)state;
-    world_process_start_ready(agent, NULL);
-    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_c"), 0, "");
-    strcpy(pg->branch.resource, "bank_c");
-    expect(pg, DELEGATION_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
-    expect(pg, DELEGATION_CONFIRM, ANSWER_LOST, "does not serve the branch's database");
-    strcpy(pg->branch.resource, "bank_b");
-    expect(pg, DELEGATION_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
-    expect(pg, DELEGATION_CONFIRM, ANSWER_LOST, "another kind");
-    disconnect(maria);
-    identity_format_mariadb(replica, maria->identity);
-    expect(maria, DELEGATION_LOOK_UP, ANSWER_LOST, "(replica:3306)");
-    world_process_kill(agent);
-    world_server_kill(other);
-}
-
-static void another_incarnation_or_a_bad_xid_proves_nothing(void **state)
+TEST(another_incarnation_or_a_bad_xid_proves_nothing)
 {
     struct app *a = commit_branch(0, PG);
 
-    (void)state;
     expect(a, DELEGATION_CONFIRM, ANSWER_YES, "");
     strcpy(a->incarnation, "1/00000001");
     expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "proves nothing");
@@ -285,65 +269,7 @@ static void set_standby_names(const char *names)
     world_server_start(kit.bank[PG]);
 }
 
-static void both_jobs_wait_for_the_synchronous_standby(void **state)
-{
-    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[PG], false);
-    struct app *a;
-
-    (void)state;
-    world_server_stop(standby);
-    set_standby_names("standby");
-    a = write_branch(0, PG);
-    run(a, "SET LOCAL synchronous_commit = local; COMMIT");
-    a->target.level = PG_LEVEL_APPLY;
-    for (enum delegation_kind kind = DELEGATION_LOOK_UP; kind <= DELEGATION_CONFIRM; kind++) {
-        start(a, kind);
-        expect_pending("standby may not have it");
-        delegation_end(&job);
-    }
-    world_server_start(standby);
-    expect(a, DELEGATION_CONFIRM, ANSWER_YES, "");
-    assert_int_equal(world_sql_number(standby, "SELECT (pg_xact_status('%s') = 'committed')::int", a->xid), 1);
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
-    set_standby_names("");
-    world_server_kill(standby);
-}
-
 /* Agents and coordinators that cannot help */
-
-static void the_job_gets_past_old_and_dead_agents(void **state)
-{
-    struct world_process *second =
-        world_agent_new(kit.world, "agent_2", &kit.bank[PG], 1, WORLD_ARGS("--listen", "none"));
-    struct app *a = commit_branch(0, PG);
-
-    (void)state;
-    world_process_start_ready(second, NULL);
-    world_process_signal(kit.agent[PG], SIGSTOP);
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
-    world_process_signal(kit.agent[PG], SIGCONT);
-    assert_int_equal(world_process_stop(second), 0);
-    world_process_start_ready(second, "ASSENT_WIRE=7-8");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
-    assert_int_equal(world_process_stop(kit.agent[PG]), 0);
-    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade them");
-    world_process_kill(second);
-    strcpy(a->branch.resource, "nobodys");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "start txagentd");
-}
-
-static void an_old_coordinator_ends_the_job(void **state)
-{
-    struct app *a = commit_branch(0, PG);
-
-    (void)state;
-    assert_int_equal(world_process_stop(kit.coordinator), 0);
-    world_process_start_ready(kit.coordinator, "ASSENT_WIRE=7-8");
-    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
-    delegation_cancel(&a->branch, &a->target, 1);
-}
 
 /* Victims. The transaction waits for another branch of its own, so the leader has only one choice. */
 
@@ -409,9 +335,9 @@ static int ask_cancel(tx_client *c, const struct txid *id, const struct app *a)
     return rc;
 }
 
-static int bank_of(void **state)
+FIXTURE(bank_of)
 {
-    return *state != NULL ? MARIA : PG;
+    assert_int_equal(*state != NULL ? MARIA : PG, 0);
 }
 
 static bool has_waiter(void *arg)
@@ -438,12 +364,13 @@ static void expect_cancel(int bank)
     run(victim, "ROLLBACK");
 }
 
-static void the_victims_statement_is_cancelled(void **state)
+TEST(the_victims_statement_is_cancelled)
 {
     expect_cancel(bank_of(state));
 }
+TEST_IN_MARIADB(the_victims_statement_is_cancelled);
 
-static void a_late_cancel_spares_the_next_statement(void **state)
+TEST(a_late_cancel_spares_the_next_statement)
 {
     int bank = bank_of(state);
     struct app *victim = make_victim(bank), *stranger = begin(2, bank);
@@ -457,8 +384,9 @@ static void a_late_cancel_spares_the_next_statement(void **state)
     run(stranger, "ROLLBACK");
     assert_false(was_cancelled(victim));
 }
+TEST_IN_MARIADB(a_late_cancel_spares_the_next_statement);
 
-static void a_foreign_client_cancels_nothing(void **state)
+TEST(a_foreign_client_cancels_nothing)
 {
     char key[WORLD_PATH_SIZE];
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -467,7 +395,6 @@ static void a_foreign_client_cancels_nothing(void **state)
     tx_client *foreign;
     txn *own;
 
-    (void)state;
     assert_int_equal(tx_client_open(&foreign, &options, NULL), TX_OK);
     own = kit_begin(foreign);
     assert_int_equal(ask_cancel(foreign, &t->id, victim), TX_EDENIED);
@@ -479,6 +406,21 @@ static void a_foreign_client_cancels_nothing(void **state)
     assert_false(was_cancelled(victim));
 }
 
+/* After the restart, a stranger has the session's id. */
+TEST(a_restart_of_mariadb_ends_the_session)
+{
+    struct app *committed = commit_branch(0, MARIA), *lost = write_branch(1, MARIA);
+
+    world_server_kill(kit.bank[MARIA]);
+    start(lost, DELEGATION_LOOK_UP);
+    expect_pending("cannot reach the database");
+    delegation_end(&job);
+    world_server_start(kit.bank[MARIA]);
+    lost->target.backend = begin(2, MARIA)->target.backend;
+    expect(lost, DELEGATION_LOOK_UP, ANSWER_NO, "");
+    expect(committed, DELEGATION_LOOK_UP, ANSWER_YES, "");
+}
+
 static void restart_agent(int bank)
 {
     assert_int_equal(world_process_stop(kit.agent[bank]), 0);
@@ -486,16 +428,15 @@ static void restart_agent(int bank)
     kit_await_agents(&kit);
 }
 
-static void membership_in_the_applications_role_is_enough(void **state)
+TEST(membership_in_the_applications_role_is_enough)
 {
-    (void)state;
     world_sql(kit.bank[PG], "REVOKE pg_signal_backend, pg_read_all_stats, app FROM assent_agent;"
                             "ALTER ROLE assent_agent NOINHERIT; GRANT app TO assent_agent");
     expect_cancel(PG);
 }
 
 /* It changes the agent's rights for good. */
-static void an_agent_without_the_right_logs_the_remedy(void **state)
+TEST(an_agent_without_the_right_logs_the_remedy)
 {
     const char *const revoke[] = {[PG] = "REVOKE app, pg_signal_backend FROM assent_agent",
                                   [MARIA] = world_is_mysql()
@@ -519,65 +460,80 @@ static void an_agent_without_the_right_logs_the_remedy(void **state)
     }
 }
 
-static int open_group(void **state)
+TEST(the_agent_of_another_database_refuses)
 {
-    static const char *const soon[] = {"--deadlock_timeout", "200ms", NULL};
-    static const char *const deaf[] = {"--listen", "none", NULL};
+    static const char *const replica[] = {"replica", "3306", "/run/mysqld.sock", "/var/lib/mysql/"};
+    struct world_server *other = world_server_new(kit.world, "bank_c", NULL);
+    struct world_process *agent = world_agent_new(kit.world, "agent_c", &other, 1, NULL);
+    struct app *pg = commit_branch(0, PG), *maria = write_branch(1, MARIA);
 
-    (void)state;
-    kit_open(&kit, "agent-jobs", &(struct kit_options){soon, deaf, .mariadb = true});
-    return 0;
+    world_process_start_ready(agent, NULL);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_c"), 0, "");
+    strcpy(pg->branch.resource, "bank_c");
+    expect(pg, DELEGATION_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, DELEGATION_CONFIRM, ANSWER_LOST, "does not serve the branch's database");
+    strcpy(pg->branch.resource, "bank_b");
+    expect(pg, DELEGATION_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, DELEGATION_CONFIRM, ANSWER_LOST, "another kind");
+    disconnect(maria);
+    identity_format_mariadb(replica, maria->identity);
+    expect(maria, DELEGATION_LOOK_UP, ANSWER_LOST, "(replica:3306)");
+    world_process_kill(agent);
+    world_server_kill(other);
 }
 
-static int set_up(void **state)
+TEST(both_jobs_wait_for_the_synchronous_standby)
 {
-    (void)state;
-    kit_settle(&kit);
-    assert_int_equal(tx_client_open(&client,
-                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
-                                    NULL),
-                     TX_OK);
-    t = kit_begin(client);
-    t->waiter = rpcs_waiter_take(client->rpcs);
-    chosen = 0;
-    return 0;
+    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[PG], false);
+    struct app *a;
+
+    world_server_stop(standby);
+    set_standby_names("standby");
+    a = write_branch(0, PG);
+    run(a, "SET LOCAL synchronous_commit = local; COMMIT");
+    a->target.level = PG_LEVEL_APPLY;
+    for (enum delegation_kind kind = DELEGATION_LOOK_UP; kind <= DELEGATION_CONFIRM; kind++) {
+        start(a, kind);
+        expect_pending("standby may not have it");
+        delegation_end(&job);
+    }
+    world_server_start(standby);
+    expect(a, DELEGATION_CONFIRM, ANSWER_YES, "");
+    assert_int_equal(world_sql_number(standby, "SELECT (pg_xact_status('%s') = 'committed')::int", a->xid), 1);
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    set_standby_names("");
+    world_server_kill(standby);
 }
 
-static int tear_down(void **state)
+TEST(the_job_gets_past_old_and_dead_agents)
 {
-    (void)state;
-    delegation_end(&job);
-    rpcs_waiter_give(client->rpcs, t->waiter);
-    t->waiter = NULL;
-    txn_free(t);
-    tx_client_close(client);
-    for (size_t i = 0; i < sizeof apps / sizeof *apps; i++)
-        disconnect(&apps[i]);
-    return 0;
+    struct world_process *second =
+        world_agent_new(kit.world, "agent_2", &kit.bank[PG], 1, WORLD_ARGS("--listen", "none"));
+    struct app *a = commit_branch(0, PG);
+
+    world_process_start_ready(second, NULL);
+    world_process_signal(kit.agent[PG], SIGSTOP);
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    world_process_signal(kit.agent[PG], SIGCONT);
+    assert_int_equal(world_process_stop(second), 0);
+    world_process_start_ready(second, "ASSENT_WIRE=7-8");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_YES, "");
+    assert_int_equal(world_process_stop(kit.agent[PG]), 0);
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade them");
+    world_process_kill(second);
+    strcpy(a->branch.resource, "nobodys");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "start txagentd");
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-#define TEST_BOTH(f) TEST(f), ((struct CMUnitTest){#f "_in_mariadb", f, set_up, tear_down, &kit})
-
-int main(int argc, char **argv)
+TEST(an_old_coordinator_ends_the_job)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(a_look_up_waits_until_the_outcome_is_final),
-        TEST(a_mariadb_session_without_a_receipt_may_still_commit),
-        TEST(a_pruned_receipt_proves_nothing),
-        TEST(another_incarnation_or_a_bad_xid_proves_nothing),
-        TEST_BOTH(the_victims_statement_is_cancelled),
-        TEST_BOTH(a_late_cancel_spares_the_next_statement),
-        TEST(a_foreign_client_cancels_nothing),
-        TEST(a_restart_of_mariadb_ends_the_session),
-        TEST(membership_in_the_applications_role_is_enough),
-        TEST_BOTH(an_agent_without_the_right_logs_the_remedy),
-        TEST(the_agent_of_another_database_refuses),
-        TEST(both_jobs_wait_for_the_synchronous_standby),
-        TEST(the_job_gets_past_old_and_dead_agents),
-        TEST(an_old_coordinator_ends_the_job),
-    };
+    struct app *a = commit_branch(0, PG);
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    assert_int_equal(world_process_stop(kit.coordinator), 0);
+    world_process_start_ready(kit.coordinator, "ASSENT_WIRE=7-8");
+    expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
+    delegation_cancel(&a->branch, &a->target, 1);
 }
+TEST_IN_MARIADB(an_agent_without_the_right_logs_the_remedy);

@@ -51,67 +51,6 @@ static void await_exit(struct world_process *agent)
     assert_false(world_process_logged(agent, "state=timeout"));
 }
 
-static void test_open_branches_commit_during_the_drain(void **state)
-{
-    txn *t = begin_in_both();
-
-    (void)state;
-    for (int i = 0; i < 2; i++) {
-        begin_drain(kit.agent[i]);
-        exec(t, i, "INSERT INTO receipts VALUES ('second')");
-    }
-    kit_commit(t, TXN_COMPLETED);
-    for (int i = 0; i < 2; i++)
-        await_exit(kit.agent[i]);
-    kit_assert_sound(&kit);
-    assert_int_equal(kit_receipts(&kit, "first") + kit_receipts(&kit, "second"), 4);
-
-    kit_settle(&kit); /* the successors have the same names */
-    kit_commit(begin_in_both(), TXN_COMPLETED);
-    assert_int_equal(kit_receipts(&kit, "first"), 2);
-}
-
-static void test_a_second_signal_stops_at_once(void **state)
-{
-    txn *t = begin_in_both();
-
-    (void)state;
-    begin_drain(kit.agent[1]);
-    world_process_signal(kit.agent[1], SIGINT);
-    await_exit(kit.agent[1]);
-    world_process_start_ready(kit.agent[1], NULL);
-    assert_rolled_back(t);
-}
-
-static void test_the_drain_has_a_limit(void **state)
-{
-    struct world_process *agent =
-        world_agent_new(kit.world, "hasty", &kit.bank[0], 1, WORLD_ARGS("--stop_timeout", "200ms"));
-    txn *t;
-
-    (void)state;
-    assert_int_equal(world_process_stop(kit.agent[0]), 0);
-    world_process_start_ready(agent, NULL);
-    world_process_await(agent, "state=up", KIT_SETTLE_MS);
-    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "hasty");
-    t = begin_in_both();
-    assert_int_equal(world_process_stop(agent), 0);
-    assert_true(world_process_logged(agent, "event=draining state=timeout branches=1"));
-    txn_free(t);
-    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"), 0);
-}
-
-static void test_an_agent_stops_without_a_leader(void **state)
-{
-    (void)state;
-    world_process_signal(kit.coordinator, SIGSTOP);
-    world_process_signal(kit.agent[0], SIGTERM);
-    await_exit(kit.agent[0]);
-    world_process_kill(kit.coordinator);
-    world_process_signal(kit.agent[1], SIGTERM);
-    await_exit(kit.agent[1]);
-}
-
 static void end_agent_sessions(void)
 {
     char *kills = world_sql_text(kit.bank[1], "SELECT GROUP_CONCAT('KILL ', id SEPARATOR '; ') FROM "
@@ -135,9 +74,21 @@ static bool transfer_commits(void *arg)
     return ok;
 }
 
-static void test_a_resource_is_down_only_if_it_refuses_connections(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
+    client = kit_open_client(kit.world, (struct tx_client_options){.transaction_timeout_ms = PATIENT_MS});
+}
+
+FIXTURE(tear_down)
+{
+    tx_client_close(client);
+}
+
+KIT(.mariadb = true, .agent_flags = WORLD_ARGS("--stop_timeout", "60s", "--scan_interval", "10s"));
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_a_resource_is_down_only_if_it_refuses_connections)
+{
     end_agent_sessions();
     assert_true(world_wait(KIT_SETTLE_MS, transfer_commits, NULL));
     for (int i = 0; i < 2; i++) {
@@ -160,7 +111,7 @@ static bool backend_is_gone(void *pid)
 }
 
 /* A backend that ends with a statement unread sends an error message, and then resets the connection. */
-static void test_a_reset_after_the_last_message_is_noticed(void **state)
+TEST(test_a_reset_after_the_last_message_is_noticed)
 {
     txn *t = begin_in_both();
     pid_t backend = (pid_t)world_sql_number(
@@ -168,7 +119,6 @@ static void test_a_reset_after_the_last_message_is_noticed(void **state)
     pthread_t thread;
     void *failed;
 
-    (void)state;
     assert_true(backend > 0);
     kill(backend, SIGSTOP);
     pthread_create(&thread, NULL, exec_in_vain, t);
@@ -183,45 +133,59 @@ static void test_a_reset_after_the_last_message_is_noticed(void **state)
     assert_rolled_back(t);
 }
 
-static int set_up(void **state)
+TEST(test_open_branches_commit_during_the_drain)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .transaction_timeout_ms = PATIENT_MS};
+    txn *t = begin_in_both();
 
-    set_up_banks(state);
-    return tx_client_open(&client, &options, NULL);
+    for (int i = 0; i < 2; i++) {
+        begin_drain(kit.agent[i]);
+        exec(t, i, "INSERT INTO receipts VALUES ('second')");
+    }
+    kit_commit(t, TXN_COMPLETED);
+    for (int i = 0; i < 2; i++)
+        await_exit(kit.agent[i]);
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, "first") + kit_receipts(&kit, "second"), 4);
+
+    kit_settle(&kit); /* the successors have the same names */
+    kit_commit(begin_in_both(), TXN_COMPLETED);
+    assert_int_equal(kit_receipts(&kit, "first"), 2);
 }
 
-static int tear_down(void **state)
+TEST(test_a_second_signal_stops_at_once)
 {
-    (void)state;
-    tx_client_close(client);
-    return 0;
+    txn *t = begin_in_both();
+
+    begin_drain(kit.agent[1]);
+    world_process_signal(kit.agent[1], SIGINT);
+    await_exit(kit.agent[1]);
+    world_process_start_ready(kit.agent[1], NULL);
+    assert_rolled_back(t);
 }
 
-static int open_banks(void **state)
+TEST(test_an_agent_stops_without_a_leader)
 {
-    (void)state;
-    kit_open(
-        &kit, "stop",
-        &(struct kit_options){.mariadb = true,
-                              .agent_flags = WORLD_ARGS("--stop_timeout", "60s", "--scan_interval", "10s")});
-    return 0;
+    world_process_signal(kit.coordinator, SIGSTOP);
+    world_process_signal(kit.agent[0], SIGTERM);
+    await_exit(kit.agent[0]);
+    world_process_kill(kit.coordinator);
+    world_process_signal(kit.agent[1], SIGTERM);
+    await_exit(kit.agent[1]);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
+TEST(test_the_drain_has_a_limit)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_resource_is_down_only_if_it_refuses_connections),
-        TEST(test_a_reset_after_the_last_message_is_noticed),
-        TEST(test_open_branches_commit_during_the_drain),
-        TEST(test_a_second_signal_stops_at_once),
-        TEST(test_an_agent_stops_without_a_leader),
-        TEST(test_the_drain_has_a_limit),
-    };
+    struct world_process *agent =
+        world_agent_new(kit.world, "hasty", &kit.bank[0], 1, WORLD_ARGS("--stop_timeout", "200ms"));
+    txn *t;
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_banks, NULL));
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_process_start_ready(agent, NULL);
+    world_process_await(agent, "state=up", KIT_SETTLE_MS);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "hasty");
+    t = begin_in_both();
+    assert_int_equal(world_process_stop(agent), 0);
+    assert_true(world_process_logged(agent, "event=draining state=timeout branches=1"));
+    txn_free(t);
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"), 0);
 }

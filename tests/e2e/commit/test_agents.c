@@ -20,15 +20,6 @@ static const int weights[AGENTS] = {1, 2, 3, 0};
 static struct world_process *agents[AGENTS];
 static tx_client *client;
 
-static tx_client *open_client(void)
-{
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
-    tx_client *c;
-
-    assert_int_equal(tx_client_open(&c, &options, NULL), TX_OK);
-    return c;
-}
-
 /* Returns the number of the agent that has executed the statement, or an error code. */
 static int exec_who(txn *t, const char *statement, struct tx_error *e)
 {
@@ -80,9 +71,8 @@ static txn *begin_at(int agent)
     return found;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     for (int i = 0; i < AGENTS; i++) {
         world_sql(kit.bank[0], "ALTER ROLE agent_%d LOGIN", i);
         if (world_process_running(agents[i]))
@@ -92,17 +82,14 @@ static int set_up(void **state)
     }
     for (int i = 0; i < AGENTS; i++)
         world_process_await(agents[i], "name=bank_b state=up", KIT_SETTLE_MS);
-    client = open_client();
+    client = kit_default_client(&kit);
     for (int i = 0; i < SERVING; i++)
         txn_free(begin_at(i));
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     tx_client_close(client);
-    return 0;
 }
 
 /* spreading */
@@ -139,11 +126,32 @@ static void *count_many(void *arg)
     return arg;
 }
 
-static void threads_spread_by_weight(void **state)
+static void define_agent(int i)
+{
+    char name[16], weight[16], conninfo[WORLD_PATH_SIZE], resource[2 * WORLD_PATH_SIZE];
+
+    snprintf(name, sizeof name, "agent_%d", i);
+    snprintf(weight, sizeof weight, "%d", weights[i]);
+    snprintf(resource, sizeof resource, "--resource.bank_a=postgresql %s",
+             world_server_conninfo(kit.bank[0], name, conninfo));
+    world_sql(kit.bank[0], "CREATE ROLE %s SUPERUSER", name);
+    agents[i] = world_agent_new(kit.world, name, &kit.bank[1], 1,
+                                WORLD_ARGS(resource, "--weight", weight, "--connections", "24"));
+}
+
+FIXTURE(define_agents)
+{
+    for (int i = 0; i < AGENTS; i++)
+        define_agent(i);
+}
+
+KIT(.no_agents = true, .mariadb = true, .no_reset = true);
+SUITE(.open = define_agents, .set_up = set_up, .tear_down = tear_down);
+
+TEST(threads_spread_by_weight)
 {
     pthread_t threads[THREADS];
 
-    (void)state;
     for (int i = 0; i < THREADS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, count_many, NULL), 0);
     for (int i = 0; i < THREADS; i++)
@@ -151,21 +159,19 @@ static void threads_spread_by_weight(void **state)
     assert_spread(TRANSACTIONS);
 }
 
-static void one_thread_spreads_by_weight(void **state)
+TEST(one_thread_spreads_by_weight)
 {
-    (void)state;
     for (int i = 0; i < TRANSACTIONS; i++)
         count(commit_who(client, WHO));
     assert_spread(TRANSACTIONS);
 }
 
-static void short_lived_clients_spread_by_weight(void **state)
+TEST(short_lived_clients_spread_by_weight)
 {
     enum { CLIENTS = 120 };
 
-    (void)state;
     for (int i = 0; i < CLIENTS; i++) {
-        tx_client *c = open_client();
+        tx_client *c = kit_default_client(&kit);
 
         count(commit_who(c, WHO));
         tx_client_close(c);
@@ -206,12 +212,20 @@ static bool has_forgotten_an_agent(void *arg)
     return n_servers == 1 + AGENTS - 1;
 }
 
-static void a_killed_agent_fails_only_its_own_transactions(void **state)
+TEST(a_slow_statement_is_not_failed)
+{
+    txn *t = begin_at(0);
+
+    assert_int_equal(exec_who(t, WHO ", pg_sleep(5)", NULL), 0);
+    kit_commit(t, TXN_COMPLETED);
+    assert_false(world_process_logged(agents[0], "event=refused"));
+}
+
+TEST(a_killed_agent_fails_only_its_own_transactions)
 {
     txn *running = begin_at(2), *committing = begin_at(2);
     struct tx_error e;
 
-    (void)state;
     world_process_kill(agents[2]);
     for (int i = 0; i < 20; i++)
         assert_in_range(commit_who(client, WHO), 0, 1);
@@ -222,12 +236,11 @@ static void a_killed_agent_fails_only_its_own_transactions(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, has_forgotten_an_agent, NULL));
 }
 
-static void a_frozen_agent_is_avoided_until_it_continues(void **state)
+TEST(a_frozen_agent_is_avoided_until_it_continues)
 {
     txn *running = begin_at(2);
     struct tx_error e;
 
-    (void)state;
     world_process_signal(agents[2], SIGSTOP);
     while (!world_process_stopped(agents[2]))
         world_sleep_ms(1);
@@ -239,21 +252,10 @@ static void a_frozen_agent_is_avoided_until_it_continues(void **state)
     txn_free(begin_at(2));
 }
 
-static void a_slow_statement_is_not_failed(void **state)
-{
-    txn *t = begin_at(0);
-
-    (void)state;
-    assert_int_equal(exec_who(t, WHO ", pg_sleep(5)", NULL), 0);
-    kit_commit(t, TXN_COMPLETED);
-    assert_false(world_process_logged(agents[0], "event=refused"));
-}
-
-static void another_agent_reports_the_outcome_of_a_lost_commit(void **state)
+TEST(another_agent_reports_the_outcome_of_a_lost_commit)
 {
     txn *t;
 
-    (void)state;
     assert_int_equal(world_process_stop(agents[2]), 0);
     world_process_start_ready(agents[2], "ASSENT_CRASH=agent.committed=kill");
     t = begin_at(2);
@@ -281,7 +283,7 @@ static struct wire_rows send_by_hand(const struct wire_message *m, struct rpc_se
     return rows;
 }
 
-static void an_agent_without_its_database_declines_and_prepares_no_late_copy(void **state)
+TEST(an_agent_without_its_database_declines_and_prepares_no_late_copy)
 {
     txn *held = begin_at(2), *t = kit_begin(client);
     struct rpc_server *agent = remote_link_of(held->branches[0])->agent;
@@ -294,7 +296,6 @@ static void an_agent_without_its_database_declines_and_prepares_no_late_copy(voi
                                       .statement = "UPDATE accounts SET balance = balance + 1"}};
     struct wire_rows late;
 
-    (void)state;
     world_sql(kit.bank[0], "ALTER ROLE agent_2 NOLOGIN");
     world_server_end_sessions(kit.bank[0], "usename = 'agent_2'");
     world_process_await(agents[2], "name=bank_a state=down", KIT_SETTLE_MS);
@@ -383,26 +384,23 @@ static void restart_under_load(int first, int last)
     assert_int_equal(world_sql_number(kit.bank[1], sum), before + n_committed);
 }
 
-static void a_rolling_restart_loses_no_transaction(void **state)
+TEST(a_rolling_restart_loses_no_transaction)
 {
-    (void)state;
     restart_under_load(0, AGENTS - 1);
 }
 
-static void transactions_wait_for_the_successor_of_a_lone_agent(void **state)
+TEST(transactions_wait_for_the_successor_of_a_lone_agent)
 {
-    (void)state;
     for (int i = 1; i < AGENTS; i++)
         assert_int_equal(world_process_stop(agents[i]), 0);
     restart_under_load(0, 0);
 }
 
 /* Otherwise the agent would wait for the first branch, and the second one for the agent's successor. */
-static void a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction(void **state)
+TEST(a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction)
 {
     txn *t;
 
-    (void)state;
     for (int i = 1; i < AGENTS; i++)
         assert_int_equal(world_process_stop(agents[i]), 0);
     t = begin_at(0);
@@ -415,11 +413,10 @@ static void a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction
 }
 
 /* Each transaction must get to the agent that has its first branch, because the other one declines. */
-static void two_stopping_agents_take_the_second_branches_of_their_transactions(void **state)
+TEST(two_stopping_agents_take_the_second_branches_of_their_transactions)
 {
     txn *t[2];
 
-    (void)state;
     for (int i = 2; i < AGENTS; i++)
         assert_int_equal(world_process_stop(agents[i]), 0);
     for (int i = 0; i < 2; i++)
@@ -435,43 +432,4 @@ static void two_stopping_agents_take_the_second_branches_of_their_transactions(v
         txn_free(t[i]);
         assert_int_equal(world_process_wait(agents[i], KIT_SETTLE_MS), 0);
     }
-}
-
-static void define_agent(int i)
-{
-    char name[16], weight[16], conninfo[WORLD_PATH_SIZE], resource[2 * WORLD_PATH_SIZE];
-
-    snprintf(name, sizeof name, "agent_%d", i);
-    snprintf(weight, sizeof weight, "%d", weights[i]);
-    snprintf(resource, sizeof resource, "--resource.bank_a=postgresql %s",
-             world_server_conninfo(kit.bank[0], name, conninfo));
-    world_sql(kit.bank[0], "CREATE ROLE %s SUPERUSER", name);
-    agents[i] = world_agent_new(kit.world, name, &kit.bank[1], 1,
-                                WORLD_ARGS(resource, "--weight", weight, "--connections", "24"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(threads_spread_by_weight),
-        TEST(one_thread_spreads_by_weight),
-        TEST(short_lived_clients_spread_by_weight),
-        TEST(a_slow_statement_is_not_failed),
-        TEST(a_killed_agent_fails_only_its_own_transactions),
-        TEST(a_frozen_agent_is_avoided_until_it_continues),
-        TEST(another_agent_reports_the_outcome_of_a_lost_commit),
-        TEST(an_agent_without_its_database_declines_and_prepares_no_late_copy),
-        TEST(a_rolling_restart_loses_no_transaction),
-        TEST(transactions_wait_for_the_successor_of_a_lone_agent),
-        TEST(a_lone_stopping_agent_takes_the_second_branch_of_an_open_transaction),
-        TEST(two_stopping_agents_take_the_second_branches_of_their_transactions),
-    };
-
-    kit_main(argc, argv);
-    kit_open(&kit, "agents", &(struct kit_options){.no_agents = true, .mariadb = true});
-    for (int i = 0; i < AGENTS; i++)
-        define_agent(i);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

@@ -3,15 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { AT_ONCE = 4, ROUNDS = 10, DIRECT_TRANSFERS = 200 };
 
 /* The debug log gives these reasons for a commit: of a branch that the agent holds, and of any other. */
 #define HELD "phase two"
 #define NOT_HELD "a direct branch, or prepared before a restart"
-
-static struct kit kit;
 
 static size_t count_logged(int agent, const char *text)
 {
@@ -58,12 +56,6 @@ static void open_kit(bool mariadb, unsigned nodes, const char *second_weight)
     assert_true(world_wait(KIT_SETTLE_MS, all_serve, NULL));
 }
 
-static int tear_down(void **state)
-{
-    (void)state;
-    return kit_close(&kit, 0);
-}
-
 /* Keeps several transactions open together, so that both agents hold branches. */
 static void commit_remote_transfers(tx_client *client, int first_receipt)
 {
@@ -82,13 +74,14 @@ static void commit_remote_transfers(tx_client *client, int first_receipt)
         kit_commit(t[i], TXN_COMPLETED);
 }
 
+SUITE(.tear_down = close_kit);
+
 /* On a busy machine an agent may count as silent for a moment, so a few commits may go elsewhere. */
-static void test_commits_go_to_the_holder_under_every_leader(void **state)
+TEST(test_commits_go_to_the_holder_under_every_leader)
 {
     tx_client *client;
     int receipt = 0;
 
-    (void)state;
     open_kit(true, 3, "1");
     client = kit_client(&kit);
     for (unsigned leader = 1; leader <= 3; leader++) {
@@ -104,12 +97,11 @@ static void test_commits_go_to_the_holder_under_every_leader(void **state)
     assert_in_range(count_logged(0, NOT_HELD) + count_logged(1, NOT_HELD), 0, receipt / 5);
 }
 
-static void test_agents_finish_direct_branches_by_weight(void **state)
+TEST(test_agents_finish_direct_branches_by_weight)
 {
     static struct kit_account account;
     size_t first, second;
 
-    (void)state;
     open_kit(false, 0, "3");
     kit_hear(kit_start_transfers(&kit, KIT_LOGGED, DIRECT_TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
     kit_assert_results(&kit, &account);
@@ -119,12 +111,11 @@ static void test_agents_finish_direct_branches_by_weight(void **state)
     assert_in_range(100 * first / (first + second), 10, 42);
 }
 
-static void test_the_second_agent_replaces_one_that_lost_its_database(void **state)
+TEST(test_the_second_agent_replaces_one_that_lost_its_database)
 {
     char folder[WORLD_PATH_SIZE];
     tx_client *client;
 
-    (void)state;
     open_kit(false, 0, "1");
     world_sql(kit.bank[0], "ALTER ROLE assent_agent NOLOGIN");
     world_server_end_sessions(kit.bank[0], "usename = 'assent_agent'");
@@ -141,13 +132,12 @@ static void test_the_second_agent_replaces_one_that_lost_its_database(void **sta
 
 /* Only the agent that began a branch remembers it. Each transaction loses branch 1, and has branch 2 prepared.
  */
-static void test_resolve_asks_every_agent_for_lost_branches(void **state)
+TEST(test_resolve_asks_every_agent_for_lost_branches)
 {
     tx_client *client;
     txn *t[AT_ONCE];
     struct tx_error e;
 
-    (void)state;
     open_kit(false, 0, "1");
     assert_int_equal(tx_client_open(&client,
                                     &(struct tx_client_options){.coordinators = world_coordinators(kit.world),
@@ -171,17 +161,4 @@ static void test_resolve_asks_every_agent_for_lost_branches(void **state)
         txn_free(t[i]);
     }
     tx_client_close(client);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_commits_go_to_the_holder_under_every_leader, tear_down),
-        cmocka_unit_test_teardown(test_agents_finish_direct_branches_by_weight, tear_down),
-        cmocka_unit_test_teardown(test_the_second_agent_replaces_one_that_lost_its_database, tear_down),
-        cmocka_unit_test_teardown(test_resolve_asks_every_agent_for_lost_branches, tear_down),
-    };
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests_name("agents_routing", tests, NULL, NULL);
 }

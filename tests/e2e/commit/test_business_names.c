@@ -4,21 +4,20 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *conns[2];
 static char id[KIT_ID_SIZE];
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "business", NULL);
     kit_await_agents(&kit);
     kit_connect_both(&kit, conns);
-    return tx_client_open(&client, &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
-                          NULL);
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
+                                    NULL),
+                     0);
 }
 
 static txn *begin_transfer(const char *name)
@@ -34,13 +33,21 @@ static txn *begin_transfer(const char *name)
     return t;
 }
 
-static void a_client_counts_its_transactions(void **state)
+FIXTURE(close_group)
+{
+    tx_client_close(client);
+    kit_disconnect_both(conns);
+}
+
+KIT(.no_reset = true);
+SUITE(.open = open_group, .close = close_group);
+
+TEST(a_client_counts_its_transactions)
 {
     struct tx_error e;
     struct tx_stats s;
     txn *t;
 
-    (void)state;
     kit_commit(begin_transfer("a name that is too long for its limit is cut, and fails no transaction"),
                TXN_COMPLETED);
     txn_free(begin_transfer(""));
@@ -64,14 +71,13 @@ static void *commit_in_thread(void *t)
     return txn_commit(t, TXN_COMPLETED, NULL) == TX_OK ? t : NULL;
 }
 
-static void a_commit_that_hangs_before_its_decision_has_its_name(void **state)
+TEST(a_commit_that_hangs_before_its_decision_has_its_name)
 {
     PGconn *rival = kit_connect(&kit, 1);
     txn *t = begin_transfer("checkout 4711");
     pthread_t thread;
     void *committed;
 
-    (void)state;
     kit_exec(rival, "BEGIN; INSERT INTO checked VALUES (7)");
     kit_exec(conns[1], "INSERT INTO checked VALUES (7)"); /* its PREPARE waits for the rival */
     assert_int_equal(pthread_create(&thread, NULL, commit_in_thread, t), 0);
@@ -82,11 +88,10 @@ static void a_commit_that_hangs_before_its_decision_has_its_name(void **state)
     txn_free(t);
 }
 
-static void a_name_survives_a_restart_and_stays_text(void **state)
+TEST(a_name_survives_a_restart_and_stays_text)
 {
     static const char logged[] = "transaction_name=\"a' event=ready %s [2J\\\\ ?\"";
 
-    (void)state;
     world_process_kill(kit.agent[1]);
     kit_commit(begin_transfer("a\"\nevent=ready %s\033[2J\\ \xff"), TXN_DECISION_LOGGED);
     world_process_kill(kit.coordinator);
@@ -101,32 +106,14 @@ static void a_name_survives_a_restart_and_stays_text(void **state)
     world_process_await(kit.coordinator, "transaction_name=\"a", KIT_SETTLE_MS);
 }
 
-static void an_agent_names_the_branch_that_timed_out(void **state)
+TEST(an_agent_names_the_branch_that_timed_out)
 {
     tx_client *hasty = kit_client(&kit);
     txn *t = kit_begin(hasty);
 
-    (void)state;
     txn_set_name(t, "report 9");
     assert_int_equal(txn_exec(t, "bank_a", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
     world_process_await(kit.agent[0], "transaction_name=\"report 9\"", KIT_SETTLE_MS);
     txn_free(t);
     tx_client_close(hasty);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_client_counts_its_transactions),
-        cmocka_unit_test(a_commit_that_hangs_before_its_decision_has_its_name),
-        cmocka_unit_test(a_name_survives_a_restart_and_stays_text),
-        cmocka_unit_test(an_agent_names_the_branch_that_timed_out),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    tx_client_close(client);
-    kit_disconnect_both(conns);
-    return kit_close(&kit, failed);
 }

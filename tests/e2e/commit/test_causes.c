@@ -4,44 +4,24 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static PGconn *conn[2];
 
-static int open_group(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_open(&kit, "causes", NULL);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     kit_connect_both(&kit, conn);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_disconnect_both(conn);
-    return 0;
 }
 
 static tx_client *open_client(unsigned transaction_ms, unsigned commit_ms)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .transaction_timeout_ms = transaction_ms,
-                                        .commit_timeout_ms = commit_ms};
-    struct tx_error e;
-    tx_client *client;
-
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return client;
+    return kit_open_client(kit.world, (struct tx_client_options){.transaction_timeout_ms = transaction_ms,
+                                                                 .commit_timeout_ms = commit_ms});
 }
 
 /* Commits, and expects the code `want` and all `words` in the error. Frees `t` and closes the client. */
@@ -71,13 +51,15 @@ static txn *begin_direct(tx_client *client)
     return t;
 }
 
-static void test_server_that_does_not_prepare(void **state)
+KIT();
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_server_that_does_not_prepare)
 {
     tx_client *client = open_client(1500, 5000);
     txn *t = begin_direct(client);
     pid_t backend = PQbackendPID(conn[1]);
 
-    (void)state;
     assert_int_equal(kill(backend, SIGSTOP), 0);
     assert_reported(client, t, TX_EROLLBACK,
                     WORLD_ARGS("bank_b: prepare: no answer within 1500 ms", "the transaction timeout"));
@@ -85,13 +67,12 @@ static void test_server_that_does_not_prepare(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_agent_that_does_not_prepare(void **state)
+TEST(test_agent_that_does_not_prepare)
 {
     tx_client *client = open_client(60000, 2000);
     txn *t = kit_begin(client);
     struct tx_error e;
 
-    (void)state;
     kit_enlist(t, "bank_a", conn[0]);
     kit_move(conn[0], "slow", -5);
     if (txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('slow')", 0, NULL, NULL, &e) != TX_OK)
@@ -100,17 +81,4 @@ static void test_agent_that_does_not_prepare(void **state)
     assert_reported(client, t, TX_EINDOUBT, WORLD_ARGS("the agent of bank_b", "2000 ms", "the commit timeout"));
     world_process_signal(kit.agent[1], SIGCONT);
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_server_that_does_not_prepare),
-        TEST(test_agent_that_does_not_prepare),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

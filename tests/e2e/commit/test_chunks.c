@@ -4,11 +4,10 @@
 #include <string.h>
 
 #include "libtx/client/client.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { LARGE = 8 * CHUNK_BYTES, THREADS = 4 };
 
-static struct kit kit;
 static tx_client *client;
 static char text[LARGE + 1];
 
@@ -29,12 +28,29 @@ static bool echoes(txn *t, size_t size)
     return same;
 }
 
+FIXTURE(open_group)
+{
+    struct tx_client_options options = {0};
+
+    for (size_t i = 0; i < LARGE; i++)
+        text[i] = (char)('a' + i % 23);
+    options.coordinators = world_coordinators(kit.world);
+    assert_int_equal(tx_client_open(&client, &options, NULL), 0);
+}
+
+FIXTURE(close_group)
+{
+    tx_client_close(client);
+}
+
+KIT(.no_reset = true);
+SUITE(.open = open_group, .close = close_group);
+
 /* Both the statement and the reply cross the size of one part. */
-static void test_sizes_around_one_part(void **state)
+TEST(test_sizes_around_one_part)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     for (size_t size = CHUNK_BYTES - 110; size < CHUNK_BYTES - 40; size++)
         assert_true(echoes(t, size));
     kit_commit(t, TXN_COMPLETED);
@@ -45,12 +61,11 @@ static void *echo_some(void *t)
     return echoes(t, LARGE) && echoes(t, 1) && echoes(t, LARGE / 3) ? t : NULL;
 }
 
-static void test_threads_share_a_client(void **state)
+TEST(test_threads_share_a_client)
 {
     pthread_t threads[THREADS];
     void *t[THREADS];
 
-    (void)state;
     for (int i = 0; i < THREADS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, echo_some, kit_begin(client)), 0);
     for (int i = 0; i < THREADS; i++)
@@ -62,13 +77,12 @@ static void test_threads_share_a_client(void **state)
 }
 
 /* The client asks again while the statement sleeps. */
-static void test_a_slow_statement_is_executed_once(void **state)
+TEST(test_a_slow_statement_is_executed_once)
 {
     const char *const values[] = {text};
     txn *t = kit_begin(client);
     txn_rows *rows;
 
-    (void)state;
     assert_int_equal(txn_exec(t, "bank_a",
                               "SELECT set_config('test.runs', concat(current_setting('test.runs', true), 'x'), "
                               "true), $1::text, pg_sleep(0.6)",
@@ -81,7 +95,7 @@ static void test_a_slow_statement_is_executed_once(void **state)
 }
 
 /* A branch that only read ends with its last statement, before its rows are fetched. */
-static void test_rows_of_last_statements(void **state)
+TEST(test_rows_of_last_statements)
 {
     const char *const values[] = {text};
     txn_rows *rows[2];
@@ -89,7 +103,6 @@ static void test_rows_of_last_statements(void **state)
                                          {"bank_b", "SELECT $1::text", 1, values, &rows[1]}};
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_true(echoes(t, 1));
     assert_int_equal(txn_exec_all(t, both, 2, 1, NULL), TX_OK);
     for (int i = 0; i < 2; i++) {
@@ -159,13 +172,12 @@ static void fetch_end(struct fetch *f, int code)
 }
 
 /* The agent answers the small request without a database, so nothing else decides the order. */
-static void test_a_small_request_waits_for_one_part(void **state)
+TEST(test_a_small_request_waits_for_one_part)
 {
     const struct wire_message *m;
     struct rpc small;
     struct fetch f;
 
-    (void)state;
     fetch_begin(&f);
     f.request.exec.branch = 2;
     f.request.exec.resource = "nowhere";
@@ -178,44 +190,13 @@ static void test_a_small_request_waits_for_one_part(void **state)
     fetch_end(&f, TX_OK);
 }
 
-static void test_the_agent_restarts_between_chunks(void **state)
+TEST(test_the_agent_restarts_between_chunks)
 {
     struct fetch f;
 
-    (void)state;
     fetch_begin(&f);
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     world_process_start_ready(kit.agent[0], NULL);
     fetch_end(&f, TX_EREFUSED);
     kit_assert_sound(&kit);
-}
-
-static int open_group(void **state)
-{
-    struct tx_client_options options = {0};
-
-    (void)state;
-    for (size_t i = 0; i < LARGE; i++)
-        text[i] = (char)('a' + i % 23);
-    kit_open(&kit, "chunks", &(struct kit_options){0});
-    options.coordinators = world_coordinators(kit.world);
-    return tx_client_open(&client, &options, NULL);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sizes_around_one_part),
-        cmocka_unit_test(test_threads_share_a_client),
-        cmocka_unit_test(test_a_slow_statement_is_executed_once),
-        cmocka_unit_test(test_rows_of_last_statements),
-        cmocka_unit_test(test_a_small_request_waits_for_one_part),
-        cmocka_unit_test(test_the_agent_restarts_between_chunks),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    tx_client_close(client);
-    return kit_close(&kit, failed);
 }

@@ -5,15 +5,12 @@
 
 #include "tests/lib/client_kit.h"
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "commit", NULL);
     for (int i = 0; i < 2; i++)
         world_sql(kit.bank[i], "ALTER SYSTEM SET log_statement = 'all'");
     for (int i = 0; i < 2; i++)
         world_sql(kit.bank[i], "SELECT pg_reload_conf()");
-    return 0;
 }
 
 /* Helpers */
@@ -64,13 +61,15 @@ static void assert_outcome(const char *id, enum tx_outcome want)
     assert_int_equal(outcome, want);
 }
 
+KIT();
+SUITE(.open = open_group, .set_up = set_up_connections, .tear_down = tear_down_connections);
+
 /* Direct branches */
 
-static void test_commits_direct_branches(void **state)
+TEST(test_commits_direct_branches)
 {
     txn *t = begin_direct();
 
-    (void)state;
     kit_move(conn[0], "direct", -5);
     kit_move(conn[1], "direct", 5);
     commit(t, TXN_COMPLETED);
@@ -82,12 +81,11 @@ static void test_commits_direct_branches(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_rolls_direct_branches_back(void **state)
+TEST(test_rolls_direct_branches_back)
 {
     txn *t = begin_direct();
     struct tx_error e;
 
-    (void)state;
     kit_move(conn[0], "undone", -5);
     kit_move(conn[1], "undone", 5);
     assert_int_equal(txn_rollback(t, &e), TX_OK);
@@ -99,11 +97,10 @@ static void test_rolls_direct_branches_back(void **state)
     txn_free(t);
 }
 
-static void test_free_rolls_back(void **state)
+TEST(test_free_rolls_back)
 {
     txn *t = begin_direct();
 
-    (void)state;
     kit_move(conn[0], "freed", -5);
     kit_move(conn[1], "freed", 5);
     txn_free(t);
@@ -112,12 +109,11 @@ static void test_free_rolls_back(void **state)
     kit_assert_usable(conn[0]);
 }
 
-static void test_takes_a_transaction_block_as_it_is(void **state)
+TEST(test_takes_a_transaction_block_as_it_is)
 {
     PGresult *r;
     txn *t;
 
-    (void)state;
     kit_exec(conn[0], "BEGIN ISOLATION LEVEL SERIALIZABLE");
     kit_move(conn[0], "block", -5);
     t = begin_direct();
@@ -130,11 +126,10 @@ static void test_takes_a_transaction_block_as_it_is(void **state)
     assert_int_equal(kit_receipts(&kit, "block"), 2);
 }
 
-static void test_connections_serve_again_and_again(void **state)
+TEST(test_connections_serve_again_and_again)
 {
     char receipt[32];
 
-    (void)state;
     for (int i = 0; i < 50; i++) {
         txn *t = begin_direct();
 
@@ -151,11 +146,10 @@ static void test_connections_serve_again_and_again(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_decision_logged_is_finished_by_agents(void **state)
+TEST(test_decision_logged_is_finished_by_agents)
 {
     txn *t = begin_direct();
 
-    (void)state;
     kit_move(conn[0], "logged", -5);
     kit_move(conn[1], "logged", 5);
     commit(t, TXN_DECISION_LOGGED);
@@ -167,12 +161,11 @@ static void test_decision_logged_is_finished_by_agents(void **state)
 
 /* Read-only and one-phase shortcuts */
 
-static void test_read_only_branch_is_not_prepared(void **state)
+TEST(test_read_only_branch_is_not_prepared)
 {
     txn *t = kit_begin(client);
     char prepare[128];
 
-    (void)state;
     kit_enlist(t, "bank_a", conn[0]);
     kit_enlist(t, "bank_b", conn[1]);
     kit_exec(conn[0], "SELECT * FROM accounts WHERE id = 7");
@@ -186,11 +179,10 @@ static void test_read_only_branch_is_not_prepared(void **state)
     kit_assert_usable(conn[1]);
 }
 
-static void test_single_writer_commits_in_one_phase(void **state)
+TEST(test_single_writer_commits_in_one_phase)
 {
     txn *t = begin_direct();
 
-    (void)state;
     kit_exec(conn[0], "SELECT * FROM accounts WHERE id = 7");
     kit_exec(conn[1], "UPDATE accounts SET balance = balance WHERE id = 8");
     commit(t, TXN_COMPLETED);
@@ -199,11 +191,10 @@ static void test_single_writer_commits_in_one_phase(void **state)
     kit_assert_usable(conn[1]);
 }
 
-static void test_all_read_only(void **state)
+TEST(test_all_read_only)
 {
     txn *t = begin_direct();
 
-    (void)state;
     kit_exec(conn[0], "SELECT 1");
     commit(t, TXN_COMPLETED);
     assert_string_equal(txn_id(t), "");
@@ -216,12 +207,11 @@ static void test_all_read_only(void **state)
 
 /* Remote branches */
 
-static void test_commits_remote_branches(void **state)
+TEST(test_commits_remote_branches)
 {
     txn *t = kit_begin(client);
     txn_rows *rows;
 
-    (void)state;
     move_remote(t, "bank_a", "remote", -5);
     move_remote(t, "bank_b", "remote", 5);
     rows = exec_rows(t, "bank_a", "SELECT name, NULL AS nothing FROM receipts WHERE name = $1", "remote");
@@ -239,14 +229,13 @@ static void test_commits_remote_branches(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_rows_affected_and_null_parameters(void **state)
+TEST(test_rows_affected_and_null_parameters)
 {
     const char *values[2] = {NULL, "3"};
     struct tx_error e;
     txn_rows *rows;
     txn *t = kit_begin(client);
 
-    (void)state;
     rows = exec_rows(t, "bank_a", "UPDATE accounts SET balance = balance WHERE id <= $1", "10");
     assert_int_equal(txn_rows_affected(rows), 10);
     assert_int_equal(txn_rows_count(rows), 0);
@@ -260,11 +249,10 @@ static void test_rows_affected_and_null_parameters(void **state)
     txn_free(t);
 }
 
-static void test_rolls_remote_branches_back(void **state)
+TEST(test_rolls_remote_branches_back)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     move_remote(t, "bank_a", "remote undone", -5);
     move_remote(t, "bank_b", "remote undone", 5);
     assert_int_equal(txn_rollback(t, NULL), TX_OK);
@@ -273,11 +261,10 @@ static void test_rolls_remote_branches_back(void **state)
     assert_int_equal(kit_receipts(&kit, "remote undone"), 0);
 }
 
-static void test_commits_mixed_branches(void **state)
+TEST(test_commits_mixed_branches)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     kit_enlist(t, "bank_a", conn[0]);
     kit_move(conn[0], "mixed", -5);
     move_remote(t, "bank_b", "mixed", 5);
@@ -288,23 +275,21 @@ static void test_commits_mixed_branches(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_single_remote_writer_commits_in_one_phase(void **state)
+TEST(test_single_remote_writer_commits_in_one_phase)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     txn_rows_free(exec_rows(t, "bank_a", "UPDATE accounts SET balance = balance WHERE id = 9", NULL));
     commit(t, TXN_COMPLETED);
     assert_string_equal(txn_id(t), "");
     txn_free(t);
 }
 
-static void test_a_refused_statement_leaves_only_rollback(void **state)
+TEST(test_a_refused_statement_leaves_only_rollback)
 {
     struct tx_error e;
     txn *t = kit_begin(client);
 
-    (void)state;
     move_remote(t, "bank_a", "refused", -5);
     assert_int_equal(txn_exec(t, "bank_b", "SELECT 1 / 0", 0, NULL, NULL, &e), TX_ESTATEMENT);
     assert_non_null(strstr(e.msg, "22012"));
@@ -316,12 +301,11 @@ static void test_a_refused_statement_leaves_only_rollback(void **state)
 }
 
 /* The statement is refused, so the work is neither committed nor prepared under the application's name. */
-static void test_a_statement_cannot_end_the_transaction(void **state)
+TEST(test_a_statement_cannot_end_the_transaction)
 {
     static const char *const sql[] = {"COMMIT", "/* /* */ */ COMMIT AND CHAIN", "-- x\rCOMMIT",
                                       "/* /* */ */ PREPARE TRANSACTION 'foo'"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof sql / sizeof *sql; i++) {
         struct tx_error e;
         txn *t = kit_begin(client);
@@ -335,12 +319,11 @@ static void test_a_statement_cannot_end_the_transaction(void **state)
     assert_int_equal(kit_receipts(&kit, "ended"), 0);
 }
 
-static void test_unknown_resource(void **state)
+TEST(test_unknown_resource)
 {
     struct tx_error e;
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_exec(t, "bank_z", "SELECT 1", 0, NULL, NULL, &e), TX_ENOTFOUND);
     assert_non_null(strstr(e.msg, "bank_z"));
     txn_free(t);
@@ -348,12 +331,11 @@ static void test_unknown_resource(void **state)
 
 /* Outcomes */
 
-static void test_outcomes(void **state)
+TEST(test_outcomes)
 {
     char id[KIT_ID_SIZE];
     txn *t = begin_direct();
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     assert_outcome(id, TX_OUTCOME_PENDING);
     kit_move(conn[0], "looked up", -5);
@@ -365,12 +347,11 @@ static void test_outcomes(void **state)
 }
 
 /* The ledger drops the record once the client has acknowledged it. A lookup must not answer "aborted" then. */
-static void test_outcome_of_what_is_finished_and_acknowledged(void **state)
+TEST(test_outcome_of_what_is_finished_and_acknowledged)
 {
     char id[KIT_ID_SIZE];
     txn *t = begin_direct();
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     kit_move(conn[0], "acknowledged", -5);
     kit_move(conn[1], "acknowledged", 5);
@@ -383,12 +364,11 @@ static void test_outcome_of_what_is_finished_and_acknowledged(void **state)
 
 /* A transaction without a record stops being pending when its last call returns, although the coordinators
  * learn of its end only later. */
-static void test_outcome_of_what_left_no_record(void **state)
+TEST(test_outcome_of_what_left_no_record)
 {
     char id[3][KIT_ID_SIZE];
     txn *t = begin_direct();
 
-    (void)state;
     snprintf(id[0], KIT_ID_SIZE, "%s", txn_id(t));
     kit_move(conn[0], "never", -5);
     assert_int_equal(txn_rollback(t, NULL), TX_OK);
@@ -408,14 +388,13 @@ static void test_outcome_of_what_left_no_record(void **state)
     txn_free(t);
 }
 
-static void test_outcome_of_what_never_was(void **state)
+TEST(test_outcome_of_what_never_was)
 {
     enum tx_outcome outcome;
     struct tx_error e;
     txn *t = kit_begin(client);
     char id[KIT_ID_SIZE];
 
-    (void)state;
     assert_int_equal(tx_client_outcome(client, "no id", &outcome, &e), TX_EINVAL);
     snprintf(id, sizeof id, "%s", txn_id(t));
     id[0] = id[0] == 'a' ? 'b' : 'a'; /* an id of another group */
@@ -426,49 +405,15 @@ static void test_outcome_of_what_never_was(void **state)
     txn_free(t);
 }
 
-static void test_single_writer_whose_id_was_asked_for_is_logged(void **state)
+TEST(test_single_writer_whose_id_was_asked_for_is_logged)
 {
     txn *t = kit_begin(client);
     char id[KIT_ID_SIZE];
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     kit_enlist(t, "bank_a", conn[0]);
     kit_exec(conn[0], "UPDATE accounts SET balance = balance WHERE id = 9");
     commit(t, TXN_COMPLETED);
     assert_outcome(id, TX_OUTCOME_COMMITTED);
     txn_free(t);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_connections, tear_down_connections)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commits_direct_branches),
-        TEST(test_rolls_direct_branches_back),
-        TEST(test_free_rolls_back),
-        TEST(test_takes_a_transaction_block_as_it_is),
-        TEST(test_connections_serve_again_and_again),
-        TEST(test_decision_logged_is_finished_by_agents),
-        TEST(test_read_only_branch_is_not_prepared),
-        TEST(test_single_writer_commits_in_one_phase),
-        TEST(test_all_read_only),
-        TEST(test_commits_remote_branches),
-        TEST(test_rows_affected_and_null_parameters),
-        TEST(test_rolls_remote_branches_back),
-        TEST(test_commits_mixed_branches),
-        TEST(test_single_remote_writer_commits_in_one_phase),
-        TEST(test_a_refused_statement_leaves_only_rollback),
-        TEST(test_a_statement_cannot_end_the_transaction),
-        TEST(test_unknown_resource),
-        TEST(test_outcomes),
-        TEST(test_outcome_of_what_is_finished_and_acknowledged),
-        TEST(test_outcome_of_what_left_no_record),
-        TEST(test_outcome_of_what_never_was),
-        TEST(test_single_writer_whose_id_was_asked_for_is_logged),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -2,7 +2,7 @@
  * PostgreSQL, and bank_b MariaDB or MySQL. */
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 #define LOCK "SELECT id FROM accounts WHERE id = 1 FOR UPDATE"
@@ -12,42 +12,27 @@
 enum { LOCK_IN_B = 1, LOCKS_LATER = 2, IS_LOGGED = 4, REMOTE_WRITER = 8, REMOTE_LOCKER = 16, VARIANTS = 32 };
 
 static const char *const banks[] = {"bank_a", "bank_b"};
-static struct kit kit;
 static struct step_conn conns[2];
 static tx_client *client;
 static struct tx_error e;
 
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "order", &(struct kit_options){.mariadb = true});
-    return 0;
-}
-
 static void open_client(unsigned commit_timeout_ms)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .commit_timeout_ms = commit_timeout_ms};
-
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = commit_timeout_ms});
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     open_client(0);
     step_open_pg(&conns[0], kit_connect(&kit, 0), TX_SCRIPT_VALUE | TX_WARNINGS, true);
     step_open_mariadb(&conns[1], kit_connect_mariadb(world_server_port(kit.bank[1])), true);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     step_close(&conns[0]);
     step_close(&conns[1]);
     tx_client_close(client);
-    return 0;
 }
 
 static void run(txn *t, int bank, bool is_remote, const char *sql)
@@ -106,34 +91,33 @@ static void assert_protects(const char *lock, int variant)
     assert_int_equal(read_balance(writer), before + 1);
 }
 
-static void test_row_lock(void **state)
+KIT(.mariadb = true, .no_reset = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_row_lock)
 {
-    (void)state;
     for (int variant = 0; variant < VARIANTS; variant++)
         assert_protects(LOCK, variant);
 }
 
-static void test_marked_writer(void **state)
+TEST(test_marked_writer)
 {
-    (void)state;
     for (int variant = 0; variant < VARIANTS; variant++)
         assert_protects(WRITE, variant);
 }
 
 /* Each reader in bank_b follows a writer there, so libtx tries to prepare it. A remote one is prepared, and
  * MariaDB then releases its shared locks. */
-static void test_shared_lock(void **state)
+TEST(test_shared_lock)
 {
-    (void)state;
     for (int variant = 0; variant < (world_is_mysql() ? VARIANTS : REMOTE_LOCKER); variant++)
         assert_protects(variant & LOCK_IN_B ? "SELECT id FROM accounts WHERE id = 1 LOCK IN SHARE MODE"
                                             : "SELECT id FROM accounts WHERE id = 1 FOR SHARE",
                         variant);
 }
 
-static void test_notify_beside_an_earlier_writer(void **state)
+TEST(test_notify_beside_an_earlier_writer)
 {
-    (void)state;
     for (int notifies = 0; notifies < 2; notifies++) {
         txn *t = kit_begin(client);
 
@@ -148,13 +132,12 @@ static void test_notify_beside_an_earlier_writer(void **state)
 }
 
 /* The writer loses its connection after the decision, while its agent is down. */
-static void test_agents_keep_the_order(void **state)
+TEST(test_agents_keep_the_order)
 {
     long long before = read_balance(0);
     struct tx_request r;
     txn *t;
 
-    (void)state;
     tx_client_close(client);
     open_client(4000);
     t = kit_begin(client);
@@ -174,20 +157,4 @@ static void test_agents_keep_the_order(void **state)
     world_process_start_ready(kit.agent[0], NULL);
     assert_int_equal(world_sql_number(kit.bank[1], LOCK), 1);
     assert_int_equal(read_balance(0), before + 1);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_row_lock),
-        TEST(test_marked_writer),
-        TEST(test_shared_lock),
-        TEST(test_notify_beside_an_earlier_writer),
-        TEST(test_agents_keep_the_order),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

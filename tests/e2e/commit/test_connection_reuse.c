@@ -100,33 +100,20 @@ static const char *const manner_names[] = {"completed",  "logged",      "single"
 
 static PGconn *conn[2], *observer[2];
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "taken", NULL);
     kit_connect_both(&kit, observer);
-    return 0;
 }
 
-static int close_group(void **state)
+FIXTURE(close_group)
 {
-    (void)state;
     kit_disconnect_both(observer);
-    return 0;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .parallel_commit = 1};
-    struct tx_error e;
-
-    (void)state;
-    kit_settle(&kit);
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
+    client = kit_open_client(kit.world, (struct tx_client_options){.parallel_commit = 1});
     kit_connect_both(&kit, conn);
-    return 0;
 }
 
 static long long receipts(int bank, const char *name)
@@ -225,14 +212,17 @@ static void plays_a_row(void **state)
     for (enum manner manner = 0; manner < MANNERS; manner++)
         play(*state, manner);
 }
+TEST_ROWS(rows, plays_a_row);
+
+KIT();
+SUITE(.open = open_group, .close = close_group, .set_up = set_up, .tear_down = tear_down_connections);
 
 /* The application sends COMMIT on an enlisted connection, and does not read the result. */
-static void test_commit_that_was_not_read(void **state)
+TEST(test_commit_that_was_not_read)
 {
     txn *t = begin(COMPLETED, "unread");
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(PQsendQuery(conn[1], "COMMIT"), 1);
     world_sql(kit.bank[1], "SELECT pg_sleep(0.1)"); /* let the COMMIT finish before libtx can cancel it */
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EHEURISTIC);
@@ -241,12 +231,11 @@ static void test_commit_that_was_not_read(void **state)
     assert_int_equal(receipts(1, "unread"), 1);
 }
 
-static void test_prepared_by_the_application(void **state)
+TEST(test_prepared_by_the_application)
 {
     txn *t = begin(COMPLETED, "mine");
     struct tx_error e;
 
-    (void)state;
     kit_exec(conn[1], "PREPARE TRANSACTION 'mine'");
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EHAZARD);
     assert_non_null(strstr(e.msg, "PREPARE TRANSACTION"));
@@ -257,12 +246,11 @@ static void test_prepared_by_the_application(void **state)
 
 /* If an enlisted connection is reset or closed, the transaction rolls back. libtx must touch neither the new
  * session nor the freed connection. */
-static void test_closed_and_made_anew(void **state)
+TEST(test_closed_and_made_anew)
 {
     txn *t = begin(COMPLETED, "anew"), *closed;
     struct tx_error e;
 
-    (void)state;
     PQreset(conn[1]);
     kit_exec(conn[1], "BEGIN");
     kit_exec(conn[1], NEXT);
@@ -280,34 +268,14 @@ static void test_closed_and_made_anew(void **state)
 }
 
 /* A connection closed between the end of a transaction and txn_free(). */
-static void test_closed_before_it_is_freed(void **state)
+TEST(test_closed_before_it_is_freed)
 {
     txn *t = begin(COMPLETED, "later");
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
     PQfinish(conn[1]);
     txn_free(t);
     conn[1] = kit_connect(&kit, 1);
     assert_int_equal(kit_receipts(&kit, "later"), 2);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest others[] = {
-        cmocka_unit_test_setup_teardown(test_commit_that_was_not_read, set_up, tear_down_connections),
-        cmocka_unit_test_setup_teardown(test_prepared_by_the_application, set_up, tear_down_connections),
-        cmocka_unit_test_setup_teardown(test_closed_and_made_anew, set_up, tear_down_connections),
-        cmocka_unit_test_setup_teardown(test_closed_before_it_is_freed, set_up, tear_down_connections),
-    };
-    enum { ROWS = sizeof rows / sizeof *rows, OTHERS = sizeof others / sizeof *others };
-    struct CMUnitTest tests[ROWS + OTHERS];
-
-    kit_main(argc, argv);
-    for (size_t i = 0; i < ROWS; i++)
-        tests[i] = (struct CMUnitTest){rows[i].name, plays_a_row, set_up, tear_down_connections,
-                                       (void *)(uintptr_t)&rows[i]};
-    memcpy(tests + ROWS, others, sizeof others);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, close_group));
 }

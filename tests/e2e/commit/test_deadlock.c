@@ -4,6 +4,7 @@
 
 #include "libtx/shared/util/json.h"
 #include "tests/lib/deadlock_kit.h"
+#include "tests/lib/test.h"
 
 enum { PLAYERS = 8, REMOTE = 7 };
 
@@ -16,21 +17,11 @@ static bool banks_are_up(void *arg)
 }
 
 /* bank_b2 is a second resource in bank_b's server, with another agent. */
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    static const char *const patient[] = {"--election", "1s", NULL}, *const no_flags[] = {NULL};
-    const struct kit_options options = {.mariadb = true,
-                                        .nodes = 3,
-                                        .coordinator_flags = patient,
-                                        .agent_flags = no_flags,
-                                        .settings = WORLD_ARGS("innodb-lock-wait-timeout=60",
-                                                               "innodb-autoinc-lock-mode=1",
-                                                               "loose-information-schema-stats-expiry=0")};
     char twin[2 * WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
 
-    (void)state;
     assert_int_equal(mysql_library_init(0, NULL, NULL), 0);
-    kit_open(&kit, "deadlock", &options);
     memcpy(banks, kit.bank, sizeof kit.bank);
     banks[PG_C] = world_server_new(kit.world, "bank_c", NULL);
     world_accounts(banks[PG_C], KIT_ACCOUNTS, KIT_BALANCE);
@@ -40,17 +31,12 @@ static int open_group(void **state)
              world_server_conninfo(banks[MARIA_B], "assent_agent", conninfo));
     world_process_start_ready(world_agent_new(kit.world, "agent_c", &banks[PG_C], 1, WORLD_ARGS(twin)), NULL);
     assert_true(world_wait(KIT_SETTLE_MS, banks_are_up, NULL));
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
-    for (int i = 0; i < PLAYERS; i++)
-        player_close(&players[i]);
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    players_close(players, PLAYERS, kit.world);
     assert_int_equal(world_sum_balances(kit.world), BANKS * KIT_ACCOUNTS * KIT_BALANCE);
-    return 0;
 }
 
 /* Each letter is a player and the bank of the row that it holds. It then wants the next player's row. */
@@ -87,29 +73,32 @@ static void play_ring(const char *ring, unsigned even_remote, unsigned odd_remot
     assert_int_equal(victim->rc, TX_OK);
 }
 
-static void test_two_direct(void **state)
+KIT(.mariadb = true, .nodes = 3, .coordinator_flags = WORLD_ARGS("--election", "1s"),
+    .agent_flags = (const char *const[]){NULL},
+    .settings = WORLD_ARGS("innodb-lock-wait-timeout=60", "innodb-autoinc-lock-mode=1",
+                           "loose-information-schema-stats-expiry=0"),
+    .no_reset = true);
+SUITE(.open = open_group, .tear_down = tear_down);
+
+TEST(test_two_direct)
 {
-    (void)state;
     play_ring("ac", 0, 0);
     play_ring("ba", 0, 0);
 }
 
-static void test_two_remote(void **state)
+TEST(test_two_remote)
 {
-    (void)state;
     play_ring("ac", REMOTE, REMOTE);
     play_ring("ba", REMOTE, REMOTE);
 }
 
-static void test_two_mixed(void **state)
+TEST(test_two_mixed)
 {
-    (void)state;
     play_ring("ab", 1U << PG_A, 1U << MARIA_B);
 }
 
-static void test_five(void **state)
+TEST(test_five)
 {
-    (void)state;
     play_ring("abcab", 0, 0);
     play_ring("cbacb", REMOTE, REMOTE);
     play_ring("bcabc", 1U << PG_A, 1U << MARIA_B);
@@ -119,9 +108,8 @@ static void test_five(void **state)
 /* From PostgreSQL 16 on, a membership keeps the INHERIT setting that the role had when it was granted. */
 #define GRANT_APP_AGAIN "; REVOKE app FROM assent_agent; GRANT app TO assent_agent"
 
-static void test_without_the_right_to_read_statements(void **state)
+TEST(test_without_the_right_to_read_statements)
 {
-    (void)state;
     world_sql(banks[PG_A],
               "REVOKE pg_read_all_stats FROM assent_agent; ALTER ROLE assent_agent NOINHERIT" GRANT_APP_AGAIN);
     play_ring("ac", 0, 0);
@@ -130,9 +118,8 @@ static void test_without_the_right_to_read_statements(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("deadlocks", "--limit", "1"), 0, "insufficient privilege");
 }
 
-static void test_an_old_program_gets_the_code_that_it_knows(void **state)
+TEST(test_an_old_program_gets_the_code_that_it_knows)
 {
-    (void)state;
     players[0].is_old_program = players[1].is_old_program = true;
     play_ring("ac", 0, REMOTE);
 }
@@ -142,9 +129,8 @@ static bool has_prepared(void *bank)
     return world_prepared_count(bank) > 0;
 }
 
-static void test_through_prepared_remote_branches(void **state)
+TEST(test_through_prepared_remote_branches)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         players[i].remote = REMOTE;
         player_take(&players[i], i, 1);
@@ -176,19 +162,17 @@ static void play_against_a_commit(int key)
     assert_ptr_equal(players_await(players, 2), &players[0]);
 }
 
-static void test_preparing_and_staged_transactions_are_no_victims(void **state)
+TEST(test_preparing_and_staged_transactions_are_no_victims)
 {
-    (void)state;
     play_against_a_commit(1);
     players[1].when = TXN_DECISION_LOGGED;
     play_against_a_commit(2);
 }
 
-static void test_through_an_ordinary_session(void **state)
+TEST(test_through_an_ordinary_session)
 {
     PGconn *plain = kit_connect(&kit, PG_A);
 
-    (void)state;
     player_take(&players[0], PG_A, 1);
     player_take(&players[1], MARIA_B, 1);
     kit_exec(plain, "BEGIN; UPDATE accounts SET balance = balance WHERE id = 2");
@@ -202,14 +186,13 @@ static void test_through_an_ordinary_session(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("deadlocks", "--limit", "1"), 0, "0 + balance");
 }
 
-static void test_behind_a_crowd(void **state)
+TEST(test_behind_a_crowd)
 {
     enum { CROWD = 30 };
     static const char sql[] = "UPDATE accounts SET balance = balance WHERE id = 1";
     PGconn *pg[CROWD];
     MYSQL *my[CROWD];
 
-    (void)state;
     player_take(&players[0], PG_A, 1);
     player_take(&players[1], MARIA_B, 1);
     for (int i = 0; i < CROWD; i++) {
@@ -227,9 +210,8 @@ static void test_behind_a_crowd(void **state)
     }
 }
 
-static void test_through_a_shared_lock_in_mariadb(void **state)
+TEST(test_through_a_shared_lock_in_mariadb)
 {
-    (void)state;
     player_take(&players[0], PG_A, 1);
     player_take(&players[1], PG_A, 2);
     assert_int_equal(player_run(&players[1], MARIA_B, "SELECT * FROM accounts WHERE id = 1 LOCK IN SHARE MODE"),
@@ -239,11 +221,10 @@ static void test_through_a_shared_lock_in_mariadb(void **state)
     players_await(players, 2);
 }
 
-static void test_two_resources_in_one_server(void **state)
+TEST(test_two_resources_in_one_server)
 {
     struct tx_error e;
 
-    (void)state;
     player_take(players, MARIA_B, 1);
     assert_int_equal(txn_exec(players->t, "bank_b2", "DELETE FROM accounts WHERE id = 1", 0, NULL, NULL, &e),
                      TX_EDEADLOCK);
@@ -253,11 +234,10 @@ static void test_two_resources_in_one_server(void **state)
 }
 
 /* After ROLLBACK TO, PostgreSQL would commit the victim, and its only writing branch needs no coordinator. */
-static void test_a_victim_cannot_commit_in_one_phase(void **state)
+TEST(test_a_victim_cannot_commit_in_one_phase)
 {
     struct player *young = &players[1];
 
-    (void)state;
     player_take(players, PG_A, 1);
     young->t = kit_begin(players->client);
     assert_int_equal(player_add(young, PG_C, 1, -1), TX_OK);
@@ -271,12 +251,11 @@ static void test_a_victim_cannot_commit_in_one_phase(void **state)
     assert_int_equal(players->rc, TX_OK);
 }
 
-static void test_operators_see_open_transactions_and_the_cycle(void **state)
+TEST(test_operators_see_open_transactions_and_the_cycle)
 {
     char key[WORLD_PATH_SIZE], line[2 * KIT_ID_SIZE];
     struct world_process *leader = kit.node[kit_await_group(&kit)];
 
-    (void)state;
     player_take(&players[0], PG_A, 41);
     player_take(&players[1], MARIA_B, 42);
     assert_int_equal(txn_set_name(players->t, "order 7"), TX_OK);
@@ -313,9 +292,8 @@ static bool has_inserted(void *bank)
 }
 
 /* The slow INSERT holds the table's AUTO-INC lock, but only until the statement ends. */
-static void test_a_lock_that_ends_with_its_statement_makes_no_victim(void **state)
+TEST(test_a_lock_that_ends_with_its_statement_makes_no_victim)
 {
-    (void)state;
     world_sql(banks[MARIA_B], "CREATE TABLE counted (id int AUTO_INCREMENT PRIMARY KEY, n int);"
                               "CREATE TABLE two (seq int PRIMARY KEY); INSERT INTO two VALUES (1), (2)");
     player_take(&players[0], PG_A, 1);
@@ -329,9 +307,8 @@ static void test_a_lock_that_ends_with_its_statement_makes_no_victim(void **stat
 }
 
 /* mysql_change_user() frees the connection's user and password, perhaps while another thread cancels. */
-static void test_cancelling_does_not_read_the_applications_connection(void **state)
+TEST(test_cancelling_does_not_read_the_applications_connection)
 {
-    (void)state;
     player_take(&players[0], MARIA_B, 1);
     players[1].t = kit_begin(players->client);
     assert_int_equal(player_add(&players[1], PG_A, 1, -1), TX_OK);
@@ -348,11 +325,10 @@ static bool logs_unreadable_waits(void *agent)
            world_process_logged(agent, "view pg_locks");
 }
 
-static void test_an_agent_says_why_it_cannot_read_waits(void **state)
+TEST(test_an_agent_says_why_it_cannot_read_waits)
 {
     bool is_logged;
 
-    (void)state;
     world_sql(banks[PG_A], "REVOKE SELECT ON pg_locks FROM PUBLIC");
     start_ring("ac");
     is_logged = world_wait(KIT_SETTLE_MS, logs_unreadable_waits, kit.agent[PG_A]);
@@ -380,11 +356,10 @@ static void *stand_in_queue(void *arg)
     return NULL;
 }
 
-static void test_a_queue_has_no_victim(void **state)
+TEST(test_a_queue_has_no_victim)
 {
     const char *seconds = getenv("ASSENT_QUEUE_SECONDS");
 
-    (void)state;
     for (unsigned i = 0; i < PLAYERS; i++) {
         players[i].remote = i;
         player_begin(&players[i]);
@@ -413,13 +388,12 @@ static uint64_t clients_requests(unsigned node)
 }
 
 /* The allowance is for opening the client, and for heartbeats and resent requests, which depend on time. */
-static void test_a_commit_stays_one_request(void **state)
+TEST(test_a_commit_stays_one_request)
 {
     enum { COMMITS = 100, OPENING = 5 };
     unsigned leader = kit_await_group(&kit);
     uint64_t began_ms = world_now_ms(), before = clients_requests(leader), n;
 
-    (void)state;
     for (int i = 0; i < COMMITS; i++) {
         player_take(players, PG_A, 1);
         assert_int_equal(player_add(players, PG_C, 1, 1), TX_OK);
@@ -431,46 +405,14 @@ static void test_a_commit_stays_one_request(void **state)
 }
 
 /* A stopped agent keeps the first leader from completing the cycle. */
-static void test_the_leader_dies_during_detection(void **state)
+TEST(test_the_leader_dies_during_detection)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     world_process_signal(kit.agent[MARIA_B], SIGSTOP);
     start_ring("ab");
     kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, players[1].id);
     world_process_kill(kit.node[leader]);
     world_process_signal(kit.agent[MARIA_B], SIGCONT);
     kit_assert_admin(&kit, WORLD_ARGS("deadlocks"), 0, players_await(players, 2)->id);
-}
-
-#define TEST(f) cmocka_unit_test_teardown(f, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_two_direct),
-        TEST(test_two_remote),
-        TEST(test_two_mixed),
-        TEST(test_five),
-        TEST(test_without_the_right_to_read_statements),
-        TEST(test_an_old_program_gets_the_code_that_it_knows),
-        TEST(test_through_prepared_remote_branches),
-        TEST(test_preparing_and_staged_transactions_are_no_victims),
-        TEST(test_through_an_ordinary_session),
-        TEST(test_behind_a_crowd),
-        TEST(test_through_a_shared_lock_in_mariadb),
-        TEST(test_two_resources_in_one_server),
-        TEST(test_a_victim_cannot_commit_in_one_phase),
-        TEST(test_operators_see_open_transactions_and_the_cycle),
-        TEST(test_a_lock_that_ends_with_its_statement_makes_no_victim),
-        TEST(test_cancelling_does_not_read_the_applications_connection),
-        TEST(test_an_agent_says_why_it_cannot_read_waits),
-        TEST(test_a_queue_has_no_victim),
-        TEST(test_a_commit_stays_one_request),
-        TEST(test_the_leader_dies_during_detection),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

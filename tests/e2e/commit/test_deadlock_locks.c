@@ -3,32 +3,27 @@
 #include "libtx/client/client.h"
 #include "libtx/libtx_lock.h"
 #include "tests/lib/deadlock_kit.h"
+#include "tests/lib/test.h"
 
 enum { PLAYERS = 3, REMOTE = 3, WAIT_MS = 15000 };
 
 static struct player players[PLAYERS], *const older = &players[0], *const younger = &players[1];
 static enum tx_lock_mode modes[PLAYERS]; /* how each player asks for the lock "x" */
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     assert_int_equal(mysql_library_init(0, NULL, NULL), 0);
-    kit_open(&kit, "deadlock_locks",
-             &(struct kit_options){.mariadb = true, .settings = WORLD_ARGS("innodb-lock-wait-timeout=15")});
     memcpy(banks, kit.bank, sizeof kit.bank);
     world_sql(banks[PG_A], "ALTER DATABASE bank SET lock_timeout = '15s'");
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     for (int i = 0; i < PLAYERS; i++)
         player_close(&players[i]);
     memset(modes, 0, sizeof modes);
     kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "No lock is held.");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    return 0;
 }
 
 static int lock_x(struct player *p)
@@ -88,9 +83,11 @@ static void play_victim_in_txn_lock(int bank)
     assert_non_null(strstr(younger->error.msg, older->id));
 }
 
-static void test_the_victim_waits_in_txn_lock(void **state)
+KIT(.mariadb = true, .settings = WORLD_ARGS("innodb-lock-wait-timeout=15"), .no_reset = true);
+SUITE(.open = open_group, .tear_down = tear_down);
+
+TEST(test_the_victim_waits_in_txn_lock)
 {
-    (void)state;
     play_everywhere(play_victim_in_txn_lock);
     kit_assert_admin(&kit, WORLD_ARGS("deadlocks", "--limit", "1"), 0, "lock \"x\"");
     assert_true(world_process_logged(kit.coordinator, "lock=\"x\""));
@@ -106,16 +103,14 @@ static void play_victim_in_a_statement(int bank)
     assert_ptr_equal(players_await(players, 2), younger);
 }
 
-static void test_the_victim_waits_in_a_statement(void **state)
+TEST(test_the_victim_waits_in_a_statement)
 {
-    (void)state;
     play_everywhere(play_victim_in_a_statement);
 }
 
 /* The reader waits for another reader only because a writer, the youngest of all, queues between them. */
-static void test_a_writer_that_only_queues_is_spared(void **state)
+TEST(test_a_writer_that_only_queues_is_spared)
 {
-    (void)state;
     modes[0] = modes[1] = TX_LOCK_SHARED;
     begin_with_x(older);
     player_take(younger, PG_A, 1);
@@ -136,11 +131,10 @@ static void *finish_under_y(void *arg)
     return NULL;
 }
 
-static void test_through_a_transaction_without_a_branch(void **state)
+TEST(test_through_a_transaction_without_a_branch)
 {
     struct player *youngest = &players[2];
 
-    (void)state;
     player_take(older, MARIA_B, 1);
     player_begin(younger);
     assert_int_equal(txn_lock(younger->t, "y", TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
@@ -171,20 +165,18 @@ static void play_under_a_handle(bool is_required)
     assert_int_equal(older->statement_rc, TX_EDEADLOCK);
 }
 
-static void test_through_the_owner_of_a_handle(void **state)
+TEST(test_through_the_owner_of_a_handle)
 {
-    (void)state;
     play_under_a_handle(true);
     younger->remote = REMOTE;
     play_under_a_handle(false);
 }
 
-static void test_through_a_thread_that_waits_for_a_handle(void **state)
+TEST(test_through_a_thread_that_waits_for_a_handle)
 {
     struct player *waiter = &players[2];
     tx_lock *held, *wanted = NULL;
 
-    (void)state;
     player_take(older, PG_A, 1);
     assert_int_equal(txn_lock(older->t, "y", TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
     player_begin(waiter);
@@ -213,12 +205,11 @@ static void *finish_under_a_handle(void *arg)
 
 /* Each thread stalls the other through a handle, so neither member is a better victim. Only the call fails: the
  * thread's transaction can still commit. */
-static void test_the_victim_waits_in_tx_lock_acquire(void **state)
+TEST(test_the_victim_waits_in_tx_lock_acquire)
 {
     tx_lock *wanted = NULL;
     struct tx_error e;
 
-    (void)state;
     player_take(older, PG_A, 1);
     assert_int_equal(txn_lock(older->t, "y", TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
     younger->remote = REMOTE;
@@ -238,11 +229,10 @@ static void test_the_victim_waits_in_tx_lock_acquire(void **state)
 }
 
 /* The lock's owner waits for a row, but that row's holder waits for nobody. */
-static void test_a_chain_has_no_victim(void **state)
+TEST(test_a_chain_has_no_victim)
 {
     struct player *idle = &players[2];
 
-    (void)state;
     player_take(idle, PG_A, 1);
     begin_with_x(older);
     player_take(younger, PG_A, 2);
@@ -282,24 +272,7 @@ static void play_after_the_session(int bank)
     assert_ptr_equal(players_await(players, 2), older);
 }
 
-static void test_a_member_has_lost_its_session(void **state)
+TEST(test_a_member_has_lost_its_session)
 {
-    (void)state;
     play_everywhere(play_after_the_session);
-}
-
-#define TEST(f) cmocka_unit_test_teardown(f, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_the_victim_waits_in_txn_lock),        TEST(test_the_victim_waits_in_a_statement),
-        TEST(test_a_writer_that_only_queues_is_spared), TEST(test_through_a_transaction_without_a_branch),
-        TEST(test_through_the_owner_of_a_handle),       TEST(test_through_a_thread_that_waits_for_a_handle),
-        TEST(test_the_victim_waits_in_tx_lock_acquire), TEST(test_a_chain_has_no_victim),
-        TEST(test_a_member_has_lost_its_session),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -237,31 +237,23 @@ static bool are_up(void *arg)
     return world_resources_up(world, NULL) == 2;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = TRANSACTION_MS,
-                                        .commit_timeout_ms = COMMIT_MS};
-    struct tx_error e;
-
-    (void)state;
     one.state = other.state = NOTHING;
     one.hold_vote = one.hold_commit = other.hold_vote = other.hold_commit = false;
     open_service(&one);
     open_service(&other);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                               .transaction_timeout_ms = TRANSACTION_MS,
+                                                               .commit_timeout_ms = COMMIT_MS});
     assert_true(world_wait(KIT_SETTLE_MS, are_up, NULL));
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     tx_client_close(client);
     close_service(&one);
     close_service(&other);
-    return 0;
 }
 
 /* Starts the commit in a thread, and restarts `one` after it has prepared. `other` withholds its vote. */
@@ -294,15 +286,26 @@ static void assert_committed(pthread_t thread)
     assert_int_equal(state_of(&other), COMMITTED);
 }
 
+FIXTURE(open_world)
+{
+    const struct world_options options = {.name = "doubles", .fail = kit_fail};
+
+    world = world_new(&options);
+    world_process_start_ready(world_coordinator_new(world, "coordinator", NULL), NULL);
+    snprintf(one.address, sizeof one.address, "tcp://127.0.0.1:%u", world_port(world));
+    snprintf(other.address, sizeof other.address, "tcp://127.0.0.1:%u", world_port(world));
+}
+
+SUITE(.open = open_world, .set_up = set_up, .tear_down = tear_down);
+
 /* Tests */
 
 /* The duplicate has the name of a prepared branch. Discarding the duplicate must not roll that branch back. */
-static void a_context_after_a_restart(void **state)
+TEST(a_context_after_a_restart)
 {
     char context[TXN_CONTEXT_SIZE], branch[TX_BRANCH_SIZE];
     pthread_t thread = prepared_and_restarted(kit_begin(client), context);
 
-    (void)state;
     assert_int_equal(join(&one, context, branch), TX_EREFUSED);
     assert_committed(thread);
 }
@@ -351,12 +354,11 @@ static int execute(const struct service *s, const char *context)
     return m.rows.code;
 }
 
-static void a_statement_after_a_restart(void **state)
+TEST(a_statement_after_a_restart)
 {
     char context[TXN_CONTEXT_SIZE], branch[TX_BRANCH_SIZE];
     pthread_t thread = prepared_and_restarted(kit_begin(client), context);
 
-    (void)state;
     (void)join(&one, context, branch); /* waits until it has reached the coordinator */
     assert_int_equal(execute(&one, context), TX_EREFUSED);
     assert_committed(thread);
@@ -365,13 +367,12 @@ static void a_statement_after_a_restart(void **state)
 /* The service dies while it commits the only branch, which is prepared. There is no decision, so the branch is
  * rolled back, whatever age the service reports. txn_commit() waits for that outcome instead of returning "in
  * doubt" at once. */
-static void the_outcome_is_waited_for(void **state)
+TEST(the_outcome_is_waited_for)
 {
     struct tx_error e;
     txn *t = kit_begin(client);
     pthread_t thread;
 
-    (void)state;
     set(&one.hold_commit, true);
     for (int i = 0; i < 100 && txn_exec(t, "one", "work", 0, NULL, NULL, &e) != TX_OK; i++) {
         assert_int_equal(e.code, TX_EUNREACHABLE);
@@ -388,30 +389,4 @@ static void the_outcome_is_waited_for(void **state)
     open_service(&one);
     assert_int_equal(commit_result(thread), TX_EROLLBACK);
     assert_int_equal(state_of(&one), ROLLED_BACK);
-}
-
-static int open_world(void **state)
-{
-    const struct world_options options = {.name = "doubles", .fail = kit_fail};
-
-    (void)state;
-    world = world_new(&options);
-    world_process_start_ready(world_coordinator_new(world, "coordinator", NULL), NULL);
-    snprintf(one.address, sizeof one.address, "tcp://127.0.0.1:%u", world_port(world));
-    snprintf(other.address, sizeof other.address, "tcp://127.0.0.1:%u", world_port(world));
-    return 0;
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(a_context_after_a_restart),
-        TEST(a_statement_after_a_restart),
-        TEST(the_outcome_is_waited_for),
-    };
-    int failed;
-
-    failed = cmocka_run_group_tests(tests, open_world, NULL);
-    return world_free(world, failed != 0) && failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

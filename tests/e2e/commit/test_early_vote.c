@@ -5,13 +5,6 @@
 
 #include "tests/lib/client_kit.h"
 
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "early-vote", NULL);
-    return 0;
-}
-
 struct attempt {
     const char *receipt;
     txn *t;
@@ -50,11 +43,13 @@ static void assert_settled(const char *receipt, long long receipts)
     assert_int_equal(kit_receipts(&kit, receipt), receipts);
 }
 
-static void test_the_decision_needs_no_agent(void **state)
+KIT();
+SUITE(.set_up = set_up_client, .tear_down = tear_down_client);
+
+TEST(test_the_decision_needs_no_agent)
 {
     txn *t = begin_voted("frozen");
 
-    (void)state;
     world_process_signal(kit.agent[0], SIGSTOP);
     kit_commit(t, TXN_DECISION_LOGGED);
     world_process_kill(kit.agent[0]);
@@ -63,12 +58,11 @@ static void test_the_decision_needs_no_agent(void **state)
 }
 
 /* The statement succeeds, and PREPARE TRANSACTION fails on a deferred constraint. */
-static void test_a_failed_prepare_is_no_vote(void **state)
+TEST(test_a_failed_prepare_is_no_vote)
 {
     struct tx_error e;
     txn *t;
 
-    (void)state;
     world_sql(kit.bank[1],
               "CREATE TABLE allowed (name text PRIMARY KEY); ALTER TABLE receipts ADD FOREIGN KEY (name)"
               " REFERENCES allowed DEFERRABLE INITIALLY DEFERRED NOT VALID");
@@ -94,12 +88,11 @@ static bool cancels_the_wait(void *server)
 }
 
 /* A failover could lose this branch, although the server has answered PREPARE TRANSACTION with success. */
-static void test_a_prepare_without_the_standby_is_no_vote(void **state)
+TEST(test_a_prepare_without_the_standby_is_no_vote)
 {
     struct attempt a = {.receipt = "unconfirmed"};
     pthread_t thread;
 
-    (void)state;
     require_standby("nobody");
     a.t = kit_begin(client);
     assert_int_equal(pthread_create(&thread, NULL, execute, &a), 0);
@@ -110,17 +103,4 @@ static void test_a_prepare_without_the_standby_is_no_vote(void **state)
     txn_free(a.t);
     require_standby("");
     kit_assert_sound(&kit);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_the_decision_needs_no_agent, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_a_failed_prepare_is_no_vote, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_a_prepare_without_the_standby_is_no_vote, set_up_client,
-                                        tear_down_client),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests_name("early_vote", tests, open_group, NULL));
 }

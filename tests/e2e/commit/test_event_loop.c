@@ -5,20 +5,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { ACCOUNTS = 400, IN_FLIGHT = 200, PATIENCE_MS = 120000 };
 
-static struct kit kit;
 static struct world_process *example;
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     static const char *const names[2] = {"bank_a", "bank_b"};
     const struct world_server_options options = {.max_prepared_transactions = 2 * IN_FLIGHT,
                                                  .settings = WORLD_ARGS("max_connections=250")};
 
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "event-loop", .fail = kit_fail, .no_fsync = true});
     kit.coordinator = world_coordinator_new(kit.world, "coordinator", NULL);
     world_process_start_ready(kit.coordinator, NULL);
@@ -28,15 +26,12 @@ static int open_group(void **state)
     }
     world_process_start_ready(world_agent_new(kit.world, "agent", kit.bank, 2, NULL), NULL);
     kit_await_agents(&kit);
-    return 0;
 }
 
-static int fill_accounts(void **state)
+FIXTURE(fill_accounts)
 {
-    (void)state;
     for (int i = 0; i < 2; i++)
         world_accounts(kit.bank[i], ACCOUNTS, KIT_BALANCE);
-    return 0;
 }
 
 static void start_example(int transfers, int pool_size)
@@ -140,18 +135,18 @@ static size_t run_with_full_pool(int transfers, int pool_size)
     return most;
 }
 
-static void test_hundreds_in_flight_need_no_more_threads(void **state)
+SUITE(.open = open_group, .set_up = fill_accounts);
+
+TEST(test_hundreds_in_flight_need_no_more_threads)
 {
     enum { MOST_THREADS = 4 }; /* the program's own, and the library's */
 
-    (void)state;
     assert_in_range(run_with_full_pool(ACCOUNTS, IN_FLIGHT), 2, MOST_THREADS);
 }
 
 /* The transfers after the failed ones reuse their connections. */
-static void test_a_failed_statement_rolls_back(void **state)
+TEST(test_a_failed_statement_rolls_back)
 {
-    (void)state;
     world_sql(kit.bank[1], "DELETE FROM accounts WHERE id = 1;"
                            "ALTER TABLE accounts ADD CONSTRAINT frozen CHECK (id <> 2) NOT VALID");
     start_example(6, 1);
@@ -176,15 +171,13 @@ static void lose_blocked_connections(PGconn *holder)
     assert_outcomes(7, 3);
 }
 
-static void test_connections_lost_in_a_statement(void **state)
+TEST(test_connections_lost_in_a_statement)
 {
-    (void)state;
     lose_blocked_connections(hold("LOCK accounts IN SHARE MODE"));
 }
 
-static void test_connections_lost_while_they_prepare(void **state)
+TEST(test_connections_lost_while_they_prepare)
 {
-    (void)state;
     world_sql(kit.bank[1], "CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS"
                            " 'BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN NULL; END';"
                            "CREATE CONSTRAINT TRIGGER pause AFTER UPDATE ON accounts INITIALLY DEFERRED"
@@ -193,15 +186,48 @@ static void test_connections_lost_while_they_prepare(void **state)
     world_sql(kit.bank[1], "DROP FUNCTION pause CASCADE");
 }
 
+/* Cancels each wait, until the example has reported the outcome. */
+static bool cancel_waits_for_standby(void *arg)
+{
+    (void)arg;
+    world_sql(kit.bank[1], "SELECT pg_cancel_backend(pid) FROM pg_stat_activity"
+                           " WHERE usename = 'app' AND wait_event = 'SyncRep'");
+    return !world_process_running(example);
+}
+
+/* PREPARE TRANSACTION then succeeds, and only its warning shows that no standby has the branch. */
+TEST(test_a_cancelled_wait_for_the_standby_rolls_back)
+{
+    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = 'absent'");
+    world_server_stop(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    kit_await_agents(&kit);
+    start_example(1, 1);
+    assert_true(world_wait(PATIENCE_MS, cancel_waits_for_standby, NULL));
+    world_sql(kit.bank[1], "ALTER SYSTEM RESET synchronous_standby_names");
+    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
+    assert_outcomes(0, 1);
+    assert_true(world_process_logged(example, "standby"));
+}
+
+TEST(test_a_database_is_down)
+{
+    world_server_stop(kit.bank[1]);
+    start_example(5, 2);
+    world_process_wait(example, PATIENCE_MS);
+    world_server_start(kit.bank[1]);
+    assert_outcomes(0, 5);
+    kit_await_agents(&kit);
+}
+
 /* The test's transaction is the older one, so the example's is the victim. */
-static void test_a_victim_runs_again(void **state)
+TEST(test_a_victim_runs_again)
 {
     static const char lock[] = "SELECT FROM accounts WHERE id = 1 FOR UPDATE";
     tx_client *client;
     PGconn *conn[2];
     txn *t;
 
-    (void)state;
     assert_int_equal(tx_client_new(&client,
                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
                                    NULL),
@@ -220,55 +246,4 @@ static void test_a_victim_runs_again(void **state)
     assert_true(world_process_logged(example, "1 runs again"));
     kit_disconnect_both(conn);
     tx_client_close(client);
-}
-
-/* Cancels each wait, until the example has reported the outcome. */
-static bool cancel_waits_for_standby(void *arg)
-{
-    (void)arg;
-    world_sql(kit.bank[1], "SELECT pg_cancel_backend(pid) FROM pg_stat_activity"
-                           " WHERE usename = 'app' AND wait_event = 'SyncRep'");
-    return !world_process_running(example);
-}
-
-/* PREPARE TRANSACTION then succeeds, and only its warning shows that no standby has the branch. */
-static void test_a_cancelled_wait_for_the_standby_rolls_back(void **state)
-{
-    (void)state;
-    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = 'absent'");
-    world_server_stop(kit.bank[1]);
-    world_server_start(kit.bank[1]);
-    kit_await_agents(&kit);
-    start_example(1, 1);
-    assert_true(world_wait(PATIENCE_MS, cancel_waits_for_standby, NULL));
-    world_sql(kit.bank[1], "ALTER SYSTEM RESET synchronous_standby_names");
-    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
-    assert_outcomes(0, 1);
-    assert_true(world_process_logged(example, "standby"));
-}
-
-static void test_a_database_is_down(void **state)
-{
-    (void)state;
-    world_server_stop(kit.bank[1]);
-    start_example(5, 2);
-    world_process_wait(example, PATIENCE_MS);
-    world_server_start(kit.bank[1]);
-    assert_outcomes(0, 5);
-    kit_await_agents(&kit);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_hundreds_in_flight_need_no_more_threads, fill_accounts),
-        cmocka_unit_test_setup(test_a_failed_statement_rolls_back, fill_accounts),
-        cmocka_unit_test_setup(test_connections_lost_in_a_statement, fill_accounts),
-        cmocka_unit_test_setup(test_connections_lost_while_they_prepare, fill_accounts),
-        cmocka_unit_test_setup(test_a_cancelled_wait_for_the_standby_rolls_back, fill_accounts),
-        cmocka_unit_test_setup(test_a_database_is_down, fill_accounts),
-        cmocka_unit_test_setup(test_a_victim_runs_again, fill_accounts),
-    };
-
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -7,12 +7,9 @@
 
 #include "tests/lib/client_kit.h"
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "exec-all", NULL);
     world_sql(kit.bank[0], "SET ROLE app; CREATE TABLE numbered (id serial, x text)");
-    return 0;
 }
 
 /* Helpers */
@@ -66,15 +63,17 @@ static void assert_receipts(const char *receipt, long long want)
     assert_int_equal(kit_receipts(&kit, receipt), want);
 }
 
+KIT();
+SUITE(.open = open_group, .set_up = set_up_client, .tear_down = tear_down_client);
+
 /* Tests */
 
-static void test_rows_of_all(void **state)
+TEST(test_rows_of_all)
 {
     txn_rows *rows[2];
     struct tx_error e;
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(transfer(t, "rows", 0, rows, &e), TX_OK);
     assert_string_equal(txn_rows_value(rows[0], 0, 0), "995");
     assert_string_equal(txn_rows_value(rows[1], 0, 0), "1005");
@@ -90,9 +89,8 @@ static void test_rows_of_all(void **state)
 }
 
 /* Includes the client's first transaction, whose branches are prepared in the ordinary way. */
-static void test_last_and_commit(void **state)
+TEST(test_last_and_commit)
 {
-    (void)state;
     kit_commit(begin_transfer("first", 1), TXN_COMPLETED);
     assert_receipts("first", 2);
     for (int i = 0; i < 10; i++) {
@@ -132,19 +130,17 @@ static bool is_prepared(void *arg)
     return n == 2;
 }
 
-static void test_last_prepares(void **state)
+TEST(test_last_prepares)
 {
-    (void)state;
     assert_true(world_wait(KIT_SETTLE_MS, is_prepared, NULL));
     assert_receipts("prepared", 2);
 }
 
-static void test_last_and_rollback(void **state)
+TEST(test_last_and_rollback)
 {
     struct tx_error e;
     txn *t;
 
-    (void)state;
     warm_up();
     t = begin_transfer("undone", 1);
     assert_int_equal(txn_rollback(t, &e), TX_OK);
@@ -171,81 +167,9 @@ static void *execute(void *arg)
     return NULL;
 }
 
-/* The server still executes and prepares the statement. Executing it again would return rows that differ from
- * the committed ones. */
-static void test_the_agent_dies_meanwhile(void **state)
-{
-    struct job j = {.t = NULL};
-    pthread_t thread;
-    long long reported;
-
-    (void)state;
-    warm_up();
-    j.t = kit_begin(client);
-    assert_int_equal(pthread_create(&thread, NULL, execute, &j), 0);
-    world_sleep_ms(300);
-    world_process_kill(kit.agent[0]);
-    world_process_start_ready(kit.agent[0], NULL);
-    pthread_join(thread, NULL);
-    reported = j.rc == TX_OK ? atoll(txn_rows_value(j.rows[0], 0, 0)) : -1;
-    txn_rows_free(j.rows[0]);
-    txn_rows_free(j.rows[1]);
-    if (txn_commit(j.t, TXN_COMPLETED, &j.e) == TX_OK)
-        assert_int_equal(world_sql_number(kit.bank[0], "SELECT max(id) FROM numbered"), reported);
-    txn_free(j.t);
-    kit_settle(&kit);
-}
-
-/* The first transfer may have reached the agent, so it may stay listed. A branch that no agent received must
- * leave nothing behind. */
-static void test_an_agent_is_gone(void **state)
-{
-    struct world_output o;
-    struct tx_error e;
-    const char *line;
-
-    (void)state;
-    warm_up();
-    world_process_kill(kit.agent[1]);
-    for (int i = 0; i < 2; i++) {
-        txn *t = kit_begin(client);
-
-        assert_int_not_equal(transfer(t, "gone", 1, NULL, &e), TX_OK);
-        assert_int_equal(txn_rollback(t, &e), TX_OK);
-        txn_free(t);
-    }
-    o = world_admin(kit.world, (const char *const[]){"status", NULL});
-    line = strstr(o.text, "Transactions ");
-    assert_non_null(line);
-    assert_in_range(atoi(line + strlen("Transactions ")), 0, 1);
-    world_output_release(&o);
-    kit_settle(&kit);
-    assert_receipts("gone", 0);
-}
-
-/* One answer arrives long before the other, and is too large for the agent to send again. */
-static void test_long_ones(void **state)
-{
-    txn_rows *rows[2];
-    const struct txn_statement s[] = {
-        {"bank_a", "SELECT pg_sleep(2.5)", 0, NULL, &rows[0]},
-        {"bank_b", "SELECT repeat('x', 100000) FROM pg_sleep(1.5)", 0, NULL, &rows[1]}};
-    struct tx_error e;
-    txn *t = kit_begin(client);
-
-    (void)state;
-    if (txn_exec_all(t, s, 2, 0, &e) != TX_OK)
-        fail_msg("%s", e.msg);
-    assert_int_equal(strlen(txn_rows_value(rows[1], 0, 0)), 100000);
-    txn_rows_free(rows[0]);
-    txn_rows_free(rows[1]);
-    kit_commit(t, TXN_COMPLETED);
-}
-
 /* The application never commits. The prepared branches must be gone after it closes its session. */
-static void test_last_and_no_more(void **state)
+TEST(test_last_and_no_more)
 {
-    (void)state;
     warm_up();
     txn_free(begin_transfer("left", 1));
     tx_client_close(client);
@@ -260,11 +184,10 @@ static bool none_is_prepared(void *arg)
 }
 
 /* The application neither commits nor closes its session, so the transaction's timeout ends the branches. */
-static void test_last_and_silence(void **state)
+TEST(test_last_and_silence)
 {
     txn *t;
 
-    (void)state;
     warm_up();
     t = begin_transfer("silence", 1);
     assert_true(world_wait(KIT_SETTLE_MS, none_is_prepared, NULL));
@@ -273,14 +196,13 @@ static void test_last_and_silence(void **state)
 }
 
 /* While PREPARE waits for a standby, the agent's scans already see the branch in pg_prepared_xacts. */
-static void test_last_waits_for_a_standby(void **state)
+TEST(test_last_waits_for_a_standby)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                               .transaction_timeout_ms = KIT_SETTLE_MS};
     struct job j = {.t = NULL};
     pthread_t thread;
 
-    (void)state;
     tx_client_close(client);
     assert_int_equal(tx_client_open(&client, &options, &j.e), TX_OK);
     warm_up();
@@ -321,11 +243,10 @@ static void *ask(void *arg)
 }
 
 /* One thread reads for all, so an answer may arrive before its own thread waits for it. */
-static void test_many_threads(void **state)
+TEST(test_many_threads)
 {
     pthread_t threads[THREADS];
 
-    (void)state;
     for (int i = 0; i < THREADS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, ask, NULL), 0);
     for (int i = 0; i < THREADS; i++) {
@@ -336,9 +257,76 @@ static void test_many_threads(void **state)
     }
 }
 
-static void test_one_that_fails(void **state)
+/* The server still executes and prepares the statement. Executing it again would return rows that differ from
+ * the committed ones. */
+TEST(test_the_agent_dies_meanwhile)
 {
-    (void)state;
+    struct job j = {.t = NULL};
+    pthread_t thread;
+    long long reported;
+
+    warm_up();
+    j.t = kit_begin(client);
+    assert_int_equal(pthread_create(&thread, NULL, execute, &j), 0);
+    world_sleep_ms(300);
+    world_process_kill(kit.agent[0]);
+    world_process_start_ready(kit.agent[0], NULL);
+    pthread_join(thread, NULL);
+    reported = j.rc == TX_OK ? atoll(txn_rows_value(j.rows[0], 0, 0)) : -1;
+    txn_rows_free(j.rows[0]);
+    txn_rows_free(j.rows[1]);
+    if (txn_commit(j.t, TXN_COMPLETED, &j.e) == TX_OK)
+        assert_int_equal(world_sql_number(kit.bank[0], "SELECT max(id) FROM numbered"), reported);
+    txn_free(j.t);
+    kit_settle(&kit);
+}
+
+/* The first transfer may have reached the agent, so it may stay listed. A branch that no agent received must
+ * leave nothing behind. */
+TEST(test_an_agent_is_gone)
+{
+    struct world_output o;
+    struct tx_error e;
+    const char *line;
+
+    warm_up();
+    world_process_kill(kit.agent[1]);
+    for (int i = 0; i < 2; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_not_equal(transfer(t, "gone", 1, NULL, &e), TX_OK);
+        assert_int_equal(txn_rollback(t, &e), TX_OK);
+        txn_free(t);
+    }
+    o = world_admin(kit.world, (const char *const[]){"status", NULL});
+    line = strstr(o.text, "Transactions ");
+    assert_non_null(line);
+    assert_in_range(atoi(line + strlen("Transactions ")), 0, 1);
+    world_output_release(&o);
+    kit_settle(&kit);
+    assert_receipts("gone", 0);
+}
+
+/* One answer arrives long before the other, and is too large for the agent to send again. */
+TEST(test_long_ones)
+{
+    txn_rows *rows[2];
+    const struct txn_statement s[] = {
+        {"bank_a", "SELECT pg_sleep(2.5)", 0, NULL, &rows[0]},
+        {"bank_b", "SELECT repeat('x', 100000) FROM pg_sleep(1.5)", 0, NULL, &rows[1]}};
+    struct tx_error e;
+    txn *t = kit_begin(client);
+
+    if (txn_exec_all(t, s, 2, 0, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+    assert_int_equal(strlen(txn_rows_value(rows[1], 0, 0)), 100000);
+    txn_rows_free(rows[0]);
+    txn_rows_free(rows[1]);
+    kit_commit(t, TXN_COMPLETED);
+}
+
+TEST(test_one_that_fails)
+{
     warm_up();
     for (int last = 0; last <= 1; last++) {
         txn_rows *rows[2];
@@ -360,7 +348,7 @@ static void test_one_that_fails(void **state)
 }
 
 /* Invalid arguments execute nothing and leave the transaction usable. */
-static void test_refused_at_once(void **state)
+TEST(test_refused_at_once)
 {
     const struct txn_statement twice[] = {{"bank_a", "SELECT 1", 0, NULL, NULL},
                                           {"bank_a", "SELECT 2", 0, NULL, NULL}},
@@ -370,7 +358,6 @@ static void test_refused_at_once(void **state)
     struct tx_error e;
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_exec_all(t, twice, 2, 1, &e), TX_EINVAL);
     assert_non_null(strstr(e.msg, "bank_a is named twice"));
     assert_int_equal(txn_exec_all(t, nowhere, 2, 1, &e), TX_EINVAL);
@@ -380,13 +367,12 @@ static void test_refused_at_once(void **state)
     assert_receipts("refused before", 2);
 }
 
-static void test_last_of_a_single_branch(void **state)
+TEST(test_last_of_a_single_branch)
 {
     const struct txn_statement s = {"bank_a", "UPDATE accounts SET balance = balance", 0, NULL, NULL};
     struct tx_error e;
     txn *t;
 
-    (void)state;
     warm_up();
     t = kit_begin(client);
     assert_int_equal(txn_exec_all(t, &s, 1, 1, &e), TX_OK);
@@ -396,14 +382,13 @@ static void test_last_of_a_single_branch(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_last_beside_others(void **state)
+TEST(test_last_beside_others)
 {
     const struct txn_statement read[] = {{"bank_a", "SELECT 1", 0, NULL, NULL}};
     PGconn *direct = kit_connect(&kit, 0);
     struct tx_error e;
     txn *t;
 
-    (void)state;
     warm_up();
     t = kit_begin(client); /* one branch only reads */
     assert_int_equal(txn_exec(t, "bank_b", "UPDATE accounts SET balance = balance", 0, NULL, NULL, &e), TX_OK);
@@ -423,28 +408,4 @@ static void test_last_beside_others(void **state)
     kit_commit(t, TXN_COMPLETED);
     PQfinish(direct);
     assert_receipts("beside", 2);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_rows_of_all, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_and_commit, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_prepares, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_and_rollback, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_and_no_more, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_and_silence, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_waits_for_a_standby, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_many_threads, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_the_agent_dies_meanwhile, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_an_agent_is_gone, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_long_ones, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_one_that_fails, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_refused_at_once, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_of_a_single_branch, set_up_client, tear_down_client),
-        cmocka_unit_test_setup_teardown(test_last_beside_others, set_up_client, tear_down_client),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests_name("exec_all", tests, open_group, NULL));
 }

@@ -193,9 +193,23 @@ static const struct {
     ROW(name_too_long, TX_ETOOBIG, true),
 };
 
-static void test_commit_after_each_error(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
+    set_up_client(state);
+    conn[0] = kit_connect(&kit, 0);
+}
+
+FIXTURE(tear_down)
+{
+    PQfinish(conn[0]);
+    tear_down_client(state);
+}
+
+KIT(.mariadb = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_commit_after_each_error)
+{
     maria = mysql_init(NULL);
     assert_non_null(
         mysql_real_connect(maria, "127.0.0.1", "app", "", "bank", world_server_port(kit.bank[1]), NULL, 0));
@@ -220,34 +234,4 @@ static void test_commit_after_each_error(void **state)
         assert_int_equal(kit_receipts(&kit, rows[i].name), rows[i].is_usable);
     }
     mysql_close(maria);
-}
-
-static int set_up(void **state)
-{
-    set_up_client(state);
-    conn[0] = kit_connect(&kit, 0);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    PQfinish(conn[0]);
-    return tear_down_client(state);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "failed_calls", &(struct kit_options){.mariadb = true});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_commit_after_each_error, set_up, tear_down),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

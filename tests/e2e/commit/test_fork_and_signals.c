@@ -11,11 +11,10 @@
 #include <unistd.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { HANG_S = 20, CHILDREN = 2, PATIENCE_MS = 5000 };
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *conn[2];
 static tx_participant *participant;
@@ -56,36 +55,28 @@ static bool service_is_up(void *arg)
     return world_resources_up(kit.world, WORLD_ARGS(arg)) > 0;
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "guest", NULL);
     snprintf(listen_address, sizeof listen_address, "tcp://127.0.0.1:%u", world_port(kit.world));
-    return 0;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct tx_error e;
 
-    (void)state;
-    kit_settle(&kit);
     client = kit_client(&kit);
     kit_connect_both(&kit, conn);
     if (open_participant(&participant, "guest", listen_address, &e) != TX_OK ||
         tx_participant_start(participant, &e) != TX_OK)
         fail_msg("%s", e.msg);
     assert_true(world_wait(KIT_SETTLE_MS, service_is_up, "guest"));
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     tx_participant_close(participant);
     kit_disconnect_both(conn);
     tx_client_close(client);
-    return 0;
 }
 
 static txn *begin_transfer(const char *receipt)
@@ -174,13 +165,15 @@ static void assert_mask_is(const sigset_t *before)
         assert_int_equal(sigismember(&now, i), sigismember(before, i));
 }
 
-static void signals_are_the_programs(void **state)
+KIT();
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(signals_are_the_programs)
 {
     const struct timespec patience = {PATIENCE_MS / 1000, 0};
     sigset_t before, term;
     tx_client *another;
 
-    (void)state;
     pthread_sigmask(SIG_SETMASK, NULL, &before);
     another = kit_client(&kit);
     assert_mask_is(&before);
@@ -257,11 +250,10 @@ static int transfer_in_child(int number)
     return 0;
 }
 
-static void children_commit(void **state)
+TEST(children_commit)
 {
     txn *t = begin_transfer("parent");
 
-    (void)state;
     run_children(CHILDREN, transfer_in_child);
     kit_commit(t, TXN_COMPLETED);
     assert_int_equal(kit_receipts(&kit, "parent"), 2);
@@ -326,9 +318,8 @@ static int use_all_inherited(int number)
     return 0;
 }
 
-static void inherited_handles_are_the_parents(void **state)
+TEST(inherited_handles_are_the_parents)
 {
-    (void)state;
     inherited = begin_transfer("inherited");
     run_children(1, use_all_inherited);
     kit_commit(inherited, TXN_COMPLETED);
@@ -354,9 +345,8 @@ static int take_part_in_child(int number)
     return 0;
 }
 
-static void a_child_takes_part(void **state)
+TEST(a_child_takes_part)
 {
-    (void)state;
     run_children(1, take_part_in_child);
 }
 
@@ -387,23 +377,7 @@ static int unload_in_child(int number)
     return 0;
 }
 
-static void connections_outlive_an_unloaded_library(void **state)
+TEST(connections_outlive_an_unloaded_library)
 {
-    (void)state;
     run_children(1, unload_in_child);
-}
-
-int main(int argc, char **argv)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(signals_are_the_programs),
-        TEST(children_commit),
-        TEST(inherited_handles_are_the_parents),
-        TEST(a_child_takes_part),
-        TEST(connections_outlive_an_unloaded_library),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/tcp_proxy.h"
 
 #ifdef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to 256 MiB of freed memory */
@@ -25,7 +25,6 @@ enum {
     BYTES_PER_SECOND = 400000, /* a message then takes longer than an agent may stay silent */
 };
 
-static struct kit kit;
 static struct tcp_proxy *proxies[2]; /* a throttled connection to each agent */
 
 static unsigned free_port(void)
@@ -40,27 +39,21 @@ static unsigned free_port(void)
     return ntohs(a.sin_port);
 }
 
-static tx_client *open_client(void)
+FIXTURE(close_group)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
-    struct tx_error e;
-    tx_client *client;
-
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return client;
+    for (int i = 0; i < 2; i++)
+        tcp_proxy_free(proxies[i]);
 }
 
-static void test_large_messages_take_their_time(void **state)
+TEST(test_large_messages_take_their_time)
 {
     char *text = malloc(LARGE + 1), size[16];
     const char *const values[] = {text};
-    tx_client *client = open_client();
+    tx_client *client = kit_default_client(&kit);
     struct tx_error e = {0, ""};
     txn_rows *rows;
     txn *t;
 
-    (void)state;
     memset(text, 'x', LARGE);
     text[LARGE] = '\0';
     snprintf(size, sizeof size, "%d", LARGE);
@@ -129,33 +122,12 @@ static void *read_row(void *arg)
     return NULL;
 }
 
-/* The second answer is ready while the agent still sends the first on the same connection. */
-static void test_answers_meet(void **state)
-{
-    struct reader readers[READERS];
-    tx_client *client = open_client();
-
-    (void)state;
-    for (int i = 0; i < READERS; i++) {
-        readers[i] = (struct reader){.client = client};
-        assert_int_equal(pthread_create(&readers[i].thread, NULL, read_row, &readers[i]), 0);
-    }
-    for (int i = 0; i < READERS; i++)
-        pthread_join(readers[i].thread, NULL);
-    for (int i = 0; i < READERS; i++) {
-        if (readers[i].rc != TX_OK)
-            fail_msg("%s: %s", tx_strerror(readers[i].rc), readers[i].error.msg);
-    }
-    tx_client_close(client);
-    assert_memory_comes_back(kit.agent[1]);
-}
-
 /* Expects the agent to refuse an oversized row within its memory limit. `n` is the number of parameters of
  * `sql`. */
 static void refuse_row(int bank, const char *sql, int n)
 {
     const char *const values[] = {"300000000"};
-    tx_client *client = open_client();
+    tx_client *client = kit_default_client(&kit);
     struct tx_error e = {0, ""};
     txn *t = kit_begin(client);
 
@@ -168,13 +140,32 @@ static void refuse_row(int bank, const char *sql, int n)
     tx_client_close(client);
 }
 
-static void test_a_row_that_is_too_large(void **state)
+TEST(test_a_row_that_is_too_large)
 {
-    (void)state;
     refuse_row(0, "SELECT repeat('x', 300000000)", 0);
     refuse_row(1, "SELECT repeat('x', 300000000)", 0);
     refuse_row(1, "SELECT repeat('x', ?)", 1);
     kit_assert_sound(&kit);
+}
+
+/* The second answer is ready while the agent still sends the first on the same connection. */
+TEST(test_answers_meet)
+{
+    struct reader readers[READERS];
+    tx_client *client = kit_default_client(&kit);
+
+    for (int i = 0; i < READERS; i++) {
+        readers[i] = (struct reader){.client = client};
+        assert_int_equal(pthread_create(&readers[i].thread, NULL, read_row, &readers[i]), 0);
+    }
+    for (int i = 0; i < READERS; i++)
+        pthread_join(readers[i].thread, NULL);
+    for (int i = 0; i < READERS; i++) {
+        if (readers[i].rc != TX_OK)
+            fail_msg("%s: %s", tx_strerror(readers[i].rc), readers[i].error.msg);
+    }
+    tx_client_close(client);
+    assert_memory_comes_back(kit.agent[1]);
 }
 
 static void open_agent(int i, const char *name, unsigned bytes_per_second)
@@ -190,30 +181,11 @@ static void open_agent(int i, const char *name, unsigned bytes_per_second)
     world_process_start_ready(kit.agent[i], NULL);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    const char *const settings[] = {"max_allowed_packet=1G", NULL};
-    const struct kit_options options = {.no_agents = true, .mariadb = true, .settings = settings};
-
-    (void)state;
-    kit_open(&kit, "large", &options);
     open_agent(0, "agent_a", BYTES_PER_SECOND);
     open_agent(1, "agent_b", 16 * BYTES_PER_SECOND);
-    return 0;
 }
 
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_large_messages_take_their_time),
-        cmocka_unit_test(test_a_row_that_is_too_large), /* before other tests raise the peak memory */
-        cmocka_unit_test(test_answers_meet),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    for (int i = 0; i < 2; i++)
-        tcp_proxy_free(proxies[i]);
-    return kit_close(&kit, failed);
-}
+KIT(.no_agents = true, .mariadb = true, .settings = WORLD_ARGS("max_allowed_packet=1G"), .no_reset = true);
+SUITE(.open = open_group, .close = close_group);

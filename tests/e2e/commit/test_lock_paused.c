@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "libtx/libtx_lock.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/etcd.h"
-#include "tests/lib/kit.h"
 
 enum { LEASE_MS = 400, LANES_FEW = 4, LANES_MANY = 20 };
 
@@ -25,8 +25,6 @@ struct adder {
     const char *etcd; /* etcd's address, or "" to use Assent's lock */
     bool sleeps;
 };
-
-static struct kit kit;
 
 /* Returns etcdctl's process when it has printed its key. It then renews the lease until SIGTERM. */
 static pid_t lock_with_etcd(const struct adder *a, const char *name, int output[2])
@@ -116,6 +114,7 @@ static int sleeper_job(int argc, char **argv)
     for (;;)
         world_client_report("%d", increment_locked(&a, argv[1]));
 }
+CLIENT("sleeper", sleeper_job);
 
 struct lane {
     char name[16];
@@ -189,12 +188,11 @@ static long long count_lost_updates(const char *etcd)
     return committed - added / 2;
 }
 
-static void test_a_paused_owner_loses_no_update(void **state)
+TEST(test_a_paused_owner_loses_no_update)
 {
     const char *etcd = getenv("ASSENT_ETCD");
     char address[32];
 
-    (void)state;
     kit_open(&kit, "lock_paused", NULL);
     kit_settle(&kit);
     assert_int_equal(count_lost_updates(""), 0);
@@ -202,13 +200,4 @@ static void test_a_paused_owner_loses_no_update(void **state)
         return;
     snprintf(address, sizeof address, "127.0.0.1:%u", etcd_start(kit.world, 1));
     assert_true(count_lost_updates(address) > 0);
-}
-
-int main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"sleeper", sleeper_job}, {NULL, NULL}};
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_paused_owner_loses_no_update)};
-
-    world_client_main(argc, argv, jobs);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

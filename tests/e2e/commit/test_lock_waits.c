@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 
 #include "tests/lib/deadlock_kit.h"
+#include "tests/lib/test.h"
 
 enum {
     PLAYERS = 2,
@@ -65,17 +66,12 @@ static bool resources_are_up(void *arg)
     return world_resources_up(kit.world, NULL) == 2 + ENCODINGS;
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    static const char *const soon[] = {"--deadlock_timeout", "200ms", NULL};
-    const struct kit_options options = {
-        .mariadb = true, .coordinator_flags = soon, .settings = WORLD_ARGS("innodb-lock-wait-timeout=20")};
     char flags[ENCODINGS][2 * WORLD_PATH_SIZE];
     const char *args[ENCODINGS + 1] = {NULL};
 
-    (void)state;
     assert_int_equal(mysql_library_init(0, NULL, NULL), 0);
-    kit_open(&kit, "lock-waits", &options);
     memcpy(banks, kit.bank, sizeof kit.bank);
     world_sql(banks[PG_A],
               "ALTER ROLE ALL SET lock_timeout = '20s'; SET ROLE app;"
@@ -88,16 +84,11 @@ static int open_group(void **state)
     }
     world_process_start_ready(world_agent_new(kit.world, "agent_e", NULL, 0, args), NULL);
     assert_true(world_wait(KIT_SETTLE_MS, resources_are_up, NULL));
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
-    for (int i = 0; i < PLAYERS; i++)
-        player_close(&players[i]);
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    return 0;
+    players_close(players, PLAYERS, kit.world);
 }
 
 /* The count for MariaDB comes from a status variable, because reading InnoDB's tables would affect them. */
@@ -229,9 +220,12 @@ static void play_with_stale_tables(unsigned remote)
     expect_no_victim();
 }
 
-static void test_stale_tables_make_no_victim(void **state)
+KIT(.mariadb = true, .coordinator_flags = WORLD_ARGS("--deadlock_timeout", "200ms"),
+    .settings = WORLD_ARGS("innodb-lock-wait-timeout=20"), .no_reset = true);
+SUITE(.open = open_group, .tear_down = tear_down);
+
+TEST(test_stale_tables_make_no_victim)
 {
-    (void)state;
     play_with_stale_tables(0);
     play_with_stale_tables(REMOTE);
 }
@@ -262,40 +256,11 @@ static MYSQL *connect_from(struct world_server *server, unsigned long number)
     return my;
 }
 
-/* The number is so high that the agent has connected again before it comes up a second time. */
-static void test_a_number_from_before_a_restart_makes_no_victim(void **state)
-{
-    MYSQL *outsider;
-
-    (void)state;
-    players[1].my = connect_from(banks[MARIA_B], 200);
-    player_begin(&players[1]);
-    assert_int_equal(player_enlist(&players[1], MARIA_B), TX_OK);
-    do {
-        world_server_stop(banks[MARIA_B]);
-        world_server_start(banks[MARIA_B]);
-        assert_true(world_wait(KIT_SETTLE_MS, resources_are_up, NULL));
-        outsider = connect_from(banks[MARIA_B], mysql_thread_id(players[1].my));
-        if (mysql_thread_id(outsider) != mysql_thread_id(players[1].my)) {
-            mysql_close(outsider);
-            outsider = NULL;
-        }
-    } while (outsider == NULL);
-    assert_int_equal(mysql_query(outsider, "BEGIN"), 0);
-    assert_int_equal(mysql_query(outsider, ROW_1), 0);
-    play_against_an_outsider(outsider);
-    pthread_join(players[0].thread, NULL);
-    pthread_join(players[1].thread, NULL);
-    assert_int_equal(players[0].rc, TX_OK);
-    assert_int_equal(players[1].statement_rc, TX_OK);
-}
-
 /* A proxy greets its clients with numbers of its own. The connector only stores that number. */
-static void test_a_proxys_number_is_ignored(void **state)
+TEST(test_a_proxys_number_is_ignored)
 {
     MYSQL *outsider = hold_row_1(banks[MARIA_B]);
 
-    (void)state;
     players[1].my = connect_mariadb(banks[MARIA_B]);
     players[1].my->thread_id = mysql_thread_id(outsider);
     player_take(&players[1], MARIA_B, 2);
@@ -348,20 +313,18 @@ static void read_on_standby(struct world_server *standby, bool in_block)
     player_close(&players[1]);
 }
 
-static void test_a_standbys_pid_makes_no_victim(void **state)
+TEST(test_a_standbys_pid_makes_no_victim)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", banks[PG_A], false);
 
-    (void)state;
     read_on_standby(standby, false);
     /* Older servers do not tell libpq that they are a standby. */
     if (world_sql_number(standby, "SHOW server_version_num") >= 140000)
         read_on_standby(standby, true);
 }
 
-static void test_enlisting_leaves_the_isolation_level_open(void **state)
+TEST(test_enlisting_leaves_the_isolation_level_open)
 {
-    (void)state;
     for (int in_block = 0; in_block < 2; in_block++) {
         struct player *p = &players[in_block];
 
@@ -387,9 +350,8 @@ static void begin_parallel(struct player *p)
                      TX_OK);
 }
 
-static void test_a_worker_waits(void **state)
+TEST(test_a_worker_waits)
 {
-    (void)state;
     for (unsigned remote = 0; remote <= REMOTE; remote += REMOTE) {
         players[0].remote = players[1].remote = remote;
         player_begin(&players[0]);
@@ -437,9 +399,8 @@ static int lock_rates_against_a_worker(bool session_has_the_lock)
     return rc != TX_OK ? rc : players[1].rc;
 }
 
-static void test_a_workers_lock_ends_with_its_statement(void **state)
+TEST(test_a_workers_lock_ends_with_its_statement)
 {
-    (void)state;
     assert_int_equal(lock_rates_against_a_worker(false), TX_OK);
     assert_int_equal(lock_rates_against_a_worker(true), TX_EDEADLOCK);
 }
@@ -507,11 +468,10 @@ static void play_in_encoding(const struct encoding *e)
 }
 
 /* Another program has prepared a transaction whose name is invalid in all other databases. */
-static void test_texts_in_postgresql(void **state)
+TEST(test_texts_in_postgresql)
 {
     PGconn *other = connect_to("latin1");
 
-    (void)state;
     kit_exec(other, "BEGIN; PREPARE TRANSACTION 'assent\xf0'");
     for (int i = 0; i < ENCODINGS; i++)
         play_in_encoding(&encodings[i]);
@@ -541,71 +501,7 @@ static bool recovers_in(PGconn *own)
     return world_wait(KIT_SETTLE_MS, is_gone, players->id);
 }
 
-static void test_recovery_beside_a_gid_in_another_encoding(void **state)
-{
-    PGconn *other = connect_to("latin1"), *own = kit_connect(&kit, PG_A);
-    bool is_recovered;
-
-    (void)state;
-    kit_exec(other, "BEGIN; PREPARE TRANSACTION " OTHER_GID);
-    is_recovered = recovers_in(own);
-    kit_exec(other, "ROLLBACK PREPARED " OTHER_GID);
-    PQfinish(other);
-    PQfinish(own);
-    assert_true(is_recovered);
-}
-
-/* One gid begins like those of this group, and one like those of another. */
-static void test_recovery_beside_gids_that_are_no_utf8(void **state)
-{
-    PGconn *conn = connect_to("sql_ascii"), *own = kit_connect(&kit, PG_A);
-    char sql[2 * KIT_ID_SIZE];
-    struct world_output o;
-    bool is_recovered;
-
-    (void)state;
-    player_begin(players);
-    txn_free(players->t);
-    snprintf(sql, sizeof sql, "BEGIN; PREPARE TRANSACTION 'assent-%.16s-\xff'", players->id);
-    kit_exec(conn, sql);
-    kit_exec(conn, "BEGIN; PREPARE TRANSACTION 'assent-other-\xff'");
-    is_recovered = recovers_in(conn) && recovers_in(own);
-    o = world_admin(kit.world, WORLD_ARGS("doctor"));
-    snprintf(sql, sizeof sql, "ROLLBACK PREPARED 'assent-%.16s-\xff'", players->id);
-    kit_exec(conn, sql);
-    kit_exec(conn, "ROLLBACK PREPARED 'assent-other-\xff'");
-    PQfinish(conn);
-    PQfinish(own);
-    assert_true(is_recovered);
-    assert_non_null(strstr(o.text, "assent-other-\\377"));
-    world_output_release(&o);
-}
-
-/* The tables still list a waiter whose statement has ended. */
-static void test_show_does_not_trust_stale_tables(void **state)
-{
-    static const char wait[] = ROW_1 " /* the waiter */";
-    MYSQL *waiter = connect_mariadb(banks[MARIA_B]);
-    struct world_output o;
-    pthread_t thread;
-
-    (void)state;
-    prepare_row_1("bank_b", PG_A);
-    assert_int_equal(mysql_send_query(waiter, wait, sizeof wait - 1), 0);
-    kit_await_admin(&kit, WORLD_ARGS("show", players[0].id), 0, "the waiter");
-    thread = start_monitor();
-    world_sql(banks[MARIA_B], "KILL QUERY %lu", mysql_thread_id(waiter));
-    assert_int_not_equal(mysql_read_query_result(waiter), 0);
-    o = world_admin(kit.world, WORLD_ARGS("show", players[0].id));
-    kit_await_admin(&kit, WORLD_ARGS("show", players[0].id), 0, "may be out of date");
-    stop_monitor(thread);
-    txn_free(players[0].t);
-    mysql_close(waiter);
-    assert_null(strstr(o.text, "the waiter"));
-    world_output_release(&o);
-}
-
-static void test_texts_in_mariadb(void **state)
+TEST(test_texts_in_mariadb)
 {
     static const char binary[] = ROW_1 " AND _binary'\xff\xfe\xed\xa0\x80\0\x01\xf0\x9f\x98\x80\xc3 ' <> ''";
     static const char *const charsets[] = {"utf8mb4", "binary", "latin1", "ujis"};
@@ -613,7 +509,6 @@ static void test_texts_in_mariadb(void **state)
     char *sql = long_statement("\xf0\x9f\x98\x80\xc3\xa9\x01", 0);
     MYSQL *waiters[2 * CHARSETS];
 
-    (void)state;
     prepare_row_1("bank_b", PG_A);
     for (int i = 0; i < 2 * CHARSETS; i++) {
         waiters[i] = connect_mariadb(banks[MARIA_B]);
@@ -632,25 +527,90 @@ static void test_texts_in_mariadb(void **state)
     }
 }
 
-#define TEST(f) cmocka_unit_test_teardown(f, tear_down)
-
-int main(int argc, char **argv)
+TEST(test_recovery_beside_a_gid_in_another_encoding)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_stale_tables_make_no_victim),
-        TEST(test_a_proxys_number_is_ignored),
-        TEST(test_a_standbys_pid_makes_no_victim),
-        TEST(test_enlisting_leaves_the_isolation_level_open),
-        TEST(test_a_worker_waits),
-        TEST(test_a_workers_lock_ends_with_its_statement),
-        TEST(test_texts_in_postgresql),
-        TEST(test_texts_in_mariadb),
-        TEST(test_recovery_beside_a_gid_in_another_encoding),
-        TEST(test_recovery_beside_gids_that_are_no_utf8),
-        TEST(test_show_does_not_trust_stale_tables),
-        TEST(test_a_number_from_before_a_restart_makes_no_victim),
-    };
+    PGconn *other = connect_to("latin1"), *own = kit_connect(&kit, PG_A);
+    bool is_recovered;
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    kit_exec(other, "BEGIN; PREPARE TRANSACTION " OTHER_GID);
+    is_recovered = recovers_in(own);
+    kit_exec(other, "ROLLBACK PREPARED " OTHER_GID);
+    PQfinish(other);
+    PQfinish(own);
+    assert_true(is_recovered);
+}
+
+/* One gid begins like those of this group, and one like those of another. */
+TEST(test_recovery_beside_gids_that_are_no_utf8)
+{
+    PGconn *conn = connect_to("sql_ascii"), *own = kit_connect(&kit, PG_A);
+    char sql[2 * KIT_ID_SIZE];
+    struct world_output o;
+    bool is_recovered;
+
+    player_begin(players);
+    txn_free(players->t);
+    snprintf(sql, sizeof sql, "BEGIN; PREPARE TRANSACTION 'assent-%.16s-\xff'", players->id);
+    kit_exec(conn, sql);
+    kit_exec(conn, "BEGIN; PREPARE TRANSACTION 'assent-other-\xff'");
+    is_recovered = recovers_in(conn) && recovers_in(own);
+    o = world_admin(kit.world, WORLD_ARGS("doctor"));
+    snprintf(sql, sizeof sql, "ROLLBACK PREPARED 'assent-%.16s-\xff'", players->id);
+    kit_exec(conn, sql);
+    kit_exec(conn, "ROLLBACK PREPARED 'assent-other-\xff'");
+    PQfinish(conn);
+    PQfinish(own);
+    assert_true(is_recovered);
+    assert_non_null(strstr(o.text, "assent-other-\\377"));
+    world_output_release(&o);
+}
+
+/* The tables still list a waiter whose statement has ended. */
+TEST(test_show_does_not_trust_stale_tables)
+{
+    static const char wait[] = ROW_1 " /* the waiter */";
+    MYSQL *waiter = connect_mariadb(banks[MARIA_B]);
+    struct world_output o;
+    pthread_t thread;
+
+    prepare_row_1("bank_b", PG_A);
+    assert_int_equal(mysql_send_query(waiter, wait, sizeof wait - 1), 0);
+    kit_await_admin(&kit, WORLD_ARGS("show", players[0].id), 0, "the waiter");
+    thread = start_monitor();
+    world_sql(banks[MARIA_B], "KILL QUERY %lu", mysql_thread_id(waiter));
+    assert_int_not_equal(mysql_read_query_result(waiter), 0);
+    o = world_admin(kit.world, WORLD_ARGS("show", players[0].id));
+    kit_await_admin(&kit, WORLD_ARGS("show", players[0].id), 0, "may be out of date");
+    stop_monitor(thread);
+    txn_free(players[0].t);
+    mysql_close(waiter);
+    assert_null(strstr(o.text, "the waiter"));
+    world_output_release(&o);
+}
+
+/* The number is so high that the agent has connected again before it comes up a second time. */
+TEST(test_a_number_from_before_a_restart_makes_no_victim)
+{
+    MYSQL *outsider;
+
+    players[1].my = connect_from(banks[MARIA_B], 200);
+    player_begin(&players[1]);
+    assert_int_equal(player_enlist(&players[1], MARIA_B), TX_OK);
+    do {
+        world_server_stop(banks[MARIA_B]);
+        world_server_start(banks[MARIA_B]);
+        assert_true(world_wait(KIT_SETTLE_MS, resources_are_up, NULL));
+        outsider = connect_from(banks[MARIA_B], mysql_thread_id(players[1].my));
+        if (mysql_thread_id(outsider) != mysql_thread_id(players[1].my)) {
+            mysql_close(outsider);
+            outsider = NULL;
+        }
+    } while (outsider == NULL);
+    assert_int_equal(mysql_query(outsider, "BEGIN"), 0);
+    assert_int_equal(mysql_query(outsider, ROW_1), 0);
+    play_against_an_outsider(outsider);
+    pthread_join(players[0].thread, NULL);
+    pthread_join(players[1].thread, NULL);
+    assert_int_equal(players[0].rc, TX_OK);
+    assert_int_equal(players[1].statement_rc, TX_OK);
 }

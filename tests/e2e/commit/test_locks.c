@@ -5,39 +5,24 @@
 #include <string.h>
 
 #include "libtx/libtx_lock.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *conn[2];
 static struct tx_error e;
 
-static int open_group(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_open(&kit, "locks", &(struct kit_options){.nodes = 3});
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .parallel_commit = 1};
-
-    (void)state;
-    kit_settle(&kit);
     kit_connect_both(&kit, conn);
-    return tx_client_open(&client, &options, &e);
+    client = kit_open_client(kit.world, (struct tx_client_options){.parallel_commit = 1});
 }
 
 /* No lock may be left, although the session is still open. */
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "No lock is held.");
     tx_client_close(client);
     kit_disconnect_both(conn);
-    return 0;
 }
 
 static tx_lock *acquire(const char *name, enum tx_lock_mode mode)
@@ -113,10 +98,12 @@ static void assert_exits(struct world_process *p, int status)
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), status);
 }
 
+KIT(.nodes = 3);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* The five rounds are: read-only, one branch, two branches, parallel commit, and one remote branch. */
-static void test_no_shortcut_bypasses_the_check(void **state)
+TEST(test_no_shortcut_bypasses_the_check)
 {
-    (void)state;
     kit_commit(begin_locked("a"), TXN_COMPLETED);
     kit_commit(write_in(begin_locked("a"), 2, "kept"), TXN_COMPLETED);
     for (int i = 0; i < 5; i++) {
@@ -134,12 +121,11 @@ static void test_no_shortcut_bypasses_the_check(void **state)
         assert_true(id < 3);
 }
 
-static void test_the_next_owner_sees_the_commit(void **state)
+TEST(test_the_next_owner_sees_the_commit)
 {
     tx_lock *lock = acquire("a", TX_LOCK_EXCLUSIVE);
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_require_lock(t, lock, &e), TX_OK);
     release(lock);
     world_process_kill(kit.agent[1]);
@@ -152,12 +138,11 @@ static void test_the_next_owner_sees_the_commit(void **state)
     assert_int_equal(kit_receipts(&kit, "late"), 2);
 }
 
-static void test_a_lost_handle(void **state)
+TEST(test_a_lost_handle)
 {
     tx_lock *lock = acquire("jobs/über \"all\"", TX_LOCK_EXCLUSIVE);
     txn *before = kit_begin(client), *after = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_require_lock(before, lock, &e), TX_OK);
     assert_int_equal(tx_lock_watch(lock, 20, &e), TX_OK);
     break_lock("jobs/über \"all\"");
@@ -168,12 +153,11 @@ static void test_a_lost_handle(void **state)
     release(lock);
 }
 
-static void test_waits_that_fail(void **state)
+TEST(test_waits_that_fail)
 {
     txn *owner = begin_locked("a"), *t = begin_locked("b");
     tx_lock *lock;
 
-    (void)state;
     assert_int_equal(txn_lock(t, "a", TX_LOCK_SHARED, 0, &e), TX_ELOCKED);
     assert_int_equal(txn_lock(t, "a", TX_LOCK_SHARED, 50, &e), TX_ELOCKED);
     assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_SHARED, TX_WAIT_FOREVER, &lock, &e), TX_EDEADLOCK);
@@ -183,12 +167,11 @@ static void test_waits_that_fail(void **state)
     txn_free(owner);
 }
 
-static void test_the_limit_of_a_session(void **state)
+TEST(test_the_limit_of_a_session)
 {
     txn *t = kit_begin(client);
     char name[16];
 
-    (void)state;
     for (int i = 0; i <= 1024; i++) {
         snprintf(name, sizeof name, "%d", i);
         assert_int_equal(txn_lock(t, name, TX_LOCK_SHARED, 0, &e), i < 1024 ? TX_OK : TX_EBUSY);
@@ -196,13 +179,12 @@ static void test_the_limit_of_a_session(void **state)
     txn_free(t);
 }
 
-static void test_owner_and_queue_survive_a_failover(void **state)
+TEST(test_owner_and_queue_survive_a_failover)
 {
     tx_lock *lock = acquire("a", TX_LOCK_EXCLUSIVE);
     struct world_process *waiters[3];
     char script[64];
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++) {
         snprintf(script, sizeof script, "test $ASSENT_LOCK_TOKEN = %llu", tx_lock_token(lock) + i + 1ULL);
         waiters[i] = start_waiter("a", script);
@@ -216,12 +198,11 @@ static void test_owner_and_queue_survive_a_failover(void **state)
         assert_exits(waiters[i], 0);
 }
 
-static void test_command_status_and_signals(void **state)
+TEST(test_command_status_and_signals)
 {
     struct world_process *p =
         start_locked("a", "--shared", "trap 'exit 9' USR1; echo running; while :; do sleep 0.1; done");
 
-    (void)state;
     world_process_await(p, "running", KIT_SETTLE_MS);
     assert_exits(start_locked("a", "--shared", "exit 42"), 42);
     assert_exits(start_locked("a", "--shared", "kill -9 $$"), 128 + SIGKILL);
@@ -232,11 +213,10 @@ static void test_command_status_and_signals(void **state)
     assert_exits(start_locked("a", "--nonblock", "true"), 0);
 }
 
-static void test_command_ends_with_its_lock(void **state)
+TEST(test_command_ends_with_its_lock)
 {
     struct world_process *p = start_locked("a", "--wait=1h", "echo running; exec sleep 600");
 
-    (void)state;
     world_process_await(p, "running", KIT_SETTLE_MS);
     break_lock("a");
     assert_exits(p, 6);
@@ -252,12 +232,11 @@ static void test_command_ends_with_its_lock(void **state)
 
 /* script(1) provides the terminal. The grandchild ignores SIGTERM, outlives its parent, and holds a file lock
  * for as long as it lives. */
-static void test_children_end_with_the_lock_on_a_terminal(void **state)
+TEST(test_children_end_with_the_lock_on_a_terminal)
 {
     char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], line[4 * WORLD_PATH_SIZE];
     struct world_process *p;
 
-    (void)state;
     snprintf(
         line, sizeof line,
         "'%s' --identity '%s' lock --lease=8s a -- flock alive sh -c 'trap \"\" TERM; echo running; sleep 60'; "
@@ -270,12 +249,11 @@ static void test_children_end_with_the_lock_on_a_terminal(void **state)
     assert_exits(p, 0);
 }
 
-static void test_permissions(void **state)
+TEST(test_permissions)
 {
     tx_lock *lock = acquire("a", TX_LOCK_SHARED);
     char key[WORLD_PATH_SIZE];
 
-    (void)state;
     world_identity(kit.world, "observer", key);
     kit_assert_admin(&kit, WORLD_ARGS("--identity", key, "locks", "--json"), 0, "\"shared\"");
     kit_assert_admin(&kit, WORLD_ARGS("--identity", key, "unlock", "a", "--yes"), 5, "may not break a lock");
@@ -286,9 +264,8 @@ static void test_permissions(void **state)
 }
 
 /* The release is resent in the background, so the thread's next request could reach the new leader first. */
-static void test_a_late_release_is_no_deadlock(void **state)
+TEST(test_a_late_release_is_no_deadlock)
 {
-    (void)state;
     for (int i = 0; i < 3; i++) {
         struct world_process *leader = kit.node[kit_await_group(&kit)];
         txn *t = begin_locked("a");
@@ -300,16 +277,13 @@ static void test_a_late_release_is_no_deadlock(void **state)
     }
 }
 
-static void test_the_wait_for_a_release_ends_without_a_leader(void **state)
+TEST(test_the_wait_for_a_release_ends_without_a_leader)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .commit_timeout_ms = 2000};
     tx_lock *lock = NULL;
     txn *t;
 
-    (void)state;
     tx_client_close(client);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = 2000});
     t = begin_locked("a");
     for (int id = 1; id <= 3; id++)
         world_process_kill(kit.node[id]);
@@ -319,25 +293,4 @@ static void test_the_wait_for_a_release_ends_without_a_leader(void **state)
     for (int id = 1; id <= 3; id++)
         world_process_start(kit.node[id], NULL);
     (void)kit_await_group(&kit);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_no_shortcut_bypasses_the_check, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_the_next_owner_sees_the_commit, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_lost_handle, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_waits_that_fail, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_the_limit_of_a_session, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_owner_and_queue_survive_a_failover, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_command_status_and_signals, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_command_ends_with_its_lock, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_children_end_with_the_lock_on_a_terminal, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_permissions, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_late_release_is_no_deadlock, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_the_wait_for_a_release_ends_without_a_leader, set_up, tear_down),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 struct mix {
     const char *name;
@@ -24,39 +24,23 @@ enum { MIXES = sizeof mixes / sizeof *mixes, DOWN_MS = 100 };
 
 enum refuser { NOBODY, POSTGRESQL, MARIADB, SERVICE };
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *pg;
 static MYSQL *my;
 
-static int open_group(void **state)
+FIXTURE(set_up)
 {
-    static const char *const hasty[] = {"--vote_timeout", "2s", NULL};
-    const struct kit_options options = {.mariadb = true, .stock = true, .coordinator_flags = hasty};
-
-    (void)state;
-    kit_open(&kit, "kinds", &options);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     client = kit_client(&kit);
     pg = kit_connect(&kit, 0);
     my = kit_connect_mariadb(world_server_port(kit.bank[1]));
     assert_non_null(my);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     mysql_close(my);
     PQfinish(pg);
     tx_client_close(client);
-    return 0;
 }
 
 /* One transaction */
@@ -145,16 +129,17 @@ static void commit(const struct mix *m, enum refuser who)
     assert_everywhere(id, who == NOBODY);
 }
 
-static void test_commit(void **state)
+KIT(.mariadb = true, .stock = true, .coordinator_flags = WORLD_ARGS("--vote_timeout", "2s"));
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_commit)
 {
-    (void)state;
     for (int i = 0; i < 2 * MIXES; i++) /* after a first write, libtx skips the read-only check */
         commit(&mixes[i % MIXES], NOBODY);
 }
 
-static void test_rollback(void **state)
+TEST(test_rollback)
 {
-    (void)state;
     for (int i = 0; i < MIXES; i++) {
         txn *t = begin_all(&mixes[i]);
         char id[KIT_ID_SIZE];
@@ -166,9 +151,8 @@ static void test_rollback(void **state)
     }
 }
 
-static void test_one_refuses(void **state)
+TEST(test_one_refuses)
 {
-    (void)state;
     for (int i = 0; i < MIXES; i++) {
         for (enum refuser who = POSTGRESQL; who <= SERVICE; who++)
             commit(&mixes[i], who);
@@ -209,31 +193,27 @@ static void kill_all_under_load(const struct mix *m)
     kit_load_end_mixed(&kit);
 }
 
-static void test_killed_both_direct(void **state)
+TEST(test_killed_both_direct)
 {
-    (void)state;
     kill_all_under_load(&mixes[0]);
 }
 
-static void test_killed_both_remote(void **state)
+TEST(test_killed_both_remote)
 {
-    (void)state;
     kill_all_under_load(&mixes[1]);
 }
 
-static void test_killed_direct_and_remote(void **state)
+TEST(test_killed_direct_and_remote)
 {
-    (void)state;
     kill_all_under_load(&mixes[2]);
 }
 
 /* After one successful transfer, the client dies with one branch prepared, or while the agents prepare if all
  * branches are remote. On a busy machine, earlier transfers may be rolled back. */
-static void test_client_killed_between_the_prepares(void **state)
+TEST(test_client_killed_between_the_prepares)
 {
     static struct kit_account account;
 
-    (void)state;
     for (int i = 0; i < MIXES; i++) {
         struct world_process *p = kit_start_transfers(&kit, mixes[i].mode, 4, mixes[i].crash);
 
@@ -247,22 +227,4 @@ static void test_client_killed_between_the_prepares(void **state)
         assert_int_equal(account.results[account.n - 1].rc, 1);
         kit_assert_results(&kit, &account);
     }
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit),
-        TEST(test_rollback),
-        TEST(test_one_refuses),
-        TEST(test_killed_both_direct),
-        TEST(test_killed_both_remote),
-        TEST(test_killed_direct_and_remote),
-        TEST(test_client_killed_between_the_prepares),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -57,33 +57,32 @@ static void crash_agent(struct commit_fsm *c, const char *env, const char *recei
     end_commit(c);
 }
 
-static void test_agent_dies_before_commit(void **state)
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_agent_dies_before_commit)
 {
     struct commit_fsm c;
 
-    (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "before", false);
     assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "before"), 0);
 }
 
-static void test_agent_dies_when_committed(void **state)
+TEST(test_agent_dies_when_committed)
 {
     struct commit_fsm c;
 
-    (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "after", false);
     assert_reported(&c, TX_OK);
     assert_int_equal(kit_receipts(&kit, "after"), 1);
 }
 
 /* The agent has not sent a proof yet, so it cannot have committed. */
-static void test_agent_dies_before_it_is_asked(void **state)
+TEST(test_agent_dies_before_it_is_asked)
 {
     txn *t = begin("unasked");
     struct commit_fsm c;
 
-    (void)state;
     world_process_signal(kit.agent[0], SIGSTOP);
     await_stop(kit.agent[0]);
     start_commit(&c, t);
@@ -95,12 +94,11 @@ static void test_agent_dies_before_it_is_asked(void **state)
     assert_int_equal(kit_receipts(&kit, "unasked"), 0);
 }
 
-static void test_agent_never_comes_back(void **state)
+TEST(test_agent_never_comes_back)
 {
     struct commit_fsm c;
     txn *t;
 
-    (void)state;
     tx_client_close(client);
     client = open_client(4000, 1000);
     t = begin("alone");
@@ -110,13 +108,12 @@ static void test_agent_never_comes_back(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), 0);
 }
 
-static void test_agent_dies_in_a_branch_that_read(void **state)
+TEST(test_agent_dies_in_a_branch_that_read)
 {
     struct commit_fsm c;
     struct tx_error e;
     txn *t;
 
-    (void)state;
     arm_agent("ASSENT_CRASH=agent.before_commit=kill");
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     exec(t, "SELECT count(*) FROM accounts", NULL, 0);
@@ -129,22 +126,20 @@ static void test_agent_dies_in_a_branch_that_read(void **state)
 
 /* The server crashes together with the agent */
 
-static void test_both_die_before_commit(void **state)
+TEST(test_both_die_before_commit)
 {
     struct commit_fsm c;
 
-    (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "both before", true);
     if (c.rc != TX_EINDOUBT)
         assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "both before"), 0);
 }
 
-static void test_both_die_when_committed(void **state)
+TEST(test_both_die_when_committed)
 {
     struct commit_fsm c;
 
-    (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "both after", true);
     if (c.rc != TX_OK)
         assert_reported(&c, TX_EINDOUBT);
@@ -193,26 +188,23 @@ static void check_reuse(bool kill_agent)
     fail_msg("the server never gave an xid out again");
 }
 
-static void test_xid_is_given_out_again(void **state)
+TEST(test_xid_is_given_out_again)
 {
-    (void)state;
     check_reuse(false);
 }
 
-static void test_xid_is_given_out_again_and_agent_dies(void **state)
+TEST(test_xid_is_given_out_again_and_agent_dies)
 {
-    (void)state;
     check_reuse(true);
 }
 
 /* The server refuses, or is silent */
 
-static void test_commit_is_refused(void **state)
+TEST(test_commit_is_refused)
 {
     txn *t = begin("refused");
     struct tx_error e;
 
-    (void)state;
     exec(t, "INSERT INTO checked VALUES (1), (1)", NULL, 0);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "23505"));
@@ -261,25 +253,22 @@ static void rolls_back_while_proving(bool terminate)
     assert_agent_serves();
 }
 
-static void test_rolled_back_while_proving(void **state)
+TEST(test_rolled_back_while_proving)
 {
-    (void)state;
     rolls_back_while_proving(false);
 }
 
-static void test_connection_lost_while_rolled_back(void **state)
+TEST(test_connection_lost_while_rolled_back)
 {
-    (void)state;
     rolls_back_while_proving(true);
 }
 
-static void test_connection_lost_while_proving(void **state)
+TEST(test_connection_lost_while_proving)
 {
     txn *t = begin("lost");
     pid_t backend = stop_backend(t);
     struct commit_fsm c;
 
-    (void)state;
     start_commit(&c, t);
     world_sleep_ms(100);
     world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
@@ -292,13 +281,12 @@ static void test_connection_lost_while_proving(void **state)
     assert_agent_serves();
 }
 
-static void test_times_out_while_proving(void **state)
+TEST(test_times_out_while_proving)
 {
     struct commit_fsm c;
     pid_t backend;
     txn *t;
 
-    (void)state;
     tx_client_close(client);
     client = open_client(1000, COMMIT_MS);
     t = begin("silent");
@@ -309,27 +297,4 @@ static void test_times_out_while_proving(void **state)
     assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "silent"), 0);
     assert_agent_serves();
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_agent_dies_before_commit),
-        TEST(test_agent_dies_when_committed),
-        TEST(test_agent_dies_before_it_is_asked),
-        TEST(test_agent_never_comes_back),
-        TEST(test_agent_dies_in_a_branch_that_read),
-        TEST(test_both_die_before_commit),
-        TEST(test_both_die_when_committed),
-        TEST(test_xid_is_given_out_again),
-        TEST(test_xid_is_given_out_again_and_agent_dies),
-        TEST(test_commit_is_refused),
-        TEST(test_rolled_back_while_proving),
-        TEST(test_connection_lost_while_rolled_back),
-        TEST(test_connection_lost_while_proving),
-        TEST(test_times_out_while_proving),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -11,11 +11,10 @@ static const char request[] = "COMMIT", answer[] = "C\0\0\0\x0b"
 
 static struct tcp_proxy *proxy;
 
-static int open_banks(void **state)
+FIXTURE(open_banks)
 {
     open_group(state);
     proxy = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(kit.bank[0])});
-    return 0;
 }
 
 static PGconn *connect_by_proxy(void)
@@ -57,12 +56,19 @@ static void break_commit(struct commit_fsm *c, txn *t, const void *bytes, size_t
         fail_msg("the commit does not come to where it is to break");
 }
 
-static void test_answer_is_lost(void **state)
+FIXTURE(close_group)
+{
+    if (proxy != NULL)
+        tcp_proxy_free(proxy);
+}
+
+SUITE(.open = open_banks, .close = close_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_answer_is_lost)
 {
     PGconn *conn = connect_by_proxy();
     struct commit_fsm c;
 
-    (void)state;
     break_commit(&c, begin(conn, "answer"), answer, sizeof answer);
     tcp_proxy_mend(proxy);
     end_commit(&c);
@@ -71,12 +77,11 @@ static void test_answer_is_lost(void **state)
     assert_int_equal(kit_receipts(&kit, "answer"), 1);
 }
 
-static void test_request_is_lost(void **state)
+TEST(test_request_is_lost)
 {
     PGconn *conn = connect_by_proxy();
     struct commit_fsm c;
 
-    (void)state;
     break_commit(&c, begin(conn, "request"), request, sizeof request);
     tcp_proxy_mend(proxy);
     end_commit(&c);
@@ -150,31 +155,12 @@ static void check_reuse(void (*crash)(void))
     assert_non_null(strstr(c.e.msg, "the server crashed or was replaced"));
 }
 
-static void test_xid_is_given_out_again(void **state)
+TEST(test_xid_is_given_out_again)
 {
-    (void)state;
     check_reuse(restart_server);
 }
 
-static void test_xid_is_given_out_again_by_the_same_postmaster(void **state)
+TEST(test_xid_is_given_out_again_by_the_same_postmaster)
 {
-    (void)state;
     check_reuse(crash_in_place);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_answer_is_lost),
-        TEST(test_request_is_lost),
-        TEST(test_xid_is_given_out_again),
-        TEST(test_xid_is_given_out_again_by_the_same_postmaster),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_banks, NULL);
-    if (proxy != NULL)
-        tcp_proxy_free(proxy);
-    return kit_close(&kit, failed);
 }

@@ -1,8 +1,7 @@
 /* test_orderly: runs the whole system from its start to a clean shutdown, and checks each program's exit code.
  * `make memcheck` runs this under valgrind, which reports its findings through the exit code. */
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static struct kit_account account;
 
 enum {
@@ -10,12 +9,9 @@ enum {
     ENDED_MS = 60000,
 };
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     account.n = 0;
-    return 0;
 }
 
 static void run_transfers(enum kit_mode mode, int rc)
@@ -30,9 +26,11 @@ static void run_transfers(enum kit_mode mode, int rc)
         assert_int_equal(account.results[i].rc, rc);
 }
 
-static void test_commits(void **state)
+KIT();
+SUITE(.set_up = set_up);
+
+TEST(test_commits)
 {
-    (void)state;
     run_transfers(KIT_DIRECT, TX_OK);
     run_transfers(KIT_MIXED, TX_OK);
     run_transfers(KIT_REMOTE, TX_OK);
@@ -73,9 +71,8 @@ static void start_daemons(void)
 
 /* Restarted daemons finish the branches that a client left prepared. Transfers also work after the coordinator
  * was killed. */
-static void test_restarts(void **state)
+TEST(test_restarts)
 {
-    (void)state;
     run_victim();
     stop_daemons();
     start_daemons();
@@ -87,29 +84,7 @@ static void test_restarts(void **state)
     kit_assert_results(&kit, &account);
 }
 
-static void test_the_end(void **state)
+TEST(test_the_end)
 {
-    (void)state;
     stop_daemons();
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "orderly", NULL);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commits),
-        TEST(test_restarts),
-        TEST(test_the_end),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

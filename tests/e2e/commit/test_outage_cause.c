@@ -4,7 +4,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_step.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 /* What a transaction does after its first statement. */
 enum next { NEXT_STATEMENT, NEXT_ONE_PHASE, NEXT_TWO_PHASES, NEXTS };
@@ -12,27 +12,18 @@ enum next { NEXT_STATEMENT, NEXT_ONE_PHASE, NEXT_TWO_PHASES, NEXTS };
 enum { POSTGRESQL, MARIADB, REDIS, KINDS };
 
 static const char *const resources[] = {"bank_a", "bank_b", "jobs", NULL};
-static struct kit kit;
 static tx_client *client;
 static struct tx_error e;
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .transaction_timeout_ms = 10 * KIT_SETTLE_MS,
-                                              .commit_timeout_ms = KIT_SETTLE_MS};
-
-    (void)state;
-    kit_settle(&kit);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
-    return 0;
+    client = kit_open_client(kit.world, (struct tx_client_options){.transaction_timeout_ms = 10 * KIT_SETTLE_MS,
+                                                                   .commit_timeout_ms = KIT_SETTLE_MS});
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     tx_client_close(client);
-    return 0;
 }
 
 static struct world_server *server_of(int kind)
@@ -91,11 +82,28 @@ static void end_writers(txn *writers[NEXTS], int kind)
     }
 }
 
-static void test_restarted_agents(void **state)
+KIT(.mariadb = true, .redis = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_wrong_type_in_redis_lasts)
+{
+    txn *t = kit_begin(client);
+    struct tx_cause cause;
+
+    (void)txn_id(t);
+    world_redis_do(kit.redis, "SET mail text");
+    assert_int_equal(write_row(t, REDIS, false), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    txn_cause(t, &cause, sizeof cause);
+    txn_free(t);
+    assert_string_equal(cause.resource, "jobs");
+    assert_false(cause.is_temporary);
+}
+
+TEST(test_restarted_agents)
 {
     txn *writers[KINDS][NEXTS];
 
-    (void)state;
     for (int kind = 0; kind < KINDS; kind++) {
         begin_writers(writers[kind], kind);
         world_process_kill(kind == REDIS ? kit.redis_agent : kit.agent[kind]);
@@ -111,11 +119,10 @@ static bool are_all_down(void *arg)
     return world_resources_up(kit.world, resources) == 0;
 }
 
-static void test_servers_lost_before_the_vote(void **state)
+TEST(test_servers_lost_before_the_vote)
 {
     txn *during[KINDS][NEXTS], *after[KINDS][NEXTS];
 
-    (void)state;
     for (int kind = 0; kind < KINDS; kind++) {
         begin_writers(during[kind], kind);
         begin_writers(after[kind], kind);
@@ -144,11 +151,10 @@ static bool has_prepared(void *server)
     return world_prepared_count(server) > 0;
 }
 
-static void test_servers_lost_after_the_vote(void **state)
+TEST(test_servers_lost_after_the_vote)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     for (int kind = 0; kind < KINDS; kind++)
         assert_int_equal(write_row(t, kind, false), TX_OK);
     for (int kind = 0; kind < KINDS; kind++) {
@@ -166,11 +172,10 @@ static void test_servers_lost_after_the_vote(void **state)
         assert_int_equal(count_rows(kind), 2);
 }
 
-static void test_switchover_of_mariadb(void **state)
+TEST(test_switchover_of_mariadb)
 {
     txn *writers[NEXTS];
 
-    (void)state;
     begin_writers(writers, MARIADB);
     /* In MySQL, read_only stops the agent's commits, but not its statements. */
     world_sql(kit.bank[MARIADB], "SET GLOBAL read_only = ON");
@@ -184,11 +189,10 @@ static void test_switchover_of_mariadb(void **state)
 }
 
 /* The new primary's port has no server, so the data stays. */
-static void test_switchover_of_redis(void **state)
+TEST(test_switchover_of_redis)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     (void)txn_id(t);
     assert_int_equal(write_row(t, REDIS, false), TX_OK);
     world_redis_do(kit.redis, "REPLICAOF 127.0.0.1 %u", world_port(kit.world));
@@ -196,28 +200,11 @@ static void test_switchover_of_redis(void **state)
     world_redis_do(kit.redis, "REPLICAOF NO ONE");
 }
 
-static void test_wrong_type_in_redis_lasts(void **state)
-{
-    txn *t = kit_begin(client);
-    struct tx_cause cause;
-
-    (void)state;
-    (void)txn_id(t);
-    world_redis_do(kit.redis, "SET mail text");
-    assert_int_equal(write_row(t, REDIS, false), TX_OK);
-    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
-    txn_cause(t, &cause, sizeof cause);
-    txn_free(t);
-    assert_string_equal(cause.resource, "jobs");
-    assert_false(cause.is_temporary);
-}
-
 /* The code changes when the leader notices that the agent is gone. */
-static void test_stopped_agent(void **state)
+TEST(test_stopped_agent)
 {
     int rc = TX_OK;
 
-    (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     client->transaction_timeout_ms = 1000;
     for (int i = 0; rc != TX_ENOTFOUND; i++) {
@@ -228,27 +215,4 @@ static void test_stopped_agent(void **state)
         assert_temporary(t, POSTGRESQL, rc);
         world_sleep_ms(100);
     }
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "outage-cause", &(struct kit_options){.mariadb = true, .redis = true});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_wrong_type_in_redis_lasts, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_restarted_agents, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_servers_lost_before_the_vote, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_servers_lost_after_the_vote, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_switchover_of_mariadb, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_switchover_of_redis, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_stopped_agent, set_up, tear_down),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

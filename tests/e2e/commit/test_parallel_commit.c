@@ -6,20 +6,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { A_FEW = 12, NODES = 3, ANY = -1, NONE = 0, BOTH = 2 };
 
-static struct kit kit;
 static struct kit_account account;
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     account.n = 0;
-    return 0;
 }
+
+KIT();
+SUITE(.set_up = set_up);
 
 static const char *last_id(void)
 {
@@ -68,14 +67,14 @@ static void test_client_dies(void **state)
     if (d->receipts != ANY)
         assert_int_equal(kit_receipts(&kit, last_id()), d->receipts);
 }
+TEST_ROWS(deaths, test_client_dies);
 
 /* Before the first commit, libtx knows neither a connection's backend nor whether its branch will write. */
-static void test_second_transaction_is_the_first_to_be_staged(void **state)
+TEST(test_second_transaction_is_the_first_to_be_staged)
 {
     struct world_process *client =
         kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, "ASSENT_CRASH=client.stage_sent:1=kill");
 
-    (void)state;
     kit_hear(client, &account, KIT_SETTLE_MS);
     kit_await_crash(client, "client.stage_sent");
     assert_int_equal(account.n, 2);
@@ -136,12 +135,11 @@ static void go_on(struct world_process *client)
 }
 
 /* The client's backends could still prepare, so the agents end them before reporting "not prepared". */
-static void test_backends_of_a_client_that_stands_still_are_ended(void **state)
+TEST(test_backends_of_a_client_that_stands_still_are_ended)
 {
     struct world_process *client = start_and_stop_at("client.stage_sent");
     char id[KIT_ID_SIZE];
 
-    (void)state;
     snprintf(id, sizeof id, "%s", last_id());
     assert_int_equal(await_outcome(id), TX_OUTCOME_ABORTED);
     for (int i = 0; i < 2; i++)
@@ -153,12 +151,11 @@ static void test_backends_of_a_client_that_stands_still_are_ended(void **state)
 }
 
 /* A transaction that is staged and prepared commits even if its session expires. */
-static void test_commit_of_a_client_that_stands_still_stands(void **state)
+TEST(test_commit_of_a_client_that_stands_still_stands)
 {
     struct world_process *client = start_and_stop_at("client.staged");
     char id[KIT_ID_SIZE];
 
-    (void)state;
     snprintf(id, sizeof id, "%s", last_id());
     assert_int_equal(await_outcome(id), TX_OUTCOME_COMMITTED);
     go_on(client);
@@ -178,6 +175,13 @@ static void test_server_dies(void **state)
     go_on(client);
     assert_true(account.n >= 4);
 }
+
+#define SERVER_DIES_AT(point) \
+    TEST_AS("server dies while the client is at " point, test_server_dies, .state = (point))
+SERVER_DIES_AT("client.stage_sent");
+SERVER_DIES_AT("client.one_prepared");
+SERVER_DIES_AT("client.staged");
+SERVER_DIES_AT("client.parallel_told");
 
 /* A coordinator or an agent dies */
 
@@ -226,21 +230,15 @@ static void test_daemon_dies(void **state)
     if (f->lost)
         assert_int_equal(kit_receipts(&kit, last_id()), NONE);
 }
+TEST_ROWS(falls, test_daemon_dies);
 
 /* Clients in the test's own process */
 
 static tx_client *open_client(void)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .session_timeout_ms = 2000,
-                                              .transaction_timeout_ms = 4000,
-                                              .parallel_commit = 1};
-    struct tx_error e;
-    tx_client *client;
-
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return client;
+    return kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                                 .transaction_timeout_ms = 4000,
+                                                                 .parallel_commit = 1});
 }
 
 static txn *begin_move(tx_client *client, PGconn *conn[2], const char *receipt)
@@ -271,14 +269,13 @@ static void close_client(tx_client *client, PGconn *conn[2])
     kit_assert_sound(&kit);
 }
 
-static void test_a_refused_branch_rolls_back_all(void **state)
+TEST(test_a_refused_branch_rolls_back_all)
 {
     PGconn *conn[2];
     tx_client *client = open_practised_client(conn);
     txn *t = begin_move(client, conn, "refused");
     struct tx_error e;
 
-    (void)state;
     kit_exec(conn[1], "INSERT INTO checked VALUES (1), (1)");
     assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "23505"));
@@ -291,23 +288,20 @@ static void test_a_refused_branch_rolls_back_all(void **state)
 
 /* The client rolls back, but the coordinator dies right after staging and stays down beyond commit_timeout_ms.
  * The application keeps using the connections. Recovery of the staged transaction must not end them. */
-static void test_a_lost_abort_ends_no_session(void **state)
+TEST(test_a_lost_abort_ends_no_session)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .session_timeout_ms = 10000,
-                                              .transaction_timeout_ms = 3000,
-                                              .commit_timeout_ms = 500,
-                                              .parallel_commit = 1};
     struct tx_error e;
     PGconn *conn[2];
     tx_client *client;
     txn *t;
 
-    (void)state;
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, "ASSENT_CRASH=coord.staged:1=kill");
     kit_await_agents(&kit);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 10000,
+                                                                   .transaction_timeout_ms = 3000,
+                                                                   .commit_timeout_ms = 500,
+                                                                   .parallel_commit = 1});
     kit_connect_both(&kit, conn);
     kit_commit(begin_move(client, conn, "before"), TXN_DECISION_LOGGED);
     t = begin_move(client, conn, "refused");
@@ -328,14 +322,13 @@ static void test_a_lost_abort_ends_no_session(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), NONE);
 }
 
-static void test_a_lost_connection_rolls_back_all(void **state)
+TEST(test_a_lost_connection_rolls_back_all)
 {
     PGconn *conn[2];
     tx_client *client = open_practised_client(conn);
     txn *t = begin_move(client, conn, "lost");
     struct tx_error e;
 
-    (void)state;
     kit_end_session(&kit, 1, conn[1]);
     assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
     txn_free(t);
@@ -344,11 +337,10 @@ static void test_a_lost_connection_rolls_back_all(void **state)
 }
 
 /* A client that closes right after a commit still reports that commit to the coordinator. */
-static void test_closing_at_once_loses_nothing(void **state)
+TEST(test_closing_at_once_loses_nothing)
 {
     char receipt[24];
 
-    (void)state;
     for (int i = 0; i < 10; i++) {
         PGconn *conn[2];
         tx_client *client = open_practised_client(conn);
@@ -366,9 +358,11 @@ static void test_closing_at_once_loses_nothing(void **state)
 
 /* In a group, the leader dies after staging, and the next leader takes over */
 
-static void test_leader_dies_when_it_has_staged(void **state)
+SUITE(.set_up = set_up);
+KIT(.nodes = NODES);
+
+TEST(test_leader_dies_when_it_has_staged)
 {
-    (void)state;
     for (int round = 0; round < 3; round++) {
         unsigned id = kit_await_group(&kit) % NODES + 1;
 
@@ -385,59 +379,4 @@ static void test_leader_dies_when_it_has_staged(void **state)
         world_process_start_ready(kit.node[id], NULL);
         kit_load_end_mixed(&kit);
     }
-}
-
-static int open_one(void **state)
-{
-    (void)state;
-    kit_open(&kit, "parallel", NULL);
-    return 0;
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "parallel-group", &(struct kit_options){.nodes = NODES});
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-#define SERVER_TEST(point)                                                                           \
-    {                                                                                                \
-        "server dies while the client is at " point, test_server_dies, set_up, NULL, (void *)(point) \
-    }
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest others[] = {
-        TEST(test_second_transaction_is_the_first_to_be_staged),
-        TEST(test_backends_of_a_client_that_stands_still_are_ended),
-        TEST(test_commit_of_a_client_that_stands_still_stands),
-        SERVER_TEST("client.stage_sent"),
-        SERVER_TEST("client.one_prepared"),
-        SERVER_TEST("client.staged"),
-        SERVER_TEST("client.parallel_told"),
-        TEST(test_a_refused_branch_rolls_back_all),
-        TEST(test_a_lost_abort_ends_no_session),
-        TEST(test_a_lost_connection_rolls_back_all),
-        TEST(test_closing_at_once_loses_nothing),
-    };
-    const struct CMUnitTest group[] = {TEST(test_leader_dies_when_it_has_staged)};
-    enum {
-        DEATHS = sizeof deaths / sizeof *deaths,
-        FALLS = sizeof falls / sizeof *falls,
-        OTHERS = sizeof others / sizeof *others,
-    };
-    struct CMUnitTest tests[DEATHS + FALLS + OTHERS];
-    int failed;
-
-    kit_main(argc, argv);
-    for (size_t i = 0; i < DEATHS; i++)
-        tests[i] = (struct CMUnitTest){deaths[i].name, test_client_dies, set_up, NULL, (void *)&deaths[i]};
-    for (size_t i = 0; i < FALLS; i++)
-        tests[DEATHS + i] =
-            (struct CMUnitTest){falls[i].name, test_daemon_dies, set_up, NULL, (void *)&falls[i]};
-    memcpy(tests + DEATHS + FALLS, others, sizeof others);
-    failed = kit_close(&kit, cmocka_run_group_tests(tests, open_one, NULL));
-    return kit_close(&kit, cmocka_run_group_tests(group, open_group, NULL)) | failed;
 }

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum {
     BRANCHES = 256,
@@ -31,7 +31,6 @@ struct rpc {
     long amount;
 };
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *bank;
 static tx_participant *participant;
@@ -347,45 +346,66 @@ static int commit(txn *t)
     return rc;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     memset(branches, 0, sizeof branches);
     total = 0;
     commits = rollbacks = 0;
     open_participant();
     client = kit_client(&kit);
     bank = kit_connect(&kit, 0);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     PQfinish(bank);
     tx_client_close(client);
     close_participant();
-    return 0;
 }
+
+FIXTURE(open_group)
+{
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
+}
+
+KIT(.nodes = 3);
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
 
 /* Tests */
 
-static void three_resources(void **state)
+TEST(three_resources)
 {
-    (void)state;
     assert_int_equal(commit(begin_all("all")), TX_OK);
     assert_int_equal(read_count(&total), 1);
     assert_int_equal(kit_receipts(&kit, "all"), 2);
     assert_true(n_lines > 0);
 }
 
+TEST(two_at_once)
+{
+    struct tx_error e;
+    char context[TXN_CONTEXT_SIZE], name[TX_BRANCH_SIZE];
+    txn *one = kit_begin(client), *two = kit_begin(client);
+
+    add(one, 1, 1);
+    add(two, 10, 10);
+    add(one, 1, 2);
+    assert_int_equal(txn_export(two, "shop", context, &e), TX_OK); /* one branch, by statement and context */
+    assert_int_equal(tx_participant_join(participant, context, name, &e), TX_OK);
+    assert_int_equal(tx_participant_join(participant, context, name, &e), TX_EREFUSED);
+    add(two, 10, 20);
+    assert_int_equal(txn_rollback(two, &e), TX_OK);
+    txn_free(two);
+    assert_int_equal(commit(one), TX_OK);
+    assert_int_equal(read_count(&total), 2);
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
+}
+
 /* The participant prepares as soon as it has executed its last statement. */
-static void last_statements(void **state)
+TEST(last_statements)
 {
     const char *one[] = {"1"};
 
-    (void)state;
     assert_int_equal(commit(begin_all("before")), TX_OK);
     for (int i = 0; i < 4; i++) {
         char insert[64];
@@ -409,33 +429,11 @@ static void last_statements(void **state)
                      2);
 }
 
-static void two_at_once(void **state)
-{
-    struct tx_error e;
-    char context[TXN_CONTEXT_SIZE], name[TX_BRANCH_SIZE];
-    txn *one = kit_begin(client), *two = kit_begin(client);
-
-    (void)state;
-    add(one, 1, 1);
-    add(two, 10, 10);
-    add(one, 1, 2);
-    assert_int_equal(txn_export(two, "shop", context, &e), TX_OK); /* one branch, by statement and context */
-    assert_int_equal(tx_participant_join(participant, context, name, &e), TX_OK);
-    assert_int_equal(tx_participant_join(participant, context, name, &e), TX_EREFUSED);
-    add(two, 10, 20);
-    assert_int_equal(txn_rollback(two, &e), TX_OK);
-    txn_free(two);
-    assert_int_equal(commit(one), TX_OK);
-    assert_int_equal(read_count(&total), 2);
-    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
-}
-
-static void refused_statement(void **state)
+TEST(refused_statement)
 {
     struct tx_error e;
     txn *t = begin_all("refused");
 
-    (void)state;
     assert_int_equal(txn_exec(t, "shop", "subtract", 0, NULL, NULL, &e), TX_ESTATEMENT);
     assert_non_null(strstr(e.msg, "there is only"));
     assert_int_equal(commit(t), TX_EROLLBACK);
@@ -444,11 +442,10 @@ static void refused_statement(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-static void votes(void **state)
+TEST(votes)
 {
     txn *t = begin_all("read_only");
 
-    (void)state;
     set(&prepare_answer, TX_PARTICIPANT_READ_ONLY);
     assert_int_equal(commit(t), TX_OK);
     assert_int_equal(read_count(&commits), 0);
@@ -485,13 +482,12 @@ static bool operator_sees_refusal(void *reason)
 
 /* The service's reason for voting no reaches the application and the operator. This holds for immediate and
  * late answers, and if the service has the only branch. */
-static void refused_with_a_reason(void **state)
+TEST(refused_with_a_reason)
 {
     static const int answers[] = {TX_EROLLBACK, REFUSE_AT_ONCE};
     static char *const reasons[] = {"the till is closed", "no more today"};
     txn *t;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         set(&prepare_answer, answers[i]);
         assert_true(world_wait(KIT_SETTLE_MS, operator_sees_refusal, reasons[i]));
@@ -503,11 +499,10 @@ static void refused_with_a_reason(void **state)
     assert_int_equal(kit_receipts(&kit, "no"), 0);
 }
 
-static void commit_fails_for_a_while(void **state)
+TEST(commit_fails_for_a_while)
 {
     txn *t = begin_all("slow");
 
-    (void)state;
     set(&fail_commits, 3);
     assert_int_equal(commit(t), TX_OK);
     assert_int_equal(read_count(&total), 1);
@@ -529,12 +524,11 @@ static bool shows_the_disk(void *id)
 }
 
 /* txadmin shows why a service cannot commit. */
-static void stuck_with_a_reason(void **state)
+TEST(stuck_with_a_reason)
 {
     char id[KIT_ID_SIZE];
     txn *t = begin_all("stuck");
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     set(&fail_commits, BRANCHES);
     kit_commit(t, TXN_DECISION_LOGGED);
@@ -544,12 +538,11 @@ static void stuck_with_a_reason(void **state)
     assert_int_equal(kit_receipts(&kit, "stuck"), 2);
 }
 
-static void nothing_known_is_a_hazard(void **state)
+TEST(nothing_known_is_a_hazard)
 {
     char id[KIT_ID_SIZE];
     txn *t = begin_all("hazard");
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     set(&forgetful, 1);
     assert_int_equal(commit(t), TX_EHAZARD);
@@ -561,11 +554,10 @@ static void nothing_known_is_a_hazard(void **state)
 
 /* The service dies before it commits several decided branches. After its restart, it lists and commits them
  * all. */
-static void many_in_doubt_at_start(void **state)
+TEST(many_in_doubt_at_start)
 {
     struct tx_error e;
 
-    (void)state;
     set(&leave_commits, 1);
     for (int i = 0; i < DOUBTS; i++) {
         txn *t = kit_begin(client);
@@ -589,25 +581,21 @@ static void many_in_doubt_at_start(void **state)
 
 static tx_client *impatient(void)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = 1500,
-                                        .commit_timeout_ms = 1500};
-    struct tx_error e;
     tx_client *c;
 
-    assert_int_equal(tx_client_open(&c, &options, &e), TX_OK);
+    c = kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                              .transaction_timeout_ms = 1500,
+                                                              .commit_timeout_ms = 1500});
     return c;
 }
 
 /* The only branch is prepared but never committed. The coordinator has no decision, so it is rolled back. */
-static void lost_between_the_phases(void **state)
+TEST(lost_between_the_phases)
 {
     tx_client *c = impatient();
     txn *t = kit_begin(c);
     int rc;
 
-    (void)state;
     add(t, 1, 1);
     set(&leave_commits, 1);
     rc = commit(t);
@@ -621,11 +609,10 @@ static void lost_between_the_phases(void **state)
     tx_client_close(c);
 }
 
-static void the_leader_dies_meanwhile(void **state)
+TEST(the_leader_dies_meanwhile)
 {
     txn *t;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         char receipt[32];
         unsigned leader = kit_await_group(&kit);
@@ -642,7 +629,7 @@ static void the_leader_dies_meanwhile(void **state)
 }
 
 /* The application goes silent after its first statement. */
-static void idle_branches_are_rolled_back(void **state)
+TEST(idle_branches_are_rolled_back)
 {
     tx_client *c = impatient();
     txn *t = kit_begin(c);
@@ -650,7 +637,6 @@ static void idle_branches_are_rolled_back(void **state)
     char context[TXN_CONTEXT_SIZE], name[TX_BRANCH_SIZE];
     struct tx_error e;
 
-    (void)state;
     add(t, 1, 1);
     assert_true(world_wait(KIT_SETTLE_MS, rolled_back_more, &before));
     assert_int_equal(count(ROLLED_BACK), 1);
@@ -661,11 +647,10 @@ static void idle_branches_are_rolled_back(void **state)
     tx_client_close(c);
 }
 
-static void closed_while_at_work(void **state)
+TEST(closed_while_at_work)
 {
     txn *t = begin_all("closed");
 
-    (void)state;
     assert_int_equal(count(WORKING), 1);
     close_participant();
     assert_int_equal(count(WORKING), 0);
@@ -674,38 +659,4 @@ static void closed_while_at_work(void **state)
     assert_int_equal(commit(t), TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "closed"), 0);
     assert_int_equal(read_count(&total), 0);
-}
-
-static int open_group(void **state)
-{
-    const struct kit_options options = {.nodes = 3};
-
-    (void)state;
-    kit_open(&kit, "participant", &options);
-    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(three_resources),
-        TEST(two_at_once),
-        TEST(last_statements),
-        TEST(refused_statement),
-        TEST(votes),
-        TEST(refused_with_a_reason),
-        TEST(commit_fails_for_a_while),
-        TEST(stuck_with_a_reason),
-        TEST(nothing_known_is_a_hazard),
-        TEST(many_in_doubt_at_start),
-        TEST(lost_between_the_phases),
-        TEST(the_leader_dies_meanwhile),
-        TEST(idle_branches_are_rolled_back),
-        TEST(closed_while_at_work),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

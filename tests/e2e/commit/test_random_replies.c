@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 /* bank_a is PostgreSQL, bank_b is MariaDB, and bank_c is PostgreSQL with a synchronous standby. */
@@ -82,7 +82,6 @@ struct round {
     char story[16384];
 };
 
-static struct kit kit;
 static struct world_server *banks[BANKS];
 static struct link links[BANKS];
 static struct step_conn observers[BANKS];
@@ -720,14 +719,19 @@ static uint64_t setting(const char *name, uint64_t otherwise)
     return getenv(name) != NULL ? strtoull(getenv(name), NULL, 10) : otherwise;
 }
 
-static void every_order_commits_all_or_nothing(void **state)
+FIXTURE(close_group)
+{
+    for (int i = 0; i < BANKS; i++)
+        step_close(&observers[i]);
+}
+
+TEST(every_order_commits_all_or_nothing)
 {
     uint64_t first = setting("ASSENT_TEST_SEED", (uint64_t)time(NULL) * 1000),
              n = setting("ASSENT_TEST_ROUNDS", ROUNDS);
     struct round *rounds = calloc(n, sizeof *rounds);
     unsigned eventfds = count_eventfds(), committed = 0;
 
-    (void)state;
     assert_non_null(rounds);
     print_message("ASSENT_TEST_SEED=%llu\n", (unsigned long long)first);
     patient = new_client(PATIENT_MS);
@@ -758,10 +762,8 @@ static bool is_ready(void *arg)
            world_resources_up(kit.world, NULL) == BANKS;
 }
 
-static int open_banks(void **state)
+FIXTURE(open_banks)
 {
-    (void)state;
-    kit_open(&kit, "replies", &(struct kit_options){.mariadb = true});
     banks[BANK_A] = kit.bank[0];
     banks[BANK_B] = kit.bank[1];
     banks[BANK_C] = world_server_new(kit.world, "bank_c", NULL);
@@ -775,17 +777,7 @@ static int open_banks(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, is_ready, NULL));
     for (int i = 0; i < BANKS; i++)
         open_conn(&observers[i], i, 0, false);
-    return 0;
 }
 
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(every_order_commits_all_or_nothing)};
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_banks, NULL);
-    for (int i = 0; i < BANKS; i++)
-        step_close(&observers[i]);
-    return kit_close(&kit, failed);
-}
+KIT(.mariadb = true, .no_reset = true);
+SUITE(.open = open_banks, .close = close_group);

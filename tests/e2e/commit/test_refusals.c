@@ -8,18 +8,15 @@
 static struct world_server *bank_0; /* max_prepared_transactions = 0 */
 static struct world_server *bank_1; /* max_prepared_transactions = 1 */
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_server_options none = {.no_prepared_transactions = true},
                                 one = {.max_prepared_transactions = 1};
 
-    (void)state;
-    kit_open(&kit, "refusals", NULL);
     bank_0 = world_server_new(kit.world, "bank_0", &none);
     bank_1 = world_server_new(kit.world, "bank_1", &one);
     world_accounts(bank_0, 1, 0);
     world_accounts(bank_1, 1, 0);
-    return 0;
 }
 
 static txn *begin_both(void)
@@ -70,53 +67,48 @@ static void refuse_after(const char *sql, const char *words)
     assert_refused(t, words);
 }
 
-static void test_temporary_table(void **state)
+KIT();
+SUITE(.open = open_group, .set_up = set_up_connections, .tear_down = tear_down_connections);
+
+TEST(test_temporary_table)
 {
-    (void)state;
     refuse_after("CREATE TEMP TABLE scratch (x int)", "bank_b|temporary");
 }
 
-static void test_notify(void **state)
+TEST(test_notify)
 {
-    (void)state;
     refuse_after("NOTIFY news", "bank_b|NOTIFY");
 }
 
-static void test_listen(void **state)
+TEST(test_listen)
 {
-    (void)state;
     refuse_after("LISTEN news", "bank_b|LISTEN");
 }
 
-static void test_cursor_with_hold(void **state)
+TEST(test_cursor_with_hold)
 {
-    (void)state;
     refuse_after("DECLARE c CURSOR WITH HOLD FOR SELECT 1", "bank_b|WITH HOLD");
 }
 
-static void test_exported_snapshot(void **state)
+TEST(test_exported_snapshot)
 {
-    (void)state;
     refuse_after("SELECT pg_export_snapshot()", "bank_b|snapshot");
 }
 
-static void test_advisory_locks(void **state)
+TEST(test_advisory_locks)
 {
-    (void)state;
     refuse_after("SELECT pg_advisory_lock(1), pg_advisory_xact_lock(1)", "bank_b|the session's advisory locks");
 }
 
-static void test_deferred_constraint(void **state)
+TEST(test_deferred_constraint)
 {
-    (void)state;
     refuse_after("INSERT INTO checked VALUES (1), (1)", "bank_b|23505");
 }
 
-static void test_serialization_failure(void **state)
+TEST(test_serialization_failure)
 {
     txn *t;
 
-    (void)state;
     kit_exec(conn[1], "BEGIN ISOLATION LEVEL SERIALIZABLE");
     t = begin_both();
     /* The other transaction read what this one wrote, and this one reads what the other writes. */
@@ -126,11 +118,10 @@ static void test_serialization_failure(void **state)
     assert_refused(t, "bank_b|40001");
 }
 
-static void test_failed_transaction(void **state)
+TEST(test_failed_transaction)
 {
     txn *t = begin_both();
 
-    (void)state;
     PQclear(PQexec(conn[1], "SELECT 1 / 0"));
     assert_refused(t, "bank_b|failed");
 }
@@ -150,24 +141,22 @@ static txn *begin_with(PGconn *special, const char *name)
     return t;
 }
 
-static void test_prepared_transactions_switched_off(void **state)
+TEST(test_prepared_transactions_switched_off)
 {
     PGconn *special = world_server_connect(bank_0, "app");
 
-    (void)state;
     assert_refused(begin_with(special, "bank_0"),
                    "bank_0|ALTER SYSTEM SET max_prepared_transactions = 200;|restart the server");
     kit_assert_usable(special);
     PQfinish(special);
 }
 
-static void test_slots_full(void **state)
+TEST(test_slots_full)
 {
     PGconn *special = world_server_connect(bank_1, "app"), *other = world_server_connect(bank_1, "app");
     struct tx_error e;
     txn *t = begin_with(special, "bank_1");
 
-    (void)state;
     kit_exec(other, "BEGIN");
     kit_exec(other, "CREATE TABLE occupied ()");
     kit_exec(other, "PREPARE TRANSACTION 'somebody else''s'");
@@ -186,12 +175,11 @@ static void test_slots_full(void **state)
 
 /* Connections in the wrong state */
 
-static void test_connection_in_copy(void **state)
+TEST(test_connection_in_copy)
 {
     txn *t = begin_both();
     struct tx_error e;
 
-    (void)state;
     PQclear(PQexec(conn[1], "COPY checked FROM STDIN"));
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     assert_says(&e, "bank_b|COPY");
@@ -200,12 +188,11 @@ static void test_connection_in_copy(void **state)
     kit_assert_usable(conn[0]);
 }
 
-static void test_connection_busy(void **state)
+TEST(test_connection_busy)
 {
     txn *t = begin_both();
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(PQsendQuery(conn[1], "SELECT pg_sleep(0.1)"), 1);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     assert_says(&e, "bank_b");
@@ -214,12 +201,11 @@ static void test_connection_busy(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-static void test_connection_in_pipeline_mode(void **state)
+TEST(test_connection_in_pipeline_mode)
 {
     txn *t = begin_both();
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(PQenterPipelineMode(conn[1]), 1);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     assert_says(&e, "bank_b|pipeline");
@@ -228,12 +214,11 @@ static void test_connection_in_pipeline_mode(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-static void test_connection_lost(void **state)
+TEST(test_connection_lost)
 {
     txn *t = begin_both();
     struct tx_error e;
 
-    (void)state;
     kit_end_session(&kit, 1, conn[1]);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     assert_says(&e, "bank_b");
@@ -245,11 +230,10 @@ static void test_connection_lost(void **state)
 
 /* Each connection is enlisted under the other's name, so agents would look for the branches in the wrong
  * database. */
-static void test_swapped_names(void **state)
+TEST(test_swapped_names)
 {
     static const enum txn_return when[] = {TXN_COMPLETED, TXN_DECISION_LOGGED};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = kit_begin(client);
         struct tx_error e;
@@ -276,12 +260,11 @@ static void assert_not_enlisted(txn *t, const char *resource, PGconn *c, const c
     assert_says(&e, words);
 }
 
-static void test_enlisting_in_a_wrong_state(void **state)
+TEST(test_enlisting_in_a_wrong_state)
 {
     PGconn *closed = PQconnectdb("host=127.0.0.1 port=1");
     txn *t = kit_begin(client), *other;
 
-    (void)state;
     assert_not_enlisted(t, "bank_a", NULL, "");
     assert_not_enlisted(t, "bank a!", conn[0], "");
     assert_not_enlisted(t, "bank_a", closed, "bank_a");
@@ -306,12 +289,11 @@ static void test_enlisting_in_a_wrong_state(void **state)
 }
 
 /* A commit with an invalid mode has no effect: the transaction stays open. */
-static void test_committing_in_no_known_way(void **state)
+TEST(test_committing_in_no_known_way)
 {
     txn *t = begin_both(), *next = kit_begin(client);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(txn_commit(t, (enum txn_return)77, &e), TX_EINVAL);
     assert_says(&e, "TXN_COMPLETED");
     assert_int_equal(txn_rollback(t, &e), TX_OK);
@@ -319,33 +301,4 @@ static void test_committing_in_no_known_way(void **state)
     txn_free(next);
     txn_free(t);
     kit_assert_sound(&kit);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_connections, tear_down_connections)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_temporary_table),
-        TEST(test_notify),
-        TEST(test_listen),
-        TEST(test_cursor_with_hold),
-        TEST(test_exported_snapshot),
-        TEST(test_advisory_locks),
-        TEST(test_deferred_constraint),
-        TEST(test_serialization_failure),
-        TEST(test_failed_transaction),
-        TEST(test_prepared_transactions_switched_off),
-        TEST(test_slots_full),
-        TEST(test_connection_in_copy),
-        TEST(test_connection_busy),
-        TEST(test_connection_in_pipeline_mode),
-        TEST(test_connection_lost),
-        TEST(test_swapped_names),
-        TEST(test_enlisting_in_a_wrong_state),
-        TEST(test_committing_in_no_known_way),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

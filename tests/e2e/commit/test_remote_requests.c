@@ -3,11 +3,10 @@
 #include <stdio.h>
 
 #include "tests/e2e/drivers/requests.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { POSTGRESQL, MARIADB, REDIS, SERVERS };
 
-static struct kit kit;
 static tx_client *client;
 static struct request_meter meters[SERVERS];
 static struct tcp_proxy *proxies[SERVERS];
@@ -43,15 +42,13 @@ static void assert_requests(const char *name, int last)
                         &(struct path){name, second, last});
 }
 
-static void test_statement_and_then_commit(void **state)
+TEST(test_statement_and_then_commit)
 {
-    (void)state;
     assert_requests("remote", 0);
 }
 
-static void test_last_statement(void **state)
+TEST(test_last_statement)
 {
-    (void)state;
     assert_requests("remote_last", 1);
 }
 
@@ -60,12 +57,10 @@ static bool servers_are_up(void *world)
     return world_resources_up(world, NULL) == SERVERS;
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     char settings[SERVERS][WORLD_LINE_SIZE];
 
-    (void)state;
-    kit_open(&kit, "remote-requests", &(struct kit_options){.mariadb = true, .redis = true, .no_agents = true});
     for (int i = 0; i < SERVERS; i++) {
         struct world_server *s = i == REDIS ? kit.redis : kit.bank[i];
 
@@ -80,22 +75,15 @@ static int open_group(void **state)
     world_process_start_ready(kit.agent[0], NULL);
     assert_true(world_wait(KIT_SETTLE_MS, servers_are_up, kit.world));
     client = kit_client(&kit);
-    return 0;
 }
 
-int main(int argc, char **argv)
+FIXTURE(close_group)
 {
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_statement_and_then_commit),
-        cmocka_unit_test(test_last_statement),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
     tx_client_close(client);
-    failed = kit_close(&kit, failed);
+    close_kit(state);
     for (int i = 0; i < SERVERS && proxies[i] != NULL; i++)
         tcp_proxy_free(proxies[i]);
-    return failed;
 }
+
+KIT(.mariadb = true, .redis = true, .no_agents = true, .no_reset = true);
+SUITE(.open = open_group, .close = close_group);

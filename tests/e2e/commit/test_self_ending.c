@@ -109,17 +109,16 @@ static void repair(struct scene *s)
 static void play(struct scene s, bool commits)
 {
     bool is_timed = s.fault != AGENT_RESTARTS && s.fault != SESSION_ENDS;
-    struct tx_client_options o = {.coordinators = world_coordinators(kit.world),
-                                  .transaction_timeout_ms = s.is_long  ? LONG_MS
-                                                            : is_timed ? TIMEOUT_MS
-                                                                       : 0};
     struct play p = {.scene = &s};
     tx_client *client;
     struct tx_error e;
     pthread_t thread;
     int rc;
 
-    assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
+    client =
+        kit_open_client(kit.world, (struct tx_client_options){.transaction_timeout_ms = s.is_long  ? LONG_MS
+                                                                                        : is_timed ? TIMEOUT_MS
+                                                                                                   : 0});
     p.t = kit_begin(client);
     create_ends(p.t);
     if (!s.is_first)
@@ -141,50 +140,52 @@ static void play(struct scene s, bool commits)
         assert_int_equal(p.rc, s.code);
 }
 
+FIXTURE(open_group)
+{
+    world_sql(kit.bank[MARIADB], "CREATE PROCEDURE end_session(id bigint) BEGIN"
+                                 " DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; KILL id; END");
+}
+
+KIT(.mariadb = true, .no_reset = true);
+SUITE(.open = open_group);
+
 /* The branch is committed */
 
-static void test_agent_reports_the_commit(void **state)
+TEST(test_agent_reports_the_commit)
 {
-    (void)state;
     play((struct scene){MARIADB, "CALL ends()", TIMES_OUT, .code = TX_EHEURISTIC}, true);
 }
 
-static void test_frozen_agent(void **state)
+TEST(test_frozen_agent)
 {
-    (void)state;
     play((struct scene){MARIADB, "CALL ends()", AGENT_FREEZES, .code = TX_EHAZARD}, true);
 }
 
-static void test_dead_agent(void **state)
+TEST(test_dead_agent)
 {
-    (void)state;
     play((struct scene){MARIADB, "CALL ends()", AGENT_DIES, .code = TX_EHAZARD}, false);
 }
 
-static void test_restarted_agent(void **state)
+TEST(test_restarted_agent)
 {
-    (void)state;
     play((struct scene){MARIADB, "CALL ends()", AGENT_RESTARTS, .code = TX_EHAZARD}, true);
 }
 
 /* The new agent executes the statement again, and its clean rollback says nothing about the first time. */
-static void test_restarted_agent_repeats_the_statement(void **state)
+TEST(test_restarted_agent_repeats_the_statement)
 {
-    (void)state;
     play((struct scene){MARIADB, "CALL ends()", AGENT_RESTARTS, .code = TX_EHAZARD, .is_first = true}, false);
 }
 
-static void test_agent_loses_its_session(void **state)
+TEST(test_agent_loses_its_session)
 {
-    (void)state;
     play((struct scene){MARIADB, "CALL ends()", SESSION_ENDS, .code = TX_EHAZARD}, false);
 }
 
 /* The rollback is certain */
 
-static void test_harmless_procedure_times_out(void **state)
+TEST(test_harmless_procedure_times_out)
 {
-    (void)state;
     world_sql(kit.bank[MARIADB], "CREATE PROCEDURE sleeps() SQL SECURITY INVOKER DO SLEEP(600)");
     play((struct scene){MARIADB, "CALL sleeps()", TIMES_OUT, .code = TX_EROLLBACK, .is_first = true,
                         .is_long = true},
@@ -192,24 +193,20 @@ static void test_harmless_procedure_times_out(void **state)
     play((struct scene){MARIADB, "CALL sleeps()", TIMES_OUT, .code = TX_EROLLBACK, .is_last = true}, true);
 }
 
-static void test_plain_statement(void **state)
+TEST(test_plain_statement)
 {
     static const char sql[] = "UPDATE accounts SET balance = SLEEP(600) WHERE id = 1";
 
-    (void)state;
     play((struct scene){MARIADB, sql, AGENT_DIES, .code = TX_EROLLBACK}, true);
     play((struct scene){MARIADB, sql, SESSION_ENDS, .code = TX_EROLLBACK}, false);
 }
 
 /* The agent is gone before the statement, so nobody has executed it. */
-static void test_procedure_that_never_began(void **state)
+TEST(test_procedure_that_never_began)
 {
-    struct tx_client_options o = {.coordinators = world_coordinators(kit.world),
-                                  .transaction_timeout_ms = TIMEOUT_MS};
     tx_client *client;
 
-    (void)state;
-    assert_int_equal(tx_client_open(&client, &o, NULL), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.transaction_timeout_ms = TIMEOUT_MS});
     for (int restarts = 0; restarts < 2; restarts++) {
         txn *t = kit_begin(client);
 
@@ -228,13 +225,12 @@ static void test_procedure_that_never_began(void **state)
 }
 
 /* PostgreSQL refuses COMMIT in a procedure that runs inside a transaction block. */
-static void test_postgresql_procedure(void **state)
+TEST(test_postgresql_procedure)
 {
     tx_client *client = kit_client(&kit);
     txn *t = kit_begin(client);
     struct tx_error e;
 
-    (void)state;
     world_sql(kit.bank[PG],
               "CREATE PROCEDURE ends(s int) LANGUAGE plpgsql AS"
               " 'BEGIN INSERT INTO receipts VALUES (''ended''); PERFORM pg_sleep(s); COMMIT; END'");
@@ -243,32 +239,4 @@ static void test_postgresql_procedure(void **state)
     txn_free(t);
     tx_client_close(client);
     play((struct scene){PG, "CALL ends(600)", AGENT_RESTARTS, .code = TX_EROLLBACK}, true);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "self_ending", &(struct kit_options){.mariadb = true});
-    world_sql(kit.bank[MARIADB], "CREATE PROCEDURE end_session(id bigint) BEGIN"
-                                 " DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; KILL id; END");
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_agent_reports_the_commit),
-        cmocka_unit_test(test_frozen_agent),
-        cmocka_unit_test(test_dead_agent),
-        cmocka_unit_test(test_restarted_agent),
-        cmocka_unit_test(test_restarted_agent_repeats_the_statement),
-        cmocka_unit_test(test_agent_loses_its_session),
-        cmocka_unit_test(test_harmless_procedure_times_out),
-        cmocka_unit_test(test_plain_statement),
-        cmocka_unit_test(test_procedure_that_never_began),
-        cmocka_unit_test(test_postgresql_procedure),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

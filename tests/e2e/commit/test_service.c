@@ -12,11 +12,10 @@
 #include <unistd.h>
 
 #include "libtx/shared/protocol/txid.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { PIECES = STOCK_PIECES, ORDERS = 40, LINE = STOCK_LINE };
 
-static struct kit kit;
 static tx_client *client;
 static PGconn *bank;
 static struct world_process *service;
@@ -129,27 +128,22 @@ static void assert_reported(void)
 
 /* Tests */
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct tx_client_options options = {
         .session_timeout_ms = 2000, .transaction_timeout_ms = 4000, .commit_timeout_ms = 4000};
     struct tx_error e;
 
-    (void)state;
-    kit_settle(&kit);
     options.coordinators = world_coordinators(kit.world);
     if (tx_client_open(&client, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
     bank = kit_connect(&kit, 0);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     PQfinish(bank);
     tx_client_close(client);
-    return 0;
 }
 
 /* The service keeps its state between tests, so each test refills the stock to match the empty receipts
@@ -160,9 +154,17 @@ static void fill_up(void)
     n_reported = 0;
 }
 
-static void takes_part(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    service = kit.stock.process;
+}
+
+/* The coordinator waits for the vote of a dead service, so keep that timeout short. */
+KIT(.stock = true, .coordinator_flags = WORLD_ARGS("--vote_timeout", "2s"));
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(takes_part)
+{
     fill_up();
     assert_int_equal(order(1, false)->rc, TX_OK);
     assert_int_equal(PIECES - count_pieces(), 1);
@@ -171,13 +173,12 @@ static void takes_part(void **state)
     assert_reported();
 }
 
-static void several_requests(void **state)
+TEST(several_requests)
 {
     struct tx_error e;
     char context[TXN_CONTEXT_SIZE], request[LINE], answer[LINE];
     txn *t;
 
-    (void)state;
     fill_up();
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     for (int i = 0; i < 3; i++) {
@@ -211,13 +212,12 @@ static txn *begin_taking(void)
 }
 
 /* A request that never arrived: the service has not done all that the application thinks it has. */
-static void lost_request(void **state)
+TEST(lost_request)
 {
     char context[TXN_CONTEXT_SIZE];
     struct tx_error e;
     txn *t;
 
-    (void)state;
     fill_up();
     t = begin_taking();
     assert_int_equal(txn_export(t, "stock", context, &e), TX_OK);
@@ -227,12 +227,11 @@ static void lost_request(void **state)
 }
 
 /* The service restarts between its work and its vote. It has forgotten the branch, so it cannot vote yes. */
-static void restarted_at_work(void **state)
+TEST(restarted_at_work)
 {
     struct tx_error e;
     txn *t;
 
-    (void)state;
     fill_up();
     t = begin_taking();
     world_process_kill(service);
@@ -251,13 +250,12 @@ static bool has_given_it_up(void *arg)
 
 /* A committed transaction's request arrives again after a restart. The service's own records reject it, and the
  * branch that the duplicate opened ends by itself. */
-static void duplicated_after_a_restart(void **state)
+TEST(duplicated_after_a_restart)
 {
     char context[TXN_CONTEXT_SIZE], request[LINE], answer[LINE];
     struct tx_error e;
     txn *t;
 
-    (void)state;
     fill_up();
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     assert_int_equal(txn_export(t, "stock", context, &e), TX_OK);
@@ -281,9 +279,8 @@ static void duplicated_after_a_restart(void **state)
 }
 
 /* A rollback returns the pieces to the stock. */
-static void rolled_back_by_the_application(void **state)
+TEST(rolled_back_by_the_application)
 {
-    (void)state;
     fill_up();
     for (int i = 0; i < 3; i++) {
         struct tx_error e;
@@ -316,23 +313,11 @@ static void die_at(const char *point)
     stock_await(kit.world);
 }
 
-static void killed_at_every_point(void **state)
-{
-    (void)state;
-    fill_up();
-    for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
-        print_message("# %s\n", points[i]);
-        die_at(points[i]);
-        assert_reported();
-    }
-}
-
 /* On restart the service discards an incomplete last line of its journal, and keeps the synced lines. */
-static void torn_last_line(void **state)
+TEST(torn_last_line)
 {
     FILE *journal;
 
-    (void)state;
     fill_up();
     assert_int_equal(order(1, false)->rc, TX_OK);
     world_process_kill(service);
@@ -352,12 +337,11 @@ static void torn_last_line(void **state)
 }
 
 /* The service dies while it writes a journal line: at its start, in its middle, and before its last byte. */
-static void killed_while_it_writes(void **state)
+TEST(killed_while_it_writes)
 {
     static const struct tear tears[] = {{false, 0}, {false, 12}, {false, -1},
                                         {true, 0},  {true, 12},  {true, -1}};
 
-    (void)state;
     fill_up();
     for (size_t i = 0; i < sizeof tears / sizeof *tears; i++) {
         tear = &tears[i];
@@ -372,14 +356,13 @@ static void killed_while_it_writes(void **state)
 }
 
 /* A read may return part of a request, or several requests. */
-static void requests_in_parts(void **state)
+TEST(requests_in_parts)
 {
     static const char *const parts[] = {"co", "unt bo", "lt\ncount bolt\ncou", "nt bolt\n"};
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)kit.stock.port)};
     int fd = socket(AF_INET, SOCK_STREAM, 0), lines = 0;
     char c;
 
-    (void)state;
     a.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     assert_int_equal(connect(fd, (struct sockaddr *)&a, sizeof a), 0);
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
@@ -393,12 +376,11 @@ static void requests_in_parts(void **state)
 }
 
 /* Runs examples/order.c and checks its output. */
-static void the_other_example(void **state)
+TEST(the_other_example)
 {
     char program[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE], port[16];
     struct world_output o;
 
-    (void)state;
     fill_up();
     snprintf(port, sizeof port, "%u", kit.stock.port);
     world_program(kit.world, "examples/order", program);
@@ -417,34 +399,12 @@ static void the_other_example(void **state)
     assert_int_equal(world_sql_number(kit.bank[0], "SELECT sum(n) FROM orders"), 3);
 }
 
-static int open_group(void **state)
+TEST(killed_at_every_point)
 {
-    /* The coordinator waits for the vote of a dead service, so keep that timeout short. */
-    static const char *const hasty[] = {"--vote_timeout", "2s", NULL};
-    const struct kit_options options = {.stock = true, .coordinator_flags = hasty};
-
-    (void)state;
-    kit_open(&kit, "service", &options);
-    service = kit.stock.process;
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(takes_part, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(several_requests, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(lost_request, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(restarted_at_work, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(duplicated_after_a_restart, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(rolled_back_by_the_application, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(torn_last_line, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(killed_while_it_writes, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(requests_in_parts, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(the_other_example, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(killed_at_every_point, set_up, tear_down),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    fill_up();
+    for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
+        print_message("# %s\n", points[i]);
+        die_at(points[i]);
+        assert_reported();
+    }
 }

@@ -88,15 +88,29 @@ static void expect(int rc, const struct tx_error *e)
         fail_msg("%s: %s", tx_strerror(rc), e->msg);
 }
 
+FIXTURE(open_group)
+{
+    const struct rlimit files = {FILES, FILES};
+    char connections[32];
+    const char *const agent[] = {connections, NULL};
+    const struct kit_options options = {.coordinator_flags = WORLD_ARGS("--max_sessions=600"),
+                                        .agent_flags = agent};
+
+    snprintf(connections, sizeof connections, "--connections=%d", CONNECTIONS);
+    (void)setrlimit(RLIMIT_NOFILE, &files);
+    kit_open(&kit, "shared", &options);
+}
+
+SUITE(.open = open_group, .set_up = set_up_banks);
+
 /* The holders occupy all connections that bank_a's agent has for statements, while the other threads queue. */
-static void test_those_who_hold_connections_go_on(void **state)
+TEST(test_those_who_hold_connections_go_on)
 {
     static struct teller tellers[THREADS];
     tx_client *client = open_client();
     txn *holders[HOLDERS];
     struct tx_error e = {0, ""};
 
-    (void)state;
     for (int i = 0; i < HOLDERS; i++) {
         holders[i] = kit_begin(client);
         expect(write_receipt(holders[i], "bank_a", THREADS + i, &e), &e);
@@ -145,12 +159,11 @@ static void *read_large_row(void *arg)
 }
 
 /* The readers' answers share one connection, which sends one message at a time. */
-static void test_large_rows_at_the_same_time(void **state)
+TEST(test_large_rows_at_the_same_time)
 {
     struct teller readers[READERS];
     tx_client *client = open_client();
 
-    (void)state;
     for (int i = 0; i < READERS; i++) {
         readers[i] = (struct teller){.client = client, .number = i};
         assert_int_equal(pthread_create(&readers[i].thread, NULL, read_large_row, &readers[i]), 0);
@@ -163,12 +176,11 @@ static void test_large_rows_at_the_same_time(void **state)
 }
 
 /* A client beyond the limit is refused at once with the reason, which `txadmin doctor` also reports. */
-static void test_as_many_clients_as_may_be(void **state)
+TEST(test_as_many_clients_as_may_be)
 {
     static tx_client *clients[CLIENTS], *more;
     struct tx_error e;
 
-    (void)state;
     for (int i = 0; i < CLIENTS; i++)
         clients[i] = open_client();
     assert_int_equal(try_open_client(&more, &e), TX_EBUSY);
@@ -176,31 +188,4 @@ static void test_as_many_clients_as_may_be(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, e.msg + strlen("open a session: "));
     for (int i = 0; i < CLIENTS; i++)
         tx_client_close(clients[i]);
-}
-
-static int open_group(void **state)
-{
-    const struct rlimit files = {FILES, FILES};
-    char connections[32];
-    const char *const agent[] = {connections, NULL};
-    const struct kit_options options = {.coordinator_flags = WORLD_ARGS("--max_sessions=600"),
-                                        .agent_flags = agent};
-
-    (void)state;
-    snprintf(connections, sizeof connections, "--connections=%d", CONNECTIONS);
-    (void)setrlimit(RLIMIT_NOFILE, &files);
-    kit_open(&kit, "shared", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_those_who_hold_connections_go_on, set_up_banks),
-        cmocka_unit_test_setup(test_large_rows_at_the_same_time, set_up_banks),
-        cmocka_unit_test_setup(test_as_many_clients_as_may_be, set_up_banks),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -18,13 +18,15 @@ static void thaw_coordinator(txn *t)
     assert_int_equal(poll(&fd, 1, KIT_SETTLE_MS), 1);
 }
 
+KIT();
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* Steps that wait */
 
-static void test_client_without_coordinator(void **state)
+TEST(test_client_without_coordinator)
 {
     txn *t;
 
-    (void)state;
     assert_int_equal(world_process_stop(kit.coordinator), 0);
     new_client(300);
     t = start(2);
@@ -42,17 +44,15 @@ static void test_client_without_coordinator(void **state)
     assert_error(commit(t), TX_OK, "");
 }
 
-static void test_blocking_calls_on_a_new_client(void **state)
+TEST(test_blocking_calls_on_a_new_client)
 {
-    (void)state;
     kit_transfer(&kit, client);
 }
 
-static void test_freed_while_waiting_for_a_session(void **state)
+TEST(test_freed_while_waiting_for_a_session)
 {
     txn *t;
 
-    (void)state;
     freeze_coordinator();
     t = start(2);
     run_until_waiting(t);
@@ -62,12 +62,11 @@ static void test_freed_while_waiting_for_a_session(void **state)
 }
 
 /* session_lost() is what the client calls when the group reports that the session has expired. */
-static void test_renewed_session_does_not_block(void **state)
+TEST(test_renewed_session_does_not_block)
 {
     struct tx_request r;
     txn *t;
 
-    (void)state;
     t = begin(0);
     session_lost(&client->session, t->id.session);
     txn_free(t);
@@ -83,12 +82,11 @@ static void test_renewed_session_does_not_block(void **state)
 }
 
 /* The first commit asks for the resources' identity before it has any SQL to hand out. */
-static void test_identity_and_decision_do_not_block(void **state)
+TEST(test_identity_and_decision_do_not_block)
 {
     struct tx_request r;
     txn *t = begin(2);
 
-    (void)state;
     move("frozen");
     freeze_coordinator();
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
@@ -109,12 +107,11 @@ static void test_identity_and_decision_do_not_block(void **state)
     txn_free(t);
 }
 
-static void test_branches_begin_in_one_round_trip(void **state)
+TEST(test_branches_begin_in_one_round_trip)
 {
     struct tx_request r[3];
     txn *t;
 
-    (void)state;
     transfer("first");
     t = start(2);
     assert_int_equal(txn_step(t, &r[0]), TX_SCRIPT);
@@ -143,11 +140,25 @@ static void work(const char *sql)
     assert_int_equal(result.reply.kind, TX_REPLY_OK);
 }
 
-static void test_tags_show_a_commit_after_a_savepoint(void **state)
+/* The first round also asks for the session. */
+TEST(test_short_begin_leaves_isolation_open)
+{
+    reconnect_with_tags();
+    for (int round = 0; round < 2; round++) {
+        txn *t = start(0);
+
+        kit_exec(conns[0].pg, "BEGIN");
+        assert_error(txn_enlist(t, banks[0], conns[0].conn, TXN_BEGUN | TXN_IDLE, &e), TX_OK, "");
+        assert_done(t);
+        kit_exec(conns[0].pg, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+        assert_error(commit(t), TX_OK, "");
+    }
+}
+
+TEST(test_tags_show_a_commit_after_a_savepoint)
 {
     txn *t;
 
-    (void)state;
     reconnect_with_tags();
     t = begin(1);
     work("SAVEPOINT s; ROLLBACK TO s");
@@ -155,12 +166,11 @@ static void test_tags_show_a_commit_after_a_savepoint(void **state)
     assert_error(commit(t), TX_EHEURISTIC, "COMMIT was sent");
 }
 
-static void test_stray_rollback_before_a_repeated_vote(void **state)
+TEST(test_stray_rollback_before_a_repeated_vote)
 {
     struct tx_request r;
     txn *t;
 
-    (void)state;
     reconnect_with_tags();
     work("SELECT 1");
     transfer("learns");
@@ -178,28 +188,11 @@ static void test_stray_rollback_before_a_repeated_vote(void **state)
     txn_free(t);
 }
 
-/* The first round also asks for the session. */
-static void test_short_begin_leaves_isolation_open(void **state)
-{
-    (void)state;
-    reconnect_with_tags();
-    for (int round = 0; round < 2; round++) {
-        txn *t = start(0);
-
-        kit_exec(conns[0].pg, "BEGIN");
-        assert_error(txn_enlist(t, banks[0], conns[0].conn, TXN_BEGUN | TXN_IDLE, &e), TX_OK, "");
-        assert_done(t);
-        kit_exec(conns[0].pg, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
-        assert_error(commit(t), TX_OK, "");
-    }
-}
-
 /* With blocking calls, one thread would wait for itself here. */
-static void test_lock_waits_on_one_thread(void **state)
+TEST(test_lock_waits_on_one_thread)
 {
     txn *first = begin(0), *second = begin(0);
 
-    (void)state;
     assert_int_equal(txn_start_lock(first, "stock", TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &e), TX_OK);
     assert_done(first);
     assert_int_equal(txn_start_lock(second, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
@@ -213,11 +206,10 @@ static void test_lock_waits_on_one_thread(void **state)
 }
 
 /* If txn_free() waited for the lock's time limit, the first transaction would be too old to commit. */
-static void test_freed_while_waiting_for_a_lock(void **state)
+TEST(test_freed_while_waiting_for_a_lock)
 {
     txn *first = begin(0), *second = begin(0);
 
-    (void)state;
     assert_int_equal(txn_lock(first, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
     assert_int_equal(txn_start_lock(second, "stock", TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &e), TX_OK);
     run_until_waiting(second);
@@ -226,12 +218,11 @@ static void test_freed_while_waiting_for_a_lock(void **state)
     kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "No lock is held.");
 }
 
-static void test_required_lock(void **state)
+TEST(test_required_lock)
 {
     txn *t = begin(0);
     tx_lock *lock;
 
-    (void)state;
     assert_int_equal(tx_lock_acquire(client, "job", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_OK);
     assert_int_equal(txn_start_require_lock(t, lock, &e), TX_OK);
     assert_done(t);
@@ -240,7 +231,7 @@ static void test_required_lock(void **state)
     (void)tx_lock_release(lock, NULL);
 }
 
-static void test_remote_statement_waits_on_one_thread(void **state)
+TEST(test_remote_statement_waits_on_one_thread)
 {
     txn_rows *rows = NULL;
     const struct txn_typed_statement read = {"bank_b", "SELECT balance FROM accounts WHERE id = 1 FOR UPDATE",
@@ -248,7 +239,6 @@ static void test_remote_statement_waits_on_one_thread(void **state)
     long long before = world_sql_number(kit.bank[1], "SELECT balance FROM accounts WHERE id = 1");
     txn *first = begin(2), *second = begin(0);
 
-    (void)state;
     move("holder");
     assert_int_equal(txn_start_exec(second, &read, 1, 0, &e), TX_OK);
     run_until_waiting(second);
@@ -260,12 +250,11 @@ static void test_remote_statement_waits_on_one_thread(void **state)
 }
 
 /* A binding may learn of a closed connection from an event, and then never get to reply. */
-static void test_freed_connection_ends_the_wait(void **state)
+TEST(test_freed_connection_ends_the_wait)
 {
     struct tx_request r;
     txn *t = begin(1);
 
-    (void)state;
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
     assert_int_equal(txn_step(t, &r), TX_QUERY);
     assert_int_equal(txn_step(t, &r), TX_WAIT);
@@ -277,11 +266,10 @@ static void test_freed_connection_ends_the_wait(void **state)
 
 /* The server's checks */
 
-static void test_wrong_resource(void **state)
+TEST(test_wrong_resource)
 {
     txn *t = start(0);
 
-    (void)state;
     for (int i = 0; i < 2; i++)
         assert_int_equal(txn_enlist(t, banks[1 - i], conns[i].conn, 0, &e), TX_OK);
     assert_done(t);
@@ -290,11 +278,10 @@ static void test_wrong_resource(void **state)
     assert_int_equal(kit_receipts(&kit, "swapped"), 0);
 }
 
-static void test_earlier_work_is_never_committed(void **state)
+TEST(test_earlier_work_is_never_committed)
 {
     txn *t = start(2);
 
-    (void)state;
     kit_exec(conns[0].pg, "BEGIN");
     kit_move(conns[0].pg, "earlier", -1);
     assert_error(step_run(t, &e), TX_ESTATEMENT, "enlist it first");
@@ -317,11 +304,10 @@ static txn *adopt(const char *receipt)
     return t;
 }
 
-static void test_adopted_transaction(void **state)
+TEST(test_adopted_transaction)
 {
     txn *t = adopt("kept");
 
-    (void)state;
     assert_error(commit(t), TX_OK, "");
     assert_int_equal(kit_receipts(&kit, "kept"), 2);
 
@@ -348,11 +334,10 @@ static void test_adopted_transaction(void **state)
     txn_free(t);
 }
 
-static void test_reset_session(void **state)
+TEST(test_reset_session)
 {
     txn *t = begin(2);
 
-    (void)state;
     move("inside");
     kit_exec(conns[0].pg, "RESET ALL");
     assert_error(commit(t), TX_OK, "");
@@ -370,11 +355,10 @@ static void test_reset_session(void **state)
     assert_error(commit(t), TX_EHAZARD, "RESET ALL");
 }
 
-static void test_wrong_kind(void **state)
+TEST(test_wrong_kind)
 {
     txn *t;
 
-    (void)state;
     tx_conn_free(conns[0].conn);
     assert_int_equal(tx_conn_new(&conns[0].conn, TX_MARIADB, 0, 0, &conns[0], &e), TX_OK);
     t = start(1);
@@ -383,12 +367,11 @@ static void test_wrong_kind(void **state)
 }
 
 /* The branch was found to be read-only, so it would commit before the decision. */
-static void test_stray_write_after_the_question(void **state)
+TEST(test_stray_write_after_the_question)
 {
     struct tx_request r;
     txn *t = begin(1);
 
-    (void)state;
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
     assert_int_equal(txn_step(t, &r), TX_QUERY);
     step_serve(t, &r);
@@ -399,12 +382,11 @@ static void test_stray_write_after_the_question(void **state)
 }
 
 /* PREPARE would refuse NOTIFY, and a temporary table even if it was only read. */
-static void test_earlier_writes_do_not_matter(void **state)
+TEST(test_earlier_writes_do_not_matter)
 {
     static const char *const work[] = {"SELECT FROM notes", "INSERT INTO notes VALUES (1)",
                                        "UPDATE accounts SET balance = balance; NOTIFY news"};
 
-    (void)state;
     kit_exec(conns[0].pg, "CREATE TEMPORARY TABLE notes (n int)");
     for (int i = 0; i < 3; i++) {
         txn *t;
@@ -416,13 +398,12 @@ static void test_earlier_writes_do_not_matter(void **state)
     }
 }
 
-static void test_noted_writers_prepare_at_once_and_commit_in_reverse(void **state)
+TEST(test_noted_writers_prepare_at_once_and_commit_in_reverse)
 {
     struct tx_request r;
     txn *t = begin(2);
     int n = 0;
 
-    (void)state;
     move("noted");
     for (int i = 0; i < 2; i++)
         tx_conn_note_write(conns[i].conn);
@@ -439,11 +420,10 @@ static void test_noted_writers_prepare_at_once_and_commit_in_reverse(void **stat
     txn_free(t);
 }
 
-static void test_ability_that_the_driver_lacks(void **state)
+TEST(test_ability_that_the_driver_lacks)
 {
     txn *t = begin(2);
 
-    (void)state;
     conns[0].abilities = 0;
     move("no value");
     assert_error(commit(t), TX_EROLLBACK, "check the driver's abilities");
@@ -464,12 +444,11 @@ static void arrange_late_cancel(const char *receipt)
               receipt);
 }
 
-static void test_cancel_after_the_prepare(void **state)
+TEST(test_cancel_after_the_prepare)
 {
     txn *t;
     int rc;
 
-    (void)state;
     arrange_late_cancel("prepared");
     t = begin(2);
     move("prepared");
@@ -479,12 +458,11 @@ static void test_cancel_after_the_prepare(void **state)
     assert_int_equal(kit_receipts(&kit, "prepared"), 0);
 }
 
-static void test_cancel_after_the_commit(void **state)
+TEST(test_cancel_after_the_commit)
 {
     txn *t;
     int rc;
 
-    (void)state;
     arrange_late_cancel("committed");
     t = begin(1);
     kit_move(conns[0].pg, "committed", 0);
@@ -517,26 +495,23 @@ static void assert_no_refusal(const char *sqlstate, const char *text)
 }
 
 /* JDBC's executeUpdate() executes the whole script, and then complains about the guard's row. */
-static void test_complaint_of_the_driver_is_no_refusal(void **state)
+TEST(test_complaint_of_the_driver_is_no_refusal)
 {
-    (void)state;
     assert_no_refusal("0100E", "A result was returned when none was expected.");
 }
 
-static void test_panic_is_no_refusal(void **state)
+TEST(test_panic_is_no_refusal)
 {
-    (void)state;
     assert_no_refusal("42501", "could not open file \"pg_wal/000000010000000000000002\": Permission denied");
 }
 
 /* Otherwise the connection would count as one to a primary, and the standby would refuse each commit. */
-static void test_standby_is_asked_again_after_a_refusal(void **state)
+TEST(test_standby_is_asked_again_after_a_refusal)
 {
     struct step_reply answer;
     struct tx_request r;
     txn *t = begin(0);
 
-    (void)state;
     assert_int_equal(txn_enlist(t, "bank_a", conns[0].conn, TXN_ADOPT, &e), TX_OK);
     assert_int_equal(txn_step(t, &r), TX_QUERY);
     step_execute(r.user, r.action, r.sql, &answer);
@@ -550,12 +525,11 @@ static void test_standby_is_asked_again_after_a_refusal(void **state)
     txn_free(t);
 }
 
-static void test_interfaces_do_not_mix(void **state)
+TEST(test_interfaces_do_not_mix)
 {
     PGconn *handle = kit_connect(&kit, 1);
     txn *t = begin(1);
 
-    (void)state;
     assert_error(txn_enlist_pg(t, "bank_b", handle, &e), TX_EINVAL, "txn_start_commit()");
     assert_error(txn_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "txn_start_commit()");
     assert_error(txn_rollback(t, &e), TX_EINVAL, "txn_start_rollback()");
@@ -568,49 +542,4 @@ static void test_interfaces_do_not_mix(void **state)
     assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "txn_commit()");
     kit_commit(t, TXN_COMPLETED);
     PQfinish(handle);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "step", NULL);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_client_without_coordinator),
-        TEST(test_blocking_calls_on_a_new_client),
-        TEST(test_freed_while_waiting_for_a_session),
-        TEST(test_renewed_session_does_not_block),
-        TEST(test_identity_and_decision_do_not_block),
-        TEST(test_branches_begin_in_one_round_trip),
-        TEST(test_short_begin_leaves_isolation_open),
-        TEST(test_tags_show_a_commit_after_a_savepoint),
-        TEST(test_stray_rollback_before_a_repeated_vote),
-        TEST(test_lock_waits_on_one_thread),
-        TEST(test_freed_while_waiting_for_a_lock),
-        TEST(test_required_lock),
-        TEST(test_remote_statement_waits_on_one_thread),
-        TEST(test_freed_connection_ends_the_wait),
-        TEST(test_wrong_resource),
-        TEST(test_earlier_work_is_never_committed),
-        TEST(test_adopted_transaction),
-        TEST(test_reset_session),
-        TEST(test_wrong_kind),
-        TEST(test_stray_write_after_the_question),
-        TEST(test_earlier_writes_do_not_matter),
-        TEST(test_noted_writers_prepare_at_once_and_commit_in_reverse),
-        TEST(test_ability_that_the_driver_lacks),
-        TEST(test_cancel_after_the_prepare),
-        TEST(test_cancel_after_the_commit),
-        TEST(test_complaint_of_the_driver_is_no_refusal),
-        TEST(test_panic_is_no_refusal),
-        TEST(test_standby_is_asked_again_after_a_refusal),
-        TEST(test_interfaces_do_not_mix),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -72,9 +72,17 @@ static void assert_refused(txn *t, enum way way, const char *cause)
     txn_free(t);
 }
 
-static void test_deferred_constraint(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    world_sql(kit.bank[1], "CREATE TABLE deferred (n int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
+                           "CREATE TABLE skew (n int); GRANT ALL ON deferred, skew TO PUBLIC");
+}
+
+KIT();
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_deferred_constraint)
+{
     for (int i = 0; i < 2 * WAYS; i++) {
         txn *t = begin_on_b(i / 2, i % 2);
 
@@ -84,13 +92,12 @@ static void test_deferred_constraint(void **state)
 }
 
 /* Each transaction reads what the other writes. The one that ends last fails. */
-static void test_serialization_failure(void **state)
+TEST(test_serialization_failure)
 {
     static const char *const skew[] = {"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",
                                        "SELECT count(*) FROM skew", "INSERT INTO skew VALUES (1)"};
     PGconn *other = kit_connect(&kit, 1);
 
-    (void)state;
     for (int i = 0; i < 2 * WAYS; i++) {
         txn *t = begin_on_b(i / 2, i % 2);
 
@@ -105,9 +112,8 @@ static void test_serialization_failure(void **state)
     PQfinish(other);
 }
 
-static void test_lost_connection(void **state)
+TEST(test_lost_connection)
 {
-    (void)state;
     for (enum way way = 0; way < WAYS; way++) {
         txn *t = begin_on_b(way, true);
         struct tx_cause cause;
@@ -138,9 +144,8 @@ static txn *begin_with_temporary_table(bool does_other_write)
     return t;
 }
 
-static void test_temporary_table(void **state)
+TEST(test_temporary_table)
 {
-    (void)state;
     transfer("both write");
     assert_error(commit(begin_with_temporary_table(false)), TX_OK, "");
     transfer("both write again");
@@ -149,11 +154,10 @@ static void test_temporary_table(void **state)
 
 /* Statements */
 
-static void test_ignored_statement(void **state)
+TEST(test_ignored_statement)
 {
     txn *t = begin_on_b(WAY_STEPS, false);
 
-    (void)state;
     PQclear(PQexec(conns[1].pg, RAISE("40001")));
     assert_refused(t, WAY_STEPS, "bank_b,25P02,0");
     assert_null(strstr(e.msg, "25P02"));
@@ -162,11 +166,10 @@ static void test_ignored_statement(void **state)
     assert_refused(t, WAY_LIBPQ, "bank_b,22012,0");
 }
 
-static void test_remote_statement(void **state)
+TEST(test_remote_statement)
 {
     static const char *const cases[][2] = {{"SELEKT 1", "bank_b,42601,0"}, {RAISE("40P01"), "bank_b,40P01,1"}};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         const struct txn_typed_statement s = {"bank_b", cases[i][0], 0, NULL, NULL};
         txn *t = begin(0);
@@ -183,11 +186,10 @@ static void test_remote_statement(void **state)
 }
 
 /* What the program has sent after its own COMMIT or ROLLBACK is committed. */
-static void test_no_retry_after_an_ended_branch(void **state)
+TEST(test_no_retry_after_an_ended_branch)
 {
     static const char *const ends[] = {"COMMIT", "ROLLBACK"};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = begin(2);
 
@@ -204,11 +206,10 @@ static void test_no_retry_after_an_ended_branch(void **state)
 
 /* Other calls */
 
-static void test_lock_and_victim(void **state)
+TEST(test_lock_and_victim)
 {
     txn *holder = begin(0), *t = begin(0);
 
-    (void)state;
     assert_cause(t, ",,0");
     assert_int_equal(txn_lock(holder, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
     assert_int_equal(txn_lock(t, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_ELOCKED);
@@ -225,22 +226,20 @@ static void test_lock_and_victim(void **state)
     assert_commit_fails(t, TX_EDEADLOCK, ",,1");
 }
 
-static void test_enlist(void **state)
+TEST(test_enlist)
 {
     txn *t = start(2);
 
-    (void)state;
     kit_end_session(&kit, 1, conns[1].pg);
     assert_error(step_run(t, &e), TX_EIO, "");
     assert_cause(t, "bank_b,57P01,1");
     assert_commit_fails(t, TX_EROLLBACK, "bank_b,57P01,1");
 }
 
-static void test_silent_coordinator(void **state)
+TEST(test_silent_coordinator)
 {
     txn *t;
 
-    (void)state;
     freeze_coordinator();
     new_client(100);
     t = start(0);
@@ -258,7 +257,7 @@ static void test_silent_coordinator(void **state)
     assert_commit_fails(t, TX_EINDOUBT, ",,0");
 }
 
-static void test_size_of_the_struct(void **state)
+TEST(test_size_of_the_struct)
 {
     struct {
         struct tx_cause cause;
@@ -266,7 +265,6 @@ static void test_size_of_the_struct(void **state)
     } newer;
     txn *t = begin(0);
 
-    (void)state;
     assert_error(exec(t, RAISE("40001")), TX_ESTATEMENT, "");
     memset(&newer, 'x', sizeof newer);
     txn_cause(t, &newer.cause, offsetof(struct tx_cause, sqlstate));
@@ -290,9 +288,8 @@ static txn *start_begun(const char *sql)
 }
 
 /* The first round also asks for the session, unlike the second. */
-static void test_begun_keeps_its_options(void **state)
+TEST(test_begun_keeps_its_options)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = start_begun("BEGIN ISOLATION LEVEL SERIALIZABLE");
         struct step_reply level;
@@ -312,12 +309,11 @@ static void test_begun_keeps_its_options(void **state)
     world_sql(kit.bank[0], "DELETE FROM receipts WHERE name IN ('begun', 'begun again')");
 }
 
-static void test_begun_is_refused(void **state)
+TEST(test_begun_is_refused)
 {
     static const char *const cases[][2] = {{"SELECT 1", "in no transaction"},
                                            {"BEGIN; INSERT INTO receipts VALUES ('early')", "enlist it first"}};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = start_begun(cases[i][0]);
 
@@ -326,35 +322,4 @@ static void test_begun_is_refused(void **state)
         kit_assert_usable(conns[0].pg);
     }
     assert_int_equal(kit_receipts(&kit, "early"), 0);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "step-cause", NULL);
-    world_sql(kit.bank[1], "CREATE TABLE deferred (n int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
-                           "CREATE TABLE skew (n int); GRANT ALL ON deferred, skew TO PUBLIC");
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_deferred_constraint),
-        TEST(test_serialization_failure),
-        TEST(test_lost_connection),
-        TEST(test_temporary_table),
-        TEST(test_ignored_statement),
-        TEST(test_remote_statement),
-        TEST(test_no_retry_after_an_ended_branch),
-        TEST(test_lock_and_victim),
-        TEST(test_enlist),
-        TEST(test_silent_coordinator),
-        TEST(test_size_of_the_struct),
-        TEST(test_begun_keeps_its_options),
-        TEST(test_begun_is_refused),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

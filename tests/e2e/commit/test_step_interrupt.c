@@ -102,15 +102,17 @@ static tx_lock *acquire(uint64_t owner)
     return a.lock;
 }
 
+KIT(.coordinator_flags = WORLD_ARGS("--deadlock_timeout", "0s"));
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* Owners */
 
-static void test_owner_waits_for_itself(void **state)
+TEST(test_owner_waits_for_itself)
 {
     tx_lock *lock = acquire(TASK);
     txn *t = begin(0);
     struct acquirer again;
 
-    (void)state;
     acquirer_start(&again, TASK);
     assert_error(acquirer_join(&again), TX_EDEADLOCK, "a lock of the caller");
     start_lock(t, TASK);
@@ -120,11 +122,10 @@ static void test_owner_waits_for_itself(void **state)
 }
 
 /* This thread has the handle. Neither an operation nor an owner with the same number counts as this thread. */
-static void test_others_wait_for_a_thread(void **state)
+TEST(test_others_wait_for_a_thread)
 {
     const uint64_t owners[] = {0, open_txns_thread()};
 
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         txn *t = begin(0);
         tx_lock *lock;
@@ -138,12 +139,11 @@ static void test_others_wait_for_a_thread(void **state)
     }
 }
 
-static void test_owner_cannot_start_a_second_operation(void **state)
+TEST(test_owner_cannot_start_a_second_operation)
 {
     tx_lock *lock = acquire(OTHER_TASK);
     txn *t = begin(0);
 
-    (void)state;
     start_lock(t, TASK);
     await_waiter();
     tx_set_owner(TASK);
@@ -156,12 +156,11 @@ static void test_owner_cannot_start_a_second_operation(void **state)
 
 /* Interrupted handles */
 
-static void test_interrupted_acquire_withdraws(void **state)
+TEST(test_interrupted_acquire_withdraws)
 {
     tx_lock *lock = acquire(OTHER_TASK);
     struct acquirer a;
 
-    (void)state;
     acquirer_start(&a, TASK);
     await_waiter();
     acquirer_interrupt(&a);
@@ -169,12 +168,11 @@ static void test_interrupted_acquire_withdraws(void **state)
     kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "No lock is held.");
 }
 
-static void test_interrupt_hits_only_its_owner(void **state)
+TEST(test_interrupt_hits_only_its_owner)
 {
     tx_lock *lock = acquire(OTHER_TASK);
     struct acquirer a;
 
-    (void)state;
     tx_lock_interrupt(client, TASK);
     acquirer_start(&a, TASK);
     await_waiter();
@@ -185,11 +183,10 @@ static void test_interrupt_hits_only_its_owner(void **state)
     assert_int_equal(tx_lock_release(a.lock, &e), TX_OK);
 }
 
-static void test_interrupted_acquire_without_coordinator(void **state)
+TEST(test_interrupted_acquire_without_coordinator)
 {
     struct acquirer a;
 
-    (void)state;
     txn_free(begin(0));
     freeze_coordinator();
     for (int i = 0; i < 2; i++) { /* the second one waits for the first one's withdrawal */
@@ -202,12 +199,11 @@ static void test_interrupted_acquire_without_coordinator(void **state)
 
 /* Interrupted operations */
 
-static void test_interrupted_lock(void **state)
+TEST(test_interrupted_lock)
 {
     tx_lock *lock = acquire(OTHER_TASK);
     txn *t = begin(2);
 
-    (void)state;
     move("interrupted lock");
     start_lock(t, TASK);
     await_waiter();
@@ -219,13 +215,12 @@ static void test_interrupted_lock(void **state)
     assert_int_equal(kit_receipts(&kit, "interrupted lock"), 0);
 }
 
-static void test_interrupted_statement_lets_go(void **state)
+TEST(test_interrupted_statement_lets_go)
 {
     const struct txn_typed_statement wait = {"bank_b", "UPDATE accounts SET balance = 0 WHERE id = 1", 0, NULL,
                                              NULL};
     txn *holder = begin(2), *t = begin(0);
 
-    (void)state;
     move("holder");
     assert_int_equal(txn_exec(t, "bank_b", "UPDATE accounts SET balance = 0 WHERE id = 2", 0, NULL, NULL, &e),
                      TX_OK);
@@ -238,14 +233,13 @@ static void test_interrupted_statement_lets_go(void **state)
     assert_error(commit(holder), TX_OK, "");
 }
 
-static void test_interrupt_after_the_statement(void **state)
+TEST(test_interrupt_after_the_statement)
 {
     txn_rows *rows = NULL;
     const struct txn_typed_statement read = {"bank_b", "SELECT pg_advisory_xact_lock(1)", 0, NULL, &rows};
     struct tx_request r;
     txn *t = begin(0);
 
-    (void)state;
     assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
     kit_exec(conns[1].pg, "SELECT pg_advisory_lock(1)");
     assert_int_equal(txn_start_exec(t, &read, 1, 0, &e), TX_OK);
@@ -257,7 +251,7 @@ static void test_interrupt_after_the_statement(void **state)
     assert_error(commit(t), TX_EROLLBACK, "interrupted");
 }
 
-static void test_interrupted_search_for_an_agent(void **state)
+TEST(test_interrupted_search_for_an_agent)
 {
     const struct txn_typed_statement read = {"bank_b", "SELECT 1", 0, NULL, NULL};
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -265,7 +259,6 @@ static void test_interrupted_search_for_an_agent(void **state)
     struct tx_request r;
     txn *t;
 
-    (void)state;
     tx_client_close(client);
     assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
     t = begin(0);
@@ -277,12 +270,11 @@ static void test_interrupted_search_for_an_agent(void **state)
     roll_back(t);
 }
 
-static void test_interrupted_wait_for_a_session(void **state)
+TEST(test_interrupted_wait_for_a_session)
 {
     struct tx_request r;
     txn *t;
 
-    (void)state;
     freeze_coordinator();
     t = start(2);
     run_until_waiting(t);
@@ -296,11 +288,10 @@ static void test_interrupted_wait_for_a_session(void **state)
 }
 
 /* Without a limit of its own, closing would take an hour. */
-static void test_close_does_not_wait_for_a_session(void **state)
+TEST(test_close_does_not_wait_for_a_session)
 {
     txn *t;
 
-    (void)state;
     freeze_coordinator();
     new_client(3600000);
     t = start(0);
@@ -311,13 +302,12 @@ static void test_close_does_not_wait_for_a_session(void **state)
     client = NULL;
 }
 
-static void test_interrupted_begin(void **state)
+TEST(test_interrupted_begin)
 {
     struct tx_request r[2];
     struct step_reply answered;
     txn *t;
 
-    (void)state;
     transfer("before the begin");
     t = start(2);
     for (int i = 0; i < 2; i++)
@@ -331,11 +321,10 @@ static void test_interrupted_begin(void **state)
     assert_null(conns[1].pg);
 }
 
-static void test_other_interrupts_do_nothing(void **state)
+TEST(test_other_interrupts_do_nothing)
 {
     txn *t = begin(2);
 
-    (void)state;
     move("unaffected");
     txn_interrupt(t);
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
@@ -359,7 +348,7 @@ static void assert_limit(txn *t, const char *sql, int more_than_ms, int limit_ms
     step_serve(t, &r);
 }
 
-static void test_requests_have_the_limit_of_their_phase(void **state)
+TEST(test_requests_have_the_limit_of_their_phase)
 {
     enum { HOUR_MS = 3600000 };
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -367,7 +356,6 @@ static void test_requests_have_the_limit_of_their_phase(void **state)
                                               .commit_timeout_ms = HOUR_MS / 3};
     txn *t;
 
-    (void)state;
     tx_client_close(client);
     assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
     t = start(2);
@@ -379,37 +367,4 @@ static void test_requests_have_the_limit_of_their_phase(void **state)
     assert_limit(t, "COMMIT PREPARED", HOUR_MS / 12, HOUR_MS / 6);
     assert_done(t);
     txn_free(t);
-}
-
-static int open_group(void **state)
-{
-    const struct kit_options options = {.coordinator_flags = WORLD_ARGS("--deadlock_timeout", "0s")};
-
-    (void)state;
-    kit_open(&kit, "step-interrupt", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_owner_waits_for_itself),
-        TEST(test_others_wait_for_a_thread),
-        TEST(test_owner_cannot_start_a_second_operation),
-        TEST(test_interrupted_acquire_withdraws),
-        TEST(test_interrupt_hits_only_its_owner),
-        TEST(test_interrupted_acquire_without_coordinator),
-        TEST(test_interrupted_lock),
-        TEST(test_interrupted_statement_lets_go),
-        TEST(test_interrupt_after_the_statement),
-        TEST(test_interrupted_search_for_an_agent),
-        TEST(test_interrupted_wait_for_a_session),
-        TEST(test_close_does_not_wait_for_a_session),
-        TEST(test_interrupted_begin),
-        TEST(test_other_interrupts_do_nothing),
-        TEST(test_requests_have_the_limit_of_their_phase),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -5,13 +5,12 @@
 #include <string.h>
 
 #include "libtx/txn/commit.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 enum { ANY = -1, NONE = 0, BOTH = 2, ALL_ABILITIES = TX_SCRIPT_VALUE | TX_WARNINGS };
 
 static const char *const banks[2] = {"bank_a", "bank_b"};
-static struct kit kit;
 static struct kit_account account;
 static tx_client *client;
 static struct step_conn conns[2];
@@ -86,6 +85,7 @@ static int transfer_job(int argc, char **argv)
     }
     return 1;
 }
+CLIENT("steps", transfer_job);
 
 struct death {
     const char *name, *point;
@@ -111,42 +111,51 @@ static void test_client_dies(void **state)
         assert_int_equal(kit_receipts(&kit, account.results[account.n - 1].id), d->receipts);
 }
 
+static const struct death deaths[] = {
+    {"client dies before any PREPARE", "client.stage_sent", 2, NONE},
+    {"client dies between the votes", "client.one_prepared", 3, ANY},
+    {"client dies when all is staged and prepared", "client.staged", 1, BOTH},
+    {"client dies after it has queued its COMMIT", "client.parallel_told", 1, BOTH},
+};
+TEST_ROWS(deaths, test_client_dies, .set_up = no_fixture, .tear_down = no_fixture);
+
 /* Clients in the test's own process */
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     ok(tx_client_open(
         &client,
         &(struct tx_client_options){.coordinators = world_coordinators(kit.world), .parallel_commit = 1}, &e));
     for (int i = 0; i < 2; i++)
         step_open_pg(&conns[i], kit_connect(&kit, i), i == 0 ? 0 : ALL_ABILITIES, true);
     assert_false(transfer(TXN_DECISION_LOGGED));
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     step_close(&conns[0]);
     step_close(&conns[1]);
     tx_client_close(client);
     kit_assert_sound(&kit);
-    return 0;
 }
 
-static void test_only_a_logged_commit_is_parallel(void **state)
+FIXTURE(observe_commits)
 {
-    (void)state;
+    commit_observe(note_phase);
+}
+
+KIT();
+SUITE(.open = observe_commits, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_only_a_logged_commit_is_parallel)
+{
     assert_true(transfer(TXN_DECISION_LOGGED));
     assert_false(transfer(TXN_COMPLETED));
 }
 
 /* A pooler gives the driver a pid that is not the backend's. */
-static void test_an_unknown_backend_is_never_named(void **state)
+TEST(test_an_unknown_backend_is_never_named)
 {
-    (void)state;
     for (int is_pooled = 0; is_pooled < 2; is_pooled++) {
         tx_conn_free(conns[1].conn);
         ok(tx_conn_new(&conns[1].conn, TX_POSTGRESQL, ALL_ABILITIES,
@@ -165,11 +174,10 @@ static void expect_rollback(txn *t)
     txn_free(t);
 }
 
-static void test_a_no_is_final(void **state)
+TEST(test_a_no_is_final)
 {
     txn *t = begin_transfer();
 
-    (void)state;
     kit_exec(conns[1].pg, "INSERT INTO checked VALUES (1), (1)");
     start_commit(t, TXN_DECISION_LOGGED);
     expect_rollback(t);
@@ -215,24 +223,26 @@ static void test_an_unclear_vote_is_not_a_no(void **state)
     ok(txn_reply(t, r.id, &reply, &e));
     expect_logged_abort(t);
 }
+TEST_AS("a lost vote is not a no", test_an_unclear_vote_is_not_a_no);
+TEST_AS("a cancelled PREPARE is not a no", test_an_unclear_vote_is_not_a_no, .state = "57014");
+TEST_AS("a driver's own error is not a no", test_an_unclear_vote_is_not_a_no, .state = "HY000");
+TEST_AS("an error that may be a crash is not a no", test_an_unclear_vote_is_not_a_no, .state = "53000");
 
-static void test_a_prepare_repeated_after_a_reconnect_is_not_a_no(void **state)
+TEST(test_a_prepare_repeated_after_a_reconnect_is_not_a_no)
 {
     struct tx_request r;
     txn *t = prepare_silently(&r);
 
-    (void)state;
     PQreset(conns[1].pg);
     step_serve(t, &r);
     expect_logged_abort(t);
 }
 
 /* Recovery would see that the named session is gone, and abort while the real one prepares. */
-static void test_only_the_named_session_prepares(void **state)
+TEST(test_only_the_named_session_prepares)
 {
     txn *t;
 
-    (void)state;
     PQreset(conns[1].pg);
     t = begin_transfer();
     start_commit(t, TXN_DECISION_LOGGED);
@@ -240,67 +250,15 @@ static void test_only_the_named_session_prepares(void **state)
     assert_non_null(strstr(e.msg, "after each reconnect"));
 }
 
-static void test_freeing_in_the_middle_is_atomic(void **state)
+TEST(test_freeing_in_the_middle_is_atomic)
 {
     struct tx_request r;
     txn *t = prepare_silently(&r);
     char id[KIT_ID_SIZE];
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     txn_free(t);
     step_close(&conns[0]);
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), NONE);
-}
-
-static int open_kit(void **state)
-{
-    (void)state;
-    kit_open(&kit, "step-parallel", NULL);
-    commit_observe(note_phase);
-    return 0;
-}
-
-static int settle(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-#define UNCLEAR(name, sqlstate)                                             \
-    {                                                                       \
-        name, test_an_unclear_vote_is_not_a_no, set_up, tear_down, sqlstate \
-    }
-
-int main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"steps", transfer_job}, {NULL, NULL}};
-    static struct death deaths[] = {
-        {"client dies before any PREPARE", "client.stage_sent", 2, NONE},
-        {"client dies between the votes", "client.one_prepared", 3, ANY},
-        {"client dies when all is staged and prepared", "client.staged", 1, BOTH},
-        {"client dies after it has queued its COMMIT", "client.parallel_told", 1, BOTH},
-    };
-    const struct CMUnitTest tests[] = {
-        {deaths[0].name, test_client_dies, settle, NULL, &deaths[0]},
-        {deaths[1].name, test_client_dies, settle, NULL, &deaths[1]},
-        {deaths[2].name, test_client_dies, settle, NULL, &deaths[2]},
-        {deaths[3].name, test_client_dies, settle, NULL, &deaths[3]},
-        TEST(test_only_a_logged_commit_is_parallel),
-        TEST(test_an_unknown_backend_is_never_named),
-        TEST(test_a_no_is_final),
-        UNCLEAR("a lost vote is not a no", NULL),
-        UNCLEAR("a cancelled PREPARE is not a no", "57014"),
-        UNCLEAR("a driver's own error is not a no", "HY000"),
-        UNCLEAR("an error that may be a crash is not a no", "53000"),
-        TEST(test_a_prepare_repeated_after_a_reconnect_is_not_a_no),
-        TEST(test_only_the_named_session_prepares),
-        TEST(test_freeing_in_the_middle_is_atomic),
-    };
-
-    world_client_main(argc, argv, jobs);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_kit, NULL));
 }

@@ -3,14 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 enum { ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE, READS = 60, PG = 0, MARIADB = 1, CONNS = 3 };
 #define SUM "SELECT sum(balance) FROM accounts"
 #define WRITE "INSERT INTO receipts VALUES ('own work')"
 
-static struct kit kit;
 static tx_client *client;
 static tx_snapshot *snapshot;
 static struct step_conn conns[CONNS], *const pg = &conns[PG], *const my = &conns[MARIADB],
@@ -92,24 +91,19 @@ static void use_client(const struct tx_client_options *options)
     open_all(client);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     client = kit_client(&kit);
     open_all(client);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     if (writer != NULL)
         world_process_kill(writer);
     writer = NULL;
     close_all();
     tx_client_close(client);
-    return 0;
 }
 
 /* The loop */
@@ -178,13 +172,15 @@ static void transfer(enum kit_mode mode, int count)
     assert_int_equal(world_process_wait(kit_start_transfers(&kit, mode, count, NULL), KIT_SETTLE_MS), 0);
 }
 
+KIT(.coordinator_flags = WORLD_ARGS("--snapshot_clients=client"), .mariadb = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* What a snapshot shows */
 
-static void it_has_earlier_commits_and_no_later_ones(void **state)
+TEST(it_has_earlier_commits_and_no_later_ones)
 {
     long long before = number(pg, SUM);
 
-    (void)state;
     transfer(KIT_LOGGED, 3);
     ok(open_snapshot());
     transfer(KIT_DIRECT, 1);
@@ -198,31 +194,6 @@ static void it_has_earlier_commits_and_no_later_ones(void **state)
     assert_int_equal(number(pg, SUM), before - 4);
 }
 
-static void it_shows_whole_transfers_under_load(void **state)
-{
-    char line[WORLD_LINE_SIZE];
-
-    (void)state;
-    writer = kit_start_transfers(&kit, KIT_DIRECT, 100000000, NULL);
-    for (int i = 0; i < READS; i++) {
-        assert_true(world_client_hear(writer, line, KIT_SETTLE_MS));
-        ok(open_snapshot());
-        assert_int_equal(number(pg, SUM) + number(my, SUM), ALL_MONEY);
-        ok(close_snapshot());
-        while (world_client_hear(writer, line, 0))
-            continue;
-    }
-}
-
-static void it_waits_for_the_branch_of_a_dead_client(void **state)
-{
-    (void)state;
-    kit_await_crash(kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=kill"),
-                    "client.decided");
-    ok(open_snapshot());
-    assert_int_equal(world_prepared_count(kit.bank[0]) + world_prepared_count(kit.bank[1]), 0);
-}
-
 /* Closing */
 
 static void read_truncated_table(struct step_conn *c)
@@ -234,9 +205,8 @@ static void read_truncated_table(struct step_conn *c)
     assert_int_equal(number(c, "SELECT count(*) FROM \"T\""), 0);
 }
 
-static void a_rewritten_table_is_an_error(void **state)
+TEST(a_rewritten_table_is_an_error)
 {
-    (void)state;
     read_truncated_table(pg);
     expect(close_snapshot(), TX_ESTATEMENT, "bank_a: public.\"T\" changed after");
     expect_idle(pg);
@@ -245,9 +215,8 @@ static void a_rewritten_table_is_an_error(void **state)
     ok(close_snapshot());
 }
 
-static void a_rewritten_table_goes_before_a_lost_connection(void **state)
+TEST(a_rewritten_table_goes_before_a_lost_connection)
 {
-    (void)state;
     ok(tx_snapshot_add(snapshot, "bank_a", spare->conn, &e));
     read_truncated_table(spare);
     kit_end_session(&kit, 0, pg->pg);
@@ -257,9 +226,8 @@ static void a_rewritten_table_goes_before_a_lost_connection(void **state)
     expect_idle(my);
 }
 
-static void an_ended_transaction_is_not_verified(void **state)
+TEST(an_ended_transaction_is_not_verified)
 {
-    (void)state;
     read_truncated_table(pg);
     assert_non_null(query(pg, "COMMIT"));
     ok(close_snapshot());
@@ -311,9 +279,8 @@ static bool fail_request(bool closes, int skip, enum fault fault)
     return true;
 }
 
-static void a_fault_leaves_no_connection_in_a_transaction(void **state)
+TEST(a_fault_leaves_no_connection_in_a_transaction)
 {
-    (void)state;
     for (int i = 0; i < 2 * FAULTS; i++) {
         int n = 0;
 
@@ -324,11 +291,10 @@ static void a_fault_leaves_no_connection_in_a_transaction(void **state)
     transfer(KIT_DIRECT, 1);
 }
 
-static void a_reply_without_its_value_is_no_success(void **state)
+TEST(a_reply_without_its_value_is_no_success)
 {
     struct tx_request r;
 
-    (void)state;
     ok(open_snapshot());
     ok(tx_snapshot_start_close(snapshot, &e));
     assert_true(run_until("pg_locks", 0, &r));
@@ -336,11 +302,10 @@ static void a_reply_without_its_value_is_no_success(void **state)
     expect(run(), TX_EIO, "lacks the query's value");
 }
 
-static void a_late_reply_closes_the_connection(void **state)
+TEST(a_late_reply_closes_the_connection)
 {
     struct tx_request r;
 
-    (void)state;
     use_client(
         &(struct tx_client_options){.coordinators = world_coordinators(kit.world), .commit_timeout_ms = 3000});
     ok(tx_snapshot_start_open(snapshot, &e));
@@ -363,12 +328,11 @@ static void expect_abandoned(struct step_conn *c)
     free_snapshot();
 }
 
-static void a_snapshot_can_be_freed_at_each_request(void **state)
+TEST(a_snapshot_can_be_freed_at_each_request)
 {
     struct tx_request r;
     bool is_opening = true;
 
-    (void)state;
     for (int skip = 0; is_opening; skip++) {
         ok(tx_snapshot_start_open(snapshot, &e));
         is_opening = run_until("", skip, &r);
@@ -381,12 +345,11 @@ static void a_snapshot_can_be_freed_at_each_request(void **state)
     transfer(KIT_DIRECT, 1);
 }
 
-static void a_freed_connection_wakes_the_loop(void **state)
+TEST(a_freed_connection_wakes_the_loop)
 {
     struct pollfd fd = {.fd = tx_snapshot_fd(snapshot), .events = POLLIN};
     struct tx_request r;
 
-    (void)state;
     ok(tx_snapshot_start_open(snapshot, &e));
     assert_true(run_until("SET TRANSACTION", 0, &r));
     assert_int_equal(tx_snapshot_step(snapshot, &r), TX_WAIT);
@@ -398,9 +361,8 @@ static void a_freed_connection_wakes_the_loop(void **state)
 
 /* Refusals */
 
-static void a_connection_in_a_transaction_keeps_its_work(void **state)
+TEST(a_connection_in_a_transaction_keeps_its_work)
 {
-    (void)state;
     for (int i = PG; i <= MARIADB; i++) {
         assert_non_null(query(&conns[i], "BEGIN"));
         assert_non_null(query(&conns[i], WRITE));
@@ -416,12 +378,11 @@ static void a_connection_in_a_transaction_keeps_its_work(void **state)
     ok(open_snapshot());
 }
 
-static void a_connection_has_one_owner(void **state)
+TEST(a_connection_has_one_owner)
 {
     tx_snapshot *other;
     txn *t;
 
-    (void)state;
     ok(tx_snapshot_new(client, &other, &e));
     expect(tx_snapshot_add(other, "bank_a", pg->conn, &e), TX_EINVAL, "in a snapshot already");
     expect(tx_snapshot_add(snapshot, "bank_a", pg->conn, &e), TX_EINVAL, "in a snapshot already");
@@ -442,9 +403,8 @@ static void a_connection_has_one_owner(void **state)
     tx_snapshot_free(other);
 }
 
-static void the_two_interfaces_do_not_mix(void **state)
+TEST(the_two_interfaces_do_not_mix)
 {
-    (void)state;
     expect(tx_snapshot_add_pg(snapshot, "bank_a", spare->pg, &e), TX_EINVAL, "step-wise");
     expect(tx_snapshot_open(snapshot, &e), TX_EINVAL, "step-wise");
     expect(tx_snapshot_close(snapshot, &e), TX_EINVAL, "step-wise");
@@ -458,9 +418,8 @@ static void the_two_interfaces_do_not_mix(void **state)
     expect(run(), TX_EINVAL, "no operation");
 }
 
-static void a_refused_start_starts_nothing(void **state)
+TEST(a_refused_start_starts_nothing)
 {
-    (void)state;
     expect(tx_snapshot_add(snapshot, "bank_a", NULL, &e), TX_EINVAL, "NULL");
     expect(tx_snapshot_add(snapshot, "bank a", spare->conn, &e), TX_EINVAL, "name has");
     ok(tx_snapshot_start_close(snapshot, &e));
@@ -499,19 +458,17 @@ static bool refuses_the_wrong_name(void *c)
            strstr(e.msg, "another server or database") != NULL;
 }
 
-static void a_wrong_database_is_refused(void **state)
+TEST(a_wrong_database_is_refused)
 {
-    (void)state;
     assert_true(world_wait(KIT_SETTLE_MS, refuses_the_wrong_name, pg));
     assert_true(world_wait(KIT_SETTLE_MS, refuses_the_wrong_name, my));
     expect(open_alone(pg, "bank_x"), TX_ENOTFOUND, "no resource bank_x");
 }
 
-static void a_client_needs_the_permission(void **state)
+TEST(a_client_needs_the_permission)
 {
     char key[WORLD_PATH_SIZE];
 
-    (void)state;
     use_client(&(struct tx_client_options){.coordinators = world_coordinators(kit.world),
                                            .identity = world_identity(kit.world, "service", key)});
     expect(open_snapshot(), TX_EDENIED, "snapshot_clients");
@@ -519,50 +476,34 @@ static void a_client_needs_the_permission(void **state)
     expect_idle(my);
 }
 
-static void a_standby_is_refused(void **state)
+TEST(it_waits_for_the_branch_of_a_dead_client)
+{
+    kit_await_crash(kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=kill"),
+                    "client.decided");
+    ok(open_snapshot());
+    assert_int_equal(world_prepared_count(kit.bank[0]) + world_prepared_count(kit.bank[1]), 0);
+}
+
+TEST(it_shows_whole_transfers_under_load)
+{
+    char line[WORLD_LINE_SIZE];
+
+    writer = kit_start_transfers(&kit, KIT_DIRECT, 100000000, NULL);
+    for (int i = 0; i < READS; i++) {
+        assert_true(world_client_hear(writer, line, KIT_SETTLE_MS));
+        ok(open_snapshot());
+        assert_int_equal(number(pg, SUM) + number(my, SUM), ALL_MONEY);
+        ok(close_snapshot());
+        while (world_client_hear(writer, line, 0))
+            continue;
+    }
+}
+
+TEST(a_standby_is_refused)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[0], false);
 
-    (void)state;
     step_close(spare);
     step_open_pg(spare, world_server_connect(standby, "app"), 0, true);
     expect(open_alone(spare, "bank_a"), TX_EINVAL, "standby");
-}
-
-static int open_kit(void **state)
-{
-    static const char *const flags[] = {"--snapshot_clients=client", NULL};
-
-    (void)state;
-    kit_open(&kit, "step-snapshot", &(struct kit_options){.coordinator_flags = flags, .mariadb = true});
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(it_has_earlier_commits_and_no_later_ones),
-        TEST(a_rewritten_table_is_an_error),
-        TEST(a_rewritten_table_goes_before_a_lost_connection),
-        TEST(an_ended_transaction_is_not_verified),
-        TEST(a_fault_leaves_no_connection_in_a_transaction),
-        TEST(a_reply_without_its_value_is_no_success),
-        TEST(a_late_reply_closes_the_connection),
-        TEST(a_snapshot_can_be_freed_at_each_request),
-        TEST(a_freed_connection_wakes_the_loop),
-        TEST(a_connection_in_a_transaction_keeps_its_work),
-        TEST(a_connection_has_one_owner),
-        TEST(the_two_interfaces_do_not_mix),
-        TEST(a_refused_start_starts_nothing),
-        TEST(a_wrong_database_is_refused),
-        TEST(a_client_needs_the_permission),
-        TEST(it_waits_for_the_branch_of_a_dead_client),
-        TEST(it_shows_whole_transfers_under_load),
-        TEST(a_standby_is_refused),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_kit, NULL));
 }

@@ -76,11 +76,13 @@ static void start_statements(const char *text)
         assert_int_equal(txn_start_exec(crowd[i], &statement, 1, 0, &e), TX_OK);
 }
 
-static void test_waits_for_a_lock(void **state)
+KIT();
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_waits_for_a_lock)
 {
     tx_lock *lock;
 
-    (void)state;
     assert_int_equal(tx_lock_acquire(client, "stock", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_OK);
     begin_crowd();
     for (int i = 0; i < CROWD; i++)
@@ -91,9 +93,8 @@ static void test_waits_for_a_lock(void **state)
     finish_crowd(TX_OK);
 }
 
-static void test_waits_for_a_row(void **state)
+TEST(test_waits_for_a_row)
 {
-    (void)state;
     kit_exec(conns[1].pg, "BEGIN; SELECT FROM accounts WHERE id = 1 FOR UPDATE");
     begin_crowd();
     start_statements("SELECT FROM accounts WHERE id = 1 FOR SHARE");
@@ -102,11 +103,10 @@ static void test_waits_for_a_row(void **state)
     finish_crowd(TX_OK);
 }
 
-static void test_waits_for_the_leader(void **state)
+TEST(test_waits_for_the_leader)
 {
     tx_lock *lock;
 
-    (void)state;
     assert_int_equal(tx_lock_acquire(client, "job", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_OK);
     begin_crowd();
     freeze_coordinator();
@@ -123,23 +123,4 @@ static void test_waits_for_the_leader(void **state)
     world_process_signal(kit.coordinator, SIGCONT);
     finish_crowd(TX_EROLLBACK);
     assert_int_equal(tx_lock_release(lock, &e), TX_OK);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "step-threads", NULL);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_waits_for_a_lock),
-        TEST(test_waits_for_a_row),
-        TEST(test_waits_for_the_leader),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

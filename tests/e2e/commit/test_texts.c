@@ -6,9 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/lib/banks_kit.h"
 
 #define SENTENCE "Перевод отклонён: недостаточно средств на счёте. "
 #define LONG SENTENCE SENTENCE SENTENCE SENTENCE SENTENCE SENTENCE
@@ -23,13 +21,20 @@ static void assert_valid(const char *text)
         fail_msg("is no valid UTF-8: %s", text);
 }
 
-static void test_a_long_error_of_a_statement(void **state)
+FIXTURE(open_group)
+{
+    assert_true(setlocale(LC_CTYPE, "C.UTF-8") != NULL);
+}
+
+KIT(.no_reset = true);
+SUITE(.open = open_group);
+
+TEST(test_a_long_error_of_a_statement)
 {
     tx_client *client = kit_client(&kit);
     char sql[2 * sizeof LONG];
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof shifts / sizeof *shifts; i++) {
         txn *t = kit_begin(client);
 
@@ -44,14 +49,13 @@ static void test_a_long_error_of_a_statement(void **state)
 }
 
 /* The application's connection speaks Latin-1, so the server's errors are in Latin-1, too. */
-static void test_an_error_in_latin_1(void **state)
+TEST(test_an_error_in_latin_1)
 {
     tx_client *client = kit_client(&kit);
     txn *t = kit_begin(client);
     struct tx_error e;
     PGconn *conn[2];
 
-    (void)state;
     kit_connect_both(&kit, conn);
     kit_exec(conn[1], "CREATE TABLE refused (x int)");
     kit_exec(conn[1], "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS "
@@ -84,7 +88,7 @@ static bool all_reasons_reported(void *arg)
 }
 
 /* A resource is down for a reason with a long name in it, which is cut on its way to txadmin. */
-static void test_a_long_reason_in_json(void **state)
+TEST(test_a_long_reason_in_json)
 {
     static const char format[] =
         "--resource.down%s=postgresql host='/%s" LONG "' dbname=bank user=assent_agent";
@@ -93,7 +97,6 @@ static void test_a_long_reason_in_json(void **state)
     struct world_process *agent;
     struct world_output o;
 
-    (void)state;
     for (size_t i = 0; i < sizeof shifts / sizeof *shifts; i++) {
         snprintf(flags[i], sizeof flags[i], format, shifts[i], shifts[i]);
         list[i] = flags[i];
@@ -110,23 +113,4 @@ static void test_a_long_reason_in_json(void **state)
         world_output_release(&o);
     }
     assert_int_equal(world_process_stop(agent), 0);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "texts", NULL);
-    return setlocale(LC_CTYPE, "C.UTF-8") != NULL ? 0 : -1;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_long_error_of_a_statement),
-        cmocka_unit_test(test_an_error_in_latin_1),
-        cmocka_unit_test(test_a_long_reason_in_json),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

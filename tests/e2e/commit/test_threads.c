@@ -17,13 +17,6 @@ struct teller {
     struct tx_error error; /* checked later, because only the main thread may assert */
 };
 
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "threads", NULL);
-    return 0;
-}
-
 static int write_receipt(struct teller *w, txn *t, int bank, const char *receipt, bool remote,
                          struct tx_error *e)
 {
@@ -113,16 +106,16 @@ static void run_tellers(bool kill_coordinator)
                      THREADS * (TRANSFERS - TRANSFERS / 7));
 }
 
-static void test_threads_share_a_client(void **state)
+KIT();
+
+TEST(test_threads_share_a_client)
 {
-    (void)state;
     run_tellers(false);
 }
 
 /* Each commit in flight is resent separately, and must not disturb another thread's answer. */
-static void test_threads_outlive_a_coordinator(void **state)
+TEST(test_threads_outlive_a_coordinator)
 {
-    (void)state;
     run_tellers(true);
 }
 
@@ -133,25 +126,12 @@ static void *open_and_close(void *arg)
     return NULL;
 }
 
-static void test_threads_open_clients(void **state)
+TEST(test_threads_open_clients)
 {
     pthread_t threads[THREADS];
 
-    (void)state;
     for (int i = 0; i < THREADS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, open_and_close, &kit), 0);
     for (int i = 0; i < THREADS; i++)
         pthread_join(threads[i], NULL);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_threads_share_a_client, set_up_banks),
-        cmocka_unit_test_setup(test_threads_outlive_a_coordinator, set_up_banks),
-        cmocka_unit_test_setup(test_threads_open_clients, set_up_banks),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

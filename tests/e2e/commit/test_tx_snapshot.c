@@ -5,12 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE, WRITERS = 5, DEFAULT_READS = 150 };
 #define SUM "SELECT sum(balance) FROM accounts"
 
-static struct kit kit;
 static tx_client *client;
 static tx_snapshot *snapshot;
 static PGconn *pg[2];
@@ -31,12 +30,10 @@ static int add_bank_b(tx_snapshot *s, const char *resource)
                       : tx_snapshot_add_pg(s, resource, pg[1], &e);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     bool is_mariadb = world_server_is_mariadb(kit.bank[1]);
 
-    (void)state;
-    kit_settle(&kit);
     client = kit_client(&kit);
     pg[0] = kit_connect(&kit, 0);
     pg[1] = is_mariadb ? NULL : kit_connect(&kit, 1);
@@ -46,7 +43,6 @@ static int set_up(void **state)
     expect(tx_snapshot_new(client, &snapshot, &e), TX_OK, "");
     expect(tx_snapshot_add_pg(snapshot, "bank_a", pg[0], &e), TX_OK, "");
     expect(add_bank_b(snapshot, "bank_b"), TX_OK, "");
-    return 0;
 }
 
 static void kill_writers(void)
@@ -56,15 +52,13 @@ static void kill_writers(void)
     memset(writers, 0, sizeof writers);
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kill_writers();
     tx_snapshot_free(snapshot);
     kit_disconnect_both(pg);
     mysql_close(my);
     tx_client_close(client);
-    return 0;
 }
 
 /* The load */
@@ -172,35 +166,6 @@ static void expect_half_a_transfer(long long (*read_banks)(void))
 
 /* Tests */
 
-static void only_reads_without_a_snapshot_see_half_a_transfer(void **state)
-{
-    const char *reads = getenv("ASSENT_READS");
-
-    (void)state;
-    start_writers();
-    expect_half_a_transfer(read_total);
-    expect_whole_transfers(reads != NULL ? (unsigned)atoi(reads) : DEFAULT_READS);
-    if (kit.n_nodes > 1) {
-        world_process_kill(kit.node[kit_await_group(&kit)]);
-        expect_whole_transfers(30);
-    }
-    kill_writers();
-    /* Not kit_assert_sound(): a long run has more receipts than MariaDB's group_concat() returns. */
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    assert_int_equal(world_sum_balances(kit.world), ALL_MONEY);
-    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"),
-                     world_sql_number(kit.bank[1], "SELECT count(*) FROM receipts"));
-}
-
-static void snapshots_without_the_hold_see_half_a_transfer(void **state)
-{
-    (void)state;
-    world_process_stop(kit.coordinator);
-    world_process_start_ready(kit.coordinator, "ASSENT_NO_HOLD=1");
-    start_writers();
-    expect_half_a_transfer(read_snapshot);
-}
-
 /* Runs `change` in bank_b after the snapshot is open, and then reads the table there. Returns whether the
  * database answered. */
 static bool read_after(const char *change, const char *query)
@@ -223,42 +188,15 @@ static bool read_after(const char *change, const char *query)
     return is_read;
 }
 
-/* MariaDB refuses the read. PostgreSQL answers with an empty table, so libtx must notice. */
-static void a_rewritten_table_is_an_error(void **state)
-{
-    const char *const changes[] = {my != NULL ? "ALTER TABLE t MODIFY a bigint"
-                                              : "ALTER TABLE t ALTER a TYPE bigint",
-                                   "TRUNCATE t", "DROP TABLE t; CREATE TABLE t (a int)"};
+static const char *const flags[] = {"--snapshot_clients=reports,client", NULL};
 
-    (void)state;
-    if (my == NULL)
-        world_sql(kit.bank[1], "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app");
-    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
-        assert_int_equal(read_after(changes[i], "SELECT * FROM t"), my == NULL);
-        expect(tx_snapshot_close(snapshot, &e), my == NULL ? TX_ESTATEMENT : TX_OK, "bank_b: public.t ");
-    }
-    assert_true(read_after("TRUNCATE t", "SELECT * FROM u"));
-    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
-    assert_false(read_after("DROP TABLE t", "SELECT * FROM t"));
-    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
-}
+SUITE(.set_up = set_up, .tear_down = tear_down, .only_if = world_lacks_mysql);
+KIT(.coordinator_flags = flags, .nodes = 3);
 
-static void a_detached_partition_is_an_error(void **state)
-{
-    (void)state;
-    world_sql(kit.bank[1],
-              "CREATE TABLE p (a int) PARTITION BY LIST (a); CREATE TABLE p1 PARTITION OF p DEFAULT;"
-              "GRANT SELECT ON p TO app");
-    assert_true(read_after("ALTER TABLE p DETACH PARTITION p1", "SELECT * FROM p"));
-    expect(tx_snapshot_close(snapshot, &e), TX_ESTATEMENT, "bank_b: public.p1 ");
-    assert_int_equal(PQtransactionStatus(pg[1]), PQTRANS_IDLE);
-}
-
-static void it_has_earlier_commits_and_no_later_ones(void **state)
+TEST(it_has_earlier_commits_and_no_later_ones)
 {
     long long before = read_pg(pg[0]);
 
-    (void)state;
     assert_int_equal(world_process_wait(kit_start_transfers(&kit, KIT_PARALLEL, 3, NULL), KIT_SETTLE_MS), 0);
     expect(open_patiently(), TX_OK, "");
     assert_int_equal(world_process_wait(kit_start_transfers(&kit, KIT_DIRECT, 1, NULL), KIT_SETTLE_MS), 0);
@@ -268,9 +206,8 @@ static void it_has_earlier_commits_and_no_later_ones(void **state)
     assert_int_equal(read_pg(pg[0]), before - 4);
 }
 
-static void it_waits_for_the_branch_of_a_dead_client(void **state)
+TEST(it_waits_for_the_branch_of_a_dead_client)
 {
-    (void)state;
     kit_await_crash(kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=kill"),
                     "client.decided");
     expect(open_patiently(), TX_OK, "");
@@ -290,11 +227,10 @@ static bool refuses_the_wrong_name(void *arg)
     return rc == TX_EINVAL && strstr(e.msg, "another server or database") != NULL;
 }
 
-static void mistakes_are_named(void **state)
+TEST(mistakes_are_named)
 {
     tx_snapshot *other;
 
-    (void)state;
     assert_true(world_wait(KIT_SETTLE_MS, refuses_the_wrong_name, NULL));
     expect(tx_snapshot_new(client, &other, &e), TX_OK, "");
     expect(tx_snapshot_open(other, &e), TX_EINVAL, "no connections");
@@ -309,9 +245,37 @@ static void mistakes_are_named(void **state)
     tx_snapshot_free(other);
 }
 
-static void a_lost_connection_leaves_the_others_idle(void **state)
+/* MariaDB refuses the read. PostgreSQL answers with an empty table, so libtx must notice. */
+TEST(a_rewritten_table_is_an_error)
 {
-    (void)state;
+    const char *const changes[] = {my != NULL ? "ALTER TABLE t MODIFY a bigint"
+                                              : "ALTER TABLE t ALTER a TYPE bigint",
+                                   "TRUNCATE t", "DROP TABLE t; CREATE TABLE t (a int)"};
+
+    if (my == NULL)
+        world_sql(kit.bank[1], "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app");
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        assert_int_equal(read_after(changes[i], "SELECT * FROM t"), my == NULL);
+        expect(tx_snapshot_close(snapshot, &e), my == NULL ? TX_ESTATEMENT : TX_OK, "bank_b: public.t ");
+    }
+    assert_true(read_after("TRUNCATE t", "SELECT * FROM u"));
+    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
+    assert_false(read_after("DROP TABLE t", "SELECT * FROM t"));
+    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
+}
+
+TEST(a_detached_partition_is_an_error)
+{
+    world_sql(kit.bank[1],
+              "CREATE TABLE p (a int) PARTITION BY LIST (a); CREATE TABLE p1 PARTITION OF p DEFAULT;"
+              "GRANT SELECT ON p TO app");
+    assert_true(read_after("ALTER TABLE p DETACH PARTITION p1", "SELECT * FROM p"));
+    expect(tx_snapshot_close(snapshot, &e), TX_ESTATEMENT, "bank_b: public.p1 ");
+    assert_int_equal(PQtransactionStatus(pg[1]), PQTRANS_IDLE);
+}
+
+TEST(a_lost_connection_leaves_the_others_idle)
+{
     kit_end_session(&kit, 1, pg[1]);
     expect(tx_snapshot_open(snapshot, &e), TX_EIO, "bank_b: connection lost");
     kit_assert_usable(pg[0]);
@@ -319,9 +283,8 @@ static void a_lost_connection_leaves_the_others_idle(void **state)
     assert_int_equal(read_snapshot(), ALL_MONEY);
 }
 
-static void a_closed_connection_is_left_alone(void **state)
+TEST(a_closed_connection_is_left_alone)
 {
-    (void)state;
     expect(open_patiently(), TX_OK, "");
     PQfinish(pg[1]);
     pg[1] = NULL;
@@ -349,80 +312,64 @@ static int open_as(const struct tx_client_options *options, bool freeze)
     return rc;
 }
 
-static void a_client_needs_the_permission(void **state)
+TEST(a_client_needs_the_permission)
 {
     char key[WORLD_PATH_SIZE];
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                               .identity = world_identity(kit.world, "service", key)};
 
-    (void)state;
     expect(open_as(&options, false), TX_EDENIED, "snapshot_clients");
     kit_assert_usable(pg[0]);
 }
 
-static void a_silent_database_is_named(void **state)
+TEST(a_silent_database_is_named)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                               .commit_timeout_ms = 2000};
 
-    (void)state;
     expect(open_as(&options, true), TX_ETIMEOUT, "bank_a: no answer");
 }
 
-static void a_standby_is_refused(void **state)
+TEST(only_reads_without_a_snapshot_see_half_a_transfer)
+{
+    const char *reads = getenv("ASSENT_READS");
+
+    start_writers();
+    expect_half_a_transfer(read_total);
+    expect_whole_transfers(reads != NULL ? (unsigned)atoi(reads) : DEFAULT_READS);
+    if (kit.n_nodes > 1) {
+        world_process_kill(kit.node[kit_await_group(&kit)]);
+        expect_whole_transfers(30);
+    }
+    kill_writers();
+    /* Not kit_assert_sound(): a long run has more receipts than MariaDB's group_concat() returns. */
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(world_sum_balances(kit.world), ALL_MONEY);
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"),
+                     world_sql_number(kit.bank[1], "SELECT count(*) FROM receipts"));
+}
+
+TEST(a_standby_is_refused)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[0], false);
     PGconn *conn = world_server_connect(standby, "app");
 
-    (void)state;
     expect(tx_snapshot_add_pg(snapshot, "bank_a", conn, &e), TX_EINVAL, "standby");
     PQfinish(conn);
 }
 
-static const char *const flags[] = {"--snapshot_clients=reports,client", NULL};
+SUITE(.set_up = set_up, .tear_down = tear_down);
+KIT(.coordinator_flags = flags, .mariadb = true);
 
-static int open_postgresql(void **state)
+TEST_AGAIN(it_has_earlier_commits_and_no_later_ones);
+TEST_AGAIN(mistakes_are_named);
+TEST_AGAIN(a_rewritten_table_is_an_error);
+TEST_AGAIN(only_reads_without_a_snapshot_see_half_a_transfer);
+
+TEST(snapshots_without_the_hold_see_half_a_transfer)
 {
-    (void)state;
-    kit_open(&kit, "tx-snapshot", &(struct kit_options){.coordinator_flags = flags, .nodes = 3});
-    return 0;
-}
-
-static int open_mariadb(void **state)
-{
-    (void)state;
-    memset(&kit, 0, sizeof kit);
-    kit_open(&kit, "tx-snapshot-mariadb", &(struct kit_options){.coordinator_flags = flags, .mariadb = true});
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest postgresql[] = {
-        TEST(it_has_earlier_commits_and_no_later_ones),
-        TEST(it_waits_for_the_branch_of_a_dead_client),
-        TEST(mistakes_are_named),
-        TEST(a_rewritten_table_is_an_error),
-        TEST(a_detached_partition_is_an_error),
-        TEST(a_lost_connection_leaves_the_others_idle),
-        TEST(a_closed_connection_is_left_alone),
-        TEST(a_client_needs_the_permission),
-        TEST(a_silent_database_is_named),
-        TEST(only_reads_without_a_snapshot_see_half_a_transfer),
-        TEST(a_standby_is_refused),
-    };
-    const struct CMUnitTest mariadb[] = {
-        TEST(it_has_earlier_commits_and_no_later_ones),
-        TEST(mistakes_are_named),
-        TEST(a_rewritten_table_is_an_error),
-        TEST(only_reads_without_a_snapshot_see_half_a_transfer),
-        TEST(snapshots_without_the_hold_see_half_a_transfer),
-    };
-    int code;
-
-    kit_main(argc, argv);
-    code = world_is_mysql() ? 0 : kit_close(&kit, cmocka_run_group_tests(postgresql, open_postgresql, NULL));
-    return code | kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL));
+    world_process_stop(kit.coordinator);
+    world_process_start_ready(kit.coordinator, "ASSENT_NO_HOLD=1");
+    start_writers();
+    expect_half_a_transfer(read_snapshot);
 }

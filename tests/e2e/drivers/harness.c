@@ -200,7 +200,7 @@ void harness_settle(void)
     }
 }
 
-int harness_close(int failed)
+void harness_close(void)
 {
     harness_hold_standby(false);
     kit_disconnect_both(rivals);
@@ -209,7 +209,6 @@ int harness_close(int failed)
         if (b->proxy != NULL)
             tcp_proxy_free(b->proxy);
     }
-    return kit_close(&harness_kit, failed);
 }
 
 /* Programs */

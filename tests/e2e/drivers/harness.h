@@ -42,8 +42,7 @@ extern struct bank harness_banks[BANKS];
 void harness_open(void);
 /* Undoes the faults that a failed scenario has left. */
 void harness_settle(void);
-/* `failed` is cmocka's result. Returns the program's exit code. */
-int harness_close(int failed);
+void harness_close(void);
 
 /* Runs SQL on the observer. Returns the first value, or 0. */
 long long bank_ask(struct bank *b, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -5,6 +5,7 @@
 
 #include "tests/e2e/drivers/adapter.h"
 #include "tests/e2e/drivers/scenarios.h"
+#include "tests/lib/test.h"
 #include "tests/lib/world_internal.h"
 
 enum { ADAPTER_LIMIT = 16, TEST_LIMIT = 1024, TEST_NAME_SIZE = 128 };
@@ -43,14 +44,16 @@ static struct pairing {
     struct adapter *adapter;
     const struct scenario *scenario;
 } pairings[TEST_LIMIT];
-static struct CMUnitTest tests[TEST_LIMIT];
-static size_t n_tests;
+static size_t n_pairings;
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     harness_open();
-    return 0;
+}
+
+FIXTURE(close_group)
+{
+    harness_close();
 }
 
 static void set_up_program(struct program *p, struct adapter *a, int i, const struct scenario *s)
@@ -84,14 +87,13 @@ static void run_pairing(void **state)
     }
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     const struct pairing *pairing = *state;
 
     for (int i = 0; i < 2; i++)
         world_process_kill(pairing->adapter->processes[i]);
     harness_settle();
-    return 0;
 }
 
 /* Returns why the scenario does not apply, or NULL. */
@@ -102,19 +104,19 @@ static const char *find_exclusion(const struct scenario *s, unsigned traits)
     return s->exclusion != NULL && (s->exclusion->traits & traits) != 0 ? s->exclusion->reason : NULL;
 }
 
-static void add_tests(struct adapter *a)
+static void add_pairings(struct adapter *a)
 {
     for (const struct scenario *s = scenarios; s->name != NULL; s++) {
-        struct pairing *pairing = &pairings[n_tests];
+        struct pairing *pairing = &pairings[n_pairings];
 
         if (find_exclusion(s, a->traits) != NULL) {
             printf("# %s.%s does not apply: %s\n", a->name, s->name, find_exclusion(s, a->traits));
             continue;
         }
-        assert_true(n_tests < TEST_LIMIT);
+        assert_true(n_pairings < TEST_LIMIT);
         *pairing = (struct pairing){.adapter = a, .scenario = s};
         snprintf(pairing->name, sizeof pairing->name, "%s.%s", a->name, s->name);
-        tests[n_tests++] = (struct CMUnitTest){pairing->name, run_pairing, NULL, tear_down, pairing};
+        n_pairings++;
     }
 }
 
@@ -156,7 +158,7 @@ static bool add_given_adapters(char **args)
             return false;
         *a = (struct adapter){
             .name = args[0], .traits = parse_kind(args[1]), .argv = (const char *const *)args + 2};
-        add_tests(a);
+        add_pairings(a);
         if (args[n] != NULL)
             args[n++] = NULL;
         args += n;
@@ -172,23 +174,29 @@ static void list_scenarios(unsigned traits)
     }
 }
 
-int main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"adapter", adapter_run}, {NULL}};
+CLIENT("adapter", adapter_run);
 
-    world_client_main(argc, argv, jobs);
+ON_START(read_arguments)
+{
     if (argc == 1) {
         for (size_t i = 0; i < sizeof c_adapters / sizeof *c_adapters; i++)
-            add_tests(&c_adapters[i]);
+            add_pairings(&c_adapters[i]);
     } else if (argc == 3 && strcmp(argv[1], "--list") == 0 && parse_kind(argv[2]) != 0) {
         list_scenarios(parse_kind(argv[2]));
-        return 0;
+        exit(0);
     } else if (!add_given_adapters(argv + 1)) {
         fputs("usage: test_drivers [NAME KIND /PATH/TO/PROGRAM [ARGUMENT...] [-- NAME ...]]\n"
               "       test_drivers --list KIND\n"
               "KIND is postgresql, mariadb, or another one of tests/e2e/drivers/README.md.\n",
               stderr);
-        return 2;
+        exit(2);
     }
-    return harness_close(_cmocka_run_group_tests("tests", tests, n_tests, open_group, NULL));
+}
+
+SUITE(.open = open_group, .close = close_group, .tear_down = tear_down);
+
+MORE_TESTS(add_tests)
+{
+    for (const struct pairing *p = pairings; p < pairings + n_pairings; p++)
+        test_add(&(struct test){.name = p->name, .run = run_pairing, .state = p});
 }

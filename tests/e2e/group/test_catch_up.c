@@ -53,13 +53,15 @@ static void *decide_many(void *arg)
     return NULL;
 }
 
-static void test_disk_use_is_bounded(void **state)
+KIT(.nodes = NODES, .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k"),
+    .watched = true);
+
+TEST(test_disk_use_is_bounded)
 {
     size_t bytes, most[NODES + 1] = {0};
     pthread_t thread;
     int over = 0;
 
-    (void)state;
     assert_int_equal(pthread_create(&thread, NULL, decide_many, &over), 0);
     while (!__atomic_load_n(&over, __ATOMIC_ACQUIRE)) {
         for (unsigned id = 1; id <= NODES; id++) {
@@ -87,11 +89,10 @@ static void fall_behind(unsigned id)
     decide(SOME);
 }
 
-static void test_away_for_long(void **state)
+TEST(test_away_for_long)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     fall_behind(id);
     world_process_start_ready(kit.node[id], NULL);
@@ -103,11 +104,10 @@ static void test_away_for_long(void **state)
 }
 
 /* The leader's snapshot does not fit on the disk, so the node exits after each start until there is room. */
-static void test_disk_full_of_a_snapshot_from_the_leader(void **state)
+TEST(test_disk_full_of_a_snapshot_from_the_leader)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
 
-    (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     fall_behind(id);
     world_process_fault(kit.node[id], (struct world_fault){WORLD_WRITE, "/snapshot", ENOSPC});
@@ -180,11 +180,10 @@ static bool is_taken_in(unsigned id)
 /* The node dies at its first log entry, after acknowledging the snapshot, and comes back empty. The running
  * `node add` then completes. If the snapshot alone brought the node up to date, it is already a voter, and the
  * group refuses it. */
-static void test_newcomer_is_wiped_while_it_is_added(void **state)
+TEST(test_newcomer_is_wiped_while_it_is_added)
 {
     struct world_process *adding;
 
-    (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     begin_newcomer(NODES);
     world_process_fault(kit.node[NODES], (struct world_fault){WORLD_WRITE, "/log-00000002", EIO});
@@ -213,11 +212,10 @@ static bool is_listed(void *arg)
 
 /* The leader dies before the new node has caught up. The node stays a non-voting member until `node add` runs
  * again, which works even if the node has lost its data. */
-static void test_newcomer_is_left_without_a_vote(void **state)
+TEST(test_newcomer_is_left_without_a_vote)
 {
     struct world_process *adding;
 
-    (void)state;
     begin_newcomer(NODES);
     world_process_signal(kit.node[NODES], SIGSTOP);
     adding = start_adding(NODES);
@@ -233,29 +231,3 @@ static void test_newcomer_is_left_without_a_vote(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    static const char *const flags[] = {"--segment_size", "2M", "--snapshot_size", "64k", NULL};
-    struct kit_options options = {.nodes = NODES, .coordinator_flags = flags, .watched = true};
-
-    (void)state;
-    kit_open(&kit, "catch_up", &options);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_disk_use_is_bounded),
-        TEST(test_away_for_long),
-        TEST(test_disk_full_of_a_snapshot_from_the_leader),
-        TEST(test_newcomer_is_wiped_while_it_is_added),
-        TEST(test_newcomer_is_left_without_a_vote),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -7,37 +7,24 @@
 
 #include "libtx/shared/net/keys.h"
 #include "libtx/txn/remote.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 enum { NODES = 3, STRANGER_MS = 500 /* enough for the agent to start while its coordinator is stopped */ };
 
-static struct kit kit;
-
-static int open_node(void **state)
+FIXTURE(open_node)
 {
-    const struct kit_options options = {.nodes = 1};
-
-    (void)state;
-    kit_open(&kit, "finding", &options);
     kit_await_agents(&kit);
-    return 0;
 }
 
 /* The long timeouts keep the client from sending heartbeats during the test. */
 static tx_client *open_client(const char *coordinators)
 {
-    struct tx_client_options options = {.coordinators = coordinators,
-                                        .application_name = "quiet",
-                                        .commit_timeout_ms = 60000,
-                                        .session_timeout_ms = 60000,
-                                        .transaction_timeout_ms = 60000};
-    struct tx_error e;
-    tx_client *client;
-
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return client;
+    return kit_open_client(kit.world, (struct tx_client_options){.coordinators = coordinators,
+                                                                 .application_name = "quiet",
+                                                                 .commit_timeout_ms = 60000,
+                                                                 .session_timeout_ms = 60000,
+                                                                 .transaction_timeout_ms = 60000});
 }
 
 /* Rotating an agent's key */
@@ -68,15 +55,17 @@ static void rotate_agent(void)
     kit_assert_admin(&kit, WORLD_ARGS("key", "add", "agent", "agent", text, "*"), 0, "agent");
 }
 
+KIT(.nodes = 1, .no_reset = true);
+SUITE(.open = open_node);
+
 /* The application knows only the agent's old key. When it asks for the new one, the coordinator still has the
  * old one too. */
-static void test_an_agent_has_a_new_key(void **state)
+TEST(test_an_agent_has_a_new_key)
 {
     tx_client *client = open_client(world_node_address(kit.world, 1));
     struct work w = {kit_begin(client), TX_OK, {0}};
     pthread_t thread;
 
-    (void)state;
     execute(&w);
     assert_int_equal(w.rc, TX_OK);
     kit_commit(w.txn, TXN_COMPLETED);
@@ -130,13 +119,12 @@ static txn *commit_until_key_is_asked(tx_client *client)
     return w.txn;
 }
 
-static void test_a_commit_needs_the_new_key(void **state)
+TEST(test_a_commit_needs_the_new_key)
 {
     tx_client *client = open_client(world_node_address(kit.world, 1));
     txn *t = commit_until_key_is_asked(client);
     struct tx_error e;
 
-    (void)state;
     world_process_signal(kit.node[1], SIGCONT);
     if (step_run(t, &e) != TX_OK)
         fail_msg("commit: %s", e.msg);
@@ -145,11 +133,10 @@ static void test_a_commit_needs_the_new_key(void **state)
 }
 
 /* The answer arrives after the transaction is gone. */
-static void test_a_commit_is_freed_while_it_asks_for_the_key(void **state)
+TEST(test_a_commit_is_freed_while_it_asks_for_the_key)
 {
     tx_client *client = open_client(world_node_address(kit.world, 1));
 
-    (void)state;
     txn_free(commit_until_key_is_asked(client));
     world_process_signal(kit.node[1], SIGCONT);
     kit_transfer(&kit, client);
@@ -157,11 +144,10 @@ static void test_a_commit_is_freed_while_it_asks_for_the_key(void **state)
 }
 
 /* An application that is configured with one node learns of the others from that node. */
-static void test_a_group_that_grows(void **state)
+TEST(test_a_group_that_grows)
 {
     tx_client *client = open_client(world_node_address(kit.world, 1));
 
-    (void)state;
     for (unsigned id = 2; id <= NODES; id++) {
         kit_new_node(&kit, id, true);
         kit_add_node(&kit, id);
@@ -175,11 +161,10 @@ static void test_a_group_that_grows(void **state)
 }
 
 /* If the first addresses are dead, txadmin tries the next. */
-static void test_dead_addresses(void **state)
+TEST(test_dead_addresses)
 {
     char coordinators[512];
 
-    (void)state;
     if (!world_process_running(kit.node[1]))
         world_process_start_ready(kit.node[1], NULL);
     snprintf(coordinators, sizeof coordinators, "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u,%s",
@@ -199,12 +184,11 @@ static bool leads_without_node_2(void *world)
 
 /* Unused coordinator keys do not count when txadmin checks whether a node's key may be revoked. A leader that
  * revokes its own key is cut off, so the others elect a new one. */
-static void test_spare_keys(void **state)
+TEST(test_spare_keys)
 {
     static const char *const names[] = {"spare_1", "spare_2"};
     char text[KEY_TEXT_SIZE];
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         world_identity_make(kit.world, names[i], text);
         kit_assert_admin(&kit, WORLD_ARGS("key", "add", names[i], "coordinator", text), 0, names[i]);
@@ -215,19 +199,4 @@ static void test_spare_keys(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, leads_without_node_2, kit.world));
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_3", "--yes", "--force"), 1, "no majority");
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "spare_2", "--yes", "--force"), 0, "Revoked");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_agent_has_a_new_key),
-        cmocka_unit_test(test_a_commit_needs_the_new_key),
-        cmocka_unit_test(test_a_commit_is_freed_while_it_asks_for_the_key),
-        cmocka_unit_test(test_a_group_that_grows),
-        cmocka_unit_test(test_dead_addresses),
-        cmocka_unit_test(test_spare_keys),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_node, NULL));
 }

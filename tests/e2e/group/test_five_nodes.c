@@ -4,9 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/lib/banks_kit.h"
 
 enum { FIVE = 5, SIXTH = 6 };
 
@@ -91,11 +89,13 @@ static void assert_warns_of_the_last_majority(unsigned a, unsigned b)
     (void)kit_await_group(&kit);
 }
 
-static void test_one_to_five_and_back(void **state)
+KIT(.nodes = 1, .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k"),
+    .no_reset = true);
+
+TEST(test_one_to_five_and_back)
 {
     unsigned leader;
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     grow_to(FIVE);
     assert_sixth_is_refused();
@@ -107,22 +107,4 @@ static void test_one_to_five_and_back(void **state)
     assert_warns_of_the_last_majority(2, 5);
     shrink_to(1);
     kit_load_end(&kit);
-}
-
-static int open_group(void **state)
-{
-    static const char *const flags[] = {"--segment_size", "2M", "--snapshot_size", "64k", NULL};
-    struct kit_options options = {.nodes = 1, .coordinator_flags = flags};
-
-    (void)state;
-    kit_open(&kit, "five", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one_to_five_and_back)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

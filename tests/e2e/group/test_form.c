@@ -5,28 +5,23 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { NODES = 3, DONE = 0, REFUSED = 1, USAGE = 2, FINDINGS = 3, SILENCE = 4, DENIED = 5 };
-
-static struct kit kit; /* only its world and its nodes */
 
 #define AT(id) world_node_address(kit.world, id)
 #define FORM(...) WORLD_ARGS("node", "form", __VA_ARGS__)
 
-static int open_world(void **state)
+FIXTURE(open_world)
 {
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "form", .fail = kit_fail});
     for (unsigned id = 1; id <= 5; id++)
         kit.node[id] = world_node_new(kit.world, id, id <= NODES, NULL);
-    return 0;
 }
 
-static int close_world(void **state)
+FIXTURE(close_world)
 {
-    (void)state;
-    return world_free(kit.world, false) ? 0 : -1;
+    assert_true(world_free(kit.world, false));
 }
 
 static void start_empty(unsigned id)
@@ -76,12 +71,13 @@ static void assert_has_no_group(unsigned id)
     assert_result(WORLD_ARGS("node", "list", "--coordinators", AT(id)), "nodes", "[]");
 }
 
-static void test_two_runs_wait_and_create_one_group(void **state)
+SUITE(.set_up = open_world, .tear_down = close_world);
+
+TEST(test_two_runs_wait_and_create_one_group)
 {
     struct world_process *up = start_form("up", 1, 2, 3), *down = start_form("down", 3, 2, 1);
     char silent[WORLD_LINE_SIZE];
 
-    (void)state;
     start_empty(1);
     start_empty(3);
     snprintf(silent, sizeof silent, "waiting: %s does not answer", AT(2));
@@ -97,11 +93,10 @@ static void test_two_runs_wait_and_create_one_group(void **state)
     assert_result(FORM("--create", AT(1), AT(2), AT(3)), "added", "[]");
 }
 
-static void test_an_interrupted_run_is_continued(void **state)
+TEST(test_an_interrupted_run_is_continued)
 {
     struct world_process *form;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[2], 2);
     start_empty(1);
     start_empty(3);
@@ -117,20 +112,18 @@ static void test_an_interrupted_run_is_continued(void **state)
 }
 
 /* A deployment tool stops the new nodes after a failure. A fourth member would then count as down. */
-static void test_a_growth_begins_only_if_all_new_nodes_answer(void **state)
+TEST(test_a_growth_begins_only_if_all_new_nodes_answer)
 {
     const char *const *grow = FORM("--timeout=1ms", AT(1), AT(2), AT(3), AT(4), AT(5));
 
-    (void)state;
     start_group();
     start_empty(4);
     kit_assert_admin(&kit, grow, SILENCE, "gave up");
     assert_has_no_group(4);
 }
 
-static void test_a_growth_that_fails_halfway_names_the_new_member(void **state)
+TEST(test_a_growth_that_fails_halfway_names_the_new_member)
 {
-    (void)state;
     start_group();
     start_empty(4);
     kit.node[6] =
@@ -139,9 +132,8 @@ static void test_a_growth_that_fails_halfway_names_the_new_member(void **state)
     kit_assert_admin(&kit, FORM(AT(1), AT(2), AT(3), AT(4), AT(6)), REFUSED, "txadmin node remove 4");
 }
 
-static void test_waiting_for_a_number_of_nodes(void **state)
+TEST(test_waiting_for_a_number_of_nodes)
 {
-    (void)state;
     start_group();
     kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=3"), DONE, "   3  ");
     kit_await_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=5", "--timeout=500ms"), REFUSED,
@@ -152,13 +144,12 @@ static void test_waiting_for_a_number_of_nodes(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--nodes=0"), USAGE, "nodes");
 }
 
-static void test_refusals(void **state)
+TEST(test_refusals)
 {
     char key[WORLD_PATH_SIZE];
     cJSON *failure;
     int code;
 
-    (void)state;
     kit_assert_admin(&kit, FORM("--create"), USAGE, "ADDRESS...");
     kit_assert_admin(&kit, FORM(world_coordinators(kit.world), world_coordinators(kit.world)), USAGE,
                      "5 nodes at most");
@@ -179,9 +170,8 @@ static void test_refusals(void **state)
     kit_assert_admin(&kit, FORM(AT(1), AT(2)), REFUSED, "To move a node to another group");
 }
 
-static void test_two_nodes_with_one_number(void **state)
+TEST(test_two_nodes_with_one_number)
 {
-    (void)state;
     start_group();
     kit.node[6] = world_node_new(kit.world, 6, false, WORLD_ARGS("--node_id", "2"));
     start_empty(6);
@@ -190,9 +180,8 @@ static void test_two_nodes_with_one_number(void **state)
     assert_has_no_group(6);
 }
 
-static void test_a_member_is_down_and_loses_its_data(void **state)
+TEST(test_a_member_is_down_and_loses_its_data)
 {
-    (void)state;
     start_group();
     world_process_kill(kit.node[3]);
     kit_assert_admin(&kit, FORM(AT(1), AT(2), AT(3)), DONE, "node 3 does not answer");
@@ -238,11 +227,10 @@ static void assert_creation_is_refused(void)
     assert_has_no_group(1);
 }
 
-static void test_an_agent_prevents_a_second_group(void **state)
+TEST(test_an_agent_prevents_a_second_group)
 {
     struct world_process *agent;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[1], 1);
     agent = start_agent();
     world_process_kill(kit.node[1]);
@@ -267,12 +255,11 @@ static bool begins(void *client)
     return true;
 }
 
-static void test_an_application_prevents_a_second_group_but_no_restore(void **state)
+TEST(test_an_application_prevents_a_second_group_but_no_restore)
 {
     char backup[WORLD_PATH_SIZE];
     tx_client *client;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[1], 1);
     client = open_client();
     snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
@@ -310,11 +297,10 @@ static void assert_second_group_is_reported(void)
     kit_assert_admin(&kit, WORLD_ARGS("doctor", "--coordinators", AT(1)), FINDINGS, "another group");
 }
 
-static void test_an_agent_refuses_a_second_group(void **state)
+TEST(test_an_agent_refuses_a_second_group)
 {
     struct world_process *agent;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[1], 1);
     agent = start_agent();
     replace_group_unnoticed();
@@ -334,11 +320,10 @@ static bool is_refused_by_another_group(void *client)
            strstr(e.msg, "restart this program") != NULL;
 }
 
-static void test_an_application_refuses_a_second_group(void **state)
+TEST(test_an_application_refuses_a_second_group)
 {
     tx_client *client;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[1], 1);
     client = open_client();
     replace_group_unnoticed();
@@ -349,14 +334,12 @@ static void test_an_application_refuses_a_second_group(void **state)
 }
 
 /* A node that leads a group of its own by mistake must not hold on to a client that met it in a failover. */
-static void test_an_application_returns_to_its_group(void **state)
+TEST(test_an_application_returns_to_its_group)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
     tx_client *client;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[1], 1);
-    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    client = kit_default_client(&kit);
     world_process_kill(kit.node[1]);
     world_node_begin(kit.world, kit.node[2], 2);
     assert_true(world_wait(KIT_SETTLE_MS, is_refused_by_another_group, client));
@@ -374,11 +357,10 @@ static void stop_group_beside_another(void)
     kit_assert_admin(&kit, FORM(AT(4), AT(1)), DONE, "All listed nodes are members");
 }
 
-static void test_an_application_returns_despite_a_stale_address(void **state)
+TEST(test_an_application_returns_despite_a_stale_address)
 {
     tx_client *client;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[2], 2);
     client = kit_client(&kit);
     stop_group_beside_another();
@@ -398,11 +380,10 @@ static bool node_2_has_an_agent(void *arg)
     return n > 0;
 }
 
-static void test_an_agent_returns_despite_a_stale_address(void **state)
+TEST(test_an_agent_returns_despite_a_stale_address)
 {
     struct world_process *agent;
 
-    (void)state;
     world_node_begin(kit.world, kit.node[2], 2);
     agent = start_agent();
     stop_group_beside_another();
@@ -412,12 +393,11 @@ static void test_an_agent_returns_despite_a_stale_address(void **state)
 }
 
 /* The other group has an agent of the same name and another key, so its leader only sends errors. */
-static void test_an_agent_returns_from_a_leader_that_refuses_it(void **state)
+TEST(test_an_agent_returns_from_a_leader_that_refuses_it)
 {
     struct world_process *agent, *namesake;
     char key[WORLD_PATH_SIZE];
 
-    (void)state;
     world_node_begin(kit.world, kit.node[2], 2);
     agent = start_agent();
     world_process_signal(agent, SIGSTOP);
@@ -431,31 +411,4 @@ static void test_an_agent_returns_from_a_leader_that_refuses_it(void **state)
     world_process_await(agent, "state=refuses", KIT_SETTLE_MS);
     world_process_start_ready(kit.node[2], NULL);
     assert_true(world_wait(KIT_SETTLE_MS, node_2_has_an_agent, NULL));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, open_world, close_world)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_two_runs_wait_and_create_one_group),
-        TEST(test_an_interrupted_run_is_continued),
-        TEST(test_a_growth_begins_only_if_all_new_nodes_answer),
-        TEST(test_a_growth_that_fails_halfway_names_the_new_member),
-        TEST(test_waiting_for_a_number_of_nodes),
-        TEST(test_refusals),
-        TEST(test_two_nodes_with_one_number),
-        TEST(test_a_member_is_down_and_loses_its_data),
-        TEST(test_an_agent_prevents_a_second_group),
-        TEST(test_an_application_prevents_a_second_group_but_no_restore),
-        TEST(test_an_agent_refuses_a_second_group),
-        TEST(test_an_application_refuses_a_second_group),
-        TEST(test_an_application_returns_to_its_group),
-        TEST(test_an_application_returns_despite_a_stale_address),
-        TEST(test_an_agent_returns_despite_a_stale_address),
-        TEST(test_an_agent_returns_from_a_leader_that_refuses_it),
-    };
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }

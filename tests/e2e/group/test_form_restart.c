@@ -10,9 +10,8 @@ static const char *ask(const char *json)
     return line.answer.admin.json;
 }
 
-static void test_a_stale_request_creates_no_group(void **state)
+TEST(test_a_stale_request_creates_no_group)
 {
-    (void)state;
     world = world_new(&(struct world_options){.name = "form_restart", .fail = kit_fail});
     coordinator = world_node_new(world, 1, true, NULL);
     world_process_start(coordinator, NULL);
@@ -22,14 +21,4 @@ static void test_a_stale_request_creates_no_group(void **state)
     assert_non_null(strstr(ask("{\"verb\": \"status\"}"), "\"group\":\"0000000000000000\""));
     assert_non_null(strstr(ask("{\"verb\": \"node_init\", \"min_uptime_ms\": 0}"), "\"ok\":true"));
     line_close(&line);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_stale_request_creates_no_group)};
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, NULL, NULL) != 0;
-    return world_free(world, failed) && !failed ? 0 : 1;
 }

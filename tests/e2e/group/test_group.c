@@ -47,11 +47,12 @@ static void assert_admin_first(unsigned id, const char *const *args, int code, c
     kit_assert_admin(&kit, all, code, part);
 }
 
-static void test_doctor_examines_resources_whichever_node_is_first(void **state)
+KIT(.nodes = NODES, .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "256k"));
+
+TEST(test_doctor_examines_resources_whichever_node_is_first)
 {
     unsigned follower = kit_await_group(&kit) % NODES + 1;
 
-    (void)state;
     assert_admin_first(follower, WORLD_ARGS("doctor"), 0, "bank_a");
     assert_admin_first(follower, WORLD_ARGS("--json", "doctor"), 0, "bank_a");
     assert_admin_at(follower, WORLD_ARGS("doctor"), 0, "Resources were not checked");
@@ -101,57 +102,14 @@ static void kill_leader(enum kit_mode mode)
     printf("\n");
 }
 
-static void test_leader_killed(void **state)
+TEST(test_leader_killed)
 {
-    (void)state;
     kill_leader(KIT_DIRECT);
 }
 
-static void test_leader_killed_with_agents_at_work(void **state)
+TEST(test_leader_killed_with_agents_at_work)
 {
-    (void)state;
     kill_leader(KIT_MIXED);
-}
-
-static void test_rolling_restart(void **state)
-{
-    (void)state;
-    kit_load_begin(&kit, KIT_MIXED);
-    for (unsigned id = 1; id <= NODES; id++) {
-        assert_int_equal(world_process_stop(kit.node[id]), 0);
-        world_process_start_ready(kit.node[id], NULL);
-        kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
-        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
-    }
-    kit_load_end(&kit);
-}
-
-/* `node list --wait` must not count a node that was up a moment ago but has died since. */
-static void test_waiting_for_all(void **state)
-{
-    unsigned dead = kit_await_group(&kit) % NODES + 1;
-
-    (void)state;
-    world_process_kill(kit.node[dead]);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--timeout=1s"), 1, "not all nodes");
-    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "follower  down"); /* "silent" lasts only a second */
-    world_process_start(kit.node[dead], NULL);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
-    assert_int_not_equal(world_group_leader(kit.world, NODES), 0);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "--wait"), 2, "applies only to node list");
-}
-
-static void test_transfer(void **state)
-{
-    (void)state;
-    kit_load_begin(&kit, KIT_DIRECT);
-    for (unsigned id = 1; id <= NODES; id++) {
-        kit_make_leader(&kit, id);
-        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
-    }
-    kit_load_end(&kit);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "3"), 1, "leads the group already");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "9"), 1, "not a member");
 }
 
 /* Transfers leadership to the node until it crashes. The transfer's result is ignored, because the node may
@@ -187,18 +145,55 @@ static void leader_dies_at(const char *point, enum kit_mode mode)
     kit_load_end(&kit);
 }
 
-static void test_leader_dies_during_a_commit(void **state)
+TEST(test_leader_dies_during_a_commit)
 {
     static const char *const points[] = {"coord.commit_received", "coord.prepare_sent",
                                          "coord.all_voted",       "coord.applied",
                                          "coord.answered",        "coord.commit_work_sent"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof points / sizeof *points; i++)
         leader_dies_at(points[i], KIT_MIXED);
     leader_dies_at("coord.prepare_sent", KIT_REMOTE);
     leader_dies_at("coord.all_voted", KIT_LOGGED);
     leader_dies_at("coord.applied", KIT_LOGGED);
+}
+
+TEST(test_rolling_restart)
+{
+    kit_load_begin(&kit, KIT_MIXED);
+    for (unsigned id = 1; id <= NODES; id++) {
+        assert_int_equal(world_process_stop(kit.node[id]), 0);
+        world_process_start_ready(kit.node[id], NULL);
+        kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
+        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    }
+    kit_load_end(&kit);
+}
+
+/* `node list --wait` must not count a node that was up a moment ago but has died since. */
+TEST(test_waiting_for_all)
+{
+    unsigned dead = kit_await_group(&kit) % NODES + 1;
+
+    world_process_kill(kit.node[dead]);
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--timeout=1s"), 1, "not all nodes");
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "follower  down"); /* "silent" lasts only a second */
+    world_process_start(kit.node[dead], NULL);
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
+    assert_int_not_equal(world_group_leader(kit.world, NODES), 0);
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "--wait"), 2, "applies only to node list");
+}
+
+TEST(test_transfer)
+{
+    kit_load_begin(&kit, KIT_DIRECT);
+    for (unsigned id = 1; id <= NODES; id++) {
+        kit_make_leader(&kit, id);
+        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    }
+    kit_load_end(&kit);
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "3"), 1, "leads the group already");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "9"), 1, "not a member");
 }
 
 /* Look-ups */
@@ -215,7 +210,7 @@ static double lookups_of(const char *address)
 
 /* The client dies before acknowledging its commit, so every node keeps the outcome. Lookups go to each in turn.
  */
-static void test_lookups_are_spread(void **state)
+TEST(test_lookups_are_spread)
 {
     static struct kit_account account;
     struct world_process *client = kit_start_patient(&kit, "ASSENT_CRASH=client.decided=kill");
@@ -223,7 +218,6 @@ static void test_lookups_are_spread(void **state)
     enum tx_outcome outcome;
     tx_client *asking;
 
-    (void)state;
     account.n = 0;
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), -SIGKILL);
@@ -243,9 +237,8 @@ static void test_lookups_are_spread(void **state)
 
 /* The group changes */
 
-static void test_three_to_one_and_back(void **state)
+TEST(test_three_to_one_and_back)
 {
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     kit_make_leader(&kit, 1);
     kit_assert_admin(&kit, WORLD_ARGS("node", "remove", "1"), 1, "transfer");
@@ -264,11 +257,10 @@ static void test_three_to_one_and_back(void **state)
 }
 
 /* A node that lost its data has also forgotten its Raft vote, so it must not simply rejoin. */
-static void test_wiped_node_is_refused(void **state)
+TEST(test_wiped_node_is_refused)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
 
-    (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     world_process_kill(kit.node[id]);
     world_node_wipe(kit.world, id);
@@ -285,9 +277,8 @@ static void test_wiped_node_is_refused(void **state)
 
 /* The founding node gets an empty disk while the others are down. It must wait for them, not start a new group.
  */
-static void test_first_node_emptied(void **state)
+TEST(test_first_node_emptied)
 {
-    (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     for (unsigned id = 1; id <= NODES; id++)
         world_process_kill(kit.node[id]);
@@ -308,12 +299,11 @@ static void test_first_node_emptied(void **state)
 }
 
 /* The replacement has an id that was not in the group when the clients started. */
-static void test_dead_node_is_replaced(void **state)
+TEST(test_dead_node_is_replaced)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
     char old[16], new[16];
 
-    (void)state;
     snprintf(old, sizeof old, "%u", id);
     snprintf(new, sizeof new, "%d", SPARE);
     kit_new_node(&kit, SPARE, false);
@@ -336,13 +326,12 @@ static void test_dead_node_is_replaced(void **state)
 }
 
 /* A node that was just added has been answering the leader, so `node add` must not report it as down. */
-static void test_added_node_is_up(void **state)
+TEST(test_added_node_is_up)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
     struct world_output o;
     char number[16];
 
-    (void)state;
     snprintf(number, sizeof number, "%u", id);
     kit_remove_node(&kit, id);
     world_process_start(kit.node[id], NULL);
@@ -359,12 +348,11 @@ static void test_added_node_is_up(void **state)
 }
 
 /* A removed node may keep running. It must report its removal rather than claim that the others are down. */
-static void test_removed_node_says_so(void **state)
+TEST(test_removed_node_says_so)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
     char number[16];
 
-    (void)state;
     snprintf(number, sizeof number, "%u", id);
     kit_assert_admin(&kit, WORLD_ARGS("node", "remove", number), 0, "no longer a member");
     world_process_await(kit.node[id], "event=removed", KIT_SETTLE_MS);
@@ -399,12 +387,11 @@ static void refused_replacements(unsigned id, unsigned other)
     (void)kit_await_group(&kit);
 }
 
-static void test_refused_changes(void **state)
+TEST(test_refused_changes)
 {
     unsigned leader = kit_await_group(&kit), dead = leader % NODES + 1, other = dead % NODES + 1;
     char number[16];
 
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "2", "tcp://127.0.0.1:1"), 1, "member already");
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "0", "tcp://127.0.0.1:1"), 2, "number");
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "7", "nowhere"), 1, "not an address");
@@ -427,9 +414,8 @@ static void test_refused_changes(void **state)
 
 /* The first node in txadmin's list is frozen but still accepts connections. The change must reach the leader.
  */
-static void test_change_past_frozen_node(void **state)
+TEST(test_change_past_frozen_node)
 {
-    (void)state;
     kit_make_leader(&kit, 2);
     world_process_signal(kit.node[1], SIGSTOP);
     kit_assert_admin(&kit, WORLD_ARGS("--timeout", "30s", "node", "transfer", "3"), 0, "transferred");
@@ -486,25 +472,23 @@ static void lose_majority(unsigned first, unsigned second)
     PQfinish(b);
 }
 
-static void test_follower_left_alone(void **state)
+TEST(test_follower_left_alone)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     lose_majority(leader, leader % NODES + 1);
 }
 
 /* A leader without followers must step down rather than keep its callers waiting. */
-static void test_leader_left_alone(void **state)
+TEST(test_leader_left_alone)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     lose_majority(leader % NODES + 1, (leader + 1) % NODES + 1);
 }
 
 /* To a client, another name for a node looks like a load balancer's address. */
-static void test_a_second_address_is_not_counted_as_a_node(void **state)
+TEST(test_a_second_address_is_not_counted_as_a_node)
 {
     unsigned leader = kit_await_group(&kit), alone = leader % NODES + 1, other = alone % NODES + 1;
     char address[64];
@@ -514,7 +498,6 @@ static void test_a_second_address_is_not_counted_as_a_node(void **state)
     tx_client *client;
     txn *t;
 
-    (void)state;
     snprintf(address, sizeof address, "tcp://localhost%s", strrchr(world_node_address(kit.world, alone), ':'));
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
     t = kit_begin(client);
@@ -534,43 +517,3 @@ static void test_a_second_address_is_not_counted_as_a_node(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    static const char *const flags[] = {"--segment_size", "2M", "--snapshot_size", "256k", NULL};
-    struct kit_options options = {.nodes = NODES, .coordinator_flags = flags};
-
-    (void)state;
-    kit_open(&kit, "group", &options);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_doctor_examines_resources_whichever_node_is_first),
-        TEST(test_leader_killed),
-        TEST(test_leader_killed_with_agents_at_work),
-        TEST(test_leader_dies_during_a_commit),
-        TEST(test_rolling_restart),
-        TEST(test_waiting_for_all),
-        TEST(test_transfer),
-        TEST(test_lookups_are_spread),
-        TEST(test_three_to_one_and_back),
-        TEST(test_wiped_node_is_refused),
-        TEST(test_first_node_emptied),
-        TEST(test_dead_node_is_replaced),
-        TEST(test_added_node_is_up),
-        TEST(test_removed_node_says_so),
-        TEST(test_refused_changes),
-        TEST(test_change_past_frozen_node),
-        TEST(test_follower_left_alone),
-        TEST(test_leader_left_alone),
-        TEST(test_a_second_address_is_not_counted_as_a_node),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -8,13 +8,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/monitored.h"
 #include "tests/lib/world_internal.h"
 
 enum { NODES = 3, CLIENTS = 3, TRANSFERS = 8000, EDIT_LIMIT = 8 };
 
-static struct kit kit;
 static struct world_process *haproxy;
 
 /* HAProxy */
@@ -102,12 +101,6 @@ static void assert_nothing_in_doubt(void)
     kit_await_admin(&kit, WORLD_ARGS("transactions", "--json"), 0, "\"total\":\t0,");
 }
 
-static int tear_down(void **state)
-{
-    (void)state;
-    return kit_close(&kit, 0);
-}
-
 /* In front of PostgreSQL */
 
 static struct kit_load loads[CLIENTS];
@@ -187,19 +180,18 @@ static void discard_server(struct world_server *dead)
     world_server_release(dead);
 }
 
-static int set_up_banks(void **state)
+FIXTURE(open_banks)
 {
-    (void)state;
     kit_open(&kit, "haproxy", &(struct kit_options){.no_agents = true});
-    return 0;
 }
 
-static void test_the_primary_is_switched_under_load(void **state)
+SUITE(.set_up = open_banks, .tear_down = close_kit);
+
+TEST(test_the_primary_is_switched_under_load)
 {
     struct world_server *primary = kit.bank[1], *standby = add_synchronous_standby(primary);
     struct world_server front = *primary; /* bank_b as the programs see it */
 
-    (void)state;
     front.port = world_port(kit.world);
     balance_servers(front.port, primary, standby);
     kit.bank[1] = &front;
@@ -296,25 +288,21 @@ static void open_group(bool is_hidden)
     start_agents();
 }
 
-static int set_up_reachable(void **state)
+FIXTURE(set_up_reachable)
 {
-    (void)state;
     open_group(false);
-    return 0;
 }
 
-static int set_up_hidden(void **state)
+FIXTURE(set_up_hidden)
 {
-    (void)state;
     open_group(true);
-    return 0;
 }
 
-static int tear_down_hidden(void **state)
+FIXTURE(tear_down_hidden)
 {
     for (unsigned id = 1; id <= NODES; id++)
         close(walls[id]);
-    return tear_down(state);
+    close_kit(state);
 }
 
 static void await_progress(void)
@@ -323,11 +311,10 @@ static void await_progress(void)
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
 }
 
-static void test_the_leader_hands_over_and_dies(void **state)
+TEST(test_the_leader_hands_over_and_dies, .set_up = set_up_reachable)
 {
     unsigned leader = kit_await_group(&kit) % NODES + 1;
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     kit_make_leader(&kit, leader);
     await_progress();
@@ -339,12 +326,15 @@ static void test_the_leader_hands_over_and_dies(void **state)
     world_process_start_ready(kit.node[leader], NULL);
 }
 
+SUITE(.open = set_up_hidden, .close = tear_down_hidden);
+
+TEST_AGAIN(test_the_leader_hands_over_and_dies);
+
 /* The client's session of two seconds may expire before HAProxy has noticed. */
-static void test_the_leader_freezes(void **state)
+TEST(test_the_leader_freezes)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     world_process_signal(kit.node[leader], SIGSTOP);
     await_progress();
@@ -355,12 +345,11 @@ static void test_the_leader_freezes(void **state)
 }
 
 /* After a reload the old process keeps its connections, but checks the nodes no more. */
-static void test_the_leader_changes_after_a_reload(void **state)
+TEST(test_the_leader_changes_after_a_reload)
 {
     unsigned leader = kit_await_group(&kit);
     struct world_process *old = haproxy;
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     start_haproxy("reloaded", "is DOWN");
     world_process_signal(old, SIGUSR1);
@@ -372,31 +361,11 @@ static void test_the_leader_changes_after_a_reload(void **state)
     assert_nothing_in_doubt();
 }
 
-static void test_doctor_reports_a_lost_majority(void **state)
+TEST(test_doctor_reports_a_lost_majority)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     world_process_kill(kit.node[leader]);
     world_process_kill(kit.node[leader % NODES + 1]);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "no majority");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_the_primary_is_switched_under_load, set_up_banks, tear_down),
-        cmocka_unit_test_setup_teardown(test_the_leader_hands_over_and_dies, set_up_reachable, tear_down),
-    };
-    const struct CMUnitTest hidden[] = {
-        cmocka_unit_test(test_the_leader_hands_over_and_dies),
-        cmocka_unit_test(test_the_leader_freezes),
-        cmocka_unit_test(test_the_leader_changes_after_a_reload),
-        cmocka_unit_test(test_doctor_reports_a_lost_majority),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests_name("haproxy", tests, NULL, NULL);
-    return failed + cmocka_run_group_tests_name("hidden nodes", hidden, set_up_hidden, tear_down_hidden) != 0;
 }

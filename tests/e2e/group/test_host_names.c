@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/stream.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/monitored.h"
 #include "tests/lib/names.h"
 
@@ -24,22 +24,24 @@ enum { NODES = 3, CLIENTS = 5, CONNECT_MS = 300 };
 
 static const char known[] = "127.0.0.2 assent.test\n";
 
-static struct kit kit;
 static const char *why_not; /* why the tests cannot run on this machine, or NULL */
 
-static int begin(void **state)
+ON_START(open_names)
+{
+    why_not = names_open();
+}
+
+FIXTURE(begin)
 {
     static const struct kit_options options = {.nodes = NODES, .host = "assent.test"};
 
-    (void)state;
     if (why_not != NULL) {
         print_message("skipped: %s\n", why_not);
-        return 0;
+        return;
     }
     names_set(known);
     kit_open(&kit, "look_up", &options);
     kit_await_agents(&kit);
-    return 0;
 }
 
 /* Returns the number of entries in the directory. */
@@ -81,15 +83,16 @@ static int open_client(tx_client **client, const char *coordinators, struct tx_e
     return tx_client_open(client, &options, e);
 }
 
+SUITE(.open = begin);
+
 /* Neither opening nor closing a client waits for the name server. */
-static void test_applications(void **state)
+TEST(test_applications)
 {
     char both[256];
     struct own before;
     struct tx_error e;
     tx_client *client;
 
-    (void)state;
     if (why_not != NULL)
         skip();
     before = own_now();
@@ -110,29 +113,6 @@ static void test_applications(void **state)
 
 /* Agents */
 
-/* The last resource comes up while the look-ups of all others still hang. */
-static void test_resources(void **state)
-{
-    struct world_process *agent;
-    char good[128];
-
-    (void)state;
-    if (why_not != NULL)
-        skip();
-    names_set("127.0.0.2 assent.test\n127.0.0.1 bank.test\n");
-    snprintf(good, sizeof good,
-             "--resource.bank_a=postgresql host=bank.test port=%u dbname=bank user=assent_agent",
-             world_server_port(kit.bank[0]));
-    agent = world_agent_new(
-        kit.world, "agent_names", NULL, 0,
-        WORLD_ARGS("--resource.a=postgresql host=a.test", "--resource.b=postgresql host=b.test",
-                   "--resource.c=postgresql host=c.test", "--resource.d=postgresql host=d.test", good));
-    world_process_start(agent, NULL);
-    world_process_await(agent, "name=bank_a state=up", KIT_SETTLE_MS);
-    assert_false(world_process_logged(agent, "state=down"));
-    world_process_kill(agent);
-}
-
 /* Coordinators */
 
 static double leaders_term(const char *coordinators)
@@ -146,13 +126,12 @@ static double leaders_term(const char *coordinators)
 }
 
 /* A dead node is removed while the other nodes are still resolving its name. */
-static void test_coordinators(void **state)
+TEST(test_coordinators)
 {
     char leader[64];
     unsigned asked;
     double term;
 
-    (void)state;
     if (why_not != NULL)
         skip();
     kit_make_leader(&kit, 1);
@@ -190,7 +169,7 @@ static int listen_silently(unsigned port)
 
 /* The resolver returns 127.0.0.1 first. That address refuses connections in round one, and is silent in round
  * two. */
-static void test_two_addresses(void **state)
+TEST(test_two_addresses)
 {
     const char *port = strrchr(world_node_address(kit.world, 1), ':') + 1;
     char address[64];
@@ -198,7 +177,6 @@ static void test_two_addresses(void **state)
     struct tx_error e;
     int silent = -1;
 
-    (void)state;
     if (why_not != NULL)
         skip();
     names_set("127.0.0.1 two.test\n127.0.0.2 two.test assent.test\n");
@@ -216,12 +194,11 @@ static void test_two_addresses(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "leader");
 }
 
-static void test_form_waits_for_a_name(void **state)
+TEST(test_form_waits_for_a_name)
 {
     char address[WORLD_LINE_SIZE], program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
     struct world_process *form;
 
-    (void)state;
     if (why_not != NULL)
         skip();
     names_set(known);
@@ -268,11 +245,10 @@ static bool survives(const char *hosts)
     return is_kept;
 }
 
-static void test_only_a_move_ends_a_connection(void **state)
+TEST(test_only_a_move_ends_a_connection)
 {
     char many[512] = "";
 
-    (void)state;
     if (why_not != NULL)
         skip();
     assert_false(survives("127.0.0.3 assent.test\n"));
@@ -287,12 +263,11 @@ static void test_only_a_move_ends_a_connection(void **state)
 
 /* A daemon's own name */
 
-static void test_a_node_waits_for_its_names(void **state)
+TEST(test_a_node_waits_for_its_names)
 {
     char listen[64], peer_listen[64];
     struct monitored m;
 
-    (void)state;
     if (why_not != NULL)
         skip();
     names_set("127.0.0.2 assent.test\n192.0.2.1 own.test peer.test\n");
@@ -315,13 +290,12 @@ static void test_a_node_waits_for_its_names(void **state)
     assert_int_equal(world_process_stop(m.process), 0);
 }
 
-static void test_the_wait_leaves_a_token_in_its_pipe(void **state)
+TEST(test_the_wait_leaves_a_token_in_its_pipe)
 {
     struct world_output o;
     struct monitored m;
     char listen[64];
 
-    (void)state;
     if (why_not != NULL)
         skip();
     names_set("127.0.0.2 assent.test\n");
@@ -339,9 +313,8 @@ static void test_the_wait_leaves_a_token_in_its_pipe(void **state)
     assert_int_equal(world_process_stop(m.process), 0);
 }
 
-static void test_node_add_names_the_cause(void **state)
+TEST(test_node_add_names_the_cause)
 {
-    (void)state;
     if (why_not != NULL)
         skip();
     names_set(known);
@@ -349,23 +322,24 @@ static void test_node_add_names_the_cause(void **state)
                     "node 5 did not join: its host name");
 }
 
-int main(int argc, char **argv)
+/* The last resource comes up while the look-ups of all others still hang. */
+TEST(test_resources)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_applications),
-        cmocka_unit_test(test_coordinators),
-        cmocka_unit_test(test_two_addresses),
-        cmocka_unit_test(test_form_waits_for_a_name),
-        cmocka_unit_test(test_only_a_move_ends_a_connection),
-        cmocka_unit_test(test_a_node_waits_for_its_names),
-        cmocka_unit_test(test_the_wait_leaves_a_token_in_its_pipe),
-        cmocka_unit_test(test_node_add_names_the_cause),
-        cmocka_unit_test(test_resources),
-    };
-    int failed;
+    struct world_process *agent;
+    char good[128];
 
-    kit_main(argc, argv);
-    why_not = names_open();
-    failed = cmocka_run_group_tests(tests, begin, NULL);
-    return why_not != NULL ? failed : kit_close(&kit, failed);
+    if (why_not != NULL)
+        skip();
+    names_set("127.0.0.2 assent.test\n127.0.0.1 bank.test\n");
+    snprintf(good, sizeof good,
+             "--resource.bank_a=postgresql host=bank.test port=%u dbname=bank user=assent_agent",
+             world_server_port(kit.bank[0]));
+    agent = world_agent_new(
+        kit.world, "agent_names", NULL, 0,
+        WORLD_ARGS("--resource.a=postgresql host=a.test", "--resource.b=postgresql host=b.test",
+                   "--resource.c=postgresql host=c.test", "--resource.d=postgresql host=d.test", good));
+    world_process_start(agent, NULL);
+    world_process_await(agent, "name=bank_a state=up", KIT_SETTLE_MS);
+    assert_false(world_process_logged(agent, "state=down"));
+    world_process_kill(agent);
 }

@@ -5,11 +5,10 @@
 #include <unistd.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { TRANSFERS = 5, ENDED_MS = 60000 };
 
-static struct kit kit;
 static struct kit_account account;
 
 static bool has_ipv6(void)
@@ -24,12 +23,11 @@ static bool has_ipv6(void)
 }
 
 /* Each client finds the group, and through it the agents; the nodes find each other. */
-static void test_a_group(void **state)
+TEST(test_a_group)
 {
     static const struct kit_options options = {.nodes = 2, .host = "[::1]"};
     struct world_process *client;
 
-    (void)state;
     if (!has_ipv6())
         skip();
     kit_open(&kit, "ipv6", &options);
@@ -75,7 +73,7 @@ static void open_participant(struct world *w)
 }
 
 /* Uses clear text, which is allowed only on loopback addresses. */
-static void test_a_name(void **state)
+TEST(test_a_name)
 {
     const struct world_options options = {
         .name = "name", .fail = kit_fail, .insecure = true, .host = "localhost"};
@@ -85,22 +83,10 @@ static void test_a_name(void **state)
     struct tx_error e;
     tx_client *client;
 
-    (void)state;
     world_process_start_ready(p, NULL);
     if (tx_client_open(&client, &to, &e) != TX_OK)
         fail_msg("%s", e.msg);
     tx_client_close(client);
     open_participant(w);
     assert_true(world_free(w, false));
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_group),
-        cmocka_unit_test(test_a_name),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

@@ -8,13 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/names.h"
 #include "tests/lib/world_net.h"
 
 enum { NODES = 3, HOSTS = NODES + 2, STALE_MS = 2500, PATIENCE_MS = 60000 };
 
-static struct kit kit;
 static unsigned address_of[HOSTS] = {1, 2, 3, 4, 5}; /* the last byte of each host's address */
 static unsigned unused_address = 100;
 
@@ -35,18 +34,16 @@ static struct world_process *daemon_on(int host)
     return host < NODES ? kit.node[host + 1] : kit.agent[host - NODES];
 }
 
-static int begin(void **state)
+FIXTURE(begin)
 {
     static const struct kit_options options = {.nodes = NODES, .network = true, .named = true};
     const char *why_not = names_open();
 
-    (void)state;
     if (why_not != NULL)
         fail_msg("%s", why_not);
     publish("");
     kit_open(&kit, "moving", &options);
     kit_await_agents(&kit);
-    return 0;
 }
 
 /* The load: one application with direct branches and one with remote branches, both with default settings */
@@ -119,9 +116,8 @@ static bool has_opened(void *client)
     return tx_client_open(client, &options, NULL) == TX_OK;
 }
 
-static int load_begin(void **state)
+FIXTURE(load_begin)
 {
-    (void)state;
     memset(applications, 0, sizeof applications);
     kit_connect_both(&kit, applications[0].conn);
     for (struct application *a = applications; a < applications + 2; a++) {
@@ -129,12 +125,10 @@ static int load_begin(void **state)
         assert_int_equal(pthread_create(&a->thread, NULL, application_run, a), 0);
     }
     await_commits();
-    return 0;
 }
 
-static int load_end(void **state)
+FIXTURE(load_end)
 {
-    (void)state;
     for (struct application *a = applications; a < applications + 2; a++) {
         a->must_stop = true;
         pthread_join(a->thread, NULL);
@@ -142,7 +136,6 @@ static int load_end(void **state)
     }
     kit_disconnect_both(applications[0].conn);
     kit_assert_sound(&kit);
-    return 0;
 }
 
 /* Names that move */
@@ -185,29 +178,27 @@ static void move_to_unused_addresses(unsigned ms)
     move(NODES, addresses, ms);
 }
 
-static void test_new_addresses_at_once(void **state)
+SUITE(.open = begin, .set_up = load_begin, .tear_down = load_end);
+
+TEST(test_new_addresses_at_once)
 {
-    (void)state;
     move_to_unused_addresses(0);
 }
 
-static void test_new_addresses_behind_a_cache(void **state)
+TEST(test_new_addresses_behind_a_cache)
 {
-    (void)state;
     move_to_unused_addresses(stale_ms());
 }
 
 /* Each stale name leads to a healthy node, but to the wrong one. */
-static void test_nodes_swap_addresses(void **state)
+TEST(test_nodes_swap_addresses)
 {
-    (void)state;
     move(NODES, (const unsigned[]){address_of[1], address_of[2], address_of[0]}, stale_ms());
 }
 
 /* Stale names of coordinators lead to agents, and the other way round. The agents listen on their names. */
-static void test_nodes_and_agents_swap_addresses(void **state)
+TEST(test_nodes_and_agents_swap_addresses)
 {
-    (void)state;
     move(HOSTS, (const unsigned[]){address_of[3], address_of[4], address_of[0], address_of[1], address_of[2]},
          stale_ms());
 }
@@ -225,12 +216,11 @@ static struct world_process *start_waiting(const char *program, const char *cons
     return p;
 }
 
-static void test_daemons_wait_for_their_own_names(void **state)
+TEST(test_daemons_wait_for_their_own_names, .set_up = no_fixture, .tear_down = no_fixture)
 {
     static const char *const programs[] = {"txcoordd", "txagentd"};
     char line[64];
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         struct world_process *p = start_waiting(programs[i], WORLD_ARGS("--listen", "tcp://late.test:7401"));
 
@@ -266,14 +256,13 @@ static bool txadmin_names_the_cause(void *address)
     return is_named;
 }
 
-static void test_errors_name_the_cause(void **state)
+TEST(test_errors_name_the_cause, .set_up = no_fixture, .tear_down = no_fixture)
 {
     char address[] = "tcp://typo.test:7401";
     struct tx_client_options options = {.coordinators = address, .connect_timeout_ms = 1000};
     struct world_process *agent = world_agent_new(
         kit.world, "typo", kit.bank, 1, WORLD_ARGS("--listen", "none", "--coordinators", options.coordinators));
 
-    (void)state;
     world_process_start(agent, NULL);
     assert_true(world_wait(KIT_SETTLE_MS, client_names_the_cause, &options));
     assert_true(world_wait(KIT_SETTLE_MS, txadmin_names_the_cause, address));
@@ -284,7 +273,7 @@ static void test_errors_name_the_cause(void **state)
 /* One name for all coordinators */
 
 /* The name's first address belongs to a node that waits to be added, so it answers but knows no leader. */
-static void test_one_name_for_the_group(void **state)
+TEST(test_one_name_for_the_group, .set_up = no_fixture, .tear_down = no_fixture)
 {
     const struct tx_client_options options = {.coordinators = "tcp://all.test:7401",
                                               .connect_timeout_ms = KIT_SETTLE_MS};
@@ -293,7 +282,6 @@ static void test_one_name_for_the_group(void **state)
     tx_client *client;
     char lines[256];
 
-    (void)state;
     kit_new_node(&kit, 4, false);
     world_host_unplug(world_process_host(kit.node[4]));
     world_host_plug(world_process_host(kit.node[4]), 50);
@@ -312,20 +300,4 @@ static void test_one_name_for_the_group(void **state)
     world_process_await(agent, "event=ready", KIT_SETTLE_MS);
     world_process_kill(agent);
     world_process_kill(kit.node[4]);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_new_addresses_at_once, load_begin, load_end),
-        cmocka_unit_test_setup_teardown(test_new_addresses_behind_a_cache, load_begin, load_end),
-        cmocka_unit_test_setup_teardown(test_nodes_swap_addresses, load_begin, load_end),
-        cmocka_unit_test_setup_teardown(test_nodes_and_agents_swap_addresses, load_begin, load_end),
-        cmocka_unit_test(test_daemons_wait_for_their_own_names),
-        cmocka_unit_test(test_errors_name_the_cause),
-        cmocka_unit_test(test_one_name_for_the_group),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, begin, NULL));
 }

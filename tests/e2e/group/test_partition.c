@@ -10,10 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/world_net.h"
 
-static struct kit kit;
 static struct world_host *edge; /* the host for clients that will be cut off */
 
 enum {
@@ -26,13 +25,11 @@ enum {
 
 typedef void cut(struct world_host *h, const struct world_host *other);
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     world_heal(kit.world);
     world_clients_at(kit.world, NULL);
     kit_settle(&kit);
-    return 0;
 }
 
 static struct world_host *host(unsigned id)
@@ -113,17 +110,24 @@ static void assert_no_wrong_answer(struct kit_asker *a, uint32_t n)
     }
 }
 
+FIXTURE(open_group)
+{
+    edge = world_host_new(kit.world);
+}
+
+KIT(.nodes = NODES, .network = true, .no_reset = true);
+SUITE(.open = open_group, .set_up = set_up);
+
 /* The leader */
 
 /* The old leader wakes up cut off from its peers, with lookups waiting, and still assumes that it leads. */
-static void test_leader_frozen(void **state)
+TEST(test_leader_frozen)
 {
     struct kit_asker asker;
     unsigned leader;
     size_t before;
     uint32_t asked;
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     for (int i = 0; i < FREEZES; i++) {
         leader = kit_await_group(&kit);
@@ -170,23 +174,20 @@ static void cut_leader(enum kit_mode mode, cut *how)
     kit_load_end(&kit);
 }
 
-static void test_leader_cut_off(void **state)
+TEST(test_leader_cut_off)
 {
-    (void)state;
     cut_leader(KIT_DIRECT, world_host_cut);
     cut_leader(KIT_MIXED, world_host_cut);
 }
 
-static void test_leader_hears_and_cannot_speak(void **state)
+TEST(test_leader_hears_and_cannot_speak)
 {
-    (void)state;
     cut_leader(KIT_MIXED, world_host_mute);
     cut_leader(KIT_MIXED, world_host_mute_connections);
 }
 
-static void test_leader_speaks_and_cannot_hear(void **state)
+TEST(test_leader_speaks_and_cannot_hear)
 {
-    (void)state;
     cut_leader(KIT_MIXED, world_host_deafen);
     cut_leader(KIT_MIXED, world_host_deafen_connections);
 }
@@ -228,11 +229,10 @@ static void await_reported(int rc)
 }
 
 /* Every node is isolated, so no later commit may succeed. */
-static void test_no_majority(void **state)
+TEST(test_no_majority)
 {
     size_t before;
 
-    (void)state;
     begin_impatient_load(KIT_MIXED, NULL);
     for (unsigned id = 1; id <= NODES; id++)
         from_peers(id, world_host_mute);
@@ -268,21 +268,19 @@ static void client_reaches(unsigned node, const char *complaint)
 }
 
 /* The client reaches only a healthy follower. Its error must name the leader. */
-static void test_client_reaches_no_leader(void **state)
+TEST(test_client_reaches_no_leader)
 {
     unsigned leader = kit_await_group(&kit);
     char complaint[WORLD_LINE_SIZE];
 
-    (void)state;
     snprintf(complaint, sizeof complaint, "%s (", world_node_address(kit.world, leader));
     client_reaches(leader % NODES + 1, complaint);
 }
 
-static void test_client_reaches_minority(void **state)
+TEST(test_client_reaches_minority)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     from_peers(leader, world_host_cut);
     client_reaches(leader, "(no majority");
 }
@@ -305,32 +303,29 @@ static void agent_reaches(unsigned node, const char *const *complaints)
     kit_load_end_mixed(&kit);
 }
 
-static void test_agent_reaches_no_leader(void **state)
+TEST(test_agent_reaches_no_leader)
 {
     unsigned leader = kit_await_group(&kit);
     char complaint[WORLD_LINE_SIZE];
 
-    (void)state;
     snprintf(complaint, sizeof complaint, "%s (", world_node_address(kit.world, leader));
     agent_reaches(leader % NODES + 1, WORLD_ARGS("state=none", complaint));
 }
 
-static void test_agent_reaches_minority(void **state)
+TEST(test_agent_reaches_minority)
 {
     unsigned leader = kit_await_group(&kit);
 
-    (void)state;
     from_peers(leader, world_host_cut);
     agent_reaches(leader, WORLD_ARGS("state=none", "no leader"));
 }
 
 /* Packet loss */
 
-static void test_loss(void **state)
+TEST(test_loss)
 {
     size_t before;
 
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     before = kit_load_results(&kit);
     for (unsigned id = 1; id <= NODES; id++) {
@@ -348,34 +343,3 @@ static void test_loss(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    struct kit_options options = {.nodes = NODES, .network = true};
-
-    (void)state;
-    kit_open(&kit, "partition", &options);
-    edge = world_host_new(kit.world);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_leader_frozen),
-        TEST(test_leader_cut_off),
-        TEST(test_leader_hears_and_cannot_speak),
-        TEST(test_leader_speaks_and_cannot_hear),
-        TEST(test_no_majority),
-        TEST(test_client_reaches_no_leader),
-        TEST(test_client_reaches_minority),
-        TEST(test_agent_reaches_no_leader),
-        TEST(test_agent_reaches_minority),
-        TEST(test_loss),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

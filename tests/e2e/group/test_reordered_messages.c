@@ -12,9 +12,11 @@ enum {
     FREEZES = 2,
 };
 
-static void test_no_node_fails(void **state)
+KIT(.nodes = NODES, .disorder = true,
+    .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "256k"));
+
+TEST(test_no_node_fails)
 {
-    (void)state;
     kit_load_begin(&kit, KIT_CROWD);
     kit_load_progress(&kit, 10 * KIT_LOAD_PROGRESS);
     kit_load_end(&kit);
@@ -22,9 +24,8 @@ static void test_no_node_fails(void **state)
         assert_true(message_proxy_disturbed(world_proxy(kit.world, id, true)) > 0);
 }
 
-static void test_leader_killed(void **state)
+TEST(test_leader_killed)
 {
-    (void)state;
     kit_load_begin(&kit, KIT_MIXED);
     for (int i = 0; i < FAILOVERS; i++) {
         unsigned leader = kit_await_group(&kit);
@@ -38,9 +39,8 @@ static void test_leader_killed(void **state)
     kit_load_end(&kit);
 }
 
-static void test_leader_frozen(void **state)
+TEST(test_leader_frozen)
 {
-    (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     for (int i = 0; i < FREEZES; i++) {
         unsigned leader = kit_await_group(&kit);
@@ -55,27 +55,3 @@ static void test_leader_frozen(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    static const char *const flags[] = {"--segment_size", "2M", "--snapshot_size", "256k", NULL};
-    struct kit_options options = {.nodes = NODES, .disorder = true, .coordinator_flags = flags};
-
-    (void)state;
-    kit_open(&kit, "disorder", &options);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_no_node_fails),
-        TEST(test_leader_killed),
-        TEST(test_leader_frozen),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -13,15 +13,6 @@
 #include "tests/lib/commit_kit.h"
 #include "tests/lib/directory_kit.h"
 
-static int open_group(void **state)
-{
-    struct kit_options options = {.mariadb = true};
-
-    (void)state;
-    kit_open(&kit, "mariadb", &options);
-    return 0;
-}
-
 /* Helpers */
 
 static void exec(txn *t, const char *bank, const char *sql)
@@ -72,21 +63,22 @@ static long long evidence_texts(void)
     return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt");
 }
 
+KIT(.mariadb = true);
+SUITE(.set_up = set_up_client, .tear_down = tear_down_client);
+
 /* Both databases */
 
-static void test_commit(void **state)
+TEST(test_commit)
 {
-    (void)state;
     assert_committed(begin_both("both"));
     assert_int_equal(kit_receipts(&kit, "both"), 2);
     kit_assert_sound(&kit);
 }
 
-static void test_rollback(void **state)
+TEST(test_rollback)
 {
     txn *t = begin_both("none");
 
-    (void)state;
     assert_int_equal(txn_rollback(t, NULL), TX_OK);
     txn_free(t);
     kit_assert_sound(&kit);
@@ -94,11 +86,10 @@ static void test_rollback(void **state)
 }
 
 /* Both branches are prepared along with their last statements. */
-static void test_last_statements(void **state)
+TEST(test_last_statements)
 {
     char receipt[32];
 
-    (void)state;
     for (int i = 0; i < 4; i++) {
         const char *values[] = {receipt};
         const struct txn_statement s[] = {{"bank_a", "INSERT INTO receipts VALUES ($1)", 1, values, NULL},
@@ -120,12 +111,11 @@ static void test_last_statements(void **state)
     }
 }
 
-static void test_refused_statement(void **state)
+TEST(test_refused_statement)
 {
     txn *t = begin_both("refused");
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('refused')", 0, NULL, NULL, &e),
                      TX_ESTATEMENT);
     assert_non_null(strstr(e.msg, "1062"));
@@ -135,14 +125,13 @@ static void test_refused_statement(void **state)
 }
 
 /* MariaDB votes no: the receipt that the agent is about to write is there already. */
-static void test_refused_vote(void **state)
+TEST(test_refused_vote)
 {
     txn *t = begin_both("voted no");
     char sql[XA_RECEIPT_SQL_SIZE];
     struct tx_error e;
     struct txid id;
 
-    (void)state;
     assert_true(txid_parse(txn_id(t), &id));
     xa_xid_receipt(world_dialect(), &id, 2, sql);
     world_sql(kit.bank[1], "%s", sql);
@@ -152,12 +141,11 @@ static void test_refused_vote(void **state)
     assert_int_equal(kit_receipts(&kit, "voted no"), 0);
 }
 
-static void test_read_only(void **state)
+TEST(test_read_only)
 {
     long long before = evidence_texts();
     txn *t = kit_begin(client);
 
-    (void)state;
     exec(t, "bank_a", "INSERT INTO receipts VALUES ('writer')");
     exec(t, "bank_b", "SELECT * FROM accounts");
     assert_committed(t);
@@ -166,14 +154,13 @@ static void test_read_only(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_values(void **state)
+TEST(test_values)
 {
     const char *const values[] = {"a'b\"c\\d", NULL};
     txn *t = kit_begin(client);
     struct tx_error e;
     txn_rows *rows;
 
-    (void)state;
     if (txn_exec(t, "bank_b", "SELECT ? AS quoted, ? AS none", 2, values, &rows, &e) != TX_OK)
         fail_msg("%s", e.msg);
     assert_string_equal(txn_rows_name(rows, 0), "quoted");
@@ -185,7 +172,7 @@ static void test_values(void **state)
 }
 
 /* Values may contain zero bytes, as packed numbers do. A value over 128 bytes is fetched separately. */
-static void test_binary_values(void **state)
+TEST(test_binary_values)
 {
     static const char sql[] =
         "SELECT CAST(X'6100620063' AS BINARY(6)), b'100000000', REPEAT(X'00ff', 100), NULL, ''";
@@ -194,7 +181,6 @@ static void test_binary_values(void **state)
     struct tx_error e;
     txn_rows *rows;
 
-    (void)state;
     for (int n = 0; n < 2; n++) { /* as a plain query, then as a prepared statement */
         txn *t = kit_begin(client);
         char text[sizeof sql + 16];
@@ -216,7 +202,7 @@ static void test_binary_values(void **state)
 }
 
 /* A program that predates binary values gets the bytes before the first zero byte. */
-static void test_binary_value_for_an_old_program(void **state)
+TEST(test_binary_value_for_an_old_program)
 {
     uint64_t until_ms = clock_now_ms() + KIT_SETTLE_MS;
     struct wire_message m = {.type = WIRE_EXEC,
@@ -233,7 +219,6 @@ static void test_binary_value_for_an_old_program(void **state)
     struct cur c;
     size_t n;
 
-    (void)state;
     assert_true(txid_parse(txn_id(t), &m.exec.id));
     assert_int_equal(directory_kit_join(client, &p, until_ms), TX_OK);
     if (rpc_sync(&rpc, client->rpcs, &m, p.connection, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
@@ -248,12 +233,11 @@ static void test_binary_value_for_an_old_program(void **state)
 }
 
 /* The agent reuses its sessions many times, and must never report a commit that did not happen. */
-static void test_many_at_once(void **state)
+TEST(test_many_at_once)
 {
     static struct kit_account account;
     struct world_process *p = kit_start_transfers(&kit, KIT_CROWD, 600, NULL);
 
-    (void)state;
     account.n = 0;
     kit_hear(p, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), 0);
@@ -264,9 +248,8 @@ static void test_many_at_once(void **state)
 }
 
 /* A procedure commits the branch itself. Both txn_commit() and txn_rollback() must report that. */
-static void test_branch_that_a_procedure_commits(void **state)
+TEST(test_branch_that_a_procedure_commits)
 {
-    (void)state;
     for (int commit = 0; commit < 2; commit++) {
         txn *t = kit_begin(client);
         char xid[XA_XID_SQL_SIZE];
@@ -292,12 +275,11 @@ static void test_branch_that_a_procedure_commits(void **state)
 
 /* One phase */
 
-static void test_one_phase(void **state)
+TEST(test_one_phase)
 {
     long long before = evidence_texts();
     txn *t = kit_begin(client);
 
-    (void)state;
     exec(t, "bank_b", "INSERT INTO receipts VALUES ('alone')");
     assert_committed(t);
     assert_int_equal(evidence_texts(), before + 1);
@@ -334,9 +316,8 @@ static int one_phase_dies(const char *env, bool with_server, const char *receipt
     return end_commit(&c);
 }
 
-static void test_one_phase_and_the_agent_dies(void **state)
+TEST(test_one_phase_and_the_agent_dies)
 {
-    (void)state;
     assert_int_equal(one_phase_dies("ASSENT_CRASH=agent.before_commit=kill", false, "before"), TX_EROLLBACK);
     assert_int_equal(one_phase_dies("ASSENT_CRASH=agent.committed=kill", false, "after"), TX_OK);
     assert_int_equal(kit_receipts(&kit, "before"), 0);
@@ -345,11 +326,10 @@ static void test_one_phase_and_the_agent_dies(void **state)
 }
 
 /* The receipt survives a server crash. The result may be "in doubt", but never wrong. */
-static void test_one_phase_and_both_die(void **state)
+TEST(test_one_phase_and_both_die)
 {
     int rc;
 
-    (void)state;
     rc = one_phase_dies("ASSENT_CRASH=agent.before_commit=kill", true, "before");
     assert_true(rc == TX_EROLLBACK || rc == TX_EINDOUBT);
     rc = one_phase_dies("ASSENT_CRASH=agent.committed=kill", true, "after");
@@ -362,12 +342,11 @@ static void test_one_phase_and_both_die(void **state)
 /* Recovery */
 
 /* MariaDB does not flush XA ROLLBACK. A branch that reappears after a crash must be rolled back again. */
-static void test_rollback_is_not_durable(void **state)
+TEST(test_rollback_is_not_durable)
 {
     static struct kit_account account;
     struct world_process *p;
 
-    (void)state;
     account.n = 0;
     p = kit_start_transfers(&kit, KIT_REFUSED, 1, NULL);
     kit_hear(p, &account, KIT_SETTLE_MS);
@@ -379,11 +358,10 @@ static void test_rollback_is_not_durable(void **state)
 }
 
 /* The agent dies after the decision, and its successor commits the prepared branch. */
-static void test_prepared_branch_of_a_dead_agent(void **state)
+TEST(test_prepared_branch_of_a_dead_agent)
 {
     struct commit_fsm c;
 
-    (void)state;
     arm_agent("ASSENT_CRASH=agent.before_commit=kill");
     start_commit(&c, begin_both("left behind"));
     assert_int_equal(world_process_wait(kit.agent[1], KIT_SETTLE_MS), -SIGKILL);
@@ -420,13 +398,12 @@ static MYSQL *prepare_by_hand(const char *id_text, unsigned branch)
 
 /* MariaDB lets nobody else finish a branch while its session is connected. Afterwards the agent's scan does. In
  * MySQL the scan does not wait, and the session lives on. */
-static void test_branch_of_a_session_that_lives(void **state)
+TEST(test_branch_of_a_session_that_lives)
 {
     char id[KIT_ID_SIZE];
     txn *t = kit_begin(client);
     MYSQL *my;
 
-    (void)state;
     world_process_stop(kit.agent[1]);
     snprintf(id, sizeof id, "%s", txn_id(t));
     txn_free(t);
@@ -475,11 +452,10 @@ static void assert_finding(const char *check, const char *level)
 
 #define ORPHAN_XID "X'00000000000000aa0000000000000001%016x00000000000000bb',X'0001',1095979860"
 
-static void test_doctor_counts_what_it_omits(void **state)
+TEST(test_doctor_counts_what_it_omits)
 {
     enum { ORPHANS = 260 };
 
-    (void)state;
     world_sql(kit.bank[1], "CREATE TABLE orphaned (id int)");
     for (unsigned i = 1; i <= ORPHANS; i++)
         world_sql(kit.bank[1],
@@ -493,9 +469,8 @@ static void test_doctor_counts_what_it_omits(void **state)
     world_sql(kit.bank[1], "DROP TABLE orphaned");
 }
 
-static void test_doctor(void **state)
+TEST(test_doctor)
 {
-    (void)state;
     assert_finding("connection", "ok");
     assert_finding("in doubt", "ok");
     assert_finding("innodb_flush_log_at_trx_commit", "ok");
@@ -511,12 +486,11 @@ static void test_doctor(void **state)
 
 /* Runs `txadmin resource test` on a healthy server, without a grant, with unsafe flushing, and on a dead
  * server. */
-static void test_resource_test(void **state)
+TEST(test_resource_test)
 {
     const char *const *test = WORLD_ARGS("resource", "test", "bank_b");
     long long before = evidence_texts();
 
-    (void)state;
     kit_assert_admin(&kit, test, 0, "done with an empty branch");
     kit_assert_admin(&kit, test, 0, "can be written");
     assert_int_equal(world_prepared_count(kit.bank[1]), 0);
@@ -533,35 +507,4 @@ static void test_resource_test(void **state)
     world_server_start(kit.bank[1]);
     kit_await_agents(&kit);
     kit_assert_sound(&kit);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit),
-        TEST(test_rollback),
-        TEST(test_last_statements),
-        TEST(test_refused_statement),
-        TEST(test_refused_vote),
-        TEST(test_read_only),
-        TEST(test_values),
-        TEST(test_binary_values),
-        TEST(test_binary_value_for_an_old_program),
-        TEST(test_many_at_once),
-        TEST(test_branch_that_a_procedure_commits),
-        TEST(test_one_phase),
-        TEST(test_one_phase_and_the_agent_dies),
-        TEST(test_one_phase_and_both_die),
-        TEST(test_rollback_is_not_durable),
-        TEST(test_prepared_branch_of_a_dead_agent),
-        TEST(test_branch_of_a_session_that_lives),
-        TEST(test_doctor_counts_what_it_omits),
-        TEST(test_doctor),
-        TEST(test_resource_test),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

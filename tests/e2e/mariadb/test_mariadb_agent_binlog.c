@@ -8,16 +8,6 @@
 
 enum { CRASHES = 6 };
 
-static int open_group(void **state)
-{
-    static const char *const settings[] = {"log-bin=binlog", "server-id=1", "sync-binlog=1", NULL};
-    struct kit_options options = {.mariadb = true, .settings = settings};
-
-    (void)state;
-    kit_open(&kit, "agent-binlog", &options);
-    return 0;
-}
-
 static void insert(txn *t, const char *bank, int number)
 {
     struct tx_error e;
@@ -51,16 +41,17 @@ static void assert_commits_outlive_crashes(bool both)
     }
 }
 
-static void test_one_phase_outlives_a_crash(void **state)
+KIT(.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "server-id=1", "sync-binlog=1"));
+SUITE(.set_up = set_up_client, .tear_down = tear_down_client);
+
+TEST(test_one_phase_outlives_a_crash)
 {
-    (void)state;
     assert_commits_outlive_crashes(false);
     assert_int_equal(world_prepared_count(kit.bank[1]), 0);
 }
 
-static void test_prepared_commit_outlives_a_crash(void **state)
+TEST(test_prepared_commit_outlives_a_crash)
 {
-    (void)state;
     assert_commits_outlive_crashes(true);
     kit_assert_sound(&kit);
 }
@@ -83,13 +74,12 @@ static MARIADB_RPL *read_binlog(MYSQL *my)
     return replica;
 }
 
-static void test_doctor_knows_the_binary_log(void **state)
+TEST(test_doctor_knows_the_binary_log)
 {
     const char *const *doctor = WORLD_ARGS("doctor");
     MYSQL *my = mysql_init(NULL);
     MARIADB_RPL *replica;
 
-    (void)state;
     kit_assert_admin(&kit, doctor, 0, "the binary log is on, and forced to the disk");
     kit_assert_admin(&kit, doctor, 0, "none is connected");
     replica = read_binlog(my);
@@ -116,9 +106,8 @@ static bool old_receipt_is_gone(void *arg)
 
 /* binlog_format = STATEMENT refuses some statements at READ COMMITTED. The restart makes the agent delete old
  * receipts at once. */
-static void test_old_receipts_go_in_statement_format(void **state)
+TEST(test_old_receipts_go_in_statement_format)
 {
-    (void)state;
     world_sql(kit.bank[1], "SET GLOBAL binlog_format = 'STATEMENT';"
                            "INSERT INTO assent.receipt VALUES ('old', 1, NOW() - INTERVAL 9 DAY)");
     world_process_kill(kit.agent[1]);
@@ -126,19 +115,4 @@ static void test_old_receipts_go_in_statement_format(void **state)
     if (!world_wait(KIT_SETTLE_MS, old_receipt_is_gone, NULL))
         fail_msg("the old receipt stays");
     world_sql(kit.bank[1], "SET GLOBAL binlog_format = 'MIXED'");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_one_phase_outlives_a_crash),
-        TEST(test_prepared_commit_outlives_a_crash),
-        TEST(test_doctor_knows_the_binary_log),
-        TEST(test_old_receipts_go_in_statement_format),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -5,13 +5,15 @@
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
 
+KIT(.mariadb = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* Commit and rollback */
 
-static void test_commit(void **state)
+TEST(test_commit)
 {
     long long before = evidence_texts();
 
-    (void)state;
     for (int i = 0; i < 3; i++) { /* later rounds skip the read-only check */
         char receipt[32];
 
@@ -25,12 +27,11 @@ static void test_commit(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_decision_logged(void **state)
+TEST(test_decision_logged)
 {
     txn *t = begin_both("logged");
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_OK);
     txn_free(t);
     assert_usable(); /* libtx has finished the branch on this connection */
@@ -38,11 +39,10 @@ static void test_decision_logged(void **state)
     assert_int_equal(kit_receipts(&kit, "logged"), 2);
 }
 
-static void test_rollback(void **state)
+TEST(test_rollback)
 {
     txn *t = begin_both("none");
 
-    (void)state;
     assert_int_equal(txn_rollback(t, NULL), TX_OK);
     txn_free(t);
     assert_usable();
@@ -50,11 +50,10 @@ static void test_rollback(void **state)
 }
 
 /* PostgreSQL votes no while the MariaDB branch is prepared. */
-static void test_other_refuses(void **state)
+TEST(test_other_refuses)
 {
     txn *t = begin_both("refused");
 
-    (void)state;
     kit_exec(pg, "INSERT INTO checked VALUES (1), (1)");
     assert_rolled_back(t, "23505");
     assert_usable();
@@ -62,21 +61,19 @@ static void test_other_refuses(void **state)
 }
 
 /* A session may have autocommit off, as long as it has no open transaction. */
-static void test_autocommit_off(void **state)
+TEST(test_autocommit_off)
 {
-    (void)state;
     query(my, "SET autocommit = 0");
     assert_committed(begin_both("off"));
     assert_int_equal(kit_receipts(&kit, "off"), 2);
     kit_assert_sound(&kit);
 }
 
-static void test_read_only(void **state)
+TEST(test_read_only)
 {
     long long before = evidence_texts();
     struct tx_error e;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = kit_begin(client);
 
@@ -93,13 +90,12 @@ static void test_read_only(void **state)
 
 /* An asynchronous driver can still have a statement in its queue when the commit begins. The branch was found
  * to be read-only, so it would commit before the decision. */
-static void test_stray_write_after_the_question(void **state)
+TEST(test_stray_write_after_the_question)
 {
     struct step_conn conn;
     struct tx_request r;
     struct tx_error e;
 
-    (void)state;
     for (int strays = 0; strays <= 1; strays++) {
         txn *t = kit_begin(client);
 
@@ -125,12 +121,11 @@ static void test_stray_write_after_the_question(void **state)
 
 /* libtx expects the branch to write as the previous one did, so it prepares the branch although it only read.
  */
-static void test_read_only_against_expectation(void **state)
+TEST(test_read_only_against_expectation)
 {
     txn *t;
     struct tx_error e;
 
-    (void)state;
     assert_committed(begin_both("expected"));
     t = kit_begin(client);
     assert_int_equal(txn_enlist_pg(t, "bank_a", pg, &e), TX_OK);
@@ -142,11 +137,10 @@ static void test_read_only_against_expectation(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_one_phase(void **state)
+TEST(test_one_phase)
 {
     long long before = evidence_texts();
 
-    (void)state;
     assert_committed(begin_single());
     assert_usable();
     assert_int_equal(evidence_texts(), before + 1);
@@ -154,12 +148,11 @@ static void test_one_phase(void **state)
 }
 
 /* Runs examples/mariadb.c. */
-static void test_example(void **state)
+TEST(test_example)
 {
     char program[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE], port[16];
     struct world_output o;
 
-    (void)state;
     snprintf(port, sizeof port, "%u", world_server_port(kit.bank[1]));
     world_server_conninfo(kit.bank[0], "app", conninfo);
     o = world_run(kit.world, WORLD_ARGS(world_program(kit.world, "examples/mariadb", program), conninfo,
@@ -173,9 +166,8 @@ static void test_example(void **state)
 /* Votes */
 
 /* A failed statement rolls the transaction back, although MariaDB itself would let it commit. */
-static void test_failed_statement(void **state)
+TEST(test_failed_statement)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = begin_both("failed");
 
@@ -192,12 +184,11 @@ static void test_failed_statement(void **state)
 
 /* Two documented limits: a statement on a missing table does not prevent the commit, and a write to a MyISAM
  * table survives the rollback. */
-static void test_what_does_not_poison(void **state)
+TEST(test_what_does_not_poison)
 {
     struct tx_error e;
     txn *t = begin_both("refused");
 
-    (void)state;
     assert_int_not_equal(mysql_query(my, "UPDATE nothing_of_that_name SET id = 1"), 0);
     assert_committed(t);
     assert_int_equal(kit_receipts(&kit, "refused"), 2);
@@ -211,12 +202,11 @@ static void test_what_does_not_poison(void **state)
     assert_nothing_happened("alone");
 }
 
-static void test_deadlock(void **state)
+TEST(test_deadlock)
 {
     txn *t = kit_begin(client);
     MYSQL *other = kit_connect_mariadb(world_server_port(kit.bank[1]));
 
-    (void)state;
     enlist(t, "bank_b", my);
     query(my, "UPDATE accounts SET balance = balance WHERE id = 1");
     query(other, "BEGIN");
@@ -236,20 +226,18 @@ static void test_deadlock(void **state)
     assert_nothing_happened("deadlock");
 }
 
-static void test_busy_at_commit(void **state)
+TEST(test_busy_at_commit)
 {
     txn *t = begin_both("busy");
 
-    (void)state;
     assert_int_equal(mysql_query(my, "SELECT * FROM accounts"), 0);
     assert_rolled_back(t, "busy");
     assert_nothing_happened("busy");
 }
 
 /* Without the right to write receipts, even a one-phase commit fails. The error names the remedy. */
-static void test_no_grant(void **state)
+TEST(test_no_grant)
 {
-    (void)state;
     world_sql(kit.bank[1], "REVOKE INSERT ON assent.receipt FROM app@'127.0.0.1'");
     assert_rolled_back(begin_both("no grant"), "setup-mariadb.sql");
     assert_usable();
@@ -262,11 +250,10 @@ static void test_no_grant(void **state)
 
 /* Each connection is enlisted under the other's name, so an agent would look for its branch in the wrong
  * server. */
-static void test_swapped_names(void **state)
+TEST(test_swapped_names)
 {
     static const enum txn_return when[] = {TXN_COMPLETED, TXN_DECISION_LOGGED};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         txn *t = kit_begin(client);
         struct tx_error e;
@@ -294,13 +281,12 @@ static void assert_refused(txn *t, const char *resource, MYSQL *conn, const char
         fail_msg("\"%s\" does not tell of \"%s\"", e.msg, reason);
 }
 
-static void test_refusals(void **state)
+TEST(test_refusals)
 {
     MYSQL *fresh = mysql_init(NULL);
     my_bool yes = 1, no = 0;
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_refused(t, "bank_b", NULL, "closed");
     assert_refused(t, "bank_b", fresh, "closed");
     mysql_close(fresh);
@@ -321,14 +307,13 @@ static void test_refusals(void **state)
 }
 
 /* Another session uses the XID. Enlisting fails, and changes neither the connection nor the transaction. */
-static void test_refused_by_the_server(void **state)
+TEST(test_refused_by_the_server)
 {
     MYSQL *other = kit_connect_mariadb(world_server_port(kit.bank[1]));
     char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 32];
     struct txid id;
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_true(txid_parse(txn_id(t), &id));
     xa_xid_format(&id, 1, xid);
     snprintf(sql, sizeof sql, "XA START %s", xid);
@@ -339,11 +324,10 @@ static void test_refused_by_the_server(void **state)
     txn_free(t);
 }
 
-static void test_server_that_forgets(void **state)
+TEST(test_server_that_forgets)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 2");
     assert_refused(t, "bank_b", my, "innodb_flush_log_at_trx_commit");
     assert_usable();
@@ -354,12 +338,11 @@ static void test_server_that_forgets(void **state)
 }
 
 /* A receipt must not take its time from the session's clock, or it could look old and be deleted early. */
-static void test_clock_of_the_application(void **state)
+TEST(test_clock_of_the_application)
 {
     static const char past[] = "SET timestamp = UNIX_TIMESTAMP() - 8 * 86400, time_zone = '-05:00'";
     txn *t = begin_both("past");
 
-    (void)state;
     query(my, past);
     assert_committed(t);
     t = begin_single();
@@ -368,33 +351,4 @@ static void test_clock_of_the_application(void **state)
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt"
                                                    " WHERE ABS(TIMESTAMPDIFF(SECOND, at, NOW())) > 600"),
                      0);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit),
-        TEST(test_decision_logged),
-        TEST(test_rollback),
-        TEST(test_other_refuses),
-        TEST(test_autocommit_off),
-        TEST(test_read_only),
-        TEST(test_stray_write_after_the_question),
-        TEST(test_read_only_against_expectation),
-        TEST(test_one_phase),
-        TEST(test_example),
-        TEST(test_failed_statement),
-        TEST(test_what_does_not_poison),
-        TEST(test_deadlock),
-        TEST(test_busy_at_commit),
-        TEST(test_no_grant),
-        TEST(test_swapped_names),
-        TEST(test_refusals),
-        TEST(test_refused_by_the_server),
-        TEST(test_server_that_forgets),
-        TEST(test_clock_of_the_application),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

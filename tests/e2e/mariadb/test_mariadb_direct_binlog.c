@@ -4,16 +4,6 @@
 
 enum { ROUNDS = 4 };
 
-static int open_binlog_group(void **state)
-{
-    static const char *const settings[] = {"log-bin=binlog", "sync-binlog=1", "loose-enforce-gtid-consistency=ON", NULL};
-    struct kit_options options = {.mariadb = true, .settings = settings};
-
-    (void)state;
-    kit_open(&kit, "mariadb-binlog", &options);
-    return 0;
-}
-
 static void assert_nothing_prepared(void)
 {
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
@@ -27,10 +17,13 @@ static void restart_bank(void)
     connect_mariadb();
 }
 
+KIT(.mariadb = true,
+    .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1", "loose-enforce-gtid-consistency=ON"));
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* A commit that txn_commit() has reported survives a crash. */
-static void test_dies_after_the_answer(void **state)
+TEST(test_dies_after_the_answer)
 {
-    (void)state;
     for (int i = 0; i < ROUNDS; i++) {
         char receipt[32];
         txn *t = kit_begin(client);
@@ -50,24 +43,9 @@ static void test_dies_after_the_answer(void **state)
     assert_nothing_prepared();
 }
 
-/* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
-static void test_flushes_at_commit_only_mariadb(void **state)
-{
-    txn *t;
-
-    (void)state;
-    world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 3");
-    t = begin_single();
-    assert_committed(t);
-    restart_bank();
-    assert_int_equal(kit_receipts(&kit, "alone"), 1);
-    assert_nothing_prepared();
-}
-
 /* MySQL would refuse this write after one to InnoDB, such as the receipt. Later rounds know the session. */
-static void test_first_write_to_another_engine(void **state)
+TEST(test_first_write_to_another_engine)
 {
-    (void)state;
     world_sql(kit.bank[1], "CREATE TABLE visits (n int) ENGINE = MyISAM");
     for (int i = 0; i < ROUNDS; i++) {
         txn *t = kit_begin(client);
@@ -76,6 +54,19 @@ static void test_first_write_to_another_engine(void **state)
         query(my, "INSERT INTO visits VALUES (1)");
         assert_committed(t);
     }
+}
+
+/* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
+TEST(test_flushes_at_commit_only_mariadb)
+{
+    txn *t;
+
+    world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 3");
+    t = begin_single();
+    assert_committed(t);
+    restart_bank();
+    assert_int_equal(kit_receipts(&kit, "alone"), 1);
+    assert_nothing_prepared();
 }
 
 struct waiting {
@@ -141,12 +132,11 @@ static MYSQL *start_held_commit(struct commit_fsm *c)
 }
 
 /* No decision was logged, so the agent rolls the branch back, and txn_commit() reports that. */
-static void test_dies_between_prepare_and_commit_only_mariadb(void **state)
+TEST(test_dies_between_prepare_and_commit_only_mariadb)
 {
     struct commit_fsm c;
     MYSQL *backup = start_held_commit(&c);
 
-    (void)state;
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
     mysql_close(backup);
@@ -155,11 +145,10 @@ static void test_dies_between_prepare_and_commit_only_mariadb(void **state)
 }
 
 /* The answer to XA COMMIT is lost, but the receipt proves the commit. */
-static void test_dies_before_the_answer(void **state)
+TEST(test_dies_before_the_answer)
 {
     struct commit_fsm c;
 
-    (void)state;
     wait_for_replica("AFTER_COMMIT");
     start_commit(&c, begin_single());
     await("Waiting for semi-sync ACK", "XA COMMIT");
@@ -176,11 +165,10 @@ static bool commit_is_interrupted(void *arg)
     return !is_waiting(&(struct waiting){"Waiting for backup lock", "XA COMMIT"});
 }
 
-static void test_killed_between_prepare_and_commit_only_mariadb(void **state)
+TEST(test_killed_between_prepare_and_commit_only_mariadb)
 {
     static const char *const kills[] = {"KILL CONNECTION %lu", "KILL QUERY %lu"};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         struct commit_fsm c;
         MYSQL *backup = start_held_commit(&c);
@@ -193,19 +181,4 @@ static void test_killed_between_prepare_and_commit_only_mariadb(void **state)
         mysql_close(my);
         connect_mariadb();
     }
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_dies_after_the_answer),
-        TEST(test_first_write_to_another_engine),
-        TEST(test_flushes_at_commit_only_mariadb),
-        TEST(test_dies_between_prepare_and_commit_only_mariadb),
-        TEST(test_dies_before_the_answer),
-        TEST(test_killed_between_prepare_and_commit_only_mariadb),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_binlog_group, NULL));
 }

@@ -64,12 +64,14 @@ static void end_and_work(void (*end)(void), size_t i, bool commits)
     assert_nothing_happened(commits ? "before" : "alone");
 }
 
+KIT(.mariadb = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* Like txn_commit(), txn_rollback() must report work that was committed after the session ended. */
-static void test_session_ended(void **state)
+TEST(test_session_ended)
 {
     long long before = evidence_texts();
 
-    (void)state;
     for (size_t i = 0; i < sizeof works / sizeof *works; i++) {
         end_and_work(reset, i, true);
         if (i % 2 == 0)
@@ -81,12 +83,11 @@ static void test_session_ended(void **state)
 }
 
 /* With a single branch, no coordinator is involved. */
-static void test_single_branch_ended(void **state)
+TEST(test_single_branch_ended)
 {
     struct tx_error e;
     txn *t = begin_single();
 
-    (void)state;
     reset();
     query(my, WORK);
     assert_int_equal(commit(t, &e), result_of_own_commit());
@@ -114,12 +115,11 @@ static int end_by_hand(const char *end, struct tx_error *e)
     return commit(t, e);
 }
 
-static void test_ended_by_hand(void **state)
+TEST(test_ended_by_hand)
 {
     long long before = evidence_texts();
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(end_by_hand(NULL, &e), TX_EROLLBACK);
     assert_usable();
     assert_int_equal(end_by_hand("PREPARE", &e), TX_EROLLBACK);
@@ -136,7 +136,7 @@ static void test_ended_by_hand(void **state)
 }
 
 /* The server refuses these statements inside a branch, and the branch stays usable. */
-static void test_what_the_server_refuses(void **state)
+TEST(test_what_the_server_refuses)
 {
     const char *const refused[] = {
         "COMMIT",
@@ -152,7 +152,6 @@ static void test_what_the_server_refuses(void **state)
     const char *const rollbacks[] = {"ROLLBACK", "ROLLBACK AND CHAIN", "CALL ends()"};
     txn *t;
 
-    (void)state;
     query(my, "PREPARE ends FROM 'COMMIT'");
     query(my, "CREATE PROCEDURE ends() ROLLBACK");
     t = begin_both("refused");
@@ -172,11 +171,10 @@ static void test_what_the_server_refuses(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_savepoint(void **state)
+TEST(test_savepoint)
 {
     txn *t;
 
-    (void)state;
     for (int i = 0; i < 2; i++) { /* commits in one phase, then in two */
         t = i == 0 ? begin_single() : begin_both("kept");
         query(my, "SAVEPOINT s");
@@ -187,15 +185,4 @@ static void test_savepoint(void **state)
     }
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
     assert_int_equal(kit_receipts(&kit, "kept"), 2);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_session_ended),           TEST(test_single_branch_ended), TEST(test_ended_by_hand),
-        TEST(test_what_the_server_refuses), TEST(test_savepoint),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -41,13 +41,15 @@ static MYSQL *start_blocked_commit(struct commit_fsm *c, txn *t)
     return blocker;
 }
 
-static void test_killed_while_preparing(void **state)
+KIT(.mariadb = true);
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_killed_while_preparing)
 {
     struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("killed"));
     int rc;
 
-    (void)state;
     world_sql(kit.bank[1], "KILL CONNECTION %lu", mysql_thread_id(my));
     rc = end_commit(&c);
     mysql_close(blocker);
@@ -63,13 +65,12 @@ static bool is_interrupted(void *thread)
 }
 
 /* MySQL's lock also blocks the rollback, in another state. */
-static void test_query_killed_while_preparing(void **state)
+TEST(test_query_killed_while_preparing)
 {
     struct commit_fsm c;
     unsigned long thread = mysql_thread_id(my);
     MYSQL *blocker = start_blocked_commit(&c, begin_both("killed"));
 
-    (void)state;
     world_sql(kit.bank[1], "KILL QUERY %lu", thread);
     assert_true(world_wait(KIT_SETTLE_MS, is_interrupted, &thread));
     mysql_close(blocker);
@@ -79,13 +80,12 @@ static void test_query_killed_while_preparing(void **state)
 }
 
 /* libtx learns the outcome from the receipt. */
-static void test_killed_in_one_phase(void **state)
+TEST(test_killed_in_one_phase)
 {
     struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_single());
     int rc;
 
-    (void)state;
     world_sql(kit.bank[1], "KILL CONNECTION %lu", mysql_thread_id(my));
     mysql_close(blocker);
     rc = end_commit(&c);
@@ -93,31 +93,12 @@ static void test_killed_in_one_phase(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), rc == TX_OK);
 }
 
-/* A missing receipt proves nothing if receipts of that age may already have been deleted. */
-static void test_killed_while_receipts_go(void **state)
-{
-    struct commit_fsm c;
-    MYSQL *blocker;
-    int rc;
-
-    (void)state;
-    world_sql(kit.bank[1],
-              "INSERT INTO assent.receipt VALUES ('', 0, NOW(3)) ON DUPLICATE KEY UPDATE at = NOW(3)");
-    blocker = start_blocked_commit(&c, begin_single());
-    world_sql(kit.bank[1], "KILL CONNECTION %lu", mysql_thread_id(my));
-    mysql_close(blocker);
-    rc = end_commit(&c);
-    world_sql(kit.bank[1], "DELETE FROM assent.receipt WHERE gid = ''");
-    assert_int_equal(rc, kit_receipts(&kit, "alone") == 1 ? TX_OK : TX_EINDOUBT);
-}
-
-static void test_query_killed_in_one_phase(void **state)
+TEST(test_query_killed_in_one_phase)
 {
     struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_single());
     int rc;
 
-    (void)state;
     world_sql(kit.bank[1], "KILL QUERY %lu", mysql_thread_id(my));
     mysql_close(blocker);
     rc = end_commit(&c);
@@ -125,13 +106,12 @@ static void test_query_killed_in_one_phase(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), rc == TX_OK);
 }
 
-static void test_server_dies_in_one_phase(void **state)
+TEST(test_server_dies_in_one_phase)
 {
     struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_single());
     int rc;
 
-    (void)state;
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
     mysql_close(blocker);
@@ -140,12 +120,11 @@ static void test_server_dies_in_one_phase(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), rc == TX_OK);
 }
 
-static void test_server_dies_while_preparing(void **state)
+TEST(test_server_dies_while_preparing)
 {
     struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("dies"));
 
-    (void)state;
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
     mysql_close(blocker);
@@ -154,13 +133,12 @@ static void test_server_dies_while_preparing(void **state)
 }
 
 /* XA PREPARE hangs. At the transaction's deadline, libtx gives up and ends the MariaDB session. */
-static void test_preparing_takes_too_long(void **state)
+TEST(test_preparing_takes_too_long)
 {
     struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("hangs"));
     int rc;
 
-    (void)state;
     rc = end_commit(&c);
     mysql_close(blocker);
     assert_int_equal(rc, TX_EROLLBACK);
@@ -172,19 +150,16 @@ static void test_preparing_takes_too_long(void **state)
 
 /* No decision arrives in time. libtx ends a MariaDB session, so that the agent can finish the branch. A MySQL
  * session stays connected. */
-static void test_in_doubt(void **state)
+TEST(test_in_doubt)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = 4000,
-                                        .commit_timeout_ms = 1000};
     struct tx_error e;
     long long receipts;
     txn *t;
 
-    (void)state;
     tx_client_close(client);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                                   .transaction_timeout_ms = 4000,
+                                                                   .commit_timeout_ms = 1000});
     t = begin_both("in doubt");
     world_process_signal(kit.coordinator, SIGSTOP);
     assert_int_equal(commit(t, &e), TX_EINDOUBT);
@@ -196,20 +171,16 @@ static void test_in_doubt(void **state)
 }
 
 /* A one-phase commit that times out is in doubt, because the server may still complete it. */
-static void test_one_phase_takes_too_long(void **state)
+TEST(test_one_phase_takes_too_long)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = 4000,
-                                        .commit_timeout_ms = 1000};
-    struct tx_error e;
     struct commit_fsm c;
     MYSQL *blocker;
     int rc;
 
-    (void)state;
     tx_client_close(client);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                                   .transaction_timeout_ms = 4000,
+                                                                   .commit_timeout_ms = 1000});
     blocker = start_blocked_commit(&c, begin_single());
     rc = end_commit(&c);
     mysql_close(blocker);
@@ -218,16 +189,19 @@ static void test_one_phase_takes_too_long(void **state)
     assert_non_null(strstr(c.e.msg, "assent.receipt"));
 }
 
-int main(int argc, char **argv)
+/* A missing receipt proves nothing if receipts of that age may already have been deleted. */
+TEST(test_killed_while_receipts_go)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_killed_while_preparing),   TEST(test_query_killed_while_preparing),
-        TEST(test_killed_in_one_phase),      TEST(test_query_killed_in_one_phase),
-        TEST(test_server_dies_in_one_phase), TEST(test_server_dies_while_preparing),
-        TEST(test_preparing_takes_too_long), TEST(test_in_doubt),
-        TEST(test_one_phase_takes_too_long), TEST(test_killed_while_receipts_go),
-    };
+    struct commit_fsm c;
+    MYSQL *blocker;
+    int rc;
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    world_sql(kit.bank[1],
+              "INSERT INTO assent.receipt VALUES ('', 0, NOW(3)) ON DUPLICATE KEY UPDATE at = NOW(3)");
+    blocker = start_blocked_commit(&c, begin_single());
+    world_sql(kit.bank[1], "KILL CONNECTION %lu", mysql_thread_id(my));
+    mysql_close(blocker);
+    rc = end_commit(&c);
+    world_sql(kit.bank[1], "DELETE FROM assent.receipt WHERE gid = ''");
+    assert_int_equal(rc, kit_receipts(&kit, "alone") == 1 ? TX_OK : TX_EINDOUBT);
 }

@@ -15,22 +15,21 @@ static void renew(void)
     expect_writer(&conn);
 }
 
-static int open_guess(void **state)
+FIXTURE(open_guess)
 {
     set_up(state);
     step_open_pg(&other, pg, TX_SCRIPT_VALUE | TX_WARNINGS, true);
     step_open_mariadb(&conn, my, false);
     renew();
-    return 0;
 }
 
-static int close_guess(void **state)
+FIXTURE(close_guess)
 {
     step_close(&conn);
     step_close(&other);
     my = NULL;
     pg = NULL;
-    return tear_down(state);
+    tear_down(state);
 }
 
 /* Counts the requests to bank_b, and those among them that read the counters in the usual case. */
@@ -119,19 +118,20 @@ static long long count_prepares(void)
     return n;
 }
 
-static void test_writer_reads_no_counters(void **state)
+KIT(.mariadb = true);
+SUITE(.set_up = open_guess, .tear_down = close_guess);
+
+TEST(test_writer_reads_no_counters)
 {
-    (void)state;
     assert_writes();
     assert_int_equal(n_counts, 0);
     assert_int_equal(n_requests, world_is_mysql() ? 8 : 3);
 }
 
-static void test_later_writer_reads_them_once(void **state)
+TEST(test_later_writer_reads_them_once)
 {
     txn *t;
 
-    (void)state;
     assert_reads(READ);
     t = begin();
     work(READ);
@@ -141,13 +141,12 @@ static void test_later_writer_reads_them_once(void **state)
     assert_int_equal(n_counts, 1);
 }
 
-static void test_reader_stays_a_reader(void **state)
+TEST(test_reader_stays_a_reader)
 {
     /* With the last two settings, libtx cannot verify MySQL's counters, so it takes a reader for a writer. */
     static const char *const settings[] = {"DO 0", "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,TRADITIONAL'",
                                            "SET sql_select_limit = 0", "SET character_set_results = utf16"};
 
-    (void)state;
     for (int i = 0; i < (world_is_mysql() ? 4 : 8); i++) {
         query(my, settings[i / 2]);
         expect_writer(&conn);
@@ -155,36 +154,18 @@ static void test_reader_stays_a_reader(void **state)
     }
 }
 
-static void test_read_only_needs_no_receipt(void **state)
-{
-    txn *t;
-
-    (void)state;
-    query(my, "SET TRANSACTION READ ONLY");
-    t = begin();
-    work(READ);
-    assert_int_not_equal(mysql_query(my, WRITE), 0);
-    assert_commits(t, 0);
-    renew();
-    world_sql(kit.bank[1], "SET GLOBAL read_only = 1");
-    assert_reads(READ);
-    world_sql(kit.bank[1], "SET GLOBAL read_only = 0");
-}
-
-static void test_begin_takes_no_snapshot(void **state)
+TEST(test_begin_takes_no_snapshot)
 {
     txn *t = begin();
 
-    (void)state;
     world_sql(kit.bank[1], WRITE);
     assert_int_equal(work("SELECT COUNT(*) FROM receipts"), 1);
     assert_commits(t, 1);
 }
 
 /* The caller executes the statement of tx_conn_announce(), or omits it, or the counters are reset after it. */
-static void test_hidden_writer_is_prepared(void **state)
+TEST(test_hidden_writer_is_prepared)
 {
-    (void)state;
     world_sql(kit.bank[1], "CREATE FUNCTION hide() RETURNS int DETERMINISTIC BEGIN " WRITE "; RETURN 1; END");
     for (int i = 0; i < 3; i++) {
         long long before;
@@ -203,9 +184,8 @@ static void test_hidden_writer_is_prepared(void **state)
     }
 }
 
-static void test_write_without_rows_always_counts(void **state)
+TEST(test_write_without_rows_always_counts)
 {
-    (void)state;
     for (int i = 1; i <= 2; i++) {
         txn *t = begin();
 
@@ -216,18 +196,16 @@ static void test_write_without_rows_always_counts(void **state)
     }
 }
 
-static void test_unannounced_write_is_not_lost(void **state)
+TEST(test_unannounced_write_is_not_lost)
 {
     txn *t = begin_steps(&conn);
 
-    (void)state;
     query(my, WRITE);
     assert_commits(t, 1);
 }
 
-static void test_new_session_between_branches(void **state)
+TEST(test_new_session_between_branches)
 {
-    (void)state;
     assert_int_equal(mysql_reset_connection(my), 0);
     assert_writes();
     for (int i = 0; n_counts > 0; i++) {
@@ -242,9 +220,8 @@ static void test_new_session_between_branches(void **state)
 }
 
 /* The rounds have no TXN_WRITES, a known session, and one that was reset. */
-static void test_program_that_checks_its_errors(void **state)
+TEST(test_program_that_checks_its_errors)
 {
-    (void)state;
     for (int i = 0; i < 3; i++) {
         long long before = evidence_texts();
         txn *t = kit_begin(client);
@@ -266,13 +243,27 @@ static void test_program_that_checks_its_errors(void **state)
     }
 }
 
+TEST(test_read_only_needs_no_receipt)
+{
+    txn *t;
+
+    query(my, "SET TRANSACTION READ ONLY");
+    t = begin();
+    work(READ);
+    assert_int_not_equal(mysql_query(my, WRITE), 0);
+    assert_commits(t, 0);
+    renew();
+    world_sql(kit.bank[1], "SET GLOBAL read_only = 1");
+    assert_reads(READ);
+    world_sql(kit.bank[1], "SET GLOBAL read_only = 0");
+}
+
 /* MariaDB undoes the whole transaction, which libtx misses once the checks are on again. */
-static void test_no_commit_without_the_receipt(void **state)
+TEST(test_no_commit_without_the_receipt)
 {
     long long before = evidence_texts();
     txn *t;
 
-    (void)state;
     world_sql(kit.bank[1], "CREATE TABLE loaded (n int PRIMARY KEY)");
     t = begin();
     work(WRITE);
@@ -284,11 +275,10 @@ static void test_no_commit_without_the_receipt(void **state)
 }
 
 /* The server reports an affected row for it. */
-static void test_select_into_is_no_write(void **state)
+TEST(test_select_into_is_no_write, .set_up = set_up, .tear_down = tear_down)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_enlist_pg(t, "bank_a", pg, &e), TX_OK);
     enlist(t, "bank_b", my);
     kit_exec(pg, "UPDATE accounts SET balance = balance WHERE id = 1; NOTIFY news");
@@ -297,12 +287,11 @@ static void test_select_into_is_no_write(void **state)
 }
 
 /* Recovery and the alerts take the receipt's time for that of the prepare. */
-static void test_age_counts_from_the_vote(void **state)
+TEST(test_age_counts_from_the_vote)
 {
     txn *t = begin();
     long long worked_ms;
 
-    (void)state;
     work(WRITE);
     work("DO SLEEP(0.01)");
     worked_ms = work("SELECT UNIX_TIMESTAMP(NOW(3)) * 1000");
@@ -311,11 +300,10 @@ static void test_age_counts_from_the_vote(void **state)
 }
 
 /* An earlier rollback in the session must not look like a failed load. */
-static void test_load_without_checks_commits(void **state)
+TEST(test_load_without_checks_commits)
 {
     txn *t;
 
-    (void)state;
     query(my, "BEGIN");
     query(my, WRITE);
     query(my, "ROLLBACK");
@@ -325,7 +313,7 @@ static void test_load_without_checks_commits(void **state)
     assert_commits(t, 1);
 }
 
-static void test_only_stored_code_is_watched(void **state)
+TEST(test_only_stored_code_is_watched)
 {
     static const char *const plain[] = {"INSERT INTO t VALUES ('call; recall')",
                                         "SHOW WARNINGS",
@@ -341,7 +329,6 @@ static void test_only_stored_code_is_watched(void **state)
                                           "SET STATEMENT sql_mode = '' FOR CALL p",
                                           NULL};
 
-    (void)state;
     for (size_t i = 0; i < sizeof watched / sizeof *watched; i++) {
         txn *t = begin();
 
@@ -352,23 +339,4 @@ static void test_only_stored_code_is_watched(void **state)
         assert_null(tx_conn_announce(conn.conn, watched[i]));
         assert_commits(t, 1);
     }
-}
-
-#define GUESS_TEST(f) cmocka_unit_test_setup_teardown(f, open_guess, close_guess)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        GUESS_TEST(test_writer_reads_no_counters),       GUESS_TEST(test_later_writer_reads_them_once),
-        GUESS_TEST(test_reader_stays_a_reader),          GUESS_TEST(test_begin_takes_no_snapshot),
-        GUESS_TEST(test_hidden_writer_is_prepared),      GUESS_TEST(test_write_without_rows_always_counts),
-        GUESS_TEST(test_unannounced_write_is_not_lost),  GUESS_TEST(test_new_session_between_branches),
-        GUESS_TEST(test_program_that_checks_its_errors), GUESS_TEST(test_read_only_needs_no_receipt),
-        GUESS_TEST(test_no_commit_without_the_receipt),  TEST(test_select_into_is_no_write),
-        GUESS_TEST(test_age_counts_from_the_vote),       GUESS_TEST(test_load_without_checks_commits),
-        GUESS_TEST(test_only_stored_code_is_watched),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

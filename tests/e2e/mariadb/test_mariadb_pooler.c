@@ -75,44 +75,32 @@ static bool needs_pool(enum variant variant)
     return has_needed;
 }
 
-static void test_commit_needs_no_session(void **state)
+FIXTURE(open_pooled_group)
 {
-    (void)state;
+    world_pooler_open(&pooler, kit.bank[0], "pooler", "transaction", 1);
+}
+
+FIXTURE(close_group)
+{
+    world_pooler_close(&pooler);
+}
+
+KIT(.mariadb = true);
+SUITE(.open = open_pooled_group, .close = close_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_commit_needs_no_session)
+{
     for (int round = 1; needs_pool(COMMITS); round++)
         assert_true(round < ROUNDS);
 }
 
-static void test_ordered_commit_needs_no_session(void **state)
+TEST(test_ordered_commit_needs_no_session)
 {
-    (void)state;
     for (int round = 1; needs_pool(COMMITS_MARIADB_LAST); round++)
         assert_true(round < ROUNDS);
 }
 
-static void test_rollback_frees_the_row_first(void **state)
+TEST(test_rollback_frees_the_row_first)
 {
-    (void)state;
     assert_true(needs_pool(ABORTS));
-}
-
-static int open_pooled_group(void **state)
-{
-    open_group(state);
-    world_pooler_open(&pooler, kit.bank[0], "pooler", "transaction", 1);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_commit_needs_no_session, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_ordered_commit_needs_no_session, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_rollback_frees_the_row_first, set_up, tear_down),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_pooled_group, NULL);
-    world_pooler_close(&pooler);
-    return kit_close(&kit, failed);
 }

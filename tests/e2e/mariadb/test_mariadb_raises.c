@@ -27,33 +27,36 @@ static struct step_conn conn;
 static struct tx_error e;
 static struct tx_cause cause;
 
-static int open_raises_group(void **state)
+FIXTURE(create_procedure)
 {
-    static const char *const settings[] = {"innodb-rollback-on-timeout=1", "log-bin=binlog", "sync-binlog=1",
-                                           NULL};
-
-    (void)state;
-    kit_open(&kit, "mariadb-raises", &(struct kit_options){.mariadb = true, .settings = settings});
     world_sql(kit.bank[1], "CREATE PROCEDURE hide_error() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;"
                            " DELETE FROM accounts WHERE id = 1; END");
-    return 0;
 }
 
-static int open_raises(void **state)
+FIXTURE(open_raises)
 {
     set_up(state);
     step_open_mariadb(&conn, my, false);
     start = *state != NULL ? *(enum start *)*state : START_COUNTED;
     step_renew_mariadb(&conn, TX_RAISES_ERRORS | (start != START_COUNTED ? TX_ANNOUNCES | TX_ONE_SESSION : 0));
-    return 0;
 }
 
-static int close_raises(void **state)
+FIXTURE(close_raises)
 {
     step_close(&conn);
     my = NULL;
-    return tear_down(state);
+    tear_down(state);
 }
+
+KIT(.mariadb = true, .settings = WORLD_ARGS("innodb-rollback-on-timeout=1", "log-bin=binlog", "sync-binlog=1"));
+SUITE(.open = create_procedure, .set_up = open_raises, .tear_down = close_raises);
+
+/* These run a test again, with branches that begin in other ways. */
+#define STARTED_AS(f, name, how) TEST_AS(#f "_" name, f, .state = &(const enum start){how})
+#define READER_VARIANTS(f) STARTED_AS(f, "after_a_wrong_guess", START_WRONG_GUESS)
+#define WRITER_VARIANTS(f) \
+    READER_VARIANTS(f);    \
+    STARTED_AS(f, "without_counters", START_WRITER)
 
 static txn *begin(enum way way)
 {
@@ -107,16 +110,15 @@ static txn *begin_with_duplicate(enum way way)
     return t;
 }
 
-static void test_handled_error_commits(void **state)
+TEST(test_handled_error_commits)
 {
-    (void)state;
     for (enum way way = 0; way < WAYS; way++)
         assert_ends(begin_with_duplicate(way), TX_OK, 1);
 }
+WRITER_VARIANTS(test_handled_error_commits);
 
-static void test_error_without_the_ability(void **state)
+TEST(test_error_without_the_ability)
 {
-    (void)state;
     step_renew_mariadb(&conn, 0);
     for (enum way way = 0; way < WAYS; way++) {
         assert_ends(begin_with_duplicate(way), TX_EROLLBACK, 0);
@@ -126,9 +128,8 @@ static void test_error_without_the_ability(void **state)
 }
 
 /* A savepoint before the first statement makes the server roll back InnoDB's whole transaction. */
-static void test_rollback_to_savepoint_commits(void **state)
+TEST(test_rollback_to_savepoint_commits)
 {
-    (void)state;
     for (enum way way = 0; way < WAYS; way++) {
         for (int writes = 0; writes < 2; writes++) {
             txn *t = begin(way);
@@ -141,6 +142,7 @@ static void test_rollback_to_savepoint_commits(void **state)
         }
     }
 }
+WRITER_VARIANTS(test_rollback_to_savepoint_commits);
 
 static txn *begin_failed_reader(enum way way)
 {
@@ -151,21 +153,20 @@ static txn *begin_failed_reader(enum way way)
     return t;
 }
 
-static void test_failed_read_is_no_write(void **state)
+TEST(test_failed_read_is_no_write)
 {
-    (void)state;
     for (enum way way = 0; way < WAYS; way++) {
         assert_ends(begin_failed_reader(way), TX_OK, 0);
         assert_false(client_expects_write(client, "bank_b"));
     }
 }
+READER_VARIANTS(test_failed_read_is_no_write);
 
-static void test_stray_write_is_noticed(void **state)
+TEST(test_stray_write_is_noticed)
 {
     txn *t = begin_failed_reader(WAY_ONE_PHASE);
     struct tx_request r;
 
-    (void)state;
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
     while (txn_step(t, &r) == TX_WAIT)
         step_serve(t, &r);
@@ -212,27 +213,26 @@ static void assert_never_commits(enum way way, bool has_written, bool by_deadloc
     assert_cause(0, 1);
 }
 
-static void test_victim_never_commits(void **state)
+TEST(test_victim_never_commits)
 {
-    (void)state;
     for (enum way way = 0; way < WAYS; way++) {
         for (int i = 0; i < 6; i++)
             assert_never_commits(way, i % 2, true, blocked[i / 2]);
     }
 }
+WRITER_VARIANTS(test_victim_never_commits);
 
-static void test_timed_out_branch_never_commits(void **state)
+TEST(test_timed_out_branch_never_commits)
 {
-    (void)state;
     for (enum way way = 0; way < WAYS; way++)
         assert_never_commits(way, way != WAY_ASKED, false, blocked[way]);
 }
+WRITER_VARIANTS(test_timed_out_branch_never_commits);
 
 /* With both checks off, InnoDB loads an empty table without an undo log. An error then undoes the whole
  * transaction, but the server still accepts XA END. MySQL undoes only the statement. */
-static void test_failed_bulk_load_never_commits(void **state)
+TEST(test_failed_bulk_load_never_commits)
 {
-    (void)state;
     world_sql(kit.bank[1], "DROP TABLE IF EXISTS loaded; CREATE TABLE loaded (n int PRIMARY KEY)");
     for (enum way way = 0; way < WAYS; way++) {
         txn *t = begin(way);
@@ -250,12 +250,12 @@ static void test_failed_bulk_load_never_commits(void **state)
         step_renew_mariadb(&conn, conn.abilities); /* the next branch would read the counters */
     }
 }
+WRITER_VARIANTS(test_failed_bulk_load_never_commits);
 
-static void test_cause_of_a_lost_connection(void **state)
+TEST(test_cause_of_a_lost_connection)
 {
     txn *t = begin(WAY_ASKED);
 
-    (void)state;
     query(my, WRITE);
     (void)mysql_query(my, "KILL CONNECTION_ID()");
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
@@ -265,12 +265,12 @@ static void test_cause_of_a_lost_connection(void **state)
     assert_true(cause.is_temporary);
     txn_free(t);
 }
+WRITER_VARIANTS(test_cause_of_a_lost_connection);
 
-static void test_no_retry_after_a_heuristic_outcome(void **state)
+TEST(test_no_retry_after_a_heuristic_outcome)
 {
     txn *t = begin(WAY_ONE_PHASE);
 
-    (void)state;
     assert_int_equal(mysql_reset_connection(my), 0);
     query(my, WRITE);
     t->listed.is_victim = true;
@@ -282,8 +282,9 @@ static void test_no_retry_after_a_heuristic_outcome(void **state)
     world_sql(kit.bank[1], "DELETE FROM receipts");
     assert_false(cause.is_temporary);
 }
+WRITER_VARIANTS(test_no_retry_after_a_heuristic_outcome);
 
-static void test_cause_of_a_remote_statement(void **state)
+TEST(test_cause_of_a_remote_statement)
 {
     static const struct {
         const char *sql;
@@ -293,7 +294,6 @@ static void test_cause_of_a_remote_statement(void **state)
                  {"SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213", 1213, 1},
                  {"SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 40001", 40001, 0}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         txn *t = kit_begin(client);
 
@@ -312,13 +312,12 @@ static void freeze_agent(void)
 }
 
 /* A procedure could end its branch, and the frozen agent cannot confirm the rollback. */
-static void test_interrupt_does_not_hide_a_hazard(void **state)
+TEST(test_interrupt_does_not_hide_a_hazard)
 {
     const struct txn_typed_statement call = {"bank_b", "CALL wait_for_root()", 0, NULL, NULL};
     MYSQL *root = connect_root();
     txn *t = kit_begin(client);
 
-    (void)state;
     query(root, "CREATE PROCEDURE wait_for_root() DO GET_LOCK('root', 600)");
     query(root, "DO GET_LOCK('root', 0)");
     assert_int_equal(txn_start_exec(t, &call, 1, 0, &e), TX_OK);
@@ -342,13 +341,12 @@ static void test_interrupt_does_not_hide_a_hazard(void **state)
 }
 
 /* The answer shows that the branch is intact. It has arrived, but no step has taken it yet. */
-static void test_interrupt_after_the_answer_is_no_hazard(void **state)
+TEST(test_interrupt_after_the_answer_is_no_hazard)
 {
     txn_rows *rows = NULL;
     const struct txn_typed_statement call = {"bank_b", "CALL hide_error()", 0, NULL, &rows};
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
     freeze_agent();
     assert_int_equal(txn_start_exec(t, &call, 1, 0, &e), TX_OK);
@@ -362,37 +360,4 @@ static void test_interrupt_after_the_answer_is_no_hazard(void **state)
     assert_int_equal(e.code, TX_EROLLBACK);
     assert_null(rows);
     assert_ends(t, TX_EROLLBACK, 0);
-}
-
-#define RAISES_TEST(f) cmocka_unit_test_setup_teardown(f, open_raises, close_raises)
-#define STARTED_TEST(f, name, how)                               \
-    {                                                            \
-#f "_" name, f, open_raises, close_raises, &(enum start) \
-        {                                                        \
-            how                                                  \
-        }                                                        \
-    }
-#define READER_TESTS(f) RAISES_TEST(f), STARTED_TEST(f, "after_a_wrong_guess", START_WRONG_GUESS)
-#define WRITER_TESTS(f) READER_TESTS(f), STARTED_TEST(f, "without_counters", START_WRITER)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        WRITER_TESTS(test_handled_error_commits),
-        RAISES_TEST(test_error_without_the_ability),
-        WRITER_TESTS(test_rollback_to_savepoint_commits),
-        READER_TESTS(test_failed_read_is_no_write),
-        RAISES_TEST(test_stray_write_is_noticed),
-        WRITER_TESTS(test_victim_never_commits),
-        WRITER_TESTS(test_timed_out_branch_never_commits),
-        WRITER_TESTS(test_cause_of_a_lost_connection),
-        RAISES_TEST(test_cause_of_a_remote_statement),
-        RAISES_TEST(test_interrupt_does_not_hide_a_hazard),
-        RAISES_TEST(test_interrupt_after_the_answer_is_no_hazard),
-        WRITER_TESTS(test_no_retry_after_a_heuristic_outcome),
-        WRITER_TESTS(test_failed_bulk_load_never_commits),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_raises_group, NULL));
 }

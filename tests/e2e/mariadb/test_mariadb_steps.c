@@ -8,31 +8,25 @@
 static struct step_conn conn;
 static bool is_fast; /* writers begin without the counters */
 
-static int open_binlog_group(void **state)
-{
-    static const char *const settings[] = {"log-bin=binlog", "sync-binlog=1", NULL};
-    struct kit_options options = {.mariadb = true, .settings = settings};
-
-    (void)state;
-    kit_open(&kit, "mariadb-steps", &options);
-    return 0;
-}
-
 /* `conn` takes over `my`. */
-static int open_steps(void **state)
+FIXTURE(open_steps)
 {
     is_fast = *state != NULL;
     set_up(state);
     step_open_mariadb(&conn, my, false);
-    return 0;
 }
 
-static int close_steps(void **state)
+FIXTURE(close_steps)
 {
     step_close(&conn);
     my = NULL;
-    return tear_down(state);
+    tear_down(state);
 }
+
+KIT(.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1"));
+SUITE(.set_up = open_steps, .tear_down = close_steps);
+
+#define WITHOUT_COUNTERS(f) TEST_AS(#f "_without_counters", f, .state = &is_fast)
 
 static void renew_connection(void)
 {
@@ -189,30 +183,29 @@ static void change_session_at_each_statement(bool is_logged, bool commits)
     }
 }
 
-static void test_other_session_in_single_commit(void **state)
+TEST(test_other_session_in_single_commit)
 {
-    (void)state;
     change_session_at_each_statement(false, true);
 }
+WITHOUT_COUNTERS(test_other_session_in_single_commit);
 
-static void test_other_session_in_two_phases(void **state)
+TEST(test_other_session_in_two_phases)
 {
-    (void)state;
     change_session_at_each_statement(true, true);
 }
+WITHOUT_COUNTERS(test_other_session_in_two_phases);
 
-static void test_other_session_in_rollback(void **state)
+TEST(test_other_session_in_rollback)
 {
-    (void)state;
     change_session_at_each_statement(false, false);
 }
+WITHOUT_COUNTERS(test_other_session_in_rollback);
 
 /* The application goes on writing, outside of the branch. */
-static void test_work_in_other_session(void **state)
+TEST(test_work_in_other_session)
 {
     struct tx_error e;
 
-    (void)state;
     assert_commits(); /* libtx now expects a writer, so a logged commit starts with the prepare */
     for (int i = 0; i < 12; i++) {
         txn *t = begin_writer(i % 3 == 0);
@@ -228,8 +221,9 @@ static void test_work_in_other_session(void **state)
         assert_int_equal(take_rows(), 1);
     }
 }
+WITHOUT_COUNTERS(test_work_in_other_session);
 
-static void test_ended_by_hand(void **state)
+TEST(test_ended_by_hand)
 {
     const struct {
         const char *verb, *suffix;
@@ -242,7 +236,6 @@ static void test_ended_by_hand(void **state)
     struct step_reply reply;
     struct txid id;
 
-    (void)state;
     for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
         txn *t = begin_writer(true);
 
@@ -264,16 +257,16 @@ static void test_ended_by_hand(void **state)
         assert_int_equal(take_rows(), ends[i].rows);
     }
 }
+WITHOUT_COUNTERS(test_ended_by_hand);
 
 /* The server's own deadlock detection leaves the branch in the state ROLLBACK ONLY. It chooses the transaction
  * that has written less. */
-static void test_victim_of_the_server(void **state)
+TEST(test_victim_of_the_server)
 {
     static const char waits[] = "INSERT INTO receipts VALUES ('step')";
     MYSQL *other = connect_root();
     txn *t = begin_writer(true);
 
-    (void)state;
     query(other, "BEGIN");
     query(other, "UPDATE accounts SET balance = balance + 1");
     assert_int_equal(mysql_send_query(other, waits, sizeof waits - 1), 0);
@@ -286,7 +279,7 @@ static void test_victim_of_the_server(void **state)
     assert_int_equal(take_rows(), 0);
 }
 
-static void test_session_settings(void **state)
+TEST(test_session_settings)
 {
     const char *const settings[] = {
         "SET NAMES latin1",
@@ -301,7 +294,6 @@ static void test_session_settings(void **state)
         world_is_mysql() ? "SET sql_safe_updates = 1" : "SET sql_mode = ORACLE",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
         query(my, settings[i]);
         assert_commits();
@@ -309,19 +301,10 @@ static void test_session_settings(void **state)
         assert_true(end_in_other_session(begin_writer(false), true, commit_request(), reconnect, true));
     }
 }
+WITHOUT_COUNTERS(test_session_settings);
 
-/* In this character set, the server cannot parse SIGNAL. */
-static void test_statements_in_utf16_only_mariadb(void **state)
+TEST(test_in_a_transaction)
 {
-    (void)state;
-    query(my, "SET character_set_connection = utf16");
-    assert_refused("XA START failed: 1407");
-    assert_usable();
-}
-
-static void test_in_a_transaction(void **state)
-{
-    (void)state;
     if (is_fast)
         assert_commits();
     query(my, "BEGIN");
@@ -334,10 +317,10 @@ static void test_in_a_transaction(void **state)
     query(my, "UNLOCK TABLES");
     assert_commits();
 }
+WITHOUT_COUNTERS(test_in_a_transaction);
 
-static void test_durability_settings(void **state)
+TEST(test_durability_settings)
 {
-    (void)state;
     assert_commits();
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 0");
     assert_refused("sync_binlog is not 1");
@@ -348,20 +331,7 @@ static void test_durability_settings(void **state)
     kit_await_agents(&kit);
     assert_commits();
 }
-
-static void test_old_server_only_mariadb(void **state)
-{
-    static const char *const settings[] = {"version=10.5.27-MariaDB", NULL};
-    const struct world_server_options options = {.mariadb = true, .settings = settings};
-    struct world_server *old = world_server_new(kit.world, "old", &options);
-
-    (void)state;
-    step_close(&conn);
-    my = kit_connect_mariadb(world_server_port(old));
-    step_open_mariadb(&conn, my, true);
-    assert_refused("the server is 10.5.27-MariaDB; MariaDB 10.6 or later is needed");
-    assert_usable();
-}
+WITHOUT_COUNTERS(test_durability_settings);
 
 /* Executes the operation's statement number `at`, but gives `reply` instead of the server's. */
 static void run_with_reply(txn *t, int at, struct tx_reply reply, struct tx_error *e)
@@ -381,12 +351,11 @@ static void run_with_reply(txn *t, int at, struct tx_reply reply, struct tx_erro
 }
 
 /* An error of the driver itself says nothing about the commit. */
-static void test_error_of_the_driver(void **state)
+TEST(test_error_of_the_driver)
 {
     static const unsigned numbers[] = {0, 2013, 2027, 5014, (unsigned)-1};
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
         txn *t = begin_writer(false);
 
@@ -400,13 +369,13 @@ static void test_error_of_the_driver(void **state)
         renew_connection();
     }
 }
+WITHOUT_COUNTERS(test_error_of_the_driver);
 
-static void test_mangled_value(void **state)
+TEST(test_mangled_value)
 {
     static const char *const values[] = {NULL, "1", "b'1,0,1,1'", "1,0,1,1,1", "1,,1,1"};
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         const struct tx_reply reply = {.kind = TX_REPLY_OK, .text = values[i]};
         txn *t = begin_writer(false);
@@ -425,9 +394,8 @@ static void test_mangled_value(void **state)
 }
 
 /* MySQL's FLUSH STATUS resets the counters of all sessions, so a new session looks as if it had only read. */
-static void test_flush_status_keeps_a_write(void **state)
+TEST(test_flush_status_keeps_a_write)
 {
-    (void)state;
     for (int i = 0; i < 3; i++) {
         txn *t = begin_writer(i > 0);
 
@@ -440,11 +408,10 @@ static void test_flush_status_keeps_a_write(void **state)
 }
 
 /* A reader would commit before the decision, and without a receipt. */
-static void test_flush_status_keeps_a_native_writer(void **state)
+TEST(test_flush_status_keeps_a_native_writer)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(txn_enlist_mariadb(t, "bank_b", my, NULL), TX_OK);
     query(my, "INSERT INTO receipts VALUES ('native')");
     client_note_write(client, "bank_b", false);
@@ -455,16 +422,36 @@ static void test_flush_status_keeps_a_native_writer(void **state)
     assert_true(client_expects_write(client, "bank_b"));
 }
 
+/* In this character set, the server cannot parse SIGNAL. */
+TEST(test_statements_in_utf16_only_mariadb)
+{
+    query(my, "SET character_set_connection = utf16");
+    assert_refused("XA START failed: 1407");
+    assert_usable();
+}
+
+TEST(test_old_server_only_mariadb)
+{
+    static const char *const settings[] = {"version=10.5.27-MariaDB", NULL};
+    const struct world_server_options options = {.mariadb = true, .settings = settings};
+    struct world_server *old = world_server_new(kit.world, "old", &options);
+
+    step_close(&conn);
+    my = kit_connect_mariadb(world_server_port(old));
+    step_open_mariadb(&conn, my, true);
+    assert_refused("the server is 10.5.27-MariaDB; MariaDB 10.6 or later is needed");
+    assert_usable();
+}
+
 /* Only MySQL */
 
 /* The server has ended the branch when the last request fails. A plain ROLLBACK would then begin a transaction,
  * or end the session. */
-static void test_completion_type_only_mysql(void **state)
+TEST(test_completion_type_only_mysql)
 {
     const struct tx_reply killed = {.kind = TX_REPLY_ERROR, .number = MARIADB_INTERRUPTED};
     struct tx_request r;
 
-    (void)state;
     for (int releases = 0; releases < 2; releases++) {
         txn *t = start_enlist();
         bool has_ended = false;
@@ -481,13 +468,12 @@ static void test_completion_type_only_mysql(void **state)
     }
 }
 
-static void test_detach_off_only_mysql(void **state)
+TEST(test_detach_off_only_mysql)
 {
     MYSQL *root = connect_root();
     txn *t = kit_begin(client);
     struct tx_error e;
 
-    (void)state;
     query(root, "SET xa_detach_on_prepare = OFF");
     assert_int_equal(txn_enlist_mariadb(t, "bank_b", root, &e), TX_EINVAL);
     assert_error(&e, TX_EINVAL, "xa_detach_on_prepare is off");
@@ -500,21 +486,19 @@ static void test_detach_off_only_mysql(void **state)
 }
 
 /* The reply stands in for a server that is too old. */
-static void test_old_server_only_mysql(void **state)
+TEST(test_old_server_only_mysql)
 {
     txn *t = start_enlist();
     struct tx_error e;
 
-    (void)state;
     run_with_reply(t, 0, (struct tx_reply){.kind = TX_REPLY_OK, .text = "382E302E3238"}, &e);
     assert_error(&e, TX_ESTATEMENT, "the server is 8.0.28; MySQL 8.0.30 or later is needed");
     assert_int_equal(end(t, false, NULL), TX_OK);
     assert_commits();
 }
 
-static void test_wrong_kind_only_mysql(void **state)
+TEST(test_wrong_kind_only_mysql)
 {
-    (void)state;
     tx_conn_free(conn.conn);
     assert_int_equal(tx_conn_new(&conn.conn, TX_MARIADB, 0, 0, &conn, NULL), TX_OK);
     assert_refused("give tx_conn_new() the kind TX_MYSQL");
@@ -522,12 +506,11 @@ static void test_wrong_kind_only_mysql(void **state)
 }
 
 /* The session is free after the prepare, so the agent commits the branch. */
-static void test_decision_logged_leaves_the_commit_only_mysql(void **state)
+TEST(test_decision_logged_leaves_the_commit_only_mysql)
 {
     txn *t = begin_writer(true);
     struct tx_request r;
 
-    (void)state;
     assert_int_equal(txn_start_commit(t, TXN_DECISION_LOGGED, NULL), TX_OK);
     for (; await_query(t, &r); step_serve(t, &r))
         assert_null(strstr(r.sql, "XA COMMIT"));
@@ -535,40 +518,4 @@ static void test_decision_logged_leaves_the_commit_only_mysql(void **state)
     txn_free(t);
     assert_usable();
     assert_int_equal(take_rows(), 1);
-}
-
-#define STEP_TEST(f) cmocka_unit_test_setup_teardown(f, open_steps, close_steps)
-#define BOTH_TESTS(f)                                                \
-    STEP_TEST(f),                                                    \
-    {                                                                \
-#f "_without_counters", f, open_steps, close_steps, &is_fast \
-    }
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        BOTH_TESTS(test_other_session_in_single_commit),
-        BOTH_TESTS(test_other_session_in_two_phases),
-        BOTH_TESTS(test_other_session_in_rollback),
-        BOTH_TESTS(test_work_in_other_session),
-        BOTH_TESTS(test_ended_by_hand),
-        STEP_TEST(test_victim_of_the_server),
-        BOTH_TESTS(test_session_settings),
-        BOTH_TESTS(test_in_a_transaction),
-        BOTH_TESTS(test_error_of_the_driver),
-        STEP_TEST(test_mangled_value),
-        STEP_TEST(test_flush_status_keeps_a_write),
-        STEP_TEST(test_flush_status_keeps_a_native_writer),
-        BOTH_TESTS(test_durability_settings),
-        STEP_TEST(test_statements_in_utf16_only_mariadb),
-        STEP_TEST(test_old_server_only_mariadb),
-        STEP_TEST(test_completion_type_only_mysql),
-        STEP_TEST(test_detach_off_only_mysql),
-        STEP_TEST(test_old_server_only_mysql),
-        STEP_TEST(test_wrong_kind_only_mysql),
-        STEP_TEST(test_decision_logged_leaves_the_commit_only_mysql),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_binlog_group, NULL));
 }

@@ -24,13 +24,14 @@ static void assert_cells(const char *const *expected, int n)
     assert_cells((const char *const[]){__VA_ARGS__}, \
                  (int)(sizeof((const char *const[]){__VA_ARGS__}) / sizeof(char *)))
 
-static void test_rows_are_text(void **state)
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_rows_are_text)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1 AS one, NULL AS none, 'zwölf €' AS t, 1.50 AS d, 0.1e0 AS f, "
                                      "TIMESTAMP'2026-01-02 03:04:05.6' AS at");
 
-    (void)state;
     CELLS("one", "none", "t", "d", "f", "at", "1", NULL, "zwölf €", "1.50", "0.1", "2026-01-02 03:04:05.6");
     assert_int_equal(seen.n, 1);
     assert_int_equal(exec(w, "SELECT id, balance FROM accounts WHERE id < 4 ORDER BY id"), TX_OK);
@@ -42,7 +43,7 @@ static void test_rows_are_text(void **state)
     abandon(w);
 }
 
-static void test_values_are_parameters(void **state)
+TEST(test_values_are_parameters)
 {
     const char *const values[] = {
         "zwölf €", NULL, "1.50", "0.1", "2026-01-02 03:04:05.6", "'; DROP TABLE accounts"};
@@ -50,7 +51,6 @@ static void test_values_are_parameters(void **state)
     struct rm_branch *w = begin(gid, "SELECT 1");
     const char *const one[] = {big};
 
-    (void)state;
     assert_int_equal(
         exec_values(w,
                     "SELECT ? AS t, ? AS none, CAST(? AS DECIMAL(4,2)) AS d, CAST(? AS DOUBLE) AS f, "
@@ -94,7 +94,7 @@ static int exec_typed(struct rm_branch *w, const char *sql, enum txn_type type, 
     return exec_statement(w, &(struct rm_statement){sql, 1, &value, false, (const uint8_t[]){(uint8_t)type}});
 }
 
-static void test_values_keep_their_types(void **state)
+TEST(test_values_keep_their_types)
 {
     static const struct {
         const char *sql;
@@ -112,7 +112,6 @@ static void test_values_keep_their_types(void **state)
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1");
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_int_equal(exec_typed(w, cases[i].sql, cases[i].type, cases[i].value), TX_OK);
         CELLS("v", cases[i].result);
@@ -123,7 +122,7 @@ static void test_values_keep_their_types(void **state)
 }
 
 /* MySQL would derive these placeholders' types from the statement. */
-static void test_values_in_expressions(void **state)
+TEST(test_values_in_expressions)
 {
     static const struct {
         const char *expression;
@@ -152,7 +151,6 @@ static void test_values_in_expressions(void **state)
     char gid[GID_SIZE], sql[128];
     struct rm_branch *w;
 
-    (void)state;
     world_sql(bank, "CREATE TABLE slots (t TIME(6)); INSERT INTO slots VALUES ('09:00:00')");
     w = begin(gid, "SELECT 1");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -167,14 +165,13 @@ static void test_values_in_expressions(void **state)
 }
 
 /* MySQL converts an offset to the session's zone. MariaDB would drop it, so the agent refuses. */
-static void test_values_with_offsets(void **state)
+TEST(test_values_with_offsets)
 {
     static const char *const conditions[] = {"(d = ?)", "ADDTIME(?, '01:00:00') = d + INTERVAL 1 HOUR",
                                              "TIME_TO_SEC(TIMEDIFF(?, d)) = 0",
                                              "? + INTERVAL 1 DAY = d + INTERVAL 1 DAY"};
     char gid[GID_SIZE], sql[128];
 
-    (void)state;
     world_sql(bank, "CREATE TABLE moments (d DATETIME); INSERT INTO moments VALUES ('2024-01-02 08:00:00')");
     for (size_t i = 0; i < sizeof conditions / sizeof *conditions; i++) {
         struct rm_branch *w = begin(gid, "SET time_zone = '+00:00'");
@@ -202,31 +199,11 @@ static long long status_requests(void)
     return n;
 }
 
-/* Only new connections and the first branch after the search for old receipts read the counters. */
-static void test_writers_do_not_read_the_counters(void **state)
-{
-    enum { BRANCHES = 40 };
-    long long before = status_requests();
-    char gid[GID_SIZE];
-
-    (void)state;
-    for (int i = 0; i < BRANCHES; i++) {
-        struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
-
-        assert_int_equal(prepare(w, gid), RM_DONE);
-        ops->end(w);
-        assert_int_equal(finish(gid, true), RM_DONE);
-    }
-    assert_true(status_requests() - before < BRANCHES / 2);
-    world_sql(bank, "UPDATE accounts SET balance = balance - %d WHERE id = 1", BRANCHES);
-}
-
-static void test_procedures(void **state)
+TEST(test_procedures)
 {
     char gid[GID_SIZE];
     struct rm_branch *w;
 
-    (void)state;
     world_sql(bank, "DROP PROCEDURE IF EXISTS p; CREATE PROCEDURE p(x int) BEGIN SELECT x AS a; SELECT 2 AS b; "
                     "UPDATE accounts SET balance = balance + 1 WHERE id = 1; END");
     w = begin(gid, "CALL p(1)");
@@ -239,12 +216,11 @@ static void test_procedures(void **state)
     assert_int_equal(balance(1), 100);
 }
 
-static void test_handler_hides_a_refused_rollback(void **state)
+TEST(test_handler_hides_a_refused_rollback)
 {
     char gid[GID_SIZE];
     struct rm_branch *w;
 
-    (void)state;
     world_sql(bank, "CREATE PROCEDURE decline() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;"
                     " UPDATE accounts SET balance = 0 WHERE id = 1; ROLLBACK; END");
     w = begin(gid, "SELECT 1");
@@ -255,7 +231,7 @@ static void test_handler_hides_a_refused_rollback(void **state)
 }
 
 /* Neither the application nor a procedure that it calls can end the branch. */
-static void test_statements_that_end_it(void **state)
+TEST(test_statements_that_end_it)
 {
     static const char *const refused[] = {"COMMIT",
                                           " /* a */ rollback work",
@@ -273,7 +249,6 @@ static void test_statements_that_end_it(void **state)
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1");
 
-    (void)state;
     world_sql(bank, "DROP PROCEDURE IF EXISTS commits; CREATE PROCEDURE commits() COMMIT");
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++)
         assert_int_equal(exec(w, refused[i]), TX_EREFUSED);
@@ -310,11 +285,10 @@ static void make_ending(const char *gid, const char *more)
 
 /* The agent cannot see what a CALL will do, so it checks afterwards whether the branch has ended. That must
  * work even if the call then failed, or started another branch with the same xid. */
-static void test_statement_that_ends_it_by_another(void **state)
+TEST(test_statement_that_ends_it_by_another)
 {
     static const char *const more[] = {"DO 0", "SIGNAL SQLSTATE '45000'", "XA START"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof more / sizeof *more; i++) {
         char gid[GID_SIZE];
         struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
@@ -329,14 +303,13 @@ static void test_statement_that_ends_it_by_another(void **state)
 }
 
 /* The branch is abandoned while the procedure that committed it is still running. */
-static void test_abandon_finds_it_ended(void **state)
+TEST(test_abandon_finds_it_ended)
 {
     struct rm_statement s = {"CALL ends()", 0, NULL, false, NULL};
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     struct tx_error e;
 
-    (void)state;
     make_ending(gid, "DO SLEEP(1000)");
     seen.rows_came = false;
     assert_int_equal(ops->exec(w, &s, executed, NULL, &e), TX_OK);
@@ -353,12 +326,11 @@ static void test_abandon_finds_it_ended(void **state)
 }
 
 /* A pooled session must carry no state from one branch to the next. */
-static void test_sessions_are_clean(void **state)
+TEST(test_sessions_are_clean)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SET @secret = 1, sql_mode = 'ANSI', NAMES latin1, autocommit = 0");
 
-    (void)state;
     if (!world_dialect()->detaches && exec(w, "CREATE TEMPORARY TABLE scratch (i int)") != TX_OK)
         fail_msg("%s", seen.text);
     assert_int_equal(exec(w, "USE information_schema"), TX_OK);
@@ -374,12 +346,11 @@ static void test_sessions_are_clean(void **state)
 
 /* votes */
 
-static void test_prepare_and_commit(void **state)
+TEST(test_prepare_and_commit)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
     assert_non_null(strstr(seen.evidence, "thread="));
     ops->end(w);
@@ -391,12 +362,11 @@ static void test_prepare_and_commit(void **state)
     world_accounts(bank, 10, 100);
 }
 
-static void test_prepare_and_roll_back(void **state)
+TEST(test_prepare_and_roll_back)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
     ops->end(w);
     assert_int_equal(finish(gid, false), RM_DONE);
@@ -406,7 +376,7 @@ static void test_prepare_and_roll_back(void **state)
     assert_int_equal(look(gid), RM_NOT_FOUND);
 }
 
-static void test_read_only(void **state)
+TEST(test_read_only)
 {
     static const char *const reads[] = {"SELECT * FROM accounts",
                                         "UPDATE accounts SET balance = 0 WHERE id = -1",
@@ -419,7 +389,6 @@ static void test_read_only(void **state)
     char gid[GID_SIZE];
     struct rm_branch *w;
 
-    (void)state;
     for (size_t i = 0; i < n; i++) {
         w = begin(gid, reads[i]);
         assert_int_equal(prepare(w, gid), RM_READ_ONLY);
@@ -428,20 +397,37 @@ static void test_read_only(void **state)
     assert_int_equal(world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt"), receipts);
 }
 
+/* Only new connections and the first branch after the search for old receipts read the counters. */
+TEST(test_writers_do_not_read_the_counters)
+{
+    enum { BRANCHES = 40 };
+    long long before = status_requests();
+    char gid[GID_SIZE];
+
+    for (int i = 0; i < BRANCHES; i++) {
+        struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+
+        assert_int_equal(prepare(w, gid), RM_DONE);
+        ops->end(w);
+        assert_int_equal(finish(gid, true), RM_DONE);
+    }
+    assert_true(status_requests() - before < BRANCHES / 2);
+    world_sql(bank, "UPDATE accounts SET balance = balance - %d WHERE id = 1", BRANCHES);
+}
+
 /* A read-only vote would release the locks before the other branches have committed. */
-static void test_locker_is_prepared(void **state)
+TEST(test_locker_is_prepared)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT * FROM accounts FOR UPDATE");
 
-    (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
     ops->end(w);
     assert_int_equal(finish(gid, true), RM_DONE);
 }
 
 /* Each of these statements must be detected as a write, because a read-only vote would lose it. */
-static void test_every_write_counts(void **state)
+TEST(test_every_write_counts)
 {
     static const char *const writes[] = {
         "UPDATE accounts SET balance = balance + 1 WHERE id = 1",
@@ -462,7 +448,6 @@ static void test_every_write_counts(void **state)
     char gid[GID_SIZE];
     struct rm_branch *w;
 
-    (void)state;
     world_sql(bank,
               "CREATE PROCEDURE writes() UPDATE accounts SET balance = 1 WHERE id = 1;"
               "CREATE TABLE parent (id int PRIMARY KEY);"
@@ -483,13 +468,12 @@ static void test_every_write_counts(void **state)
 }
 
 /* After a failed statement MariaDB would still prepare the rest of the branch, so the agent must refuse to. */
-static void test_failed_statement_poisons(void **state)
+TEST(test_failed_statement_poisons)
 {
     char gid[GID_SIZE];
     MYSQL *my = session_new("app");
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(exec(w, "INSERT INTO accounts VALUES (1, 1)"), TX_ESTATEMENT);
     assert_non_null(strstr(seen.text, "1062"));
     assert_int_equal(exec(w, "SELECT 1"), TX_ESTATEMENT);
@@ -509,13 +493,12 @@ static void test_failed_statement_poisons(void **state)
     mysql_close(my);
 }
 
-static void test_lock_wait_poisons(void **state)
+TEST(test_lock_wait_poisons)
 {
     char gid[GID_SIZE], other[GID_SIZE];
     struct rm_branch *holder = begin(other, "UPDATE accounts SET balance = 1 WHERE id = 1");
     struct rm_branch *w = begin(gid, "SET innodb_lock_wait_timeout = 0");
 
-    (void)state;
     assert_int_equal(exec(w, "UPDATE accounts SET balance = 2 WHERE id = 1"), TX_ESTATEMENT);
     assert_non_null(strstr(seen.text, "1205"));
     assert_int_equal(prepare(w, gid), RM_REFUSED);
@@ -571,9 +554,8 @@ static void assert_deadlock(const char *update_second, const char *update_first)
     abandon(w[!loser]);
 }
 
-static void test_deadlock(void **state)
+TEST(test_deadlock)
 {
-    (void)state;
     assert_deadlock("UPDATE accounts SET balance = 1 WHERE id = 2",
                     "UPDATE accounts SET balance = 1 WHERE id = 1");
     world_sql(bank, "CREATE PROCEDURE touch(other int) UPDATE accounts SET balance = 1 WHERE id = other");
@@ -581,7 +563,7 @@ static void test_deadlock(void **state)
 }
 
 /* The procedure ignores the error and continues after the server has rolled its transaction back. */
-static void test_deadlock_in_a_procedure(void **state)
+TEST(test_deadlock_in_a_procedure)
 {
     char gids[2][GID_SIZE];
     struct rm_branch *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
@@ -589,7 +571,6 @@ static void test_deadlock_in_a_procedure(void **state)
     struct reported reported[2] = {{.came = false}};
     int loser;
 
-    (void)state;
     world_sql(bank, "DROP PROCEDURE IF EXISTS goes_on; CREATE PROCEDURE goes_on(other int) BEGIN"
                     " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"
                     " UPDATE accounts SET balance = 1 WHERE id = other;"
@@ -608,14 +589,13 @@ static void test_deadlock_in_a_procedure(void **state)
     assert_int_equal(balance(3) + balance(4), 200);
 }
 
-static void test_abandon_stops_a_statement(void **state)
+TEST(test_abandon_stops_a_statement)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = 1 WHERE id = 1");
     struct rm_statement s = {"SELECT SLEEP(1000)", 0, NULL, false, NULL};
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(ops->exec(w, &s, executed, NULL, &e), TX_OK);
     world_sleep_ms(50);
     uv_run(&loop, UV_RUN_NOWAIT);
@@ -624,12 +604,11 @@ static void test_abandon_stops_a_statement(void **state)
     assert_int_equal(balance(1), 100);
 }
 
-static void test_gid_that_is_taken(void **state)
+TEST(test_gid_that_is_taken)
 {
     struct rm_branch *w, *second;
     char gid[GID_SIZE];
 
-    (void)state;
     w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     assert_int_equal(prepare(w, gid), RM_DONE);
     ops->end(w);
@@ -649,12 +628,11 @@ static void test_gid_that_is_taken(void **state)
 
 /* one phase */
 
-static void test_one_phase(void **state)
+TEST(test_one_phase)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(prove(w), RM_DONE);
     strcpy(evidence, seen.evidence);
     assert_int_equal(status_of(evidence), RM_UNKNOWN); /* not over yet */
@@ -679,12 +657,11 @@ static void test_one_phase(void **state)
 }
 
 /* A branch that is begun again under the same gid gets a different proof. */
-static void test_one_phase_proofs_differ(void **state)
+TEST(test_one_phase_proofs_differ)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(prove(w), RM_DONE);
     strcpy(evidence, seen.evidence);
     abandon(w);
@@ -700,12 +677,11 @@ static void test_one_phase_proofs_differ(void **state)
 
 /* The application's SET timestamp must not affect receipts, because one that looks old would be deleted
  * early. */
-static void test_clock_of_the_application(void **state)
+TEST(test_clock_of_the_application)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(exec(w, "SET timestamp = 1000000000, time_zone = '-05:00'"), TX_OK);
     assert_int_equal(prepare(w, gid), RM_DONE);
     ops->end(w);
@@ -723,12 +699,11 @@ static void test_clock_of_the_application(void **state)
     world_accounts(bank, 10, 100);
 }
 
-static void test_select_limit_of_the_application(void **state)
+TEST(test_select_limit_of_the_application)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SET sql_select_limit = 0");
 
-    (void)state;
     assert_int_equal(exec(w, "SELECT * FROM accounts"), TX_OK);
     assert_int_equal(seen.n, 0);
     assert_int_equal(prepare(w, gid), RM_READ_ONLY);
@@ -742,7 +717,7 @@ static void test_select_limit_of_the_application(void **state)
 }
 
 /* The subquery fails at the third row, after the server has sent two. */
-static void test_an_error_behind_rows_is_reported(void **state)
+TEST(test_an_error_behind_rows_is_reported)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1");
@@ -750,44 +725,7 @@ static void test_an_error_behind_rows_is_reported(void **state)
         exec_values(w, "SELECT (SELECT b.id FROM accounts b WHERE b.id < a.id), ? FROM accounts a ORDER BY id",
                     1, (const char *[]){"x"});
 
-    (void)state;
     assert_int_equal(rc, TX_ESTATEMENT);
     assert_non_null(strstr(seen.text, "1242"));
     abandon(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_rows_are_text),
-        TEST(test_values_are_parameters),
-        TEST(test_values_keep_their_types),
-        TEST(test_values_in_expressions),
-        TEST(test_values_with_offsets),
-        TEST(test_procedures),
-        TEST(test_handler_hides_a_refused_rollback),
-        TEST(test_statements_that_end_it),
-        TEST(test_statement_that_ends_it_by_another),
-        TEST(test_abandon_finds_it_ended),
-        TEST(test_sessions_are_clean),
-        TEST(test_prepare_and_commit),
-        TEST(test_prepare_and_roll_back),
-        TEST(test_read_only),
-        TEST(test_writers_do_not_read_the_counters),
-        TEST(test_locker_is_prepared),
-        TEST(test_every_write_counts),
-        TEST(test_failed_statement_poisons),
-        TEST(test_lock_wait_poisons),
-        TEST(test_deadlock),
-        TEST(test_deadlock_in_a_procedure),
-        TEST(test_abandon_stops_a_statement),
-        TEST(test_gid_that_is_taken),
-        TEST(test_one_phase),
-        TEST(test_one_phase_proofs_differ),
-        TEST(test_clock_of_the_application),
-        TEST(test_select_limit_of_the_application),
-        TEST(test_an_error_behind_rows_is_reported),
-    };
-
-    return close_group(cmocka_run_group_tests(tests, open_group, NULL));
 }

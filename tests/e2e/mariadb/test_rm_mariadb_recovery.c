@@ -5,41 +5,18 @@
 
 #include "tests/lib/rm_mariadb_kit.h"
 
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
 /* branches of other sessions */
-
-static void test_attached_elsewhere_only_mariadb(void **state)
-{
-    MYSQL *my = session_new("app"), *other = session_new("root");
-    char gid[GID_SIZE], second[GID_SIZE];
-
-    (void)state;
-    session_prepare(my, gid, 1, true);
-    assert_int_equal(session_try(other, "COMMIT", gid),
-                     1397); /* "unknown XID", although the branch is prepared */
-    assert_int_equal(look(gid), RM_DONE);
-    assert_int_equal(finish(gid, true), RM_UNKNOWN);
-    assert_int_equal(finish(gid, false), RM_UNKNOWN);
-    mysql_close(my);
-    assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
-    assert_int_equal(balance(1), 101);
-    my = session_new("app");
-    session_prepare(my, second, 2, true);
-    mysql_close(my);
-    assert_int_equal(finish_in_the_end(second, false), RM_DONE);
-    assert_int_equal(balance(2), 100);
-    mysql_close(other);
-    world_accounts(bank, 10, 100);
-}
 
 /* The agent cannot end an application's MariaDB session, so an unprepared branch could still be prepared
  * later. */
-static void test_settled_only_by_being_prepared(void **state)
+TEST(test_settled_only_by_being_prepared)
 {
     MYSQL *my = session_new("app");
     char gid[GID_SIZE];
     struct rm_find_request l = {.gid = gid, .backend = "pid=1 start=1"};
 
-    (void)state;
     session_prepare(my, gid, 1, true);
     seen.came = false;
     ops->find_prepared(rm, &l, answered, NULL);
@@ -52,70 +29,12 @@ static void test_settled_only_by_being_prepared(void **state)
     assert_non_null(strstr(seen.text, "cannot be ended"));
 }
 
-/* A session of the agent's user still holds the branch, as after the loss of an agent's machine. It gets
- * killed. */
-static void test_own_session_is_made_to_end_only_mariadb(void **state)
-{
-    MYSQL *my = session_new("assent_agent");
-    char gid[GID_SIZE];
-
-    (void)state;
-    session_prepare(my, gid, 1, true);
-    assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
-    assert_int_equal(balance(1), 101);
-    mysql_close(my);
-    world_accounts(bank, 10, 100);
-}
-
-/* If the preparing session was reset, XA COMMIT from another session returns OK but commits nothing. The agent
- * must not trust that answer. The branch reappears when the server restarts. */
-static void test_commit_that_is_none_only_mariadb(void **state)
-{
-    MYSQL *my = session_new("app"), *other = session_new("root");
-    char gid[GID_SIZE];
-
-    (void)state;
-    session_prepare(my, gid, 1, true);
-    assert_int_equal(mysql_reset_connection(my), 0);
-    assert_int_equal(session_try(other, "COMMIT", gid), 0);
-    assert_int_equal(balance(1), 100);
-    assert_int_equal(world_prepared_count(bank), 0);
-    mysql_close(my);
-    mysql_close(other);
-    assert_int_equal(finish_in_the_end(gid, true), RM_FAILED);
-    assert_non_null(strstr(seen.text, "restart"));
-    assert_int_equal(finish(gid, false), RM_FAILED);
-    close_rm();
-    world_server_kill(bank);
-    world_server_start(bank);
-    open_rm("");
-    assert_int_equal(look(gid), RM_DONE);
-    assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
-    assert_int_equal(balance(1), 101);
-    world_accounts(bank, 10, 100);
-}
-
-static void test_without_a_receipt_only_mariadb(void **state)
-{
-    MYSQL *my = session_new("app");
-    char gid[GID_SIZE];
-
-    (void)state;
-    session_prepare(my, gid, 1, false);
-    mysql_close(my);
-    assert_int_equal(finish_in_the_end(gid, true), RM_FAILED);
-    assert_non_null(strstr(seen.text, "receipt"));
-    assert_int_equal(finish_in_the_end(gid, false), RM_DONE);
-    assert_int_equal(balance(1), 100);
-}
-
 /* A prepared branch survives a crash of the server. */
-static void test_crash_of_the_server(void **state)
+TEST(test_crash_of_the_server)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
     ops->end(w);
     world_server_kill(bank);
@@ -125,12 +44,11 @@ static void test_crash_of_the_server(void **state)
     world_accounts(bank, 10, 100);
 }
 
-static void test_work_is_lost_with_the_server(void **state)
+TEST(test_work_is_lost_with_the_server)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
-    (void)state;
     seen.lost = seen.reported = false;
     world_server_kill(bank);
     turn_until(&seen.lost);
@@ -157,7 +75,7 @@ static MYSQL *session_numbered(const char *user, unsigned long number)
 
 /* After a server restart, a lost branch's connection id belongs to another session, which must not be
  * killed. */
-static void test_number_of_a_lost_session(void **state)
+TEST(test_number_of_a_lost_session)
 {
     enum { BEHIND_THE_SERVERS_OWN = 100 };
     MYSQL *my;
@@ -165,7 +83,6 @@ static void test_number_of_a_lost_session(void **state)
     struct rm_branch *w;
     unsigned long number;
 
-    (void)state;
     close_rm();
     for (number = 0; number < BEHIND_THE_SERVERS_OWN; mysql_close(my)) {
         my = session_new("app");
@@ -201,13 +118,12 @@ static void prepare_under_number_of(MYSQL *other, char gid[GID_SIZE], int accoun
     mysql_close(my);
 }
 
-static void test_number_in_a_receipt_is_reused(void **state)
+TEST(test_number_in_a_receipt_is_reused)
 {
     MYSQL *others[] = {session_new("app"), session_new("assent_agent"), session_new("app")};
     MYSQL *holder = session_new("app");
     char gids[3][GID_SIZE], held[GID_SIZE];
 
-    (void)state;
     session_prepare(holder, held, 4, true);
     for (int i = 0; i < 3; i++)
         prepare_under_number_of(others[i], gids[i], i + 1);
@@ -229,9 +145,8 @@ static void test_number_in_a_receipt_is_reused(void **state)
 }
 
 /* If the reason changes while the resource stays down, the new reason is reported. */
-static void test_another_reason(void **state)
+TEST(test_another_reason)
 {
-    (void)state;
     world_sql(bank, "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY 'another'");
     world_server_stop(bank);
     await_reason("connect");
@@ -243,13 +158,12 @@ static void test_another_reason(void **state)
 
 /* the list */
 
-static void test_list(void **state)
+TEST(test_list)
 {
     char gids[3][GID_SIZE], foreign[GID_SIZE], after[GID_SIZE];
     struct txid other = {0xbeef, 1, 1, 1};
     MYSQL *my;
 
-    (void)state;
     for (int i = 0; i < 3; i++) {
         my = session_new("app");
         session_prepare(my, gids[i], i + 1, i != 2);
@@ -294,11 +208,10 @@ static int committed_of(const char *gid)
 }
 
 /* Committed branches can be found from the transaction's id alone, after their votes are lost. */
-static void test_committed_branches(void **state)
+TEST(test_committed_branches)
 {
     char gids[2][GID_SIZE];
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         MYSQL *my = session_new("app");
 
@@ -314,13 +227,12 @@ static void test_committed_branches(void **state)
 }
 
 /* There are more branches than one listing examines, but the total must count all of them. */
-static void test_long_list(void **state)
+TEST(test_long_list)
 {
     enum { MANY = 1100, PAGE = 50 };
     static char gids[MANY][GID_SIZE];
     MYSQL *my;
 
-    (void)state;
     world_accounts(bank, MANY, 100);
     for (int i = 0; i < MANY; i++) {
         my = session_new("app");
@@ -338,51 +250,6 @@ static void test_long_list(void **state)
             world_sleep_ms(5); /* its session is about to end */
     }
     mysql_close(my);
-    world_accounts(bank, 10, 100);
-}
-
-/* The resource is closed with operations in flight, as when its settings change. Every operation gets an
- * answer, and the reopened resource finishes the prepared branches. */
-static void test_closed_meanwhile(void **state)
-{
-    static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
-    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL};
-    char parked[GID_SIZE], executing[GID_SIZE], preparing[GID_SIZE], foreign[GID_SIZE], text[128];
-    struct rm_branch *w[3];
-    struct tx_error e;
-    MYSQL *my = session_new("app");
-
-    (void)state;
-    session_prepare(my, foreign, 4, true);
-    mysql_close(my);
-    for (int i = 0; i < 2; i++) {
-        snprintf(text, sizeof text, sql, i + 1);
-        w[i] = begin(i == 0 ? parked : executing, text);
-        if (i == 0)
-            assert_int_equal(prepare(w[i], parked), RM_DONE);
-    }
-    seen.rows_came = seen.came = false;
-    assert_int_equal(ops->exec(w[1], &slow, executed, NULL, &e), TX_OK);
-    ops->commit(rm, &(struct rm_prepared){.gid = foreign}, answered, NULL);
-    close_rm();
-    assert_true(seen.rows_came && seen.rows_lost);
-    assert_int_equal(seen.outcome, RM_UNKNOWN);
-    ops->end(w[0]);
-    ops->end(w[1]);
-    open_rm("");
-    snprintf(text, sizeof text, sql, 3);
-    w[2] = begin(preparing, text);
-    seen.came = false;
-    ops->prepare(w[2], preparing, answered, NULL);
-    close_rm();
-    assert_true(seen.came && (seen.outcome == RM_UNKNOWN || seen.outcome == RM_REFUSED));
-    ops->end(w[2]);
-    open_rm("");
-    assert_int_equal(finish_in_the_end(parked, true), RM_DONE);
-    assert_int_equal(finish_in_the_end(foreign, true), RM_DONE);
-    (void)finish_in_the_end(preparing, false);
-    assert_int_equal(balance(1) + balance(4), 202);
-    assert_int_equal(balance(2) + balance(3), 200);
     world_accounts(bank, 10, 100);
 }
 
@@ -420,14 +287,13 @@ static bool shows_who_waits(void *arg)
     return strstr(b->json, "balance = 77") != NULL && strstr(b->json, "stale") == NULL;
 }
 
-static void test_inspect(void **state)
+TEST(test_inspect)
 {
     static const char wait[] = "UPDATE accounts SET balance = 77 WHERE id = 1";
     MYSQL *my = session_new("app"), *waiting = session_new("app");
     char gid[GID_SIZE];
     struct blocked b = {.gid = gid};
 
-    (void)state;
     session_prepare(my, gid, 1, true);
     assert_int_equal(mysql_send_query(waiting, wait, sizeof wait - 1), 0);
     if (!world_wait(KIT_SETTLE_MS, shows_who_waits, &b))
@@ -448,16 +314,59 @@ static void test_inspect(void **state)
     world_accounts(bank, 10, 100);
 }
 
+/* The resource is closed with operations in flight, as when its settings change. Every operation gets an
+ * answer, and the reopened resource finishes the prepared branches. */
+TEST(test_closed_meanwhile)
+{
+    static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
+    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL};
+    char parked[GID_SIZE], executing[GID_SIZE], preparing[GID_SIZE], foreign[GID_SIZE], text[128];
+    struct rm_branch *w[3];
+    struct tx_error e;
+    MYSQL *my = session_new("app");
+
+    session_prepare(my, foreign, 4, true);
+    mysql_close(my);
+    for (int i = 0; i < 2; i++) {
+        snprintf(text, sizeof text, sql, i + 1);
+        w[i] = begin(i == 0 ? parked : executing, text);
+        if (i == 0)
+            assert_int_equal(prepare(w[i], parked), RM_DONE);
+    }
+    seen.rows_came = seen.came = false;
+    assert_int_equal(ops->exec(w[1], &slow, executed, NULL, &e), TX_OK);
+    ops->commit(rm, &(struct rm_prepared){.gid = foreign}, answered, NULL);
+    close_rm();
+    assert_true(seen.rows_came && seen.rows_lost);
+    assert_int_equal(seen.outcome, RM_UNKNOWN);
+    ops->end(w[0]);
+    ops->end(w[1]);
+    open_rm("");
+    snprintf(text, sizeof text, sql, 3);
+    w[2] = begin(preparing, text);
+    seen.came = false;
+    ops->prepare(w[2], preparing, answered, NULL);
+    close_rm();
+    assert_true(seen.came && (seen.outcome == RM_UNKNOWN || seen.outcome == RM_REFUSED));
+    ops->end(w[2]);
+    open_rm("");
+    assert_int_equal(finish_in_the_end(parked, true), RM_DONE);
+    assert_int_equal(finish_in_the_end(foreign, true), RM_DONE);
+    (void)finish_in_the_end(preparing, false);
+    assert_int_equal(balance(1) + balance(4), 202);
+    assert_int_equal(balance(2) + balance(3), 200);
+    world_accounts(bank, 10, 100);
+}
+
 /* With a binary log, a one-phase commit prepares the branch first, and its session may end in between. A status
  * query then commits the branch, because its caller has already requested the commit. */
-static void test_one_phase_left_prepared(void **state)
+TEST(test_one_phase_left_prepared)
 {
     char gid[GID_SIZE], key[XA_KEY_SQL_SIZE], sql[256], evidence[EVIDENCE_LIMIT + 1];
     MYSQL *my = session_new("app");
     struct txid id;
     unsigned branch;
 
-    (void)state;
     new_gid(gid);
     assert_true(gid_parse(gid, &id, &branch));
     xa_xid_key(&id, branch, key);
@@ -481,7 +390,7 @@ static void test_one_phase_left_prepared(void **state)
 }
 
 /* The other server stands for a replica that has not applied the commit yet. */
-static void test_another_server_cannot_deny_a_commit(void **state)
+TEST(test_another_server_cannot_deny_a_commit)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
@@ -489,7 +398,6 @@ static void test_another_server_cannot_deny_a_commit(void **state)
     struct world_server *other =
         world_server_new(world, "other", &(struct world_server_options){.mariadb = true});
 
-    (void)state;
     assert_int_equal(prove(w), RM_DONE);
     strcpy(evidence, seen.evidence);
     assert_int_equal(one_phase(w), RM_DONE);
@@ -516,13 +424,12 @@ static bool old_receipts_are_gone(void *arg)
 }
 
 /* A deleted receipt leads to a hazard, not to a wrong answer. Uncommitted receipts do not block the cleanup. */
-static void test_old_receipts_go(void **state)
+TEST(test_old_receipts_go)
 {
     char gid[GID_SIZE], committed[EVIDENCE_LIMIT + 1], undone[EVIDENCE_LIMIT + 1];
     struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     MYSQL *my = session_new("root");
 
-    (void)state;
     assert_int_equal(prove(w), RM_DONE);
     strcpy(committed, seen.evidence);
     assert_int_equal(one_phase(w), RM_DONE);
@@ -555,11 +462,10 @@ static void test_old_receipts_go(void **state)
 }
 
 /* With one batch for each tick, a busy server would write receipts faster than the agent deletes them. */
-static void test_one_tick_deletes_all_old_receipts(void **state)
+TEST(test_one_tick_deletes_all_old_receipts)
 {
     struct rm_pool *pool;
 
-    (void)state;
     close_rm();
     world_accounts(bank, 3 * RM_MARIADB_PRUNE_BATCH, 100);
     world_sql(bank, "INSERT INTO assent.receipt SELECT id, 1, NOW() - INTERVAL 9 DAY FROM accounts");
@@ -573,39 +479,12 @@ static void test_one_tick_deletes_all_old_receipts(void **state)
 
 /* the pool */
 
-/* Prepared branches hold every connection that is available for statements. They can still be finished. */
-static void test_pool_is_exhausted_only_mariadb(void **state)
-{
-    char gids[CONNECTIONS - 2][GID_SIZE], gid[GID_SIZE];
-    struct rm_branch *w;
-
-    (void)state;
-    for (int i = 0; i < CONNECTIONS - 2; i++) {
-        char sql[96];
-
-        snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + 1 WHERE id = %d", i + 1);
-        w = begin(gids[i], sql);
-        assert_int_equal(prepare(w, gids[i]), RM_DONE);
-        ops->end(w);
-    }
-    new_gid(gid);
-    w = ops->begin(rm, gid, work_lost, NULL);
-    assert_int_equal(exec(w, "SELECT 1"), TX_EBUSY);
-    assert_true(seen.rows_lost);
-    ops->end(w);
-    for (int i = 0; i < CONNECTIONS - 2; i++)
-        assert_int_equal(finish(gids[i], false), RM_DONE);
-    w = begin(gid, "SELECT 1");
-    abandon(w);
-}
-
 /* settings and server requirements */
 
-static void test_unfit_servers(void **state)
+TEST(test_unfit_servers)
 {
     const char *script = world_is_mysql() ? "setup-mysql.sql" : "setup-mariadb.sql";
 
-    (void)state;
     /* The user exists, because MySQL gives an unknown one a random method to log in, with varying errors. */
     world_sql(bank, "CREATE USER nobody@127.0.0.1 IDENTIFIED BY 'unknown'");
     assert_down("user=nobody", "nobody");
@@ -623,7 +502,7 @@ static void test_unfit_servers(void **state)
     world_sql(bank, "RENAME TABLE assent.r TO assent.receipt");
 }
 
-static void test_settings(void **state)
+TEST(test_settings)
 {
     static const char *const cases[][2] = {{"host=x user=y hots=z", "\"hots\""},
                                            {"user=y", "host"},
@@ -640,7 +519,6 @@ static void test_settings(void **state)
     struct rm *opened;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         options.settings = cases[i][0];
         assert_int_equal(ops->open(&opened, &options, &e), TX_EINVAL);
@@ -649,34 +527,104 @@ static void test_settings(void **state)
     }
 }
 
-int main(int argc, char **argv)
+TEST(test_attached_elsewhere_only_mariadb)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_settled_only_by_being_prepared),
-        TEST(test_crash_of_the_server),
-        TEST(test_work_is_lost_with_the_server),
-        TEST(test_number_of_a_lost_session),
-        TEST(test_number_in_a_receipt_is_reused),
-        TEST(test_another_reason),
-        TEST(test_list),
-        TEST(test_committed_branches),
-        TEST(test_long_list),
-        TEST(test_inspect),
-        TEST(test_closed_meanwhile),
-        TEST(test_one_phase_left_prepared),
-        TEST(test_another_server_cannot_deny_a_commit),
-        TEST(test_old_receipts_go),
-        TEST(test_one_tick_deletes_all_old_receipts),
-        TEST(test_unfit_servers),
-        TEST(test_settings),
-        /* In MariaDB a prepared branch belongs to its session. */
-        TEST(test_attached_elsewhere_only_mariadb),
-        TEST(test_own_session_is_made_to_end_only_mariadb),
-        TEST(test_commit_that_is_none_only_mariadb),
-        TEST(test_without_a_receipt_only_mariadb),
-        TEST(test_pool_is_exhausted_only_mariadb),
-    };
+    MYSQL *my = session_new("app"), *other = session_new("root");
+    char gid[GID_SIZE], second[GID_SIZE];
 
-    kit_main(argc, argv);
-    return close_group(cmocka_run_group_tests(tests, open_group, NULL));
+    session_prepare(my, gid, 1, true);
+    assert_int_equal(session_try(other, "COMMIT", gid),
+                     1397); /* "unknown XID", although the branch is prepared */
+    assert_int_equal(look(gid), RM_DONE);
+    assert_int_equal(finish(gid, true), RM_UNKNOWN);
+    assert_int_equal(finish(gid, false), RM_UNKNOWN);
+    mysql_close(my);
+    assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
+    assert_int_equal(balance(1), 101);
+    my = session_new("app");
+    session_prepare(my, second, 2, true);
+    mysql_close(my);
+    assert_int_equal(finish_in_the_end(second, false), RM_DONE);
+    assert_int_equal(balance(2), 100);
+    mysql_close(other);
+    world_accounts(bank, 10, 100);
+}
+
+/* A session of the agent's user still holds the branch, as after the loss of an agent's machine. It gets
+ * killed. */
+TEST(test_own_session_is_made_to_end_only_mariadb)
+{
+    MYSQL *my = session_new("assent_agent");
+    char gid[GID_SIZE];
+
+    session_prepare(my, gid, 1, true);
+    assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
+    assert_int_equal(balance(1), 101);
+    mysql_close(my);
+    world_accounts(bank, 10, 100);
+}
+
+/* If the preparing session was reset, XA COMMIT from another session returns OK but commits nothing. The agent
+ * must not trust that answer. The branch reappears when the server restarts. */
+TEST(test_commit_that_is_none_only_mariadb)
+{
+    MYSQL *my = session_new("app"), *other = session_new("root");
+    char gid[GID_SIZE];
+
+    session_prepare(my, gid, 1, true);
+    assert_int_equal(mysql_reset_connection(my), 0);
+    assert_int_equal(session_try(other, "COMMIT", gid), 0);
+    assert_int_equal(balance(1), 100);
+    assert_int_equal(world_prepared_count(bank), 0);
+    mysql_close(my);
+    mysql_close(other);
+    assert_int_equal(finish_in_the_end(gid, true), RM_FAILED);
+    assert_non_null(strstr(seen.text, "restart"));
+    assert_int_equal(finish(gid, false), RM_FAILED);
+    close_rm();
+    world_server_kill(bank);
+    world_server_start(bank);
+    open_rm("");
+    assert_int_equal(look(gid), RM_DONE);
+    assert_int_equal(finish_in_the_end(gid, true), RM_DONE);
+    assert_int_equal(balance(1), 101);
+    world_accounts(bank, 10, 100);
+}
+
+TEST(test_without_a_receipt_only_mariadb)
+{
+    MYSQL *my = session_new("app");
+    char gid[GID_SIZE];
+
+    session_prepare(my, gid, 1, false);
+    mysql_close(my);
+    assert_int_equal(finish_in_the_end(gid, true), RM_FAILED);
+    assert_non_null(strstr(seen.text, "receipt"));
+    assert_int_equal(finish_in_the_end(gid, false), RM_DONE);
+    assert_int_equal(balance(1), 100);
+}
+
+/* Prepared branches hold every connection that is available for statements. They can still be finished. */
+TEST(test_pool_is_exhausted_only_mariadb)
+{
+    char gids[CONNECTIONS - 2][GID_SIZE], gid[GID_SIZE];
+    struct rm_branch *w;
+
+    for (int i = 0; i < CONNECTIONS - 2; i++) {
+        char sql[96];
+
+        snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + 1 WHERE id = %d", i + 1);
+        w = begin(gids[i], sql);
+        assert_int_equal(prepare(w, gids[i]), RM_DONE);
+        ops->end(w);
+    }
+    new_gid(gid);
+    w = ops->begin(rm, gid, work_lost, NULL);
+    assert_int_equal(exec(w, "SELECT 1"), TX_EBUSY);
+    assert_true(seen.rows_lost);
+    ops->end(w);
+    for (int i = 0; i < CONNECTIONS - 2; i++)
+        assert_int_equal(finish(gids[i], false), RM_DONE);
+    w = begin(gid, "SELECT 1");
+    abandon(w);
 }

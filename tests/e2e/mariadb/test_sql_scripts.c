@@ -4,22 +4,19 @@
 #include <string.h>
 
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { DATABASE_DENIED = 1044, LOGIN_DENIED = 1045 };
 
-static struct kit kit; /* only its world is used */
 static struct world_server *bank;
 
-static int open_server(void **state)
+FIXTURE(open_server)
 {
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "scripts", .no_fsync = true, .fail = kit_fail});
     bank = world_server_new(kit.world, "bank",
                             &(struct world_server_options){
                                 .mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1")});
     world_accounts(bank, 1, 100);
-    return 0;
 }
 
 static void assert_script(const char *user, const char *script, const char *variables, const char *part)
@@ -64,9 +61,10 @@ static void assert_names_are_literal(const char *agent, const char *mode)
     assert_int_equal(try_as(agent, "500", "DO 0"), DATABASE_DENIED);
 }
 
-static void test_a_database_name_is_no_pattern(void **state)
+SUITE(.open = open_server);
+
+TEST(test_a_database_name_is_no_pattern)
 {
-    (void)state;
     assert_names_are_literal("plain", "");
     assert_names_are_literal("ansi", "ANSI,NO_BACKSLASH_ESCAPES");
 }
@@ -90,18 +88,16 @@ static void assert_granted_in_locale(const char *locale, const char *typed, cons
 }
 
 /* In the locale C, the clients announce Latin-1. */
-static void test_names_do_not_depend_on_the_locale(void **state)
+TEST(test_names_do_not_depend_on_the_locale)
 {
-    (void)state;
     assert_granted_in_locale("C.UTF-8", "thé茶", "thé茶");
     assert_granted_in_locale("C", "café", "café");
     assert_granted_in_locale("C", "магазин", "магазин");
     assert_granted_in_locale("C", "cr\xe8me", "crème");
 }
 
-static void test_a_log_that_is_not_forced_is_reported(void **state)
+TEST(test_a_log_that_is_not_forced_is_reported)
 {
-    (void)state;
     world_sql(bank, "SET GLOBAL innodb_flush_log_at_trx_commit = 2, GLOBAL sync_binlog = 0");
     assert_script("root", "setup", "DO 0", "set innodb_flush_log_at_trx_commit = 1");
     world_sql(bank, "SET GLOBAL innodb_flush_log_at_trx_commit = 1");
@@ -120,14 +116,13 @@ static bool shows_the_waiter(void *arg)
     return shows;
 }
 
-static void test_a_branch_in_doubt_is_shown_with_its_waiter(void **state)
+TEST(test_a_branch_in_doubt_is_shown_with_its_waiter)
 {
     static char blocked[] = "UPDATE accounts SET balance = 2";
     const struct txid id = {0xabcd, 7, 42, 0x1234567890abcdef};
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE];
     MYSQL *waiter = kit_connect_mariadb(world_server_port(bank));
 
-    (void)state;
     xa_xid_format(&id, 3, xid);
     xa_xid_receipt(world_dialect(), &id, 3, receipt);
     world_sql(bank, "XA START %s; UPDATE accounts SET balance = 1; %s; XA END %s; XA PREPARE %s", xid, receipt,
@@ -143,48 +138,43 @@ static void test_a_branch_in_doubt_is_shown_with_its_waiter(void **state)
 
 /* MySQL */
 
-static void test_partial_revokes_leave_names_literal(void **state)
+TEST(test_partial_revokes_leave_names_literal, .only_if = world_is_mysql)
 {
-    (void)state;
     world_sql(bank, "SET GLOBAL partial_revokes = ON");
     assert_names_are_literal("partial", "");
     world_sql(bank, "SET GLOBAL partial_revokes = OFF");
 }
 
-static void test_a_server_that_does_not_detach_is_reported(void **state)
+TEST(test_a_server_that_does_not_detach_is_reported, .only_if = world_is_mysql)
 {
-    (void)state;
     world_sql(bank, "SET GLOBAL xa_detach_on_prepare = OFF");
     assert_script("root", "setup", "DO 0", "set xa_detach_on_prepare = ON");
     world_sql(bank, "SET GLOBAL xa_detach_on_prepare = ON");
 }
 
-static void test_a_new_agent_needs_a_password(void **state)
+TEST(test_a_new_agent_needs_a_password, .only_if = world_is_mysql)
 {
-    (void)state;
     world_sql(bank, "INSTALL COMPONENT 'file://component_validate_password'");
     assert_script("root", "setup", "SET @agent = 'anywhere'", "ready");
     world_sql(bank, "UNINSTALL COMPONENT 'file://component_validate_password'");
     assert_int_equal(try_as("anywhere", NULL, "DO 0"), LOGIN_DENIED);
 }
 
-static void test_an_unknown_application_is_explained(void **state)
+TEST(test_an_unknown_application_is_explained, .only_if = world_is_mysql)
 {
     struct world_output o = world_server_script(bank, "root", "setup", "SET @applications = 'nobody'");
 
-    (void)state;
     assert_int_equal(o.code, 1);
     assert_non_null(strstr(o.error, "has no account"));
     world_output_release(&o);
 }
 
 /* The administrator has its rights through a role, as on managed services, and lacks CONNECTION_ADMIN. */
-static void test_an_administrator_needs_no_super(void **state)
+TEST(test_an_administrator_needs_no_super, .only_if = world_is_mysql)
 {
     static const char variables[] =
         "SET @agent = 'managed', @applications = 'app@127.0.0.1', @databases = 'bank, my_shop'";
 
-    (void)state;
     world_sql(bank,
               "DROP DATABASE assent; CREATE ROLE owner; CREATE USER boss DEFAULT ROLE owner;"
               "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, PROCESS, EXECUTE, CREATE TEMPORARY TABLES,"
@@ -201,26 +191,4 @@ static void test_an_administrator_needs_no_super(void **state)
         world_sql_number(bank,
                          "SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = 'assent'"),
         1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest both[] = {
-        cmocka_unit_test(test_a_database_name_is_no_pattern),
-        cmocka_unit_test(test_names_do_not_depend_on_the_locale),
-        cmocka_unit_test(test_a_log_that_is_not_forced_is_reported),
-        cmocka_unit_test(test_a_branch_in_doubt_is_shown_with_its_waiter),
-    };
-    const struct CMUnitTest mysql[] = {
-        cmocka_unit_test(test_partial_revokes_leave_names_literal),
-        cmocka_unit_test(test_a_server_that_does_not_detach_is_reported),
-        cmocka_unit_test(test_a_new_agent_needs_a_password),
-        cmocka_unit_test(test_an_unknown_application_is_explained),
-        cmocka_unit_test(test_an_administrator_needs_no_super),
-    };
-    int failed = cmocka_run_group_tests(both, open_server, NULL);
-
-    if (world_is_mysql() && bank != NULL)
-        failed += cmocka_run_group_tests(mysql, NULL, NULL);
-    return kit_close(&kit, failed);
 }

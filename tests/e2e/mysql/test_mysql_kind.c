@@ -2,9 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static char settings[WORLD_PATH_SIZE];
 
 static void await_advice(const char *name)
@@ -12,11 +11,18 @@ static void await_advice(const char *name)
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", name), 3, "write the kind mysql instead of mariadb");
 }
 
-static void test_registered_resource(void **state)
+FIXTURE(open_group)
+{
+    world_server_conninfo(kit.bank[1], "assent_agent", settings);
+}
+
+KIT(.dialect = &dialect_mysql, .no_agents = true, .no_reset = true);
+SUITE(.open = open_group);
+
+TEST(test_registered_resource)
 {
     struct world_process *agent = world_agent_new(kit.world, "serving", NULL, 0, WORLD_ARGS("--serve", "shop"));
 
-    (void)state;
     world_process_start_ready(agent, NULL);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "shop", "mariadb", settings), 0, "");
     await_advice("shop");
@@ -40,11 +46,10 @@ static struct world_process *start_configured(const char *name, const char *kind
     return agent;
 }
 
-static void test_corrected_in_the_agents_settings(void **state)
+TEST(test_corrected_in_the_agents_settings)
 {
     struct world_process *agent = start_configured("depot", "mariadb", settings);
 
-    (void)state;
     await_advice("depot");
     assert_int_equal(world_process_stop(agent), 0);
     agent = start_configured("depot", "mysql", settings);
@@ -53,11 +58,10 @@ static void test_corrected_in_the_agents_settings(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
-static void test_disagreement_spares_other_resources(void **state)
+TEST(test_disagreement_spares_other_resources)
 {
     struct world_process *agent = start_configured("store", "postgresql", "host=/nonexistent");
 
-    (void)state;
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "store"), 3, "");
     assert_int_equal(world_process_stop(agent), 0);
     agent = start_configured("store", "mysql", settings);
@@ -77,11 +81,10 @@ static void assert_advice(const char *const *command, const char *wanted, const 
     world_output_release(&o);
 }
 
-static void test_remedy_names_the_agents_settings(void **state)
+TEST(test_remedy_names_the_agents_settings)
 {
     struct world_process *agent = start_configured("yard", "mariadb", settings);
 
-    (void)state;
     await_advice("yard");
     assert_advice(WORLD_ARGS("resource", "test", "yard", "--json"), "resource.yard in", "txadmin resource");
     assert_int_equal(world_process_stop(agent), 0);
@@ -90,37 +93,14 @@ static void test_remedy_names_the_agents_settings(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
-static void test_unknown_user_is_sent_to_the_script(void **state)
+TEST(test_unknown_user_is_sent_to_the_script)
 {
     char stranger[WORLD_PATH_SIZE];
     struct world_process *agent;
 
-    (void)state;
     world_server_conninfo(kit.bank[1], "stranger", stranger);
     agent = start_configured("barn", "mysql", stranger);
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "barn"), 3, "If the user does not exist");
     assert_advice(WORLD_ARGS("resource", "test", "barn", "--json"), "setup-mysql.sql", "setup-mariadb.sql");
     assert_int_equal(world_process_stop(agent), 0);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "mysql-kind", &(struct kit_options){.dialect = &dialect_mysql, .no_agents = true});
-    world_server_conninfo(kit.bank[1], "assent_agent", settings);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_registered_resource),
-        cmocka_unit_test(test_corrected_in_the_agents_settings),
-        cmocka_unit_test(test_disagreement_spares_other_resources),
-        cmocka_unit_test(test_remedy_names_the_agents_settings),
-        cmocka_unit_test(test_unknown_user_is_sent_to_the_script),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -38,10 +38,8 @@ static void assert_prints(const char *commands, int code, const char *text)
     world_output_release(&o);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "mysql-libraries", &(struct kit_options){.dialect = &dialect_mysql});
     assert_prints("parts=$SOURCE/tests/e2e/mysql/libraries;"
                   "$CC -c $MARIADB_H $parts/enlister.c;"
                   "$CC -c -fPIC $ORACLE_H $parts/opener.c -o oracle.o;"
@@ -49,14 +47,15 @@ static int open_group(void **state)
                   "$CC -shared oracle.o $ORACLE -o oracle-module.so;"
                   "$CC -shared mariadb.o $MARIADB -o mariadb-module.so",
                   0, "");
-    return 0;
 }
+
+KIT(.dialect = &dialect_mysql, .no_reset = true);
+SUITE(.open = open_group);
 
 /* libtx_mariadb.h */
 
-static void test_header_gives_one_error(void **state)
+TEST(test_header_gives_one_error)
 {
-    (void)state;
     assert_prints("cc -fsyntax-only -I$SOURCE/libtx $ORACLE_H $PG $SOURCE/examples/mariadb.c 2>said || true;"
                   "echo errors: $(grep -c 'error:' said).; grep -o 'build with libmariadb.*TX_MYSQL' said",
                   0, "errors: 1.\nbuild with libmariadb, which also talks to MySQL, or use libtx_step.h");
@@ -89,38 +88,33 @@ static void assert_refused(const char *parts, const char *cause, const char *unc
     assert_enlister_prints(parts, expected);
 }
 
-static void test_oracle_alone(void **state)
+TEST(test_oracle_alone)
 {
-    (void)state;
     assert_refused("oracle.o $ORACLE", "the program is linked with libmysqlclient", NULL);
 }
 
-static void test_oracle_first(void **state)
+TEST(test_oracle_first)
 {
-    (void)state;
     assert_refused("oracle.o $ORACLE $MARIADB", "libmysqlclient hides libmariadb in this program", NULL);
 }
 
 /* The handle is libmariadb's, but libtx would call Oracle's functions with it. */
-static void test_oracle_first_with_module_of_mariadb(void **state)
+TEST(test_oracle_first_with_module_of_mariadb)
 {
-    (void)state;
     assert_refused("$ORACLE mariadb-module.so $MARIADB", "libmysqlclient hides libmariadb in this program",
                    NULL);
 }
 
 /* libtx would call libmariadb's functions, but the handle is Oracle's. */
-static void test_mariadb_first_with_module_of_oracle(void **state)
+TEST(test_mariadb_first_with_module_of_oracle)
 {
-    (void)state;
     assert_refused("$MARIADB oracle-module.so", "the connection was not opened by libmariadb",
                    "the connection is closed");
 }
 
 /* Oracle's library does no harm if nothing uses it. */
-static void test_mariadb_first(void **state)
+TEST(test_mariadb_first)
 {
-    (void)state;
     assert_enlister_prints("mariadb.o $MARIADB $ORACLE",
                            "snapshot: ok\nunconnected: TX_EINVAL enlist bank_b: the connection is closed\n"
                            "enlist: ok\ncommit: ok\n");
@@ -168,31 +162,12 @@ static void check_example(const char *build)
     assert_example_rolls_back("PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(60)", "bank_a");
 }
 
-static void test_example_with_oracle(void **state)
+TEST(test_example_with_oracle, .set_up = set_up_banks)
 {
-    (void)state;
     check_example("$CC $ORACLE_H $SOURCE/examples/mysql.c $CORE $PG $ORACLE -o example");
 }
 
-static void test_example_with_mariadb(void **state)
+TEST(test_example_with_mariadb, .set_up = set_up_banks)
 {
-    (void)state;
     check_example("$CC $MARIADB_H $SOURCE/examples/mysql.c $CORE $PG $MARIADB -o example");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_header_gives_one_error),
-        cmocka_unit_test(test_oracle_alone),
-        cmocka_unit_test(test_oracle_first),
-        cmocka_unit_test(test_oracle_first_with_module_of_mariadb),
-        cmocka_unit_test(test_mariadb_first_with_module_of_oracle),
-        cmocka_unit_test(test_mariadb_first),
-        cmocka_unit_test_setup(test_example_with_oracle, set_up_banks),
-        cmocka_unit_test_setup(test_example_with_mariadb, set_up_banks),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

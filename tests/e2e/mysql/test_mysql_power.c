@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/world_internal.h"
 
 /* From the kernel's fs/ext4/ext4.h; older kernels do not export them. */
@@ -37,7 +37,6 @@ static struct worker {
 
 enum { WORKERS = sizeof workers / sizeof *workers };
 
-static struct kit kit;
 static tx_client *client;
 static atomic_bool stopping;
 static char image[WORLD_PATH_SIZE + 16];
@@ -122,9 +121,8 @@ static void await_progress(void)
     assert_true(world_wait(2 * KIT_SETTLE_MS, all_have_committed, NULL));
 }
 
-static int start_load(void **state)
+FIXTURE(start_load)
 {
-    (void)state;
     client = kit_client(&kit);
     stopping = false;
     for (int i = 0; i < WORKERS; i++) {
@@ -133,14 +131,12 @@ static int start_load(void **state)
         workers[i].pg = kit_connect(&kit, 0);
         assert_int_equal(pthread_create(&workers[i].thread, NULL, run_worker, &workers[i]), 0);
     }
-    return 0;
 }
 
-static int stop_load(void **state)
+FIXTURE(stop_load)
 {
-    (void)state;
     if (atomic_exchange(&stopping, true))
-        return 0;
+        return;
     for (int i = 0; i < WORKERS; i++) {
         pthread_join(workers[i].thread, NULL);
         PQfinish(workers[i].pg);
@@ -148,7 +144,6 @@ static int stop_load(void **state)
         workers[i].my = NULL;
     }
     tx_client_close(client);
-    return 0;
 }
 
 static void assert_results(const struct worker *w)
@@ -206,11 +201,8 @@ static void cut_power(void)
     assert_true(stat(path, &disk) != 0 || disk.st_size == 0);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "mysql-power",
-             &(struct kit_options){.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog")});
     world_sql(kit.bank[1], "CREATE TABLE singles (name varchar(100) PRIMARY KEY)");
     world_server_kill(kit.bank[1]);
     snprintf(image, sizeof image, "%s/disk", world_dir(kit.world));
@@ -219,7 +211,6 @@ static int open_group(void **state)
     world_server_give(kit.world, kit.bank[1]->data);
     world_server_start(kit.bank[1]);
     kit_await_agents(&kit);
-    return 0;
 }
 
 /* The tests */
@@ -241,31 +232,27 @@ static void survive(bool loses_power)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }
 
-static void test_kill(void **state)
+FIXTURE(close_group)
 {
-    (void)state;
+    if (image[0] != '\0')
+        (void)umount2(kit.bank[1]->data, MNT_DETACH);
+}
+
+KIT(.mariadb = true, .settings = WORLD_ARGS("log-bin=binlog"), .no_reset = true);
+SUITE(.open = open_group, .close = close_group, .set_up = start_load, .tear_down = stop_load);
+
+TEST(test_kill)
+{
     survive(false);
 }
 
-static void test_power_cut(void **state)
+TEST(test_power_cut)
 {
-    (void)state;
     survive(true);
 }
 
-int main(int argc, char **argv)
+ON_START(enter_namespace)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_kill, start_load, stop_load),
-        cmocka_unit_test_setup_teardown(test_power_cut, start_load, stop_load),
-    };
-    int failed;
-
-    kit_main(argc, argv);
     world_private_mounts();
     mysql_library_init(0, NULL, NULL); /* not thread-safe, so it runs before the threads start */
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    if (image[0] != '\0')
-        (void)umount2(kit.bank[1]->data, MNT_DETACH);
-    return kit_close(&kit, failed);
 }

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/commit_kit.h"
-#include "tests/lib/kit.h"
 
 #define REPLICA "the server is a replica"
 #define LACKS "its server lacks commits"
@@ -19,7 +19,6 @@
 
 enum { FOREVER_MS = 2000000000, TIMEOUT_S = 4, FAILOVER_MS = 8000 };
 
-static struct kit kit;
 static struct world_server *source, *replica;
 
 /* Replication */
@@ -77,11 +76,10 @@ static void fail_over(void)
 }
 
 /* A short retention time makes the ledger forget the commits of a client that has died. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     static const char *const forgetful[] = {"--retention", "1s", NULL};
 
-    (void)state;
     kit_open(&kit, "mysql-replicas",
              &(struct kit_options){.mariadb = true, .settings = SETTINGS(1), .coordinator_flags = forgetful});
     source = kit.bank[1];
@@ -90,27 +88,15 @@ static int set_up(void **state)
     follow(replica, source);
     catch_up(replica, source);
     kit_await_agents(&kit);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    return kit_close(&kit, 0);
 }
 
 /* Transactions */
 
 static tx_client *open_client(unsigned commit_timeout_ms)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .connect_timeout_ms = KIT_SETTLE_MS,
-                                              .transaction_timeout_ms = 1000 * TIMEOUT_S,
-                                              .commit_timeout_ms = commit_timeout_ms};
-    tx_client *client;
-
-    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
-    return client;
+    return kit_open_client(kit.world, (struct tx_client_options){.connect_timeout_ms = KIT_SETTLE_MS,
+                                                                 .transaction_timeout_ms = 1000 * TIMEOUT_S,
+                                                                 .commit_timeout_ms = commit_timeout_ms});
 }
 
 /* Makes a transfer in an account of its own. The client dies at `point`, unless that is NULL. */
@@ -167,15 +153,16 @@ static void assert_held(const char *id)
     assert_true(world_prepared_count(kit.bank[1]) > 0);
 }
 
+SUITE(.set_up = set_up, .tear_down = close_kit);
+
 /* The tests */
 
 /* The address moves before the promotion, and the replica crashes on the way. Later the old source returns,
  * where the committed branch is still prepared. */
-static void test_semi_synchronous_failover(void **state)
+TEST(test_semi_synchronous_failover)
 {
     struct kit_commit_result decided, undecided;
 
-    (void)state;
     wait_for_replica("AFTER_SYNC", FOREVER_MS);
     assert_int_equal(transfer(NULL).rc, TX_OK);
     world_process_kill(kit.agent[1]);
@@ -199,11 +186,10 @@ static void test_semi_synchronous_failover(void **state)
 }
 
 /* After its timeout the source answers without the replica, and without a warning. */
-static void test_a_branch_that_never_arrived_is_a_hazard(void **state)
+TEST(test_a_branch_that_never_arrived_is_a_hazard)
 {
     struct kit_commit_result t;
 
-    (void)state;
     wait_for_replica("AFTER_SYNC", 1);
     cut_replica();
     world_process_kill(kit.agent[1]);
@@ -217,11 +203,10 @@ static void test_a_branch_that_never_arrived_is_a_hazard(void **state)
 }
 
 /* Replication is asynchronous. The ledger has forgotten the transaction, so recovery would roll it back. */
-static void test_only_the_prepare_arrived(void **state)
+TEST(test_only_the_prepare_arrived)
 {
     struct kit_commit_result t;
 
-    (void)state;
     world_process_kill(kit.agent[1]);
     t = transfer("client.decided");
     cut_replica();
@@ -236,11 +221,10 @@ static void test_only_the_prepare_arrived(void **state)
 }
 
 /* The source becomes a replica while the agent keeps its connections. */
-static void test_switchover(void **state)
+TEST(test_switchover)
 {
     struct kit_commit_result t;
 
-    (void)state;
     assert_int_equal(transfer(NULL).rc, TX_OK);
     world_process_signal(kit.agent[1], SIGSTOP);
     t = transfer("client.decided");
@@ -270,13 +254,12 @@ static bool is_unacknowledged(void *arg)
 }
 
 /* The source has committed and the replica has not, so neither answer would be true. */
-static void test_an_unacknowledged_commit_in_one_phase_is_in_doubt(void **state)
+TEST(test_an_unacknowledged_commit_in_one_phase_is_in_doubt)
 {
     tx_client *client = open_client(FAILOVER_MS);
     txn *t = kit_begin(client);
     struct commit_fsm c;
 
-    (void)state;
     cut_replica();
     wait_for_replica("AFTER_COMMIT", FOREVER_MS);
     assert_int_equal(txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('alone')", 0, NULL, NULL, NULL),
@@ -290,14 +273,13 @@ static void test_an_unacknowledged_commit_in_one_phase_is_in_doubt(void **state)
 }
 
 /* The agent loses its session while XA PREPARE waits for the replica, and looks for the branch. */
-static void test_an_unacknowledged_prepare_is_no_vote(void **state)
+TEST(test_an_unacknowledged_prepare_is_no_vote)
 {
     static const char sql[] = "INSERT INTO receipts VALUES ('both')";
     tx_client *client = kit_client(&kit);
     txn *t = kit_begin(client);
     struct commit_fsm c;
 
-    (void)state;
     cut_replica();
     wait_for_replica("AFTER_SYNC", FOREVER_MS);
     assert_int_equal(txn_exec(t, "bank_a", sql, 0, NULL, NULL, NULL), TX_OK);
@@ -329,14 +311,13 @@ static bool is_rolling_back(void *arg)
 /* XA RECOVER lists a branch during its XA COMMIT … ONE PHASE. After the transaction's timeout recovery would
  * abort it, find its receipt, and report a heuristic commit. The rollback of an abandoned branch shows when the
  * agent has read the list. */
-static void test_a_slow_commit_in_one_phase_is_not_in_doubt(void **state)
+TEST(test_a_slow_commit_in_one_phase_is_not_in_doubt)
 {
     MYSQL *my = kit_connect_mariadb(world_server_port(source));
     struct commit_fsm c;
     tx_client *client;
     txn *t;
 
-    (void)state;
     world_process_kill(kit.agent[1]);
     (void)transfer("client.all_prepared");
     cut_replica();
@@ -358,22 +339,4 @@ static void test_a_slow_commit_in_one_phase_is_not_in_doubt(void **state)
     kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
     assert_false(world_process_logged(kit.agent[1], "event=heuristic"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_semi_synchronous_failover),
-        TEST(test_a_branch_that_never_arrived_is_a_hazard),
-        TEST(test_only_the_prepare_arrived),
-        TEST(test_switchover),
-        TEST(test_an_unacknowledged_commit_in_one_phase_is_in_doubt),
-        TEST(test_an_unacknowledged_prepare_is_no_vote),
-        TEST(test_a_slow_commit_in_one_phase_is_not_in_doubt),
-    };
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

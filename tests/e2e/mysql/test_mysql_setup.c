@@ -3,19 +3,15 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit; /* only its world and banks are used: MariaDB, then MySQL */
-
-static int open_servers(void **state)
+FIXTURE(open_servers)
 {
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "mysql-setup", .no_fsync = true, .fail = kit_fail});
     kit.bank[0] = world_server_new(
         kit.world, "maria",
         &(struct world_server_options){.dialect = &dialect_mariadb, .settings = WORLD_ARGS("skip-ssl")});
     kit.bank[1] = world_server_new(kit.world, "my", &(struct world_server_options){.dialect = &dialect_mysql});
-    return 0;
 }
 
 /* PATH has only one client, under the name that its maker gives it. */
@@ -41,26 +37,16 @@ static void assert_refused(struct world_server *s, const char *kind, const char 
     assert_int_equal(world_sql_number(s, "SELECT COUNT(*) FROM mysql.user WHERE user = 'newcomer'"), 0);
 }
 
-static void test_the_wrong_kind_is_corrected(void **state)
+SUITE(.open = open_servers);
+
+TEST(test_the_wrong_kind_is_corrected)
 {
-    (void)state;
     assert_refused(kit.bank[0], "mysql", "", "This server is MariaDB. Write mariadb as the kind");
     assert_refused(kit.bank[1], "mariadb", "", "This server is MySQL. Write mysql as the kind");
 }
 
-static void test_a_server_without_tls_gets_no_password(void **state)
+TEST(test_a_server_without_tls_gets_no_password)
 {
-    (void)state;
     for (size_t i = 0; i < 2; i++)
         assert_refused(kit.bank[i], world_server_kind(kit.bank[i]), "ssl=on", "but the server ");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_wrong_kind_is_corrected),
-        cmocka_unit_test(test_a_server_without_tls_gets_no_password),
-    };
-
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_servers, NULL));
 }

@@ -1,5 +1,6 @@
 /* test_mysql_views: what the agent reads from MySQL about locks, and what it says if it cannot. */
 #include "tests/lib/deadlock_kit.h"
+#include "tests/lib/test.h"
 #include "tests/lib/world_internal.h"
 
 enum { PLAYERS = 4 };
@@ -9,25 +10,15 @@ enum { PLAYERS = 4 };
 
 static struct player players[PLAYERS];
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    static const char *const soon[] = {"--deadlock_timeout", "200ms", NULL};
-
-    (void)state;
     assert_int_equal(mysql_library_init(0, NULL, NULL), 0);
-    kit_open(&kit, "mysql-views",
-             &(struct kit_options){.nodes = 1, .dialect = &dialect_mysql, .coordinator_flags = soon});
     memcpy(banks, kit.bank, sizeof kit.bank);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
-    for (int i = 0; i < PLAYERS; i++)
-        player_close(&players[i]);
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
-    return 0;
+    players_close(players, PLAYERS, kit.world);
 }
 
 static MYSQL *connect_and_run(const char *const *statements)
@@ -64,11 +55,14 @@ static void await_detection(void)
     players_await(&players[2], 2);
 }
 
+KIT(.nodes = 1, .dialect = &dialect_mysql, .coordinator_flags = WORLD_ARGS("--deadlock_timeout", "200ms"),
+    .no_reset = true);
+SUITE(.open = open_group, .tear_down = tear_down);
+
 /* Player 0 waits for a prepared branch. That branch's former session is in player 1, which waits for player 0.
  */
-static void test_a_former_session_closes_no_cycle(void **state)
+TEST(test_a_former_session_closes_no_cycle)
 {
-    (void)state;
     players[1].my = connect_and_run(WORLD_ARGS("XA START 'x'", ROW(1), "XA END 'x'", "XA PREPARE 'x'"));
     player_take(&players[0], PG_A, 1);
     player_take(&players[1], MARIA_B, 2);
@@ -106,9 +100,8 @@ static void prepare_two_rows(void)
 }
 
 /* Player 2 waits for the prepared branch of player 1, and both player 0 and player 1 wait for player 2. */
-static void test_a_cycle_leads_through_the_right_branch(void **state)
+TEST(test_a_cycle_leads_through_the_right_branch)
 {
-    (void)state;
     prepare_two_rows();
     player_take(&players[2], PG_A, 3);
     assert_int_equal(player_add(&players[2], PG_A, 4, 0), TX_OK);
@@ -128,11 +121,10 @@ static MYSQL *start_waiter(const char *sql)
     return my;
 }
 
-static void test_show_lists_only_the_branchs_own_waiters(void **state)
+TEST(test_show_lists_only_the_branchs_own_waiters)
 {
     MYSQL *waiters[2];
 
-    (void)state;
     prepare_two_rows();
     waiters[0] = start_waiter(ROW(1) " /* first */");
     waiters[1] = start_waiter(ROW(2) " /* second */");
@@ -180,19 +172,17 @@ static void assert_blind(const char *remedy)
         kit_commit(players[i].t, TXN_COMPLETED);
 }
 
-static void test_a_missing_grant_is_named(void **state)
+TEST(test_a_missing_grant_is_named)
 {
-    (void)state;
     world_sql(banks[MARIA_B], "REVOKE SELECT ON performance_schema.data_lock_waits FROM " AGENT);
     assert_blind("run sql/setup-mysql.sql again");
     world_sql(banks[MARIA_B], "GRANT SELECT ON performance_schema.data_lock_waits TO " AGENT);
 }
 
-static void test_privileges_may_come_from_a_role(void **state)
+TEST(test_privileges_may_come_from_a_role)
 {
     struct world_output o;
 
-    (void)state;
     await_test(0, "MySQL ");
     world_sql(banks[MARIA_B], "REVOKE CONNECTION_ADMIN ON *.* FROM " AGENT);
     restart_agent();
@@ -220,9 +210,8 @@ static void assert_no_advice_to_start(void)
 }
 
 /* Open sessions keep the old setting, so the resource goes down only when the last one is gone. */
-static void test_detaching_must_be_on(void **state)
+TEST(test_detaching_must_be_on)
 {
-    (void)state;
     world_sql(banks[MARIA_B], "SET GLOBAL xa_detach_on_prepare = OFF");
     kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 3, "xa_detach_on_prepare");
     await_test(3, "SET PERSIST xa_detach_on_prepare = ON");
@@ -234,30 +223,14 @@ static void test_detaching_must_be_on(void **state)
     await_test(0, "done with an empty branch");
 }
 
-static void test_performance_schema_off_is_named(void **state)
+TEST(test_performance_schema_off_is_named)
 {
     struct world_server *s = banks[MARIA_B];
 
-    (void)state;
     world_server_stop(s);
     s->engine->define_process(s,
                               &(struct world_server_options){.settings = WORLD_ARGS("performance-schema=off")});
     world_server_start(s);
     restart_agent();
     assert_blind("set performance_schema = ON");
-}
-
-#define TEST(f) cmocka_unit_test_teardown(f, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_former_session_closes_no_cycle),        TEST(test_a_cycle_leads_through_the_right_branch),
-        TEST(test_show_lists_only_the_branchs_own_waiters), TEST(test_a_missing_grant_is_named),
-        TEST(test_privileges_may_come_from_a_role),         TEST(test_detaching_must_be_on),
-        TEST(test_performance_schema_off_is_named),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -5,22 +5,21 @@
 
 #define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 
-static int open_mysql(void **state)
+FIXTURE(open_mysql)
 {
-    (void)state;
     open_world(&dialect_mysql);
-    return 0;
 }
+
+SUITE(.open = open_mysql, .set_up = set_up, .tear_down = tear_down);
 
 /* Detached branches */
 
 /* The second user is the agent's own, whose session the agent would end in MariaDB. */
-static void test_former_session_is_left_alone(void **state)
+TEST(test_former_session_is_left_alone)
 {
     static const char *const users[] = {"app", "assent_agent"};
     char gid[GID_SIZE];
 
-    (void)state;
     for (int i = 0; i < 4; i++) {
         MYSQL *my = session_new(users[i / 2]);
         bool commit = i % 2 == 0;
@@ -39,11 +38,10 @@ static void test_former_session_is_left_alone(void **state)
     }
 }
 
-static void test_prepared_branches_hold_no_connection(void **state)
+TEST(test_prepared_branches_hold_no_connection)
 {
     char gids[2 * CONNECTIONS][GID_SIZE], sql[96];
 
-    (void)state;
     for (int i = 0; i < 2 * CONNECTIONS; i++) {
         struct rm_branch *w;
 
@@ -59,14 +57,13 @@ static void test_prepared_branches_hold_no_connection(void **state)
 }
 
 /* The server answers 1397 for such a branch, as for one that never existed. */
-static void test_branch_that_is_being_prepared(void **state)
+TEST(test_branch_that_is_being_prepared)
 {
     MYSQL *my = session_new("assent_agent");
     char gid[GID_SIZE], receipt[XA_RECEIPT_SQL_SIZE];
     struct txid id;
     unsigned branch;
 
-    (void)state;
     new_gid(gid);
     assert_true(gid_parse(gid, &id, &branch));
     xa_xid_receipt(&dialect_mysql, &id, branch, receipt);
@@ -81,12 +78,11 @@ static void test_branch_that_is_being_prepared(void **state)
     mysql_close(my);
 }
 
-static void test_branch_that_stays_attached(void **state)
+TEST(test_branch_that_stays_attached)
 {
     MYSQL *my = session_new("root");
     char gid[GID_SIZE];
 
-    (void)state;
     session_exec(my, "SET xa_detach_on_prepare = OFF");
     session_prepare(my, gid, 1, true);
     assert_int_equal(finish(gid, true), RM_UNKNOWN);
@@ -97,12 +93,11 @@ static void test_branch_that_stays_attached(void **state)
 }
 
 /* The agent's command races with the opposite one. Whichever wins, the agent's answer agrees with the data. */
-static void test_two_sessions_finish_at_once(void **state)
+TEST(test_two_sessions_finish_at_once)
 {
     MYSQL *my = session_new("app");
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 16];
 
-    (void)state;
     for (int i = 0; i < 60; i++) {
         long long before = balance(1);
         bool commit = i % 2 == 0, has_lost;
@@ -125,23 +120,21 @@ static void test_two_sessions_finish_at_once(void **state)
 
 /* Remote branches */
 
-static void test_temporary_tables_are_refused(void **state)
+TEST(test_temporary_tables_are_refused)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, WRITE);
 
-    (void)state;
     assert_int_equal(exec(w, "CREATE TEMPORARY TABLE scratch (i int)"), TX_ESTATEMENT);
     assert_int_equal(prepare(w, gid), RM_REFUSED);
     ops->end(w);
 }
 
 /* The agent's own queries fill temporary tables, which MySQL counts as writes. */
-static void test_reader_after_the_agents_queries(void **state)
+TEST(test_reader_after_the_agents_queries)
 {
     char gid[GID_SIZE];
 
-    (void)state;
     for (int i = 0; i < 2 * CONNECTIONS; i++) {
         struct rm_branch *w = begin(gid, "SELECT * FROM accounts");
 
@@ -152,12 +145,11 @@ static void test_reader_after_the_agents_queries(void **state)
 }
 
 /* DO reports no changed rows, and FLUSH STATUS resets the counters of all sessions. */
-static void test_writer_after_flush_status(void **state)
+TEST(test_writer_after_flush_status)
 {
     char gid[GID_SIZE];
     struct rm_branch *w;
 
-    (void)state;
     world_accounts(bank, 10, 100);
     world_sql(bank, "CREATE FUNCTION pay() RETURNS int DETERMINISTIC BEGIN " WRITE "; RETURN 1; END");
     w = begin(gid, "DO pay()");
@@ -168,9 +160,40 @@ static void test_writer_after_flush_status(void **state)
     assert_int_equal(balance(1), 100);
 }
 
+/* The procedure commits its branch, and then waits for a lock while the counters are reset. */
+TEST(test_branch_ended_before_flush_status)
+{
+    const struct rm_statement call = {.text = "CALL ends_and_waits()"};
+    long long before = balance(1);
+    MYSQL *my = session_new("root");
+    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE];
+    struct rm_branch *w = begin(gid, WRITE);
+
+    rm_mariadb_xid(gid, xid);
+    world_sql(bank,
+              "CREATE PROCEDURE ends_and_waits() BEGIN XA END %s; XA COMMIT %s ONE PHASE;"
+              " DO GET_LOCK('flushed', -1); END",
+              xid, xid);
+    session_exec(my, "DO GET_LOCK('flushed', -1)");
+    seen.rows_came = false;
+    assert_int_equal(ops->exec(w, &call, executed, NULL, NULL), TX_OK);
+    for (uint64_t end = world_now_ms() + TURNS_MS;
+         world_sql_number(bank, "SELECT COUNT(*) FROM information_schema.PROCESSLIST"
+                                " WHERE STATE = 'User lock'") == 0;) {
+        assert_true(world_now_ms() < end);
+        uv_run(&loop, UV_RUN_NOWAIT);
+    }
+    session_exec(my, "FLUSH STATUS");
+    mysql_close(my);
+    turn_until(&seen.rows_came);
+    assert_int_equal(seen.code, TX_EHAZARD);
+    assert_int_equal(balance(1), before + 1);
+    ops->end(w);
+}
+
 /* The counters of a used session are reset between the branch's first two requests. The branch then writes as
  * many rows as they have shown. */
-static void test_flush_status_while_the_branch_begins(void **state)
+TEST(test_flush_status_while_the_branch_begins)
 {
     const struct rm_statement fill = {.text = "DO fill((SELECT n FROM shown WHERE id = CONNECTION_ID()))"};
     struct tcp_proxy *proxy =
@@ -178,7 +201,6 @@ static void test_flush_status_while_the_branch_begins(void **state)
     char gid[GID_SIZE], port[32];
     struct rm_branch *w;
 
-    (void)state;
     world_sql(bank, "CREATE TABLE filled (n int); CREATE TABLE shown (id int, n int);"
                     " CREATE FUNCTION fill(n int) RETURNS int DETERMINISTIC BEGIN"
                     " WHILE n > 0 DO INSERT INTO filled VALUES (n); SET n = n - 1; END WHILE; RETURN 0; END");
@@ -211,40 +233,8 @@ static void test_flush_status_while_the_branch_begins(void **state)
     open_rm("");
 }
 
-/* The procedure commits its branch, and then waits for a lock while the counters are reset. */
-static void test_branch_ended_before_flush_status(void **state)
-{
-    const struct rm_statement call = {.text = "CALL ends_and_waits()"};
-    long long before = balance(1);
-    MYSQL *my = session_new("root");
-    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE];
-    struct rm_branch *w = begin(gid, WRITE);
-
-    (void)state;
-    rm_mariadb_xid(gid, xid);
-    world_sql(bank,
-              "CREATE PROCEDURE ends_and_waits() BEGIN XA END %s; XA COMMIT %s ONE PHASE;"
-              " DO GET_LOCK('flushed', -1); END",
-              xid, xid);
-    session_exec(my, "DO GET_LOCK('flushed', -1)");
-    seen.rows_came = false;
-    assert_int_equal(ops->exec(w, &call, executed, NULL, NULL), TX_OK);
-    for (uint64_t end = world_now_ms() + TURNS_MS;
-         world_sql_number(bank, "SELECT COUNT(*) FROM information_schema.PROCESSLIST"
-                                " WHERE STATE = 'User lock'") == 0;) {
-        assert_true(world_now_ms() < end);
-        uv_run(&loop, UV_RUN_NOWAIT);
-    }
-    session_exec(my, "FLUSH STATUS");
-    mysql_close(my);
-    turn_until(&seen.rows_came);
-    assert_int_equal(seen.code, TX_EHAZARD);
-    assert_int_equal(balance(1), before + 1);
-    ops->end(w);
-}
-
 /* MySQL converts a time with an offset to the session's time zone. */
-static void test_time_with_an_offset(void **state)
+TEST(test_time_with_an_offset)
 {
     const struct rm_statement s = {
         "INSERT INTO times VALUES (?, ?)", 2,
@@ -253,7 +243,6 @@ static void test_time_with_an_offset(void **state)
     char gid[GID_SIZE];
     struct rm_branch *w;
 
-    (void)state;
     world_sql(bank, "CREATE TABLE times (stamp timestamp, plain datetime)");
     w = begin(gid, "SET time_zone = '+00:00'");
     seen.rows_came = false;
@@ -290,58 +279,31 @@ static void assert_refused_with(const char *change, const char *undo, const char
     turn_until(&seen.up);
 }
 
-static void test_detach_off_is_refused(void **state)
+TEST(test_detach_off_is_refused)
 {
-    (void)state;
     assert_refused_with("SET GLOBAL xa_detach_on_prepare = OFF", "SET GLOBAL xa_detach_on_prepare = ON",
                         "xa_detach_on_prepare is OFF");
 }
 
 /* The server itself lets a user with CONNECTION_ADMIN write, unless super_read_only is on. */
-static void test_replica_is_refused(void **state)
+TEST(test_replica_is_refused)
 {
-    (void)state;
     assert_refused_with("SET GLOBAL read_only = ON", "SET GLOBAL read_only = OFF", "read_only is ON");
     assert_refused_with("SET GLOBAL super_read_only = ON", "SET GLOBAL read_only = OFF", "read_only is ON");
 }
 
-static void test_missing_right_to_recover(void **state)
+TEST(test_missing_right_to_recover)
 {
-    (void)state;
     world_sql(bank, "REVOKE XA_RECOVER_ADMIN ON *.* FROM assent_agent@127.0.0.1");
     assert_down("", "GRANT XA_RECOVER_ADMIN");
     world_sql(bank, "GRANT XA_RECOVER_ADMIN ON *.* TO assent_agent@127.0.0.1");
 }
 
-static void test_wrong_kind(void **state)
+TEST(test_wrong_kind)
 {
-    (void)state;
     close_rm();
     ops = &rm_mariadb_ops;
     open_rm("");
     ops = &rm_mysql_ops;
     await_reason("write the kind mysql instead of mariadb");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_former_session_is_left_alone),
-        TEST(test_prepared_branches_hold_no_connection),
-        TEST(test_branch_that_is_being_prepared),
-        TEST(test_branch_that_stays_attached),
-        TEST(test_two_sessions_finish_at_once),
-        TEST(test_temporary_tables_are_refused),
-        TEST(test_reader_after_the_agents_queries),
-        TEST(test_writer_after_flush_status),
-        TEST(test_branch_ended_before_flush_status),
-        TEST(test_flush_status_while_the_branch_begins),
-        TEST(test_time_with_an_offset),
-        TEST(test_detach_off_is_refused),
-        TEST(test_replica_is_refused),
-        TEST(test_missing_right_to_recover),
-        TEST(test_wrong_kind),
-    };
-
-    return close_group(cmocka_run_group_tests(tests, open_mysql, NULL));
 }

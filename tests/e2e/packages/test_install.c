@@ -4,9 +4,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static char root[2 * WORLD_PATH_SIZE], source[WORLD_PATH_SIZE], variant[64];
 
 /* Runs a shell command that must succeed. Returns its output, which the caller frees. */
@@ -42,20 +41,20 @@ static void find_source(void)
     *slash = 0;
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "install", .fail = kit_fail};
 
-    (void)state;
     kit.world = world_new(&options);
     find_source();
     snprintf(root, sizeof root, "%s/root", world_dir(kit.world));
     free(shell("make -s -C %s V=%s DESTDIR=%s PREFIX=/usr install", source, variant, root));
     free(shell("make -s -C %s V=%s PREFIX=%s/own install", source, variant, root));
-    return 0;
 }
 
-static void test_files(void **state)
+SUITE(.open = open_group);
+
+TEST(test_files)
 {
     static const char *const files[] = {
         "usr/sbin/txcoordd",
@@ -87,7 +86,6 @@ static void test_files(void **state)
     };
     char path[3 * WORLD_PATH_SIZE];
 
-    (void)state;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         snprintf(path, sizeof path, "%s/%s", root, files[i]);
         if (access(path, R_OK) != 0)
@@ -95,28 +93,25 @@ static void test_files(void **state)
     }
 }
 
-static void test_man_pages_name_installed_files(void **state)
+TEST(test_man_pages_name_installed_files)
 {
-    (void)state;
     free(shell("cd %s && ! grep -r /usr/local usr/share/man && "
                "paths=$(grep -rhoE 'usr/share/[a-z/._-]+' usr/share/man) && ls -dL $paths",
                root));
 }
 
-static void test_pages_of_earlier_releases_stay_readable(void **state)
+TEST(test_pages_of_earlier_releases_stay_readable)
 {
-    (void)state;
     free(shell("cd %s/usr/share/doc/assent && ls -L bench.json bench.svg "
                "packages.md setup.md sizing.md resources.md metrics.md status-page.md proof.md testing.md",
                root));
 }
 
 /* No file may be left, even if the path contains a space. */
-static void test_uninstall(void **state)
+TEST(test_uninstall)
 {
     char *left;
 
-    (void)state;
     free(shell("make -s -C %s V=%s DESTDIR='%s/a b' PREFIX=/usr install", source, variant, root));
     free(
         shell("test -x '%s/a b/usr/sbin/txcoordd' && test -r '%s/a b/usr/share/man/man3/libtx.3'", root, root));
@@ -148,17 +143,15 @@ static void assert_exports(const char *library, const char *headers)
     free(archive);
 }
 
-static void test_exported_symbols(void **state)
+TEST(test_exported_symbols)
 {
-    (void)state;
     assert_exports("libtx", "libtx*.h");
     assert_exports("libtx-core", "libtx.h libtx_lock.h libtx_step.h");
 }
 
 /* With the flags of Ubuntu and Fedora. To save time, each member of this archive has only a few files. */
-static void test_archive_with_link_time_optimization(void **state)
+TEST(test_archive_with_link_time_optimization)
 {
-    (void)state;
     free(shell("b=%s/lto; u=$b/libtx/shared/util; make -s -C %s V=release B=$b CLIENT=\"$u/err.o $u/utf8.o\""
                " EMBED=$u/json.o CFLAGS='-g -flto=auto -ffat-lto-objects' WERROR= $b/libtx.a",
                root, source));
@@ -167,11 +160,10 @@ static void test_archive_with_link_time_optimization(void **state)
                root));
 }
 
-static void test_pkg_config(void **state)
+TEST(test_pkg_config)
 {
     char *version = shell("PKG_CONFIG_PATH=%s/own/lib/pkgconfig pkg-config --modversion libtx", root);
 
-    (void)state;
     assert_string_equal(version, TX_VERSION "\n");
     free(version);
 }
@@ -193,11 +185,10 @@ static void compile(const char *example, const char *output, const char *flags)
 }
 
 /* Links each example both dynamically and statically. */
-static void test_an_example_is_built_against_it(void **state)
+TEST(test_an_example_is_built_against_it)
 {
     static const char *const examples[] = {"transfer", "order", "service"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof examples / sizeof *examples; i++) {
         compile(examples[i], "shared", "-D_GNU_SOURCE $(pkg-config --cflags --libs libtx)");
         compile(examples[i], "static", "-D_GNU_SOURCE " STATIC_FLAGS);
@@ -216,9 +207,8 @@ static void assert_runs(const char *program, const char *says)
 }
 
 /* A program that uses only PostgreSQL needs libmariadb neither to link nor to run. */
-static void test_without_libmariadb(void **state)
+TEST(test_without_libmariadb)
 {
-    (void)state;
     compile("transfer", "shared", "$(pkg-config --cflags --libs libtx)");
     free(shell("! LD_LIBRARY_PATH=%s/own/lib ldd %s/shared | grep mariadb", root, root));
     free(shell("! pkg-config --static --libs %s/own/lib/pkgconfig/libtx.pc | grep mariadb", root));
@@ -226,9 +216,8 @@ static void test_without_libmariadb(void **state)
 }
 
 /* The program also defines a name that both members of the archive use privately. */
-static void test_only_a_participant_links_the_agent(void **state)
+TEST(test_only_a_participant_links_the_agent)
 {
-    (void)state;
     compile("transfer", "client", STATIC_FLAGS);
     free(shell("! nm %s/client | grep -E 'agent_open|uv_run|cJSON'", root));
     assert_runs("client", "connection to server");
@@ -236,9 +225,8 @@ static void test_only_a_participant_links_the_agent(void **state)
     free(shell("nm %s/service | grep agent_open", root));
 }
 
-static void test_with_libmariadb(void **state)
+TEST(test_with_libmariadb)
 {
-    (void)state;
     compile("mariadb", "with", "$(pkg-config --cflags --libs libtx libmariadb)");
     compile("mariadb", "with_static", STATIC_FLAGS " $(pkg-config --cflags --libs libmariadb)");
     free(shell("LD_LIBRARY_PATH=%s/own/lib ldd %s/with | grep libmariadb", root, root));
@@ -246,25 +234,23 @@ static void test_with_libmariadb(void **state)
     assert_runs("with_static", "usage");
 }
 
-static void test_core_needs_only_libc_and_libsodium(void **state)
+TEST(test_core_needs_only_libc_and_libsodium)
 {
     /* Left out: parts of the C library, and the sanitizers of some test builds. */
     char *needed = shell("readelf -d %s/usr/lib/libtx-core.so.0 | sed -n 's/.*NEEDED.*\\[\\([^.]*\\).*/\\1/p' |"
                          " grep -vE '^(ld-|lib(pthread|[a-z]*san)$)' | sort",
                          root);
 
-    (void)state;
     assert_string_equal(needed, "libc\nlibsodium\n");
     free(needed);
     compile("event_loop", "event_loop", "$(pkg-config --cflags --libs libtx-core libpq libuv)");
 }
 
 /* A program without any database library commits in two databases, once with each form of the library. */
-static void test_core_commits_alone(void **state)
+TEST(test_core_commits_alone)
 {
     static const char *const names[2] = {"bank_a", "bank_b"};
 
-    (void)state;
     compile_in("tests/e2e/packages", "remote_commit", "shared", "$(pkg-config --cflags --libs libtx-core)");
     compile_in("tests/e2e/packages", "remote_commit", "static",
                "-l:libtx-core.a -Wl,--as-needed $(pkg-config --static --cflags --libs libtx-core)");
@@ -283,12 +269,11 @@ static void test_core_commits_alone(void **state)
 }
 
 /* The program links one of libtx and libtx-core, and loads a module that links the other. */
-static void test_both_libraries_in_one_process(void **state)
+TEST(test_both_libraries_in_one_process)
 {
     static const char *const libraries[2] = {"libtx", "libtx-core"};
     char flags[128];
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         snprintf(flags, sizeof flags, "-DMODULE -shared -fPIC $(pkg-config --cflags --libs %s)", libraries[i]);
         compile_in("tests/e2e/packages", "two_libraries", "module.so", flags);
@@ -299,9 +284,8 @@ static void test_both_libraries_in_one_process(void **state)
     }
 }
 
-static void test_headers_alone(void **state)
+TEST(test_headers_alone)
 {
-    (void)state;
     free(shell("printf '#include <libtx.h>\\n#include <libtx_pg.h>\\n#include <libtx_mariadb.h>\\n#include "
                "<libtx_participant.h>\\n#include <libtx_step.h>\\n' > "
                "%s/h.c && cp %s/h.c %s/h.cc",
@@ -320,12 +304,11 @@ static void test_headers_alone(void **state)
 
 /* systemd must accept the units without a warning, and rate their exposure at SCORE tenths or less. A unit
  * without hardening scores 92. */
-static void test_systemd_units(void **state)
+TEST(test_systemd_units)
 {
     enum { SCORE = 15 };
     static const char *const units[] = {"txcoordd.service", "txagentd.service"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
         free(shell("! grep @ %s/own/lib/systemd/system/%s | grep -v '=[~]*@'", root, units[i]));
         free(shell("grep '^ExecStart=/usr/sbin/' %s/usr/lib/systemd/system/%s", root, units[i]));
@@ -339,35 +322,9 @@ static void test_systemd_units(void **state)
 }
 
 /* sysusers.d creates exactly the users that the units run as. */
-static void test_systemd_users(void **state)
+TEST(test_systemd_users)
 {
-    (void)state;
     free(shell("cd %s/usr/lib && sed -n 's/^User=//p' systemd/system/*.service | sort >%s/named && "
                "awk '$1 == \"u\" { print $2 }' sysusers.d/assent.conf | sort | diff %s/named -",
                root, root, root));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_files),
-        cmocka_unit_test(test_man_pages_name_installed_files),
-        cmocka_unit_test(test_pages_of_earlier_releases_stay_readable),
-        cmocka_unit_test(test_uninstall),
-        cmocka_unit_test(test_exported_symbols),
-        cmocka_unit_test(test_archive_with_link_time_optimization),
-        cmocka_unit_test(test_pkg_config),
-        cmocka_unit_test(test_an_example_is_built_against_it),
-        cmocka_unit_test(test_without_libmariadb),
-        cmocka_unit_test(test_only_a_participant_links_the_agent),
-        cmocka_unit_test(test_with_libmariadb),
-        cmocka_unit_test(test_core_needs_only_libc_and_libsodium),
-        cmocka_unit_test(test_core_commits_alone),
-        cmocka_unit_test(test_both_libraries_in_one_process),
-        cmocka_unit_test(test_headers_alone),
-        cmocka_unit_test(test_systemd_units),
-        cmocka_unit_test(test_systemd_users),
-    };
-
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

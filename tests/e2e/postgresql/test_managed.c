@@ -5,11 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
-static struct kit kit; /* holds only the world, a coordinator and an agent */
 static struct world_server *server;
 
 /* Returns the conninfo of the administrator's database, the resource "shop". */
@@ -43,12 +42,11 @@ static void set_up_as(const char *user, const char *left)
     world_output_release(&o);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "managed", .no_fsync = true, .fail = kit_fail};
     char conninfo[WORLD_PATH_SIZE], resource[WORLD_PATH_SIZE + 64];
 
-    (void)state;
     kit.world = world_new(&options);
     server = world_server_new(kit.world, "bank", NULL);
     world_accounts(server, 1, 0);
@@ -63,14 +61,14 @@ static int open_group(void **state)
     kit.agent[0] = world_agent_new(kit.world, "agent", &server, 1, WORLD_ARGS(resource));
     world_process_start_ready(kit.coordinator, NULL);
     world_process_start_ready(kit.agent[0], NULL);
-    return 0;
 }
 
-static void test_an_administrator_sets_it_up(void **state)
+SUITE(.open = open_group);
+
+TEST(test_an_administrator_sets_it_up)
 {
     bool needs_admin_option = world_sql_number(server, "SHOW server_version_num") >= 160000;
 
-    (void)state;
     set_up_as("admin", "Only a superuser can let the agent read where a failover cut the log");
     if (needs_admin_option)
         set_up_as("admin", "shop_agent may not become stranger");
@@ -80,7 +78,7 @@ static void test_an_administrator_sets_it_up(void **state)
 }
 
 /* The agent finishes a branch that the role "clerk" prepared. */
-static void test_its_agent_finishes_branches(void **state)
+TEST(test_its_agent_finishes_branches)
 {
     tx_client *client = kit_client(&kit);
     char conninfo[WORLD_PATH_SIZE];
@@ -88,7 +86,6 @@ static void test_its_agent_finishes_branches(void **state)
     txn *t = kit_begin(client);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(PQstatus(conn), CONNECTION_OK);
     kit_enlist(t, "shop", conn);
     kit_exec(conn, "INSERT INTO orders VALUES (1)");
@@ -102,11 +99,10 @@ static void test_its_agent_finishes_branches(void **state)
 }
 
 /* The schema's owner could have the agent run any function under this name. */
-static void test_a_function_of_the_administrator_is_not_called(void **state)
+TEST(test_a_function_of_the_administrator_is_not_called)
 {
     char conninfo[WORLD_PATH_SIZE];
 
-    (void)state;
     run_as("admin", shop("admin", conninfo),
            "CREATE FUNCTION assent.timeline_history() RETURNS text LANGUAGE plpgsql"
            " AS 'BEGIN RAISE LOG ''called by %'', current_user; RETURN ''''; END'");
@@ -114,26 +110,10 @@ static void test_a_function_of_the_administrator_is_not_called(void **state)
     assert_false(world_server_logged(server, "called by"));
 }
 
-static void test_a_superuser_completes_it(void **state)
+TEST(test_a_superuser_completes_it)
 {
-    (void)state;
     set_up_as("postgres", NULL);
     set_up_as("admin", "max_prepared_transactions is");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "can be read");
     assert_false(world_server_logged(server, "called by"));
-}
-
-int main(int argc, char **argv)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_administrator_sets_it_up),
-        cmocka_unit_test(test_its_agent_finishes_branches),
-        cmocka_unit_test(test_a_function_of_the_administrator_is_not_called),
-        cmocka_unit_test(test_a_superuser_completes_it),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    return world_free(kit.world, failed != 0) && failed == 0 ? 0 : 1;
 }

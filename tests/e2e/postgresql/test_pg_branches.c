@@ -5,15 +5,6 @@
 
 #include "tests/lib/banks_kit.h"
 
-static int open_group(void **state)
-{
-    static const char *const settings[] = {"wal_level=logical", NULL};
-
-    (void)state;
-    kit_open(&kit, "pg-branches", &(struct kit_options){.settings = settings});
-    return 0;
-}
-
 /* Consumers of logical decoding */
 
 static void transfer(enum kit_mode mode)
@@ -36,12 +27,13 @@ static char *consume(void)
                           "NULL)");
 }
 
-static void test_consumers_receive_rows_alone(void **state)
+KIT(.settings = WORLD_ARGS("wal_level=logical"));
+
+TEST(test_consumers_receive_rows_alone)
 {
     static const enum kit_mode modes[] = {KIT_DIRECT, KIT_REMOTE, KIT_PARALLEL};
     char *nothing;
 
-    (void)state;
     world_sql(kit.bank[1], "SELECT pg_create_logical_replication_slot('consumer', 'test_decoding')");
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         char *changes;
@@ -59,14 +51,4 @@ static void test_consumers_receive_rows_alone(void **state)
     assert_string_equal(nothing, "");
     free(nothing);
     world_sql(kit.bank[1], "SELECT pg_drop_replication_slot('consumer')");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_consumers_receive_rows_alone, set_up_banks),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests_name("pg_branches", tests, open_group, NULL));
 }

@@ -55,21 +55,24 @@ static void crash_and_reconnect(void)
     PQreset(app);
 }
 
-static void test_prepare_can_succeed_as_a_rollback(void **state)
+FIXTURE(close_group)
 {
-    (void)state;
+    PQfinish(app);
+}
+
+TEST(test_prepare_can_succeed_as_a_rollback)
+{
     assert_answer(app, "PREPARE TRANSACTION 'g'", "ROLLBACK");
     assert_answer(app, WRITE "; SELECT 1 / 0", "22012");
     assert_answer(app, "PREPARE TRANSACTION 'g'", "ROLLBACK");
     assert_int_equal(world_prepared_count(bank), 0);
 }
 
-static void test_a_gid_is_unique_in_the_server(void **state)
+TEST(test_a_gid_is_unique_in_the_server)
 {
     PGconn *other = connect_to_other_database();
     long long before = world_sum_balances(world);
 
-    (void)state;
     kit_exec(other, "BEGIN; PREPARE TRANSACTION 'g'");
     assert_answer(app, WRITE "; PREPARE TRANSACTION 'g'", "42710");
     assert_int_equal(PQtransactionStatus(app), PQTRANS_IDLE);
@@ -78,11 +81,10 @@ static void test_a_gid_is_unique_in_the_server(void **state)
     PQfinish(other);
 }
 
-static void test_prepared_survives_a_crash(void **state)
+TEST(test_prepared_survives_a_crash)
 {
     long long before = world_sum_balances(world);
 
-    (void)state;
     kit_exec(app, "SET synchronous_commit = off");
     prepare_write();
     crash_and_reconnect();
@@ -92,11 +94,10 @@ static void test_prepared_survives_a_crash(void **state)
     assert_int_equal(world_sum_balances(world), before + 1);
 }
 
-static void test_who_may_finish(void **state)
+TEST(test_who_may_finish)
 {
     PGconn *member = world_server_connect(bank, "assent_agent"), *other = connect_to_other_database();
 
-    (void)state;
     prepare_write();
     assert_answer(other, "COMMIT PREPARED 'g'", "0A000");
     assert_answer(member, "COMMIT PREPARED 'g'", "42501");
@@ -106,19 +107,17 @@ static void test_who_may_finish(void **state)
     PQfinish(other);
 }
 
-static void test_finishing_stands_alone(void **state)
+TEST(test_finishing_stands_alone)
 {
-    (void)state;
     prepare_write();
     assert_answer(app, "SELECT 1; COMMIT PREPARED 'g'", "25001");
     assert_answer(app, "COMMIT PREPARED 'g'", "COMMIT PREPARED");
 }
 
-static void test_only_the_xid_proves_the_outcome(void **state)
+TEST(test_only_the_xid_proves_the_outcome)
 {
     long long committed, aborted;
 
-    (void)state;
     assert_answer(app, "COMMIT PREPARED 'never'", "42704");
     committed = prepare_write();
     assert_xid_status(committed, "in progress");
@@ -132,9 +131,8 @@ static void test_only_the_xid_proves_the_outcome(void **state)
     assert_xid_status(aborted, "aborted");
 }
 
-static void test_no_xid_does_not_mean_read_only(void **state)
+TEST(test_no_xid_does_not_mean_read_only)
 {
-    (void)state;
     world_sql(bank,
               "CREATE EXTENSION postgres_fdw; CREATE SERVER self FOREIGN DATA WRAPPER postgres_fdw"
               " OPTIONS (host '127.0.0.1', port '%u', dbname 'bank');"
@@ -152,29 +150,12 @@ static void fail_fact(const char *text)
     fail_msg("%s", text);
 }
 
-static int open_bank(void **state)
+FIXTURE(open_bank)
 {
-    (void)state;
     world = world_new(&(struct world_options){.name = "pg-facts", .fail = fail_fact});
     bank = world_server_new(world, "bank", NULL);
     world_accounts(bank, 1, 100);
     app = world_server_connect(bank, "app");
-    return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_prepare_can_succeed_as_a_rollback),
-        cmocka_unit_test(test_a_gid_is_unique_in_the_server),
-        cmocka_unit_test(test_prepared_survives_a_crash),
-        cmocka_unit_test(test_who_may_finish),
-        cmocka_unit_test(test_finishing_stands_alone),
-        cmocka_unit_test(test_only_the_xid_proves_the_outcome),
-        cmocka_unit_test(test_no_xid_does_not_mean_read_only),
-    };
-    int failed = cmocka_run_group_tests(tests, open_bank, NULL);
-
-    PQfinish(app);
-    return world_free(world, failed != 0) ? failed : 1;
-}
+SUITE(.open = open_bank, .close = close_group);

@@ -9,11 +9,10 @@
 #include <string.h>
 
 #include "participant/postgresql/driver.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { COMMIT_MS = 3000 };
 
-static struct kit kit;
 static struct world_server *standby; /* bank_b's standby */
 static tx_client *client;
 static PGconn *conn[2];
@@ -71,17 +70,14 @@ static bool standby_is_synchronous(void *arg)
                                  " AND application_name = 'standby'") == 1;
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "pg-synchronous", NULL);
     standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
     world_sql(kit.bank[1], "GRANT EXECUTE ON FUNCTION pg_create_restore_point TO assent_agent");
     world_sql(kit.bank[0], "GRANT EXECUTE ON FUNCTION pg_create_restore_point TO assent_agent");
     satisfy_remote_write();
     require_standby("standby");
     assert_true(world_wait(KIT_SETTLE_MS, standby_is_synchronous, kit.bank[1]));
-    return 0;
 }
 
 static void hold_up(void)
@@ -98,27 +94,20 @@ static void let_run(void)
 }
 
 /* *state is NULL unless the test needs a commit to time out. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    struct tx_client_options o = {.coordinators = world_coordinators(kit.world),
-                                  .commit_timeout_ms = *state != NULL ? COMMIT_MS : KIT_SETTLE_MS};
-    struct tx_error e;
-
-    kit_settle(&kit);
-    assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
+    client = kit_open_client(
+        kit.world, (struct tx_client_options){.commit_timeout_ms = *state != NULL ? COMMIT_MS : KIT_SETTLE_MS});
     kit_connect_both(&kit, conn);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     let_run();
     world_sql(standby, "SELECT pg_wal_replay_resume()");
     world_sql(kit.bank[1], "ALTER ROLE app RESET synchronous_commit");
     kit_disconnect_both(conn);
     tx_client_close(client);
-    return 0;
 }
 
 /* A commit in a thread of its own. */
@@ -182,12 +171,14 @@ static void await_wait(const char *query)
         fail_msg("\"%s\" does not wait for the standby", query);
 }
 
+KIT();
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
 /* A failover could lose a branch that the standby lacks, so this PREPARE does not count as a yes vote. */
-static void test_prepare_that_stops_waiting_is_no_vote(void **state)
+TEST(test_prepare_that_stops_waiting_is_no_vote, .state = &kit)
 {
     struct commit_fsm c;
 
-    (void)state;
     hold_up();
     start_commit(&c, "prepare", false);
     await_wait("pg_current_wal_insert_lsn");
@@ -205,11 +196,10 @@ static bool is_prepared(void *server)
 
 /* The branch is committed only on the primary. The decision must stay on record until an agent confirms that
  * the standby has it. */
-static void test_commit_that_stops_waiting_is_left_to_agents(void **state)
+TEST(test_commit_that_stops_waiting_is_left_to_agents, .state = &kit)
 {
     struct commit_fsm c;
 
-    (void)state;
     world_process_kill(kit.agent[1]);
     kit_exec(conn[1], "SET statement_timeout = '300ms'");
     world_process_signal(kit.coordinator, SIGSTOP);
@@ -225,11 +215,10 @@ static void test_commit_that_stops_waiting_is_left_to_agents(void **state)
     assert_int_equal(kit_receipts(&kit, "commit"), 2);
 }
 
-static void test_one_phase_waits_until_the_standby_has_it(void **state)
+TEST(test_one_phase_waits_until_the_standby_has_it)
 {
     struct commit_fsm c;
 
-    (void)state;
     hold_up();
     start_commit(&c, "alone", true);
     await_wait("COMMIT");
@@ -241,11 +230,10 @@ static void test_one_phase_waits_until_the_standby_has_it(void **state)
     kit_assert_usable(conn[1]);
 }
 
-static void test_a_standby_that_never_answers_leaves_it_in_doubt(void **state)
+TEST(test_a_standby_that_never_answers_leaves_it_in_doubt, .state = &kit)
 {
     struct commit_fsm c;
 
-    (void)state;
     hold_up();
     start_commit(&c, "doubt", true);
     await_wait("COMMIT");
@@ -267,9 +255,8 @@ static void waits_in_spite_of(const char *setting)
     assert_int_equal(kit_receipts(&kit, setting), 2);
 }
 
-static void test_sessions_that_do_not_wait(void **state)
+TEST(test_sessions_that_do_not_wait)
 {
-    (void)state;
     waits_in_spite_of("SET synchronous_commit = off");
     waits_in_spite_of("SET synchronous_commit = local");
     waits_in_spite_of("SET synchronous_commit = remote_write");
@@ -284,12 +271,11 @@ static void count_notice(void *arg, const PGresult *res)
 }
 
 /* The application has its own notice receiver, which must keep getting the server's notices. */
-static void test_a_receiver_of_the_application(void **state)
+TEST(test_a_receiver_of_the_application)
 {
     struct commit_fsm c;
     int notices = 0;
 
-    (void)state;
     PQsetNoticeReceiver(conn[1], count_notice, &notices);
     for (int i = 0; i < 2; i++) {
         start_commit(&c, i == 0 ? "first" : "second", false);
@@ -360,7 +346,7 @@ static void write_remotely(const char *receipt, bool alone, const char *setting)
     assert_int_equal(txn_exec(commit.t, "bank_b", insert, 1, &receipt, NULL, NULL), TX_OK);
 }
 
-static void test_direct_branches_wait_for_replay(void **state)
+TEST(test_direct_branches_wait_for_replay)
 {
     static const struct {
         const char *session, *local;
@@ -373,7 +359,6 @@ static void test_direct_branches_wait_for_replay(void **state)
     };
     static int notices;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const char receipt[] = {(char)('a' + i), '\0'};
 
@@ -390,9 +375,8 @@ static void test_direct_branches_wait_for_replay(void **state)
     }
 }
 
-static void test_remote_branches_wait_for_replay_only_if_they_ask(void **state)
+TEST(test_remote_branches_wait_for_replay_only_if_they_ask)
 {
-    (void)state;
     for (int i = 0; i < 4; i++) {
         const char asking[] = {(char)('a' + i), '\0'}, other[] = {(char)('A' + i), '\0'};
 
@@ -415,9 +399,8 @@ static void set_agents_level(const char *level)
     kit_await_agents(&kit);
 }
 
-static void test_the_agents_own_level_does_not_count(void **state)
+TEST(test_the_agents_own_level_does_not_count)
 {
-    (void)state;
     set_agents_level("remote_apply");
     kit_exec(conn[1], "SET synchronous_commit = local");
     pause_replay();
@@ -427,11 +410,10 @@ static void test_the_agents_own_level_does_not_count(void **state)
     set_agents_level("DEFAULT");
 }
 
-static void test_interrupted_waits_for_replay_are_repeated(void **state)
+TEST(test_interrupted_waits_for_replay_are_repeated)
 {
     static const char *const ways[] = {"pg_cancel_backend", "pg_terminate_backend"};
 
-    (void)state;
     for (int i = 0; i < 6; i++) {
         const char receipt[] = {(char)('a' + i), '\0'};
         bool is_direct = i >= 4;
@@ -464,9 +446,8 @@ static void crash_at(enum kit_mode mode, const char *point)
     world_process_start_ready(kit.agent[1], NULL);
 }
 
-static void test_recovery_keeps_the_level(void **state)
+TEST(test_recovery_keeps_the_level)
 {
-    (void)state;
     crash_at(KIT_DIRECT, "client.decided");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     resume_replay();
@@ -480,9 +461,8 @@ static void test_recovery_keeps_the_level(void **state)
 }
 
 /* The transaction's level is sufficient, but COMMIT PREPARED would run with the session's. */
-static void test_the_agent_waits_for_the_flush(void **state)
+TEST(test_the_agent_waits_for_the_flush)
 {
-    (void)state;
     kit_exec(conn[1], "SET synchronous_commit = remote_write");
     write_directly(&commit, "flush", false);
     kit_exec(conn[1], "SET LOCAL synchronous_commit = on");
@@ -498,27 +478,14 @@ static void test_the_agent_waits_for_the_flush(void **state)
     end_commit(&commit, TX_OK, NULL);
 }
 
-static void test_a_remote_prepare_waits_for_the_flush(void **state)
+TEST(test_a_remote_prepare_waits_for_the_flush)
 {
-    (void)state;
     write_remotely("remote", false, "SET LOCAL synchronous_commit = remote_write");
     hold_up();
     start_thread(&commit);
     await_waiter("PREPARE TRANSACTION");
     let_run();
     end_commit(&commit, TX_OK, NULL);
-}
-
-static void test_the_agent_knows_its_insufficient_levels(void **state)
-{
-    static const char *const levels[] = {"off", "local", "remote_write", "on", "remote_apply"};
-
-    (void)state;
-    for (int i = 0; i < 5; i++)
-        assert_int_equal(world_sql_number(kit.bank[1],
-                                          "SET synchronous_commit = %s; SELECT " PG_SKIPS_STANDBY "::int",
-                                          levels[i]),
-                         i < 3);
 }
 
 static void *release_restore_point(void *arg)
@@ -537,26 +504,6 @@ static void *release_restore_point(void *arg)
     }
     kill(receiver, SIGCONT);
     return has_waited ? arg : NULL;
-}
-
-static void test_a_restore_point_waits_for_the_flush(void **state)
-{
-    char path[WORLD_PATH_SIZE];
-    struct world_output o;
-    pthread_t thread;
-    void *has_waited;
-
-    (void)state;
-    world_sql(kit.bank[1], "GRANT pg_read_all_stats TO app");
-    snprintf(path, sizeof path, "%s/point", world_dir(kit.world));
-    hold_up();
-    assert_int_equal(pthread_create(&thread, NULL, release_restore_point, conn[1]), 0);
-    o = world_admin(kit.world, WORLD_ARGS("restore-point", "point", "--dir", path));
-    pthread_join(thread, &has_waited);
-    if (o.code != 0)
-        fail_msg("%s", o.error);
-    world_output_release(&o);
-    assert_non_null(has_waited);
 }
 
 static bool has_no_standby(void *server)
@@ -583,9 +530,8 @@ static void prepare_without_standby(void)
 }
 
 /* The first vote waits for the flush too, and its commit does not wait for replay. */
-static void test_a_remote_prepare_waits_for_a_new_standby(void **state)
+TEST(test_a_remote_prepare_waits_for_a_new_standby)
 {
-    (void)state;
     prepare_without_standby();
     pause_replay();
     write_remotely("new", false, "SET LOCAL synchronous_commit = off");
@@ -607,9 +553,8 @@ static void *run_last_statement_and_commit(void *arg)
     return c->rc == TX_OK ? run_commit(c) : NULL;
 }
 
-static void test_an_early_vote_waits_for_a_new_standby(void **state)
+TEST(test_an_early_vote_waits_for_a_new_standby)
 {
-    (void)state;
     prepare_without_standby();
     write_remotely("early", false, "SET LOCAL synchronous_commit = off");
     hold_up();
@@ -621,31 +566,32 @@ static void test_an_early_vote_waits_for_a_new_standby(void **state)
     end_commit(&commit, TX_OK, NULL);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-#define HASTY_TEST(f) cmocka_unit_test_prestate_setup_teardown(f, set_up, tear_down, &kit)
-
-int main(int argc, char **argv)
+TEST(test_the_agent_knows_its_insufficient_levels)
 {
-    const struct CMUnitTest tests[] = {
-        HASTY_TEST(test_prepare_that_stops_waiting_is_no_vote),
-        HASTY_TEST(test_commit_that_stops_waiting_is_left_to_agents),
-        TEST(test_one_phase_waits_until_the_standby_has_it),
-        HASTY_TEST(test_a_standby_that_never_answers_leaves_it_in_doubt),
-        TEST(test_sessions_that_do_not_wait),
-        TEST(test_a_receiver_of_the_application),
-        TEST(test_direct_branches_wait_for_replay),
-        TEST(test_remote_branches_wait_for_replay_only_if_they_ask),
-        TEST(test_the_agents_own_level_does_not_count),
-        TEST(test_interrupted_waits_for_replay_are_repeated),
-        TEST(test_recovery_keeps_the_level),
-        TEST(test_the_agent_waits_for_the_flush),
-        TEST(test_a_remote_prepare_waits_for_the_flush),
-        TEST(test_a_remote_prepare_waits_for_a_new_standby),
-        TEST(test_an_early_vote_waits_for_a_new_standby),
-        TEST(test_the_agent_knows_its_insufficient_levels),
-        TEST(test_a_restore_point_waits_for_the_flush),
-    };
+    static const char *const levels[] = {"off", "local", "remote_write", "on", "remote_apply"};
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    for (int i = 0; i < 5; i++)
+        assert_int_equal(world_sql_number(kit.bank[1],
+                                          "SET synchronous_commit = %s; SELECT " PG_SKIPS_STANDBY "::int",
+                                          levels[i]),
+                         i < 3);
+}
+
+TEST(test_a_restore_point_waits_for_the_flush)
+{
+    char path[WORLD_PATH_SIZE];
+    struct world_output o;
+    pthread_t thread;
+    void *has_waited;
+
+    world_sql(kit.bank[1], "GRANT pg_read_all_stats TO app");
+    snprintf(path, sizeof path, "%s/point", world_dir(kit.world));
+    hold_up();
+    assert_int_equal(pthread_create(&thread, NULL, release_restore_point, conn[1]), 0);
+    o = world_admin(kit.world, WORLD_ARGS("restore-point", "point", "--dir", path));
+    pthread_join(thread, &has_waited);
+    if (o.code != 0)
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+    assert_non_null(has_waited);
 }

@@ -10,10 +10,8 @@
 #define COUNT "SELECT count(*) FROM held WHERE name = 'holds'"
 
 /* bank_b has a foreign table in bank_a. */
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "pg-holds", NULL);
     for (int i = 0; i < 2; i++)
         world_sql(kit.bank[i], "CREATE TABLE held (name text); GRANT ALL ON held TO app");
     world_sql(kit.bank[1], "ALTER SYSTEM SET log_statement = 'all'");
@@ -29,17 +27,13 @@ static int open_group(void **state)
               "CREATE FOREIGN TABLE far (name text) SERVER far OPTIONS (table_name 'held');"
               " GRANT ALL ON far TO app;"
               " CREATE FUNCTION writes() RETURNS void LANGUAGE sql SECURITY DEFINER AS $$" WRITES "$$");
-    return 0;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     client = kit_client(&kit);
     kit_connect_both(&kit, conn);
     kit_exec(conn[1], "CREATE TEMP TABLE scratch (x int)");
-    return 0;
 }
 
 /* Writes to bank_a, runs `sql` in bank_b, and returns the result of txn_commit(). */
@@ -70,9 +64,12 @@ static int commit_alone(const char *sql, struct tx_error *e)
     return rc;
 }
 
+KIT();
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down_connections);
+
 /* Work that cannot commit atomically with another branch is refused before anything commits. Alone, it commits.
  */
-static void test_holds_decide(void **state)
+TEST(test_holds_decide)
 {
     static const struct {
         const char *sql;
@@ -94,7 +91,6 @@ static void test_holds_decide(void **state)
     };
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         long long before = world_sql_number(kit.bank[0], COUNT);
         int rc = commit_beside_a_writer(rows[i].sql, &e);
@@ -113,13 +109,12 @@ static void test_holds_decide(void **state)
 }
 
 /* The lock must be held until the transaction is decided. */
-static void test_a_lock_is_prepared_with_the_others(void **state)
+TEST(test_a_lock_is_prepared_with_the_others)
 {
     txn *t = kit_begin(client);
     char prepare[128];
     struct tx_error e;
 
-    (void)state;
     kit_enlist(t, "bank_a", conn[0]);
     kit_enlist(t, "bank_b", conn[1]);
     snprintf(prepare, sizeof prepare, "PREPARE TRANSACTION 'assent-%s", txn_id(t));
@@ -130,14 +125,13 @@ static void test_a_lock_is_prepared_with_the_others(void **state)
     assert_true(world_server_logged(kit.bank[1], prepare));
 }
 
-static void test_hot_standby(void **state)
+TEST(test_hot_standby)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
     PGconn *reader = world_server_connect(standby, "app"), *primary = conn[1];
     struct tx_error e;
     txn *t;
 
-    (void)state;
     assert_non_null(reader);
     conn[1] = reader;
     if (commit_beside_a_writer("SELECT * FROM accounts", &e) != TX_OK)
@@ -158,18 +152,4 @@ static void test_hot_standby(void **state)
     conn[1] = primary;
     PQfinish(reader);
     world_server_stop(standby);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down_connections)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_holds_decide),
-        TEST(test_a_lock_is_prepared_with_the_others),
-        TEST(test_hot_standby),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

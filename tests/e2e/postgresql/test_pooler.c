@@ -4,12 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/manual.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
-static struct kit kit; /* holds only the world, a coordinator and an agent */
 static struct world_server *bank, *other;
 
 static void add(const char *name, const struct world_server *s)
@@ -20,11 +19,10 @@ static void add(const char *name, const struct world_server *s)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", name, "postgresql", settings), DONE, "");
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "pooler", .no_fsync = true, .fail = kit_fail};
 
-    (void)state;
     kit.world = world_new(&options);
     bank = world_server_new(kit.world, "bank", NULL);
     other = world_server_new(kit.world, "other", NULL);
@@ -36,7 +34,6 @@ static int open_group(void **state)
     world_process_start_ready(kit.agent[0], NULL);
     add("bank", bank);
     add("other", other);
-    return 0;
 }
 
 /* Makes the agent connect to "bank" with these settings. */
@@ -73,16 +70,16 @@ static void assert_refused(const char *mode, int processes)
     world_pooler_close(&pooler);
 }
 
-static void test_agents_refuse_statement_pooling(void **state)
+SUITE(.open = open_group);
+
+TEST(test_agents_refuse_statement_pooling)
 {
-    (void)state;
     assert_refused("statement", 1);
 }
 
 /* Each of two PgBouncer processes shares one session, so two connections may still see different sessions. */
-static void test_agents_refuse_transaction_pooling(void **state)
+TEST(test_agents_refuse_transaction_pooling)
 {
-    (void)state;
     assert_refused("transaction", 2);
 }
 
@@ -124,12 +121,11 @@ static void assert_pays(const char *conninfo)
     assert_int_equal(world_sum_balances(kit.world), before + 24);
 }
 
-static void test_session_pooling_serves_all(void **state)
+TEST(test_session_pooling_serves_all)
 {
     char settings[WORLD_PATH_SIZE];
     struct world_pooler pooler;
 
-    (void)state;
     world_pooler_open(&pooler, bank, "session", "session", 1);
     assert_upgrade_check(world_server_conninfo(bank, "assent_agent", settings), "ok\n");
     assert_upgrade_check(world_pooler_conninfo(&pooler, "assent_agent", settings), "ok\n");
@@ -143,12 +139,11 @@ static void test_session_pooling_serves_all(void **state)
     world_pooler_close(&pooler);
 }
 
-static void test_transaction_pooling_serves_applications(void **state)
+TEST(test_transaction_pooling_serves_applications)
 {
     char settings[WORLD_PATH_SIZE];
     struct world_pooler pooler;
 
-    (void)state;
     serve(world_server_conninfo(bank, "assent_agent", settings));
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "ok");
     world_pooler_open(&pooler, bank, "applications", "transaction", 1);
@@ -182,36 +177,17 @@ static bool commit_beside_full_pool(tx_client *client, const char *settings)
 }
 
 /* A client tries its pooler if the agent is slow, so one good round is enough. */
-static void test_hot_row_fills_the_pool(void **state)
+TEST(test_hot_row_fills_the_pool)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .commit_timeout_ms = 8000};
     char settings[WORLD_PATH_SIZE];
     struct world_pooler pooler;
     tx_client *client;
 
-    (void)state;
-    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = 8000});
     world_pooler_open(&pooler, bank, "hot", "transaction", 1);
     for (int round = 1; !commit_beside_full_pool(client, world_pooler_conninfo(&pooler, "app", settings));
          round++)
         assert_true(round < 5);
     tx_client_close(client);
     world_pooler_close(&pooler);
-}
-
-int main(int argc, char **argv)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_agents_refuse_statement_pooling),
-        cmocka_unit_test(test_agents_refuse_transaction_pooling),
-        cmocka_unit_test(test_session_pooling_serves_all),
-        cmocka_unit_test(test_transaction_pooling_serves_applications),
-        cmocka_unit_test(test_hot_row_fills_the_pool),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    return world_free(kit.world, failed != 0) && failed == 0 ? 0 : 1;
 }

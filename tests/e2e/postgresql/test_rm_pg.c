@@ -95,12 +95,51 @@ static struct rm_branch *begin(const char *sql)
     return w;
 }
 
-static void test_an_end_is_never_a_success(void **state)
+FIXTURE(open_group)
+{
+    struct world_options options = {.name = "rm-pg", .fail = kit_fail};
+    char conninfo[WORLD_PATH_SIZE];
+    struct rm_options rm_options = {
+        .loop = &loop, .name = "bank", .connections = CONNECTIONS, .status = status};
+    struct tx_error e;
+
+    world = world_new(&options);
+    bank = world_server_new(world, "bank", &(struct world_server_options){.max_prepared_transactions = SLOTS});
+    world_sql(bank, "CREATE TABLE receipts (name text); GRANT INSERT ON receipts TO assent_agent");
+    world_sql(bank, "CREATE TABLE once (n int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
+                    " GRANT INSERT ON once TO assent_agent");
+    world_sql(
+        bank,
+        "CREATE FUNCTION write_one() RETURNS void LANGUAGE sql AS 'INSERT INTO receipts VALUES (1)';"
+        "CREATE EXTENSION postgres_fdw;"
+        "CREATE SERVER here FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '%u', dbname "
+        "'bank');"
+        "CREATE USER MAPPING FOR assent_agent SERVER here OPTIONS (user 'postgres', password_required 'false');"
+        "CREATE FOREIGN TABLE far (name text) SERVER here OPTIONS (table_name 'receipts');"
+        "GRANT SELECT, INSERT, UPDATE ON far, receipts TO assent_agent",
+        world_server_port(bank));
+    uv_loop_init(&loop);
+    rm_options.settings = world_server_conninfo(bank, "assent_agent", conninfo);
+    if (rm_find("postgresql")->open(&rm, &rm_options, &e) != TX_OK)
+        fail_msg("open: %s", e.msg);
+    turn_until(&seen.told);
+}
+
+FIXTURE(close_group)
+{
+    rm_find("postgresql")->close(rm, closed, NULL);
+    turn_until(&seen.closed);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    uv_loop_close(&loop);
+}
+
+SUITE(.open = open_group, .close = close_group);
+
+TEST(test_an_end_is_never_a_success)
 {
     static const char *const sql[] = {"COMMIT", "COMMIT AND CHAIN",         "ROLLBACK AND CHAIN", "BEGIN",
                                       "END",    "PREPARE TRANSACTION 'foo'"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof sql / sizeof *sql; i++) {
         struct rm_branch *w = begin(sql[i]);
 
@@ -113,13 +152,12 @@ static void test_an_end_is_never_a_success(void **state)
 }
 
 /* The server has committed, but the driver reads the answer only after the branch was abandoned. */
-static void test_an_end_meets_a_rollback(void **state)
+TEST(test_an_end_meets_a_rollback)
 {
     static const char count[] = "SELECT count(*) FROM receipts";
     int64_t before = world_sql_number(bank, count);
     struct rm_branch *w = begin("COMMIT");
 
-    (void)state;
     for (uint64_t end = world_now_ms() + TURNS_MS; world_sql_number(bank, count) == before; world_sleep_ms(5))
         assert_true(world_now_ms() < end);
     seen.came = false;
@@ -131,12 +169,11 @@ static void test_an_end_meets_a_rollback(void **state)
     rm_pg_branch_end(w);
 }
 
-static void test_savepoints_go_on(void **state)
+TEST(test_savepoints_go_on)
 {
     struct rm_statement back = {"ROLLBACK TO s", 0, NULL, false, NULL};
     struct rm_branch *w = begin("SAVEPOINT s");
 
-    (void)state;
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_OK);
     seen.rows_came = seen.came = false;
@@ -176,9 +213,8 @@ static bool is_kept_after(int text_bytes, size_t value_bytes)
 
 /* libpq never shrinks its output buffer. Idle connections would use up the memory that the agent has for rows.
  */
-static void test_a_large_statement_leaves_no_buffer(void **state)
+TEST(test_a_large_statement_leaves_no_buffer)
 {
-    (void)state;
     assert_true(is_kept_after(100, (1 << 20) - 100));
     assert_false(is_kept_after(100, (1 << 20) - 99));
     assert_false(is_kept_after((1 << 20) + 1, 0));
@@ -226,17 +262,15 @@ static void write_one(void)
     world_sql(bank, "ROLLBACK PREPARED '" GID "'");
 }
 
-static void test_last_is_prepared(void **state)
+TEST(test_last_is_prepared)
 {
-    (void)state;
     write_one();
     write_one();
 }
 
 /* Session state from a branch's last statement must not survive on any pooled connection. */
-static void test_last_leaves_a_clean_session(void **state)
+TEST(test_last_leaves_a_clean_session)
 {
-    (void)state;
     write_one();
     for (int i = 0; i < 2 * CONNECTIONS; i++) {
         assert_int_equal(vote_after("INSERT INTO receipts SELECT set_config('assent.left', 'behind', false)"
@@ -253,9 +287,8 @@ static void test_last_leaves_a_clean_session(void **state)
     }
 }
 
-static void test_last_that_cannot_be_prepared(void **state)
+TEST(test_last_that_cannot_be_prepared)
 {
-    (void)state;
     write_one();
     /* The constraint is deferred. */
     assert_int_equal(vote_after("INSERT INTO once VALUES (1), (1)"), RM_REFUSED);
@@ -265,11 +298,10 @@ static void test_last_that_cannot_be_prepared(void **state)
     world_sql(bank, "ROLLBACK PREPARED '" GID "'");
 }
 
-static void test_last_that_fails(void **state)
+TEST(test_last_that_fails)
 {
     struct rm_branch *w;
 
-    (void)state;
     write_one();
     w = begin_last("SELECT 1 / 0");
     turn_until(&seen.rows_came);
@@ -304,19 +336,17 @@ static void abandon_and_end(struct rm_branch *w)
 }
 
 /* The abandoned branch is already prepared when the answer arrives, and nobody will ask for its vote. */
-static void test_last_that_is_abandoned(void **state)
+TEST(test_last_that_is_abandoned)
 {
-    (void)state;
     write_one();
     abandon_and_end(begin_last_and_wait("INSERT INTO receipts SELECT 'late' FROM pg_sleep(0.3)"));
 }
 
 /* It is unknown whether the branch was prepared. If it was, a scan will discover it. */
-static void test_last_that_is_abandoned_and_lost(void **state)
+TEST(test_last_that_is_abandoned_and_lost)
 {
     struct rm_branch *w;
 
-    (void)state;
     write_one();
     w = begin_last_and_wait("INSERT INTO receipts SELECT 'lost' FROM pg_sleep(30)");
     world_sql(bank, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
@@ -348,7 +378,7 @@ static enum rm_outcome vote(const char *before, const char *sql, bool last)
 }
 
 /* The vote depends neither on earlier branches of the resource, nor on whether the last statement is marked. */
-static void test_a_branch_votes_by_what_it_holds(void **state)
+TEST(test_a_branch_votes_by_what_it_holds)
 {
     static const struct {
         const char *before, *sql;
@@ -368,7 +398,6 @@ static void test_a_branch_votes_by_what_it_holds(void **state)
         {"INSERT INTO receipts VALUES ('x')", "NOTIFY a", RM_REFUSED},
     };
 
-    (void)state;
     for (size_t i = 0; i < 2 * sizeof branches / sizeof *branches; i++) {
         bool last = i % 2 == 1;
         enum rm_outcome outcome = vote(branches[i / 2].before, branches[i / 2].sql, last);
@@ -389,13 +418,12 @@ static void proved(void *arg, const struct rm_answer *a)
 }
 
 /* As the only branch, such a write commits in one phase, and its outcome can be looked up. */
-static void test_a_write_to_a_foreign_table_commits_alone(void **state)
+TEST(test_a_write_to_a_foreign_table_commits_alone)
 {
     struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false, NULL};
     struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     bool has_proof = false;
 
-    (void)state;
     seen.rows_came = seen.came = false;
     assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
@@ -454,85 +482,16 @@ static void assert_done(void)
     seen.came = false;
 }
 
-static void test_nothing_is_done_that_the_standby_lacks(void **state)
-{
-    const struct rm_prepared finish = {.gid = GID, .evidence = seen.evidence};
-    const struct rm_find_request look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
-    struct rm_branch *w;
-
-    (void)state;
-    set_standby("nobody");
-    w = begin_last("INSERT INTO receipts VALUES ('waits')");
-    assert_waits(WORLD_ARGS("PREPARE"), RM_UNKNOWN);
-    rm_pg_branch_end(w);
-    rm_pg_find_prepared(rm, &look, answered, NULL);
-    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
-    rm_pg_find_prepared(rm, &settle, answered, NULL);
-    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
-    rm_pg_commit(rm, &finish, answered, NULL); /* this proof has no level, so the check waits for replay */
-    assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GID, "COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
-    rm_pg_commit(rm, &finish, answered, NULL);
-    assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
-    rm_pg_commit(rm, &finish, answered, NULL);
-    set_standby("");
-    assert_done();
-}
-
-/* A branch can be looked up even when prepared transactions fill all of the server's slots. */
-static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
-{
-    const struct rm_find_request look = {GID, NULL, NULL};
-
-    (void)state;
-    world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GID "'");
-    for (int i = 1; i < SLOTS; i++)
-        world_sql(bank, "BEGIN; PREPARE TRANSACTION 'full %d'", i);
-    set_standby("nobody");
-    rm_pg_find_prepared(rm, &look, answered, NULL);
-    assert_waits(WORLD_ARGS("SELECT pg_catalog.lo_unlink"), RM_UNKNOWN);
-    rm_pg_find_prepared(rm, &look, answered, NULL);
-    set_standby("");
-    assert_done();
-    for (int i = 1; i < SLOTS; i++)
-        world_sql(bank, "ROLLBACK PREPARED 'full %d'", i);
-    world_sql(bank, "ROLLBACK PREPARED '" GID "'");
-}
-
-static void test_one_phase_waits_for_the_standby(void **state)
-{
-    struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false, NULL};
-    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
-    char evidence[EVIDENCE_LIMIT + 1];
-
-    (void)state;
-    set_standby("nobody");
-    seen.rows_came = seen.came = false;
-    assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
-    turn_until(&seen.rows_came);
-    rm_pg_branch_get_evidence(w, answered, NULL);
-    assert_done();
-    memcpy(evidence, seen.evidence, sizeof evidence);
-    rm_pg_branch_one_phase(w, answered, NULL);
-    assert_waits(WORLD_ARGS("COMMIT"), RM_UNKNOWN);
-    rm_pg_branch_end(w);
-    rm_pg_status(rm, evidence, answered, NULL);
-    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
-    set_standby("");
-    rm_pg_status(rm, evidence, answered, NULL);
-    assert_done();
-}
-
 static void listed(void *arg, const struct rm_list *list)
 {
     *(int *)arg = list->n;
     seen.came = true;
 }
 
-static void test_the_list_leaves_out_what_only_waits(void **state)
+TEST(test_the_list_leaves_out_what_only_waits)
 {
     int n = -1;
 
-    (void)state;
     seen.came = false;
     world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GROUP "2-18446744073709551615-0000000000000001-1'");
     world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GROUP "1-18446744073709551615-0000000000000001-1'");
@@ -555,9 +514,8 @@ static void commit_for_application(const char *evidence)
 }
 
 /* The agent first tries the previous branch's owner, who may have fewer rights than the agent itself. */
-static void test_questions_need_only_the_agents_rights(void **state)
+TEST(test_questions_need_only_the_agents_rights)
 {
-    (void)state;
     world_sql(bank, "CREATE ROLE other ROLE assent_agent;"
                     "REVOKE ALL ON pg_prepared_xacts FROM PUBLIC;"
                     "REVOKE ALL ON FUNCTION pg_xact_status FROM PUBLIC;"
@@ -572,70 +530,67 @@ static void test_questions_need_only_the_agents_rights(void **state)
     commit_for_application("xid=7"); /* asks for the owner */
 }
 
-static int open_group(void **state)
+TEST(test_nothing_is_done_that_the_standby_lacks)
 {
-    struct world_options options = {.name = "rm-pg", .fail = kit_fail};
-    char conninfo[WORLD_PATH_SIZE];
-    struct rm_options rm_options = {
-        .loop = &loop, .name = "bank", .connections = CONNECTIONS, .status = status};
-    struct tx_error e;
+    const struct rm_prepared finish = {.gid = GID, .evidence = seen.evidence};
+    const struct rm_find_request look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
+    struct rm_branch *w;
 
-    (void)state;
-    world = world_new(&options);
-    bank = world_server_new(world, "bank", &(struct world_server_options){.max_prepared_transactions = SLOTS});
-    world_sql(bank, "CREATE TABLE receipts (name text); GRANT INSERT ON receipts TO assent_agent");
-    world_sql(bank, "CREATE TABLE once (n int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
-                    " GRANT INSERT ON once TO assent_agent");
-    world_sql(
-        bank,
-        "CREATE FUNCTION write_one() RETURNS void LANGUAGE sql AS 'INSERT INTO receipts VALUES (1)';"
-        "CREATE EXTENSION postgres_fdw;"
-        "CREATE SERVER here FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '%u', dbname "
-        "'bank');"
-        "CREATE USER MAPPING FOR assent_agent SERVER here OPTIONS (user 'postgres', password_required 'false');"
-        "CREATE FOREIGN TABLE far (name text) SERVER here OPTIONS (table_name 'receipts');"
-        "GRANT SELECT, INSERT, UPDATE ON far, receipts TO assent_agent",
-        world_server_port(bank));
-    uv_loop_init(&loop);
-    rm_options.settings = world_server_conninfo(bank, "assent_agent", conninfo);
-    if (rm_find("postgresql")->open(&rm, &rm_options, &e) != TX_OK)
-        fail_msg("open: %s", e.msg);
-    turn_until(&seen.told);
-    return 0;
+    set_standby("nobody");
+    w = begin_last("INSERT INTO receipts VALUES ('waits')");
+    assert_waits(WORLD_ARGS("PREPARE"), RM_UNKNOWN);
+    rm_pg_branch_end(w);
+    rm_pg_find_prepared(rm, &look, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_find_prepared(rm, &settle, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL); /* this proof has no level, so the check waits for replay */
+    assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GID, "COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL);
+    assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL);
+    set_standby("");
+    assert_done();
 }
 
-static int close_group(void **state)
+/* A branch can be looked up even when prepared transactions fill all of the server's slots. */
+TEST(test_the_standby_is_asked_where_no_slot_is_free)
 {
-    (void)state;
-    rm_find("postgresql")->close(rm, closed, NULL);
-    turn_until(&seen.closed);
-    uv_run(&loop, UV_RUN_DEFAULT);
-    uv_loop_close(&loop);
-    return 0;
+    const struct rm_find_request look = {GID, NULL, NULL};
+
+    world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GID "'");
+    for (int i = 1; i < SLOTS; i++)
+        world_sql(bank, "BEGIN; PREPARE TRANSACTION 'full %d'", i);
+    set_standby("nobody");
+    rm_pg_find_prepared(rm, &look, answered, NULL);
+    assert_waits(WORLD_ARGS("SELECT pg_catalog.lo_unlink"), RM_UNKNOWN);
+    rm_pg_find_prepared(rm, &look, answered, NULL);
+    set_standby("");
+    assert_done();
+    for (int i = 1; i < SLOTS; i++)
+        world_sql(bank, "ROLLBACK PREPARED 'full %d'", i);
+    world_sql(bank, "ROLLBACK PREPARED '" GID "'");
 }
 
-int main(void)
+TEST(test_one_phase_waits_for_the_standby)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_end_is_never_a_success),
-        cmocka_unit_test(test_an_end_meets_a_rollback),
-        cmocka_unit_test(test_savepoints_go_on),
-        cmocka_unit_test(test_a_large_statement_leaves_no_buffer),
-        cmocka_unit_test(test_last_is_prepared),
-        cmocka_unit_test(test_last_leaves_a_clean_session),
-        cmocka_unit_test(test_last_that_cannot_be_prepared),
-        cmocka_unit_test(test_last_that_fails),
-        cmocka_unit_test(test_last_that_is_abandoned),
-        cmocka_unit_test(test_last_that_is_abandoned_and_lost),
-        cmocka_unit_test(test_a_branch_votes_by_what_it_holds),
-        cmocka_unit_test(test_a_write_to_a_foreign_table_commits_alone),
-        cmocka_unit_test(test_the_list_leaves_out_what_only_waits),
-        cmocka_unit_test(test_questions_need_only_the_agents_rights),
-        cmocka_unit_test(test_nothing_is_done_that_the_standby_lacks),
-        cmocka_unit_test(test_the_standby_is_asked_where_no_slot_is_free),
-        cmocka_unit_test(test_one_phase_waits_for_the_standby),
-    };
-    int failed = cmocka_run_group_tests(tests, open_group, close_group);
+    struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false, NULL};
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
+    char evidence[EVIDENCE_LIMIT + 1];
 
-    return world_free(world, failed != 0) ? failed : 1;
+    set_standby("nobody");
+    seen.rows_came = seen.came = false;
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    rm_pg_branch_get_evidence(w, answered, NULL);
+    assert_done();
+    memcpy(evidence, seen.evidence, sizeof evidence);
+    rm_pg_branch_one_phase(w, answered, NULL);
+    assert_waits(WORLD_ARGS("COMMIT"), RM_UNKNOWN);
+    rm_pg_branch_end(w);
+    rm_pg_status(rm, evidence, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    set_standby("");
+    rm_pg_status(rm, evidence, answered, NULL);
+    assert_done();
 }

@@ -175,14 +175,25 @@ static bool is_prepared(const char *gid)
     return world_sql_number(bank, "SELECT count(*) FROM pg_prepared_xacts WHERE gid = '%s'", gid) == 1;
 }
 
+FIXTURE(close_all)
+{
+    struct agent_of *all[] = {&agent, &member, &stranger, &guessed_at};
+
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+        rm_find("postgresql")->close(all[i]->rm, closed, all[i]);
+        turn_until(&all[i]->closed);
+    }
+    uv_run(&loop, UV_RUN_DEFAULT);
+    uv_loop_close(&loop);
+}
+
 /* tests */
 
-static void test_what_is_prepared_ends_nobody(void **state)
+TEST(test_what_is_prepared_ends_nobody)
 {
     struct session s = session_of("app");
     struct pg_xid_info evidence;
 
-    (void)state;
     prepare(&s, "prepared");
     exec(s.pg, "BEGIN");
     assert_int_equal(resolve("prepared", s.text), RM_DONE);
@@ -195,11 +206,10 @@ static void test_what_is_prepared_ends_nobody(void **state)
     PQfinish(s.pg);
 }
 
-static void test_a_session_at_work_is_ended(void **state)
+TEST(test_a_session_at_work_is_ended)
 {
     struct session s = session_of("app"), other = session_of("app");
 
-    (void)state;
     assert_int_equal(resolve("at-work", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     assert_true(is_alive(&other));
@@ -209,11 +219,10 @@ static void test_a_session_at_work_is_ended(void **state)
     PQfinish(other.pg);
 }
 
-static void test_a_session_that_is_gone_needs_no_end(void **state)
+TEST(test_a_session_that_is_gone_needs_no_end)
 {
     struct session s = session_of("app");
 
-    (void)state;
     PQfinish(s.pg);
     while (is_alive(&s))
         world_sleep_ms(5);
@@ -221,11 +230,10 @@ static void test_a_session_that_is_gone_needs_no_end(void **state)
 }
 
 /* A session outside a transaction can no longer prepare the branch, so it need not be ended. */
-static void test_an_idle_session_is_left_alone(void **state)
+TEST(test_an_idle_session_is_left_alone)
 {
     struct session s = session_of("app");
 
-    (void)state;
     exec(s.pg, "ROLLBACK");
     assert_int_equal(resolve("idle", s.text), RM_NOT_FOUND);
     assert_true(is_alive(&s));
@@ -238,11 +246,10 @@ static void test_an_idle_session_is_left_alone(void **state)
 }
 
 /* With track_activities off the session's state is hidden, so it may be in a transaction. */
-static void test_a_session_that_is_not_tracked_is_ended(void **state)
+TEST(test_a_session_that_is_not_tracked_is_ended)
 {
     struct session s;
 
-    (void)state;
     world_sql(bank, "ALTER ROLE app SET track_activities = off");
     s = session_of("app");
     world_sql(bank, "ALTER ROLE app RESET track_activities");
@@ -252,12 +259,11 @@ static void test_a_session_that_is_not_tracked_is_ended(void **state)
 }
 
 /* Pids are reused. A backend with the same pid but another start time is a different session. */
-static void test_who_has_the_pid_now_is_left_alone(void **state)
+TEST(test_who_has_the_pid_now_is_left_alone)
 {
     struct session s = session_of("app");
     char other[PG_BACKEND_SIZE];
 
-    (void)state;
     for (int d = -1; d <= 1; d += 2) {
         pg_backend_format(&(struct pg_backend){s.backend.pid, s.backend.start + d}, other);
         assert_int_equal(resolve("reused", other), RM_NOT_FOUND);
@@ -289,14 +295,13 @@ static struct session session_where(const char *condition)
 
 /* These backends cannot hold an application's branch of this resource, so even a correct identity does not end
  * them. */
-static void test_only_clients_of_this_database_are_ended(void **state)
+TEST(test_only_clients_of_this_database_are_ended)
 {
     static const char *const others[] = {"backend_type = 'walwriter'", "backend_type = 'checkpointer'",
                                          "usename = 'assent_agent'", "datname = 'elsewhere'"};
     char conninfo[WORLD_PATH_SIZE], elsewhere[WORLD_PATH_SIZE + 32];
     PGconn *pg;
 
-    (void)state;
     world_sql(bank, "CREATE DATABASE elsewhere");
     snprintf(elsewhere, sizeof elsewhere, "%s dbname=elsewhere", world_server_conninfo(bank, "app", conninfo));
     pg = PQconnectdb(elsewhere);
@@ -313,13 +318,12 @@ static void test_only_clients_of_this_database_are_ended(void **state)
 
 /* Any user can see a session's pid and roughly when it started, and could guess the exact time. Guesses are
  * limited. */
-static void test_a_stranger_cannot_name_anothers_session(void **state)
+TEST(test_a_stranger_cannot_name_anothers_session)
 {
     enum { TRIES = 20, WINDOW = 40 };
     struct session victim = session_of("app");
     char text[PG_BACKEND_SIZE];
 
-    (void)state;
     for (int i = 0; i <= WINDOW; i++) {
         pg_backend_format(&(struct pg_backend){victim.backend.pid, victim.backend.start - WINDOW + i}, text);
         resolve_by(&guessed_at, "guessed", text);
@@ -337,24 +341,21 @@ static void test_a_stranger_cannot_name_anothers_session(void **state)
 
 static pid_t stopped; /* must always be resumed, or the server could not shut down */
 
-static int let_go(void **state)
+FIXTURE(let_go)
 {
-    (void)state;
     if (stopped != 0) {
         ptrace(PTRACE_DETACH, stopped, NULL, NULL);
         kill(stopped, SIGCONT);
     }
     stopped = 0;
-    return 0;
 }
 
 /* The backend is suspended before it reads PREPARE. It may or may not prepare the branch when it resumes. */
-static void test_a_stopped_session_is_waited_for(void **state)
+TEST(test_a_stopped_session_is_waited_for, .tear_down = let_go)
 {
     struct session s = session_of("app");
     enum rm_outcome outcome;
 
-    (void)state;
     stopped = s.backend.pid;
     kill(stopped, SIGSTOP);
     send_prepare(&s, "stopped");
@@ -399,11 +400,10 @@ static void hold_at_write(pid_t pid)
 }
 
 /* The backend's PREPARE can no longer be interrupted, but is not yet visible in pg_prepared_xacts. */
-static void test_a_session_inside_prepare_is_waited_for(void **state)
+TEST(test_a_session_inside_prepare_is_waited_for, .tear_down = let_go)
 {
     struct session s = session_of("app");
 
-    (void)state;
     stopped = s.backend.pid;
     hold(stopped);
     send_prepare(&s, "inside");
@@ -420,11 +420,10 @@ static void test_a_session_inside_prepare_is_waited_for(void **state)
 
 /* rights */
 
-static void test_without_rights_it_names_the_remedy(void **state)
+TEST(test_without_rights_it_names_the_remedy)
 {
     struct session s = session_of("app");
 
-    (void)state;
     assert_int_equal(resolve_by(&stranger, "rights", s.text), RM_FAILED);
     assert_reported("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
     world_sql(bank, "GRANT pg_read_all_stats TO stranger"); /* can see the session, but not end it */
@@ -439,11 +438,10 @@ static void test_without_rights_it_names_the_remedy(void **state)
 
 /* A member of the role app finishes app's branches by switching to that role. It ends app's sessions the same
  * way. */
-static void test_a_member_ends_it_as_the_role(void **state)
+TEST(test_a_member_ends_it_as_the_role)
 {
     struct session s = session_of("app");
 
-    (void)state;
     assert_int_equal(resolve_by(&member, "member", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     assert_int_equal(world_sql_number(bank, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'member'"
@@ -455,11 +453,10 @@ static void test_a_member_ends_it_as_the_role(void **state)
     PQfinish(s.pg);
 }
 
-static void test_a_superusers_session_is_not_ended(void **state)
+TEST(test_a_superusers_session_is_not_ended)
 {
     struct session s = session_of("postgres");
 
-    (void)state;
     assert_int_equal(resolve("superuser", s.text), RM_FAILED);
     assert_reported("a superuser's");
     assert_int_equal(resolve_by(&member, "superuser", s.text), RM_FAILED);
@@ -471,11 +468,10 @@ static void test_a_superusers_session_is_not_ended(void **state)
     PQfinish(s.pg);
 }
 
-static void test_nobody_is_named(void **state)
+TEST(test_nobody_is_named)
 {
     static const char *const texts[] = {"", "xid=5", "pid=1 start=1; DROP TABLE accounts"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         assert_int_equal(resolve("nobody", texts[i]), RM_FAILED);
         assert_reported("no session is named");
@@ -483,14 +479,13 @@ static void test_nobody_is_named(void **state)
 }
 
 /* A backend's identity must not depend on the session's settings. */
-static void test_a_name_is_the_same_in_any_session(void **state)
+TEST(test_a_name_is_the_same_in_any_session)
 {
     static const char *const set[] = {"SET timezone = 'Asia/Kathmandu'", "SET datestyle = 'SQL, DMY'",
                                       "SET timezone = 'America/St_Johns'", "SET search_path = ''",
                                       "SET extra_float_digits = 0"};
     struct session s = session_of("app");
 
-    (void)state;
     for (size_t i = 0; i < sizeof set / sizeof *set; i++) {
         PGresult *r;
 
@@ -505,12 +500,11 @@ static void test_a_name_is_the_same_in_any_session(void **state)
 }
 
 /* After SET ROLE a session may not see its own start time. Its identity must then be NULL, not a wrong one. */
-static void test_a_session_that_may_not_see_itself_has_no_name(void **state)
+TEST(test_a_session_that_may_not_see_itself_has_no_name)
 {
     struct session s = session_of("postgres");
     PGresult *r;
 
-    (void)state;
     exec(s.pg, "SET ROLE app");
     r = PQexec(s.pg, "SELECT " PG_BACKEND_COLUMN);
     assert_int_equal(PQntuples(r), 1);
@@ -533,11 +527,10 @@ static void open_as(struct agent_of *a, const char *role)
     turn_until(&a->up);
 }
 
-static int open_all(void **state)
+FIXTURE(open_all)
 {
     struct world_options options = {.name = "rm-pg-settle", .fail = kit_fail};
 
-    (void)state;
     world = world_new(&options);
     bank = world_server_new(world, "bank", NULL);
     world_accounts(bank, ACCOUNTS, 100);
@@ -548,44 +541,6 @@ static int open_all(void **state)
     open_as(&member, "member");
     open_as(&stranger, "stranger");
     open_as(&guessed_at, "assent_agent");
-    return 0;
 }
 
-static int close_all(void **state)
-{
-    struct agent_of *all[] = {&agent, &member, &stranger, &guessed_at};
-
-    (void)state;
-    for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
-        rm_find("postgresql")->close(all[i]->rm, closed, all[i]);
-        turn_until(&all[i]->closed);
-    }
-    uv_run(&loop, UV_RUN_DEFAULT);
-    uv_loop_close(&loop);
-    return 0;
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_is_prepared_ends_nobody),
-        cmocka_unit_test(test_a_session_at_work_is_ended),
-        cmocka_unit_test(test_a_session_that_is_gone_needs_no_end),
-        cmocka_unit_test(test_an_idle_session_is_left_alone),
-        cmocka_unit_test(test_a_session_that_is_not_tracked_is_ended),
-        cmocka_unit_test(test_who_has_the_pid_now_is_left_alone),
-        cmocka_unit_test(test_only_clients_of_this_database_are_ended),
-        cmocka_unit_test(test_a_stranger_cannot_name_anothers_session),
-        cmocka_unit_test_teardown(test_a_stopped_session_is_waited_for, let_go),
-        cmocka_unit_test_teardown(test_a_session_inside_prepare_is_waited_for, let_go),
-        cmocka_unit_test(test_without_rights_it_names_the_remedy),
-        cmocka_unit_test(test_a_member_ends_it_as_the_role),
-        cmocka_unit_test(test_a_superusers_session_is_not_ended),
-        cmocka_unit_test(test_nobody_is_named),
-        cmocka_unit_test(test_a_name_is_the_same_in_any_session),
-        cmocka_unit_test(test_a_session_that_may_not_see_itself_has_no_name),
-    };
-    int failed = cmocka_run_group_tests(tests, open_all, close_all);
-
-    return world_free(world, failed != 0) ? failed : 1;
-}
+SUITE(.open = open_all, .close = close_all);

@@ -13,14 +13,9 @@ enum { TRIES = 200 };
 static const char *const one = "1";
 static char backend[32]; /* the pid of the session in bank_a that the test observes */
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    const struct kit_options options = {.agent_flags = WORLD_ARGS("--statement_cache=4")};
-
-    (void)state;
-    kit_open(&kit, "statement-cache", &options);
     world_sql(kit.bank[0], "CREATE SEQUENCE numbers; GRANT ALL ON numbers TO PUBLIC");
-    return 0;
 }
 
 /* Executes a statement in bank_a, and returns its first value, which is valid until the next call. */
@@ -99,9 +94,11 @@ static void assert_fails(txn *t, const char *sql, const char *value, const char 
     txn_free(t);
 }
 
-static void test_statements_outlast_their_branch(void **state)
+KIT(.agent_flags = WORLD_ARGS("--statement_cache=4"));
+SUITE(.open = open_group, .set_up = set_up_client, .tear_down = tear_down_client);
+
+TEST(test_statements_outlast_their_branch)
 {
-    (void)state;
     commit_both(begin_observed());
     commit_one(begin_again());
     txn_free(begin_again());
@@ -109,13 +106,12 @@ static void test_statements_outlast_their_branch(void **state)
     assert_in_next_branch(CACHED, "1");
 }
 
-static void test_rows_of_a_cached_statement(void **state)
+TEST(test_rows_of_a_cached_statement)
 {
     const char *sql = "SELECT generate_series(7, $1::int)", *last = "9";
     txn *t = kit_begin(client);
     txn_rows *rows;
 
-    (void)state;
     for (int i = 0; i < 2; i++) { /* the first time, the agent prepares the statement behind BEGIN */
         assert_int_equal(txn_exec(t, "bank_a", sql, 1, &last, &rows, NULL), TX_OK);
         assert_int_equal(txn_rows_count(rows), 3);
@@ -141,149 +137,8 @@ static void check_reset_by(void (*commit)(txn *t))
     assert_fails(t, "SELECT currval('numbers')", NULL, "not yet defined");
 }
 
-static void test_the_session_is_reset(void **state)
-{
-    (void)state;
-    check_reset_by(commit_both);
-    check_reset_by(commit_one);
-}
-
-static void test_what_only_one_phase_allows_is_reset(void **state)
-{
-    txn *t = begin_observed();
-
-    (void)state;
-    world_sql(kit.bank[0],
-              "CREATE FUNCTION litter() RETURNS void LANGUAGE plpgsql AS $$ BEGIN LISTEN news;"
-              " CREATE TEMP TABLE scrap (); EXECUTE 'DECLARE c CURSOR WITH HOLD FOR SELECT 1'; END $$");
-    ask(t, "SELECT litter()", NULL);
-    commit_one(t);
-    assert_in_next_branch(CACHED, "1");
-    assert_in_next_branch("SELECT to_regclass('scrap') IS NULL AND NOT EXISTS (SELECT pg_listening_channels())"
-                          " AND NOT EXISTS (SELECT FROM pg_cursors WHERE is_holdable)",
-                          "t");
-}
-
-static void test_an_application_may_prepare_and_deallocate(void **state)
-{
-    static const char *const sql[] = {"PREPARE mine AS SELECT 1", "DEALLOCATE ALL",
-                                      "DO $$ BEGIN EXECUTE 'PREPARE mine AS SELECT 1'; END $$"};
-
-    (void)state;
-    for (size_t i = 0; i < 2 * sizeof sql / sizeof *sql; i++) {
-        txn *t = begin_observed();
-
-        ask(t, WRITE, one);
-        ask(t, sql[i / 2], NULL);
-        (i % 2 == 0 ? commit_both : commit_one)(t);
-        assert_in_next_branch("SELECT count(*) FROM pg_prepared_statements WHERE from_sql", "0");
-    }
-}
-
-static void test_a_full_cache_starts_again(void **state)
-{
-    txn *t = begin_observed();
-    char sql[64], sum[16];
-
-    (void)state;
-    ask(t, WRITE, one);
-    for (int i = 0; i < 12; i++) {
-        snprintf(sql, sizeof sql, "SELECT %d + $1", i);
-        snprintf(sum, sizeof sum, "%d", i + 1);
-        assert_string_equal(ask(t, sql, one), sum);
-    }
-    commit_both(t);
-    assert_in_next_branch(CACHED, "0");
-    commit_both(begin_again());
-    assert_in_next_branch(CACHED, "1");
-}
-
-/* The server refuses to prepare the statement, so the cache must not keep its name. */
-static void test_a_refused_statement_is_not_cached(void **state)
-{
-    const char *sql = "SELECT count(*) + $1 FROM later";
-    txn *t;
-
-    (void)state;
-    assert_fails(begin_observed(), sql, one, "\"later\" does not exist");
-    world_sql(kit.bank[0], "CREATE TABLE later (); GRANT ALL ON later TO PUBLIC");
-    t = begin_again();
-    assert_string_equal(ask(t, sql, one), "1");
-    txn_free(t);
-}
-
-static void test_a_schema_change_fails_once(void **state)
-{
-    const char *sql = "SELECT * FROM shapes WHERE id = $1";
-    txn *t = begin_observed();
-
-    (void)state;
-    world_sql(kit.bank[0], "CREATE TABLE shapes AS SELECT 1 AS id; GRANT ALL ON shapes TO PUBLIC");
-    assert_string_equal(ask(t, sql, one), "1");
-    kit_commit(t, TXN_COMPLETED);
-    world_sql(kit.bank[0], "ALTER TABLE shapes ADD corners int");
-    assert_fails(begin_again(), sql, one, "0A000");
-    t = begin_again();
-    assert_string_equal(ask(t, sql, one), "1");
-    txn_free(t);
-}
-
-/* The server converts a literal when it parses the statement, with the settings of that moment. */
-static void test_a_literal_follows_the_settings_of_its_branch(void **state)
-{
-    static const struct {
-        const char *set, *hour;
-    } branches[] = {{"SET LOCAL TimeZone = 'UTC'", "12"},
-                    {"SET TIME ZONE 'Asia/Tokyo'", "03"},
-                    {"set session \"timezone\" to 'Etc/GMT+2'", "14"}};
-    const char *sql = "SELECT to_char(timestamptz '2026-01-02 12:00' AT TIME ZONE 'UTC', $1)";
-
-    (void)state;
-    for (size_t i = 0; i < sizeof branches / sizeof *branches; i++) {
-        txn *t = i == 0 ? begin_observed() : begin_again();
-
-        ask(t, branches[i].set, NULL);
-        assert_string_equal(ask(t, sql, "HH24"), branches[i].hour);
-        commit_one(t);
-    }
-}
-
-static void test_settings_that_keep_the_cache(void **state)
-{
-    txn *t = begin_observed();
-
-    (void)state;
-    ask(t, "SET LOCAL statement_timeout = '1min'", NULL);
-    ask(t, "SET SESSION lock_timeout = '1min'", NULL);
-    ask(t, "SET LOCAL my_app2.tenant = 7", NULL);
-    ask(t, "SET CONSTRAINTS ALL DEFERRED", NULL);
-    commit_one(t);
-    assert_in_next_branch(CACHED, "1");
-}
-
-static void test_a_failed_prepare_is_a_no_vote(void **state)
-{
-    const struct txn_statement last[] = {{"bank_a", "INSERT INTO twins VALUES ($1), ($1)", 1, &one, NULL},
-                                         {"bank_b", "INSERT INTO receipts VALUES ($1)", 1, &one, NULL}};
-    txn *t = begin_observed();
-    struct tx_error e;
-
-    (void)state;
-    world_sql(kit.bank[0], "CREATE TABLE twins (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
-                           " GRANT ALL ON twins TO PUBLIC");
-    ask(t, "SELECT pg_advisory_lock(5)", NULL);
-    assert_int_equal(txn_exec_all(t, last, 2, 1, &e), TX_OK);
-    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
-    assert_non_null(strstr(e.msg, "23505"));
-    txn_free(t);
-    assert_in_next_branch("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'", "0");
-    commit_both(begin_again());
-    kit_assert_sound(&kit);
-    assert_int_equal(kit_receipts(&kit, one), 0);
-}
-
 /* The cache does not depend on the types of the values, and a cached statement drops no offset either. */
-static void test_typed_values_of_a_cached_statement(void **state)
+TEST(test_typed_values_of_a_cached_statement)
 {
     static const char sql[] = "SELECT $1::time";
     const struct txn_value cut = {TXN_ZONED_TIME, "03:04:05+00:00 and more", 14},
@@ -292,7 +147,6 @@ static void test_typed_values_of_a_cached_statement(void **state)
     struct tx_error e;
     txn_rows *rows;
 
-    (void)state;
     assert_string_equal(ask(t, sql, "01:02"), "01:02:00");
     assert_int_equal(txn_exec_typed(t, "bank_a", sql, 1, &cut, &rows, &e), TX_OK);
     assert_string_equal(txn_rows_value(rows, 0, 0), "03:04:05");
@@ -306,11 +160,10 @@ static void test_typed_values_of_a_cached_statement(void **state)
     txn_free(t);
 }
 
-static void test_invalid_typed_values(void **state)
+TEST(test_invalid_typed_values)
 {
     const struct txn_value invalid[] = {{TXN_TEXT, "a\0b", 3}, {TXN_BYTES + 1, "1", 0}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
         txn *t = kit_begin(client);
 
@@ -319,26 +172,134 @@ static void test_invalid_typed_values(void **state)
     }
 }
 
-#define WITH_CLIENT(test) cmocka_unit_test_setup_teardown(test, set_up_client, tear_down_client)
-
-int main(int argc, char **argv)
+TEST(test_the_session_is_reset)
 {
-    const struct CMUnitTest tests[] = {
-        WITH_CLIENT(test_statements_outlast_their_branch),
-        WITH_CLIENT(test_rows_of_a_cached_statement),
-        WITH_CLIENT(test_typed_values_of_a_cached_statement),
-        WITH_CLIENT(test_invalid_typed_values),
-        WITH_CLIENT(test_the_session_is_reset),
-        WITH_CLIENT(test_what_only_one_phase_allows_is_reset),
-        WITH_CLIENT(test_an_application_may_prepare_and_deallocate),
-        WITH_CLIENT(test_a_full_cache_starts_again),
-        WITH_CLIENT(test_a_refused_statement_is_not_cached),
-        WITH_CLIENT(test_a_schema_change_fails_once),
-        WITH_CLIENT(test_a_literal_follows_the_settings_of_its_branch),
-        WITH_CLIENT(test_settings_that_keep_the_cache),
-        WITH_CLIENT(test_a_failed_prepare_is_a_no_vote),
-    };
+    check_reset_by(commit_both);
+    check_reset_by(commit_one);
+}
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests_name("statement_cache", tests, open_group, NULL));
+TEST(test_what_only_one_phase_allows_is_reset)
+{
+    txn *t = begin_observed();
+
+    world_sql(kit.bank[0],
+              "CREATE FUNCTION litter() RETURNS void LANGUAGE plpgsql AS $$ BEGIN LISTEN news;"
+              " CREATE TEMP TABLE scrap (); EXECUTE 'DECLARE c CURSOR WITH HOLD FOR SELECT 1'; END $$");
+    ask(t, "SELECT litter()", NULL);
+    commit_one(t);
+    assert_in_next_branch(CACHED, "1");
+    assert_in_next_branch("SELECT to_regclass('scrap') IS NULL AND NOT EXISTS (SELECT pg_listening_channels())"
+                          " AND NOT EXISTS (SELECT FROM pg_cursors WHERE is_holdable)",
+                          "t");
+}
+
+TEST(test_an_application_may_prepare_and_deallocate)
+{
+    static const char *const sql[] = {"PREPARE mine AS SELECT 1", "DEALLOCATE ALL",
+                                      "DO $$ BEGIN EXECUTE 'PREPARE mine AS SELECT 1'; END $$"};
+
+    for (size_t i = 0; i < 2 * sizeof sql / sizeof *sql; i++) {
+        txn *t = begin_observed();
+
+        ask(t, WRITE, one);
+        ask(t, sql[i / 2], NULL);
+        (i % 2 == 0 ? commit_both : commit_one)(t);
+        assert_in_next_branch("SELECT count(*) FROM pg_prepared_statements WHERE from_sql", "0");
+    }
+}
+
+TEST(test_a_full_cache_starts_again)
+{
+    txn *t = begin_observed();
+    char sql[64], sum[16];
+
+    ask(t, WRITE, one);
+    for (int i = 0; i < 12; i++) {
+        snprintf(sql, sizeof sql, "SELECT %d + $1", i);
+        snprintf(sum, sizeof sum, "%d", i + 1);
+        assert_string_equal(ask(t, sql, one), sum);
+    }
+    commit_both(t);
+    assert_in_next_branch(CACHED, "0");
+    commit_both(begin_again());
+    assert_in_next_branch(CACHED, "1");
+}
+
+/* The server refuses to prepare the statement, so the cache must not keep its name. */
+TEST(test_a_refused_statement_is_not_cached)
+{
+    const char *sql = "SELECT count(*) + $1 FROM later";
+    txn *t;
+
+    assert_fails(begin_observed(), sql, one, "\"later\" does not exist");
+    world_sql(kit.bank[0], "CREATE TABLE later (); GRANT ALL ON later TO PUBLIC");
+    t = begin_again();
+    assert_string_equal(ask(t, sql, one), "1");
+    txn_free(t);
+}
+
+TEST(test_a_schema_change_fails_once)
+{
+    const char *sql = "SELECT * FROM shapes WHERE id = $1";
+    txn *t = begin_observed();
+
+    world_sql(kit.bank[0], "CREATE TABLE shapes AS SELECT 1 AS id; GRANT ALL ON shapes TO PUBLIC");
+    assert_string_equal(ask(t, sql, one), "1");
+    kit_commit(t, TXN_COMPLETED);
+    world_sql(kit.bank[0], "ALTER TABLE shapes ADD corners int");
+    assert_fails(begin_again(), sql, one, "0A000");
+    t = begin_again();
+    assert_string_equal(ask(t, sql, one), "1");
+    txn_free(t);
+}
+
+/* The server converts a literal when it parses the statement, with the settings of that moment. */
+TEST(test_a_literal_follows_the_settings_of_its_branch)
+{
+    static const struct {
+        const char *set, *hour;
+    } branches[] = {{"SET LOCAL TimeZone = 'UTC'", "12"},
+                    {"SET TIME ZONE 'Asia/Tokyo'", "03"},
+                    {"set session \"timezone\" to 'Etc/GMT+2'", "14"}};
+    const char *sql = "SELECT to_char(timestamptz '2026-01-02 12:00' AT TIME ZONE 'UTC', $1)";
+
+    for (size_t i = 0; i < sizeof branches / sizeof *branches; i++) {
+        txn *t = i == 0 ? begin_observed() : begin_again();
+
+        ask(t, branches[i].set, NULL);
+        assert_string_equal(ask(t, sql, "HH24"), branches[i].hour);
+        commit_one(t);
+    }
+}
+
+TEST(test_settings_that_keep_the_cache)
+{
+    txn *t = begin_observed();
+
+    ask(t, "SET LOCAL statement_timeout = '1min'", NULL);
+    ask(t, "SET SESSION lock_timeout = '1min'", NULL);
+    ask(t, "SET LOCAL my_app2.tenant = 7", NULL);
+    ask(t, "SET CONSTRAINTS ALL DEFERRED", NULL);
+    commit_one(t);
+    assert_in_next_branch(CACHED, "1");
+}
+
+TEST(test_a_failed_prepare_is_a_no_vote)
+{
+    const struct txn_statement last[] = {{"bank_a", "INSERT INTO twins VALUES ($1), ($1)", 1, &one, NULL},
+                                         {"bank_b", "INSERT INTO receipts VALUES ($1)", 1, &one, NULL}};
+    txn *t = begin_observed();
+    struct tx_error e;
+
+    world_sql(kit.bank[0], "CREATE TABLE twins (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
+                           " GRANT ALL ON twins TO PUBLIC");
+    ask(t, "SELECT pg_advisory_lock(5)", NULL);
+    assert_int_equal(txn_exec_all(t, last, 2, 1, &e), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "23505"));
+    txn_free(t);
+    assert_in_next_branch("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'", "0");
+    commit_both(begin_again());
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, one), 0);
 }

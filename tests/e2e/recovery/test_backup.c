@@ -67,15 +67,13 @@ static struct world_process *restored_node(const char *file)
 /* Prepares a transaction in both banks without locking an account. Its session lasts for an hour. */
 static tx_client *prepare_by_hand(char id[KIT_ID_SIZE])
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .application_name = "test",
-                                        .session_timeout_ms = 3600000,
-                                        .transaction_timeout_ms = 3600000};
     tx_client *client;
     struct tx_error e;
     txn *t;
 
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.application_name = "test",
+                                                                   .session_timeout_ms = 3600000,
+                                                                   .transaction_timeout_ms = 3600000});
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     snprintf(id, KIT_ID_SIZE, "%s", txn_id(t));
     kit_prepare(&kit, id);
@@ -139,13 +137,14 @@ static double begin_backup_at(unsigned id)
     return number;
 }
 
+KIT(.nodes = NODES);
+
 /* txadmin fetches a backup in pieces, and may switch to a node that holds a different backup. */
-static void test_backups_of_two_nodes_are_not_mixed(void **state)
+TEST(test_backups_of_two_nodes_are_not_mixed)
 {
     unsigned leader = kit_await_group(&kit), other = leader % NODES + 1;
     double first;
 
-    (void)state;
     world_process_kill(kit.node[leader]);
     world_process_kill(kit.node[other]);
     world_process_start(kit.node[leader], NULL);
@@ -184,14 +183,13 @@ static void assert_sessions_are_exact(void)
 
 /* One transaction is in doubt during the backup, and another begins after it. The restored ledger can decide
  * neither, so both stay prepared until an operator resolves them. */
-static void test_backup_and_restore(void **state)
+TEST(test_backup_and_restore)
 {
     char file[WORLD_PATH_SIZE + 32], before[KIT_ID_SIZE], after[KIT_ID_SIZE];
     struct world_process *restored;
     struct stat st;
     tx_client *client;
 
-    (void)state;
     snprintf(file, sizeof file, "%s/backup", world_dir(kit.world));
     leave_in_doubt(before);
     kit_assert_admin(&kit, WORLD_ARGS("backup", file), 0, "log index");
@@ -221,23 +219,3 @@ static void test_backup_and_restore(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    struct kit_options options = {.nodes = NODES};
-
-    (void)state;
-    kit_open(&kit, "backup", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_backups_of_two_nodes_are_not_mixed, set_up_banks),
-        cmocka_unit_test_setup(test_backup_and_restore, set_up_banks),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -189,46 +189,57 @@ static void stop_and_kill_server(const char *point, enum kit_mode mode)
     kit_assert_results(&kit, &account);
 }
 
-static void test_server_dies_before_prepare(void **state)
+static void add_kill(int point)
 {
-    (void)state;
+    test_add(&(struct test){.name = names[point], .run = test_kill, .state = &cases[point]});
+}
+
+#define SMALL_LOG WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k")
+
+/* This suite has only PostgreSQL, so a run for MySQL leaves it out. */
+SUITE(.only_if = world_lacks_mysql);
+KIT(.coordinator_flags = SMALL_LOG);
+
+MORE_TESTS(add_kills)
+{
+    for (int i = 0; i < CRASH_POINT_COUNT; i++)
+        add_kill(i);
+}
+
+TEST(test_server_dies_before_prepare)
+{
     stop_and_kill_server("client.before_prepare", KIT_DIRECT);
 }
 
-static void test_server_dies_between_prepares(void **state)
+TEST(test_server_dies_between_prepares)
 {
-    (void)state;
     stop_and_kill_server("client.one_prepared", KIT_DIRECT);
 }
 
-static void test_server_dies_when_all_are_prepared(void **state)
+TEST(test_server_dies_when_all_are_prepared)
 {
-    (void)state;
     stop_and_kill_server("client.all_prepared", KIT_MIXED);
 }
 
-static void test_server_dies_when_decided(void **state)
+TEST(test_server_dies_when_decided)
 {
-    (void)state;
     stop_and_kill_server("client.decided", KIT_DIRECT);
 }
 
-static void test_server_dies_between_commits(void **state)
+TEST(test_server_dies_between_commits)
 {
-    (void)state;
     stop_and_kill_server("client.one_committed", KIT_DIRECT);
 }
 
 /* Size of the ledger and the log after all crashes */
 
 /* The ledger grows only with open transactions, and the log only with entries since the last snapshot. */
-static void test_ledger_and_disk_stay_small(void **state)
+TEST(test_ledger_and_disk_stay_small)
 {
     static struct kit_account account;
     struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, MANY, NULL);
     double decisions, bytes;
 
-    (void)state;
     account.n = 0;
     decisions = status_of("ledger", "decisions");
     kit_hear(client, &account, 2 * KIT_SETTLE_MS);
@@ -242,16 +253,6 @@ static void test_ledger_and_disk_stay_small(void **state)
 
 /* The groups */
 
-static int open_group(void **state)
-{
-    struct kit_options options = {
-        .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k"), .mariadb = mariadb};
-
-    (void)state;
-    kit_open(&kit, mariadb ? "crash-mariadb" : "crash", &options);
-    return 0;
-}
-
 /* Selects the cases in which the kind of database matters. MariaDB branches are never staged. */
 static bool is_for_mariadb(const struct crash_case *c)
 {
@@ -263,32 +264,24 @@ static bool is_for_mariadb(const struct crash_case *c)
            c->mode == KIT_REFUSED || c->mode == KIT_MIXED || c->mode == KIT_LOGGED;
 }
 
-int main(int argc, char **argv)
+FIXTURE(use_mariadb)
 {
-    const struct CMUnitTest others[] = {
-        cmocka_unit_test_setup(test_server_dies_before_prepare, set_up_banks),
-        cmocka_unit_test_setup(test_server_dies_between_prepares, set_up_banks),
-        cmocka_unit_test_setup(test_server_dies_when_all_are_prepared, set_up_banks),
-        cmocka_unit_test_setup(test_server_dies_when_decided, set_up_banks),
-        cmocka_unit_test_setup(test_server_dies_between_commits, set_up_banks),
-        cmocka_unit_test_setup(test_ledger_and_disk_stay_small, set_up_banks),
-    };
-    enum { OTHERS = sizeof others / sizeof *others };
-    struct CMUnitTest tests[CRASH_POINT_COUNT + OTHERS];
-    size_t n = 0;
-    int failed;
-
-    kit_main(argc, argv);
-    for (int i = 0; i < CRASH_POINT_COUNT; i++)
-        tests[i] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
-    memcpy(tests + CRASH_POINT_COUNT, others, sizeof others);
-    /* The first group has only PostgreSQL, so a run for MySQL leaves it out. */
-    failed = world_is_mysql() ? 0 : kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
     mariadb = true;
+}
+
+SUITE(.open = use_mariadb);
+KIT(.coordinator_flags = SMALL_LOG, .mariadb = true);
+
+MORE_TESTS(add_kills_with_mariadb)
+{
     for (int i = 0; i < CRASH_POINT_COUNT; i++) {
         if (is_for_mariadb(&cases[i]))
-            tests[n++] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
+            add_kill(i);
     }
-    memcpy(tests + n, others, 5 * sizeof *others);
-    return kit_close(&kit, _cmocka_run_group_tests("mariadb", tests, n + 5, open_group, NULL)) | failed;
 }
+
+TEST_AGAIN(test_server_dies_before_prepare);
+TEST_AGAIN(test_server_dies_between_prepares);
+TEST_AGAIN(test_server_dies_when_all_are_prepared);
+TEST_AGAIN(test_server_dies_when_decided);
+TEST_AGAIN(test_server_dies_between_commits);

@@ -99,15 +99,16 @@ static void fill_disk(bool leader)
     assert_comes_back(id);
 }
 
-static void test_disk_full_on_a_follower(void **state)
+KIT(.nodes = NODES, .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k"),
+    .disk_bytes = DISK_BYTES, .watched = true);
+
+TEST(test_disk_full_on_a_follower)
 {
-    (void)state;
     fill_disk(false);
 }
 
-static void test_disk_full_on_the_leader(void **state)
+TEST(test_disk_full_on_the_leader)
 {
-    (void)state;
     fill_disk(true);
 }
 
@@ -124,37 +125,32 @@ static void fail_calls(unsigned id, struct world_fault fault, const char *file, 
 
 static const char look[] = "look at the disk and the kernel's log";
 
-static void test_forced_write_fails_on_a_follower(void **state)
+TEST(test_forced_write_fails_on_a_follower)
 {
-    (void)state;
     fail_calls(pick(false), (struct world_fault){WORLD_SYNC, "/log-", EIO}, "log-0", look);
 }
 
-static void test_forced_write_fails_on_the_leader(void **state)
+TEST(test_forced_write_fails_on_the_leader)
 {
-    (void)state;
     fail_calls(pick(true), (struct world_fault){WORLD_SYNC, "/log-", EIO}, "log-0", look);
 }
 
-static void test_write_fails_on_the_leader(void **state)
+TEST(test_write_fails_on_the_leader)
 {
-    (void)state;
     fail_calls(pick(true), (struct world_fault){WORLD_WRITE, "/log-", EIO}, "log-0", look);
 }
 
-static void test_disk_full_in_a_snapshot(void **state)
+TEST(test_disk_full_in_a_snapshot)
 {
-    (void)state;
     fail_calls(pick(false), (struct world_fault){WORLD_WRITE, "/snapshot", ENOSPC}, "snapshot", make_room);
     fail_calls(pick(true), (struct world_fault){WORLD_WRITE, "/snapshot", ENOSPC}, "snapshot", make_room);
 }
 
 /* Every write and sync fails, even after a restart. */
-static void test_broken_disk(void **state)
+TEST(test_broken_disk)
 {
     unsigned id = pick(false);
 
-    (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     world_process_fault(kit.node[id], (struct world_fault){WORLD_WRITE | WORLD_SYNC, "/", EIO});
     assert_stops(id, "", strerror(EIO), look); /* the file may be the log or a snapshot */
@@ -213,11 +209,10 @@ static unsigned long open_files_limit(struct world_process *p)
 
 /* Each connection needs a descriptor. The coordinator raises its soft limit to the hard limit, and refuses to
  * start if that is too low. */
-static void test_open_files(void **state)
+TEST(test_open_files)
 {
     struct world_process *p;
 
-    (void)state;
     assert_refuses_limit(start_limited("few_files", "ulimit -n 40"), "limit of open files", "LimitNOFILE");
     p = start_limited("more_files", "ulimit -Sn 40 && ulimit -Hn 400");
     world_process_await(p, "event=ready", KIT_SETTLE_MS);
@@ -236,59 +231,27 @@ static void use_up_files(bool leader)
     assert_comes_back(id);
 }
 
-static void test_no_descriptor_on_a_follower(void **state)
+TEST(test_no_descriptor_on_a_follower)
 {
-    (void)state;
     use_up_files(false);
 }
 
-static void test_no_descriptor_on_the_leader(void **state)
+TEST(test_no_descriptor_on_the_leader)
 {
-    (void)state;
     use_up_files(true);
 }
 
 /* The coordinator must exit with a message rather than die of SIGXFSZ. */
-static void test_file_size_limit(void **state)
+TEST(test_file_size_limit)
 {
     struct world_process *p = start_limited("small_files", "ulimit -f 100");
 
-    (void)state;
     assert_refuses_limit(p, strerror(EFBIG), "LimitFSIZE");
 }
 
 /* The group */
 
-static int open_group(void **state)
+ON_START(enter_namespace)
 {
-    static const char *const flags[] = {"--segment_size", "2M", "--snapshot_size", "64k", NULL};
-    struct kit_options options = {
-        .nodes = NODES, .coordinator_flags = flags, .disk_bytes = DISK_BYTES, .watched = true};
-
-    (void)state;
-    kit_open(&kit, "disk", &options);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_disk_full_on_a_follower),
-        TEST(test_disk_full_on_the_leader),
-        TEST(test_forced_write_fails_on_a_follower),
-        TEST(test_forced_write_fails_on_the_leader),
-        TEST(test_write_fails_on_the_leader),
-        TEST(test_disk_full_in_a_snapshot),
-        TEST(test_broken_disk),
-        TEST(test_open_files),
-        TEST(test_no_descriptor_on_a_follower),
-        TEST(test_no_descriptor_on_the_leader),
-        TEST(test_file_size_limit),
-    };
-
-    kit_main(argc, argv);
     world_private_mounts();
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -5,25 +5,20 @@
 #include "participant/rm/rm.h"
 #include "tests/lib/client_kit.h"
 
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "false_alarms", &(struct kit_options){.mariadb = true});
-    return 0;
-}
-
 static bool is_stopped(void *process)
 {
     return world_process_stopped(process);
 }
 
+KIT(.mariadb = true);
+SUITE(.set_up = set_up_client, .tear_down = tear_down_client);
+
 /* The agent's report of a prepared branch arrives after the ledger has forgotten the commit. */
-static void test_late_scan(void **state)
+TEST(test_late_scan)
 {
     struct world_process *agent = kit.agent[1];
     struct world_process *application = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=stop");
 
-    (void)state;
     assert_true(world_wait(KIT_SETTLE_MS, is_stopped, application));
     world_process_stop(agent);
     world_sleep_ms(RM_YOUNG_MS);
@@ -52,25 +47,11 @@ static void leave_branch(const char *role)
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }
 
-static void test_branches_of_changing_owners(void **state)
+TEST(test_branches_of_changing_owners)
 {
-    (void)state;
     world_sql(kit.bank[0], "CREATE ROLE billing; GRANT billing TO assent_agent");
     leave_branch("app");
     leave_branch("billing");
     leave_branch("assent_agent");
     assert_false(world_process_logged(kit.agent[0], "GRANT"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_late_scan),
-        TEST(test_branches_of_changing_owners),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

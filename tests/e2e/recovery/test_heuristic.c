@@ -10,13 +10,6 @@
 
 enum { VOTE_S = 2 };
 
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "by_hand", NULL);
-    return 0;
-}
-
 struct hand {
     const char *verb; /* COMMIT or ROLLBACK */
     PGconn *conn;
@@ -85,13 +78,15 @@ static int commit_against(const char *verb, txn *t)
     return rc;
 }
 
+KIT();
+SUITE(.set_up = set_up_connections, .tear_down = tear_down_connections);
+
 /* Only half of the transfer commits. The application gets an error, and txadmin lists the transaction until an
  * operator forgets it. */
-static void test_committed_by_hand(void **state)
+TEST(test_committed_by_hand)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     assert_int_equal(commit_against("COMMIT", t), TX_EHEURISTIC);
     assert_int_equal(kit_receipts(&kit, txn_id(t)), 1);
     kit_assert_admin(&kit, WORLD_ARGS("show", txn_id(t)), 0, "heuristic commit");
@@ -118,28 +113,14 @@ static void note_phase(enum commit_phase phase)
 
 /* This looks as if an agent had been faster, so nothing is wrong. The agent must confirm that. A timeout would
  * give the application the same result. */
-static void test_rolled_back_by_hand(void **state)
+TEST(test_rolled_back_by_hand)
 {
     txn *t = kit_begin(client);
 
-    (void)state;
     commit_observe(note_phase);
     assert_int_equal(commit_against("ROLLBACK", t), TX_EROLLBACK);
     assert_true(was_confirmed);
     txn_free(t);
     kit_assert_sound(&kit);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_connections, tear_down_connections)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_committed_by_hand),
-        TEST(test_rolled_back_by_hand),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

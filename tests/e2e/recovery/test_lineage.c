@@ -5,39 +5,29 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 #define LACKS "its server lacks commits"
 
-static struct kit kit;
 static char id[KIT_ID_SIZE];
 
-static int open_with(const struct kit_options *options)
+static void open_with(const struct kit_options *options)
 {
     kit_open(&kit, "lineage", options);
     kit_await_agents(&kit);
-    return 0;
 }
 
 /* A short retention time makes the ledger forget the commits of a client that has died. */
 static const char *const forgetful[] = {"--retention", "1s", NULL};
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    return open_with(&(struct kit_options){.coordinator_flags = forgetful});
+    open_with(&(struct kit_options){.coordinator_flags = forgetful});
 }
 
-static int set_up_mariadb(void **state)
+FIXTURE(set_up_mariadb)
 {
-    (void)state;
-    return open_with(&(struct kit_options){.coordinator_flags = forgetful, .mariadb = true});
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    return kit_close(&kit, 0);
+    open_with(&(struct kit_options){.coordinator_flags = forgetful, .mariadb = true});
 }
 
 static void transfer(const char *env)
@@ -140,9 +130,12 @@ static struct world_server *return_to_old_primary(void)
     return standby;
 }
 
-static void test_the_old_primary_comes_back(void **state)
+SUITE(.set_up = set_up, .tear_down = close_kit);
+
+#define WITH_MARIADB(f) TEST_AS(#f "_mariadb", f, .set_up = set_up_mariadb)
+
+TEST(test_the_old_primary_comes_back)
 {
-    (void)state;
     (void)return_to_old_primary();
     assert_held("it is on timeline 1, and branches were committed on timeline 2");
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
@@ -155,11 +148,10 @@ static void test_the_old_primary_comes_back(void **state)
     accept_server();
 }
 
-static void test_the_right_server_ends_the_alarm(void **state)
+TEST(test_the_right_server_ends_the_alarm)
 {
     struct world_server *standby = return_to_old_primary();
 
-    (void)state;
     assert_held(LACKS);
     replace_server(standby);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
@@ -167,11 +159,10 @@ static void test_the_right_server_ends_the_alarm(void **state)
 }
 
 /* After commits on both servers, neither has all of them. */
-static void test_commits_on_both_servers_keep_the_alarm(void **state)
+TEST(test_commits_on_both_servers_keep_the_alarm)
 {
     struct world_server *standby = return_to_old_primary();
 
-    (void)state;
     assert_held(LACKS);
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
@@ -183,11 +174,10 @@ static void test_commits_on_both_servers_keep_the_alarm(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
 }
 
-static void test_a_standby_lacks_only_the_commit(void **state)
+TEST(test_a_standby_lacks_only_the_commit)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
 
-    (void)state;
     leave_prepared();
     world_standby_await(standby, kit.bank[1]);
     world_standby_cut(standby);
@@ -198,11 +188,10 @@ static void test_a_standby_lacks_only_the_commit(void **state)
     commit_and_accept();
 }
 
-static void test_a_restored_copy(void **state)
+TEST(test_a_restored_copy)
 {
     struct world_server *copy;
 
-    (void)state;
     leave_prepared();
     copy = world_server_copy(kit.world, "copy", kit.bank[1]);
     finish_and_forget();
@@ -211,11 +200,11 @@ static void test_a_restored_copy(void **state)
     assert_held(LACKS);
     commit_and_accept();
 }
+WITH_MARIADB(test_a_restored_copy);
 
 /* The server crashes with a branch that was never decided, and that the ledger has forgotten. */
-static void test_a_crash_needs_no_operator(void **state)
+TEST(test_a_crash_needs_no_operator)
 {
-    (void)state;
     leave_prepared();
     finish_and_forget();
     world_process_kill(kit.agent[1]);
@@ -228,6 +217,7 @@ static void test_a_crash_needs_no_operator(void **state)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, "nothing to accept");
 }
+WITH_MARIADB(test_a_crash_needs_no_operator);
 
 static bool has_stopped(void *process)
 {
@@ -236,12 +226,11 @@ static bool has_stopped(void *process)
 
 /* The agent gets the order to roll back a forgotten branch, and then reaches a server that lacks commits. On
  * that server, the branch could be one of them. */
-static void test_a_rollback_does_not_outlive_its_check(void **state)
+TEST(test_a_rollback_does_not_outlive_its_check)
 {
     struct world_server *copy;
     char forgotten[KIT_ID_SIZE];
 
-    (void)state;
     leave_prepared();
     finish_and_forget();
     world_process_kill(kit.agent[1]);
@@ -260,12 +249,12 @@ static void test_a_rollback_does_not_outlive_its_check(void **state)
     strcpy(id, forgotten);
     assert_held(LACKS);
 }
+WITH_MARIADB(test_a_rollback_does_not_outlive_its_check);
 
-static void test_a_complete_standby_needs_no_operator(void **state)
+TEST(test_a_complete_standby_needs_no_operator)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
 
-    (void)state;
     leave_prepared();
     finish_and_forget();
     world_standby_await(standby, kit.bank[1]);
@@ -274,30 +263,4 @@ static void test_a_complete_standby_needs_no_operator(void **state)
     leave_prepared();
     finish_and_forget();
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-#define MARIADB_TEST(f)                                   \
-    {                                                     \
-#f "_mariadb", f, set_up_mariadb, tear_down, NULL \
-    }
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_the_old_primary_comes_back),
-        TEST(test_the_right_server_ends_the_alarm),
-        TEST(test_commits_on_both_servers_keep_the_alarm),
-        TEST(test_a_standby_lacks_only_the_commit),
-        TEST(test_a_restored_copy),
-        MARIADB_TEST(test_a_restored_copy),
-        TEST(test_a_crash_needs_no_operator),
-        MARIADB_TEST(test_a_crash_needs_no_operator),
-        TEST(test_a_rollback_does_not_outlive_its_check),
-        MARIADB_TEST(test_a_rollback_does_not_outlive_its_check),
-        TEST(test_a_complete_standby_needs_no_operator),
-    };
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,10 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/decisions.h"
-#include "tests/lib/kit.h"
-
-static struct kit kit; /* holds only the world and one coordinator */
 
 enum {
     SESSIONS = 20,
@@ -23,15 +21,13 @@ enum {
     OUTSTANDING = 64,
 };
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "log", .fail = kit_fail};
 
-    (void)state;
     kit.world = world_new(&options);
     kit.coordinator = world_coordinator_new(kit.world, "coordinator",
                                             WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k"));
-    return 0;
 }
 
 /* Helpers */
@@ -43,19 +39,17 @@ static const char *in_data(const char *name, char out[2 * WORLD_PATH_SIZE])
 }
 
 /* Each test begins with an empty data directory. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     char pattern[2 * WORLD_PATH_SIZE];
     glob_t files;
 
-    (void)state;
     world_process_kill(kit.coordinator);
     if (glob(in_data("*", pattern), 0, NULL, &files) == 0) {
         for (size_t i = 0; i < files.gl_pathc; i++)
             assert_int_equal(unlink(files.gl_pathv[i]), 0);
         globfree(&files);
     }
-    return 0;
 }
 
 static void *open_and_close(void *n)
@@ -151,13 +145,14 @@ static void assert_refuses(const char *file)
     assert_false(world_process_logged(kit.coordinator, "event=ready"));
 }
 
+SUITE(.open = open_group, .set_up = set_up);
+
 /* Tests */
 
-static void test_nothing_is_lost_by_kill(void **state)
+TEST(test_nothing_is_lost_by_kill)
 {
     unsigned long first, second;
 
-    (void)state;
     run_and_kill(SESSIONS);
     world_process_start_ready(kit.coordinator, NULL);
     first = newest_session();
@@ -168,9 +163,8 @@ static void test_nothing_is_lost_by_kill(void **state)
     assert_true(second > first);
 }
 
-static void test_nothing_is_lost_by_a_stop(void **state)
+TEST(test_nothing_is_lost_by_a_stop)
 {
-    (void)state;
     world_process_start_ready(kit.coordinator, NULL);
     open_sessions(SESSIONS);
     assert_int_equal(world_process_stop(kit.coordinator), 0);
@@ -179,9 +173,8 @@ static void test_nothing_is_lost_by_a_stop(void **state)
     assert_int_equal(world_process_stop(kit.coordinator), 0);
 }
 
-static void test_torn_tail_is_cut(void **state)
+TEST(test_torn_tail_is_cut)
 {
-    (void)state;
     run_and_kill(SESSIONS);
     flip("log-00000001", last_byte("log-00000001"));
     world_process_start_ready(kit.coordinator, NULL);
@@ -193,26 +186,23 @@ static void test_torn_tail_is_cut(void **state)
     assert_false(world_process_logged(kit.coordinator, "event=log_tail_cut"));
 }
 
-static void test_damage_in_the_middle(void **state)
+TEST(test_damage_in_the_middle)
 {
-    (void)state;
     run_and_kill(SESSIONS);
     flip("log-00000001", 4096 + (last_byte("log-00000001") - 4096) / 2);
     assert_refuses("log-00000001");
     assert_refuses("log-00000001"); /* a second start fails too */
 }
 
-static void test_damage_in_a_header(void **state)
+TEST(test_damage_in_a_header)
 {
-    (void)state;
     run_and_kill(SESSIONS);
     flip("log-00000001", 3);
     assert_refuses("log-00000001");
 }
 
-static void test_tail_that_a_clean_stop_left(void **state)
+TEST(test_tail_that_a_clean_stop_left)
 {
-    (void)state;
     world_process_start_ready(kit.coordinator, NULL);
     open_sessions(SESSIONS);
     assert_int_equal(world_process_stop(kit.coordinator), 0);
@@ -220,17 +210,15 @@ static void test_tail_that_a_clean_stop_left(void **state)
     assert_refuses("log-00000001");
 }
 
-static void test_missing_log_file(void **state)
+TEST(test_missing_log_file)
 {
-    (void)state;
     run_and_kill(SESSIONS);
     remove_file("log-00000001");
     assert_refuses("log-00000001");
 }
 
-static void test_damaged_metadata(void **state)
+TEST(test_damaged_metadata)
 {
-    (void)state;
     run_and_kill(SESSIONS);
     flip("meta", 20);
     assert_refuses("meta");
@@ -247,12 +235,11 @@ static void find_snapshot(char out[64])
     globfree(&files);
 }
 
-static void test_snapshot_takes_the_place_of_the_log(void **state)
+TEST(test_snapshot_takes_the_place_of_the_log)
 {
     char name[64];
     long middle;
 
-    (void)state;
     run_and_kill(SNAPSHOT_SESSIONS);
     find_snapshot(name);
     world_process_start_ready(kit.coordinator, NULL);
@@ -297,13 +284,12 @@ static void decide(uint64_t count)
 }
 
 /* Finished transactions use neither memory nor disk, however many there were. */
-static void test_history_takes_no_room(void **state)
+TEST(test_history_takes_no_room)
 {
     struct tx_error e;
     long peak_kib;
     size_t bytes;
 
-    (void)state;
     world_process_start_ready(kit.coordinator, NULL);
     assert_int_equal(decisions_register(kit.world, &e), TX_OK);
     decide(HISTORY / 5);
@@ -317,24 +303,4 @@ static void test_history_takes_no_room(void **state)
 #endif
     assert_true(bytes < HISTORY_BYTES);
     world_process_kill(kit.coordinator);
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_nothing_is_lost_by_kill),
-        TEST(test_nothing_is_lost_by_a_stop),
-        TEST(test_torn_tail_is_cut),
-        TEST(test_damage_in_the_middle),
-        TEST(test_damage_in_a_header),
-        TEST(test_tail_that_a_clean_stop_left),
-        TEST(test_missing_log_file),
-        TEST(test_damaged_metadata),
-        TEST(test_snapshot_takes_the_place_of_the_log),
-        TEST(test_history_takes_no_room),
-    };
-
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

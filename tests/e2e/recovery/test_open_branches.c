@@ -35,6 +35,7 @@ static int program_job(int argc, char **argv)
     PQclear(PQexec(conn, sql));
     return txn_commit(t, TXN_COMPLETED, NULL);
 }
+CLIENT("program", program_job);
 
 /* With `prepares`, the program dies after it has prepared its direct branch in bank_a. */
 static struct world_process *start_program(const char *session_ms, bool prepares, char id[WORLD_LINE_SIZE])
@@ -112,11 +113,12 @@ static void change_leader(void)
     kit_make_leader(&kit, kit_await_group(&kit) % kit.n_nodes + 1);
 }
 
-static void test_open_branches_are_listed_beside_prepared_ones(void **state)
+KIT(.nodes = 3, .mariadb = true, .stock = true);
+
+TEST(test_open_branches_are_listed_beside_prepared_ones)
 {
     char id[WORLD_LINE_SIZE];
 
-    (void)state;
     (void)start_program(PATIENT_MS, true, id);
     await_branches(id, "bank_a=prepared bank_b=open stock=open");
     kit_assert_admin(&kit, WORLD_ARGS("transactions", "--in-doubt"), 0,
@@ -129,11 +131,10 @@ static void test_open_branches_are_listed_beside_prepared_ones(void **state)
 }
 
 /* The database has rolled the branch back, so only its agent's memory shows that there was one. */
-static void test_a_lost_branch_prevents_a_commit(void **state)
+TEST(test_a_lost_branch_prevents_a_commit)
 {
     char id[WORLD_LINE_SIZE];
 
-    (void)state;
     (void)start_program(PATIENT_MS, true, id);
     world_process_kill(kit.stock.process);
     world_process_start_ready(kit.stock.process, NULL);
@@ -146,11 +147,10 @@ static void test_a_lost_branch_prevents_a_commit(void **state)
     abort_and_forget(id);
 }
 
-static void test_an_operator_ends_open_branches(void **state)
+TEST(test_an_operator_ends_open_branches)
 {
     char id[WORLD_LINE_SIZE];
 
-    (void)state;
     world_process_kill(start_program(PATIENT_MS, false, id));
     await_branches(id, "bank_a=open bank_b=open stock=open");
     assert_false(nothing_is_locked(NULL));
@@ -161,32 +161,29 @@ static void test_an_operator_ends_open_branches(void **state)
     kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "No transaction");
 }
 
-static void test_open_branches_end_with_their_session(void **state)
+TEST(test_open_branches_end_with_their_session)
 {
     char id[WORLD_LINE_SIZE];
 
-    (void)state;
     world_process_kill(start_program("2000", false, id));
     await_rollback();
 }
 
-static void test_open_branches_end_with_their_session_at_a_new_leader(void **state)
+TEST(test_open_branches_end_with_their_session_at_a_new_leader)
 {
     char id[WORLD_LINE_SIZE];
     struct world_process *program = start_program("4000", false, id);
 
-    (void)state;
     await_branches(id, "bank_a=open bank_b=open stock=open");
     world_process_kill(program);
     world_process_kill(kit.node[kit_await_group(&kit)]);
     await_rollback();
 }
 
-static void test_lists_name_the_resource_that_they_cannot_see(void **state)
+TEST(test_lists_name_the_resource_that_they_cannot_see)
 {
     char id[WORLD_LINE_SIZE];
 
-    (void)state;
     (void)start_program(PATIENT_MS, true, id);
     world_process_kill(kit.agent[1]);
     change_leader();
@@ -197,27 +194,4 @@ static void test_lists_name_the_resource_that_they_cannot_see(void **state)
     kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "agent_b of resource bank_b is older than 0.3.0");
     abort_and_forget(id);
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "open", &(struct kit_options){.nodes = 3, .mariadb = true, .stock = true});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"program", program_job}, {NULL, NULL}};
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_open_branches_are_listed_beside_prepared_ones, set_up_banks),
-        cmocka_unit_test_setup(test_a_lost_branch_prevents_a_commit, set_up_banks),
-        cmocka_unit_test_setup(test_an_operator_ends_open_branches, set_up_banks),
-        cmocka_unit_test_setup(test_open_branches_end_with_their_session, set_up_banks),
-        cmocka_unit_test_setup(test_open_branches_end_with_their_session_at_a_new_leader, set_up_banks),
-        cmocka_unit_test_setup(test_lists_name_the_resource_that_they_cannot_see, set_up_banks),
-    };
-
-    world_client_main(argc, argv, jobs);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

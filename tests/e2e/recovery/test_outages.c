@@ -4,45 +4,25 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static PGconn *conn[2];
 
-static int open_group(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_open(&kit, "outages", NULL);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     kit_connect_both(&kit, conn);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_disconnect_both(conn);
-    return 0;
 }
 
 static tx_client *open_client(unsigned commit_timeout_ms)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = 4000,
-                                        .commit_timeout_ms = commit_timeout_ms};
-    struct tx_error e;
-    tx_client *client;
-
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return client;
+    return kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 2000,
+                                                                 .transaction_timeout_ms = 4000,
+                                                                 .commit_timeout_ms = commit_timeout_ms});
 }
 
 static txn *begin(tx_client *client, const char *receipt)
@@ -57,27 +37,28 @@ static txn *begin(tx_client *client, const char *receipt)
     return t;
 }
 
+KIT();
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* The coordinator */
 
-static void test_no_coordinator_at_open(void **state)
+TEST(test_no_coordinator_at_open)
 {
     struct tx_client_options options = {.coordinators = "tcp://127.0.0.1:1", .connect_timeout_ms = 300};
     struct tx_error e;
     tx_client *client;
     int rc = tx_client_open(&client, &options, &e);
 
-    (void)state;
     assert_true(rc == TX_EUNREACHABLE || rc == TX_ETIMEOUT);
     assert_non_null(strstr(e.msg, "127.0.0.1:1"));
 }
 
 /* The coordinator is down during the commit and comes back. The caller notices only a delay. */
-static void test_commit_waits_for_the_coordinator(void **state)
+TEST(test_commit_waits_for_the_coordinator)
 {
     struct world_process *client;
     static struct kit_account account;
 
-    (void)state;
     account.n = 0;
     client = kit_start_transfers(&kit, KIT_DIRECT, 3, "ASSENT_CRASH=client.all_prepared:2=stop");
     for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client); world_sleep_ms(2))
@@ -95,13 +76,12 @@ static void test_commit_waits_for_the_coordinator(void **state)
 }
 
 /* The coordinator dies before the request is sent. No decision can exist, so libtx rolls back. */
-static void test_coordinator_gone_before_commit(void **state)
+TEST(test_coordinator_gone_before_commit)
 {
     tx_client *client = open_client(700);
     txn *t = begin(client, "too late");
     struct tx_error e;
 
-    (void)state;
     world_process_kill(kit.coordinator);
     world_sleep_ms(100);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
@@ -116,7 +96,7 @@ static void test_coordinator_gone_before_commit(void **state)
 
 /* The coordinator does not answer the request. The result is "in doubt", with the id for a later lookup, and
  * the agents finish the prepared branches. */
-static void test_in_doubt_when_no_answer_comes(void **state)
+TEST(test_in_doubt_when_no_answer_comes)
 {
     tx_client *client = open_client(700);
     txn *t = begin(client, "doubtful");
@@ -124,7 +104,6 @@ static void test_in_doubt_when_no_answer_comes(void **state)
     char id[KIT_ID_SIZE];
     struct tx_error e;
 
-    (void)state;
     snprintf(id, sizeof id, "%s", txn_id(t));
     world_process_signal(kit.coordinator, SIGSTOP);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EINDOUBT);
@@ -142,13 +121,12 @@ static void test_in_doubt_when_no_answer_comes(void **state)
     tx_client_close(client);
 }
 
-static void test_coordinator_restarts_during_a_transaction(void **state)
+TEST(test_coordinator_restarts_during_a_transaction)
 {
     tx_client *client = open_client(10000);
     struct tx_error e;
     txn *t;
 
-    (void)state;
     t = begin(client, "restarted");
     assert_int_equal(world_process_stop(kit.coordinator), 0);
     world_process_start_ready(kit.coordinator, NULL);
@@ -162,13 +140,12 @@ static void test_coordinator_restarts_during_a_transaction(void **state)
 /* The agents */
 
 /* Direct branches need no agent while all goes well. */
-static void test_direct_branches_without_agents(void **state)
+TEST(test_direct_branches_without_agents)
 {
     tx_client *client = open_client(5000);
     struct tx_error e;
     txn *t;
 
-    (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
     t = begin(client, "no agents");
@@ -179,13 +156,12 @@ static void test_direct_branches_without_agents(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_decided_branches_wait_for_their_agent(void **state)
+TEST(test_decided_branches_wait_for_their_agent)
 {
     tx_client *client = open_client(5000);
     struct tx_error e;
     txn *t;
 
-    (void)state;
     world_process_kill(kit.agent[1]);
     t = begin(client, "waiting");
     if (txn_commit(t, TXN_DECISION_LOGGED, &e) != TX_OK)
@@ -199,14 +175,13 @@ static void test_decided_branches_wait_for_their_agent(void **state)
     assert_int_equal(kit_receipts(&kit, "waiting"), 2);
 }
 
-static void test_remote_branch_of_a_dead_agent(void **state)
+TEST(test_remote_branch_of_a_dead_agent)
 {
     tx_client *client = open_client(5000);
     struct tx_error e;
     txn *t;
     int rc;
 
-    (void)state;
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     assert_int_equal(txn_exec(t, "bank_a", "UPDATE accounts SET balance = balance - 1", 0, NULL, NULL, &e),
                      TX_OK);
@@ -223,12 +198,11 @@ static void test_remote_branch_of_a_dead_agent(void **state)
 
 /* The servers */
 
-static void test_agents_survive_a_restart_of_postgresql(void **state)
+TEST(test_agents_survive_a_restart_of_postgresql)
 {
     static struct kit_account account;
     struct world_process *client;
 
-    (void)state;
     account.n = 0;
     world_server_stop(kit.bank[0]);
     world_sleep_ms(300);
@@ -245,12 +219,11 @@ static void test_agents_survive_a_restart_of_postgresql(void **state)
 }
 
 /* A server is down when its branch must commit, and returns after the other branch has finished. */
-static void test_server_away_in_phase_two(void **state)
+TEST(test_server_away_in_phase_two)
 {
     static struct kit_account account;
     struct world_process *client;
 
-    (void)state;
     account.n = 0;
     client = kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=kill");
     kit_hear(client, &account, KIT_SETTLE_MS);
@@ -266,13 +239,12 @@ static void test_server_away_in_phase_two(void **state)
 
 /* The client is stopped with all branches prepared, until its session expires and they are rolled back. Its
  * request to commit must then be refused. */
-static void test_expired_session_cannot_commit(void **state)
+TEST(test_expired_session_cannot_commit)
 {
     enum { TRANSFERS = 50 };
     static struct kit_account account;
     struct world_process *client;
 
-    (void)state;
     account.n = 0;
     client = kit_start_transfers(&kit, KIT_DIRECT, TRANSFERS, "ASSENT_CRASH=client.all_prepared=stop");
     for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client); world_sleep_ms(2))
@@ -287,26 +259,4 @@ static void test_expired_session_cannot_commit(void **state)
     /* libtx opened a new session when a heartbeat showed that the old one had expired. */
     assert_int_equal(account.results[TRANSFERS - 1].rc, TX_OK);
     kit_assert_results(&kit, &account);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_no_coordinator_at_open),
-        TEST(test_commit_waits_for_the_coordinator),
-        TEST(test_coordinator_gone_before_commit),
-        TEST(test_in_doubt_when_no_answer_comes),
-        TEST(test_coordinator_restarts_during_a_transaction),
-        TEST(test_direct_branches_without_agents),
-        TEST(test_decided_branches_wait_for_their_agent),
-        TEST(test_remote_branch_of_a_dead_agent),
-        TEST(test_agents_survive_a_restart_of_postgresql),
-        TEST(test_server_away_in_phase_two),
-        TEST(test_expired_session_cannot_commit),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

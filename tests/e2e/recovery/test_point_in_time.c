@@ -5,6 +5,7 @@
 
 #include "tests/lib/manual.h"
 #include "tests/lib/points_kit.h"
+#include "tests/lib/test.h"
 
 #define GRANT_APP "SET client_min_messages = warning; GRANT app TO assent_agent"
 
@@ -374,11 +375,10 @@ static void take_point_in_recovery(void)
 }
 
 /* A failed attempt comes first, and leaves a mark for the same name in bank_a. */
-static int take_points(void **state)
+FIXTURE(take_points)
 {
     PGconn *gate;
 
-    (void)state;
     open_banks(false);
     take_point_in_recovery();
     partial = txadmin_answer(WORLD_ARGS("restore-point", "partial", "--without=bank_b", PATIENT));
@@ -401,31 +401,38 @@ static int take_points(void **state)
     assert_true(load_goes_on(KIT_SETTLE_MS));
     control = take_slow_point(false);
     lose_everything();
-    return 0;
 }
 
+FIXTURE(free_points)
+{
+    for (int i = 0; i < POINTS; i++)
+        cJSON_Delete(points[i]);
+    cJSON_Delete(control);
+    cJSON_Delete(in_recovery);
+    cJSON_Delete(partial);
+}
+
+SUITE(.open = take_points, .close = free_points, .only_if = world_lacks_mysql);
+
 /* Each restore adds a timeline to the archive, which the next one must not follow. */
-static void test_the_books_balance_at_each_point(void **state)
+TEST(test_the_books_balance_at_each_point)
 {
     long long prepared = 0;
 
-    (void)state;
     for (int i = 0; i < POINTS; i++)
         prepared += assert_restores(points[i], receipts_before[i], i);
     assert_true(prepared > 0);
 }
 
-static void test_a_commit_by_recovery_is_no_hazard(void **state)
+TEST(test_a_commit_by_recovery_is_no_hazard)
 {
-    (void)state;
     assert_int_equal(assert_restores(in_recovery, 1, 0), 1);
 }
 
-static void test_a_partial_point_needs_consent(void **state)
+TEST(test_a_partial_point_needs_consent)
 {
     struct world_process *node = restore_ledger(partial, json_text(partial, "target"), NULL);
 
-    (void)state;
     world_process_await(node, "left resources out", KIT_SETTLE_MS);
     assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
     node = restore_ledger(partial, json_text(partial, "target"), "--restore_partial=true");
@@ -433,17 +440,15 @@ static void test_a_partial_point_needs_consent(void **state)
     world_process_kill(node);
 }
 
-static void test_without_the_hold_they_do_not(void **state)
+TEST(test_without_the_hold_they_do_not)
 {
-    (void)state;
     assert_int_not_equal(restore_all(control, false).money, ALL_MONEY);
 }
 
-static void test_the_ledger_must_belong_to_the_target(void **state)
+TEST(test_the_ledger_must_belong_to_the_target)
 {
     struct world_process *node = restore_ledger(points[0], json_text(points[1], "target"), NULL);
 
-    (void)state;
     assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
     assert_true(world_process_logged(node, "must be restored to the same target"));
     node = restore_ledger(points[0], NULL, NULL);
@@ -507,36 +512,6 @@ static void insert_beside_a_prepared_branch(void)
     mysql_close(my);
 }
 
-/* One client dies with both branches prepared, so the binary log ends with an open XA transaction. */
-static void test_with_mariadb(void **state)
-{
-    long long before;
-    cJSON *point;
-
-    (void)state;
-    load_start();
-    assert_true(load_goes_on(KIT_SETTLE_MS));
-    back_up_mariadb();
-    (world_is_mysql() ? insert_beside_a_prepared_branch : update_beside_a_prepared_branch)();
-    kit_assert_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, "without a primary key");
-    assert_true(load_goes_on(KIT_SETTLE_MS));
-    kit_await_crash(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared");
-    before = receipts_in(kit.bank[0]);
-    point = txadmin_answer(WORLD_ARGS("restore-point", "mixed", PATIENT));
-    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0, bank_field(point, 1, "gtid"));
-    if (world_is_mysql()) {
-        kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0,
-                         "MySQL\n  Binary log: binlog.0");
-        assert_int_equal(*bank_field(point, 1, "gtid") != '\0', gtid_settings[0] != NULL);
-    }
-    kit_assert_admin(&kit, WORLD_ARGS("snapshot"), 1,
-                     world_is_mysql() ? "bank_b: MySQL cannot pass a snapshot"
-                                      : "bank_b: MariaDB cannot pass a snapshot");
-    lose_everything();
-    assert_true(assert_restores(point, before, 0) >= 2);
-    cJSON_Delete(point);
-}
-
 /* Restarts bank_b with up to two more options, and expects this text from restore-point and from doctor. */
 static void assert_filter(const char *first, const char *second, int code, const char *text)
 {
@@ -557,11 +532,17 @@ static void assert_doctor_says(const char *text)
     kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, text);
 }
 
-static void test_a_filtered_binary_log_is_refused(void **state)
+FIXTURE(open_mariadb)
+{
+    open_banks(true);
+}
+
+SUITE(.open = open_mariadb);
+
+TEST(test_a_filtered_binary_log_is_refused)
 {
     const char *drops_xa = world_is_mysql() ? "can keep XA COMMIT out" : NULL;
 
-    (void)state;
     assert_filter("binlog-do-db=shop", NULL, 1, "binlog_do_db keeps the database bank out");
     assert_filter("binlog-do-db=bank", NULL, 1, "binlog_do_db keeps the database assent out");
     assert_filter("binlog-do-db=bank,assent", NULL, 1, "it takes one name and no list");
@@ -590,44 +571,42 @@ static void test_a_filtered_binary_log_is_refused(void **state)
         world_sql(kit.bank[1], "GRANT EXECUTE ON PROCEDURE assent.binlog_status TO " AGENT);
 }
 
-static int open_mariadb(void **state)
+/* One client dies with both branches prepared, so the binary log ends with an open XA transaction. */
+TEST(test_with_mariadb)
 {
-    (void)state;
-    open_banks(true);
-    return 0;
+    long long before;
+    cJSON *point;
+
+    load_start();
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+    back_up_mariadb();
+    (world_is_mysql() ? insert_beside_a_prepared_branch : update_beside_a_prepared_branch)();
+    kit_assert_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, "without a primary key");
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+    kit_await_crash(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared");
+    before = receipts_in(kit.bank[0]);
+    point = txadmin_answer(WORLD_ARGS("restore-point", "mixed", PATIENT));
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0, bank_field(point, 1, "gtid"));
+    if (world_is_mysql()) {
+        kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0,
+                         "MySQL\n  Binary log: binlog.0");
+        assert_int_equal(*bank_field(point, 1, "gtid") != '\0', gtid_settings[0] != NULL);
+    }
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot"), 1,
+                     world_is_mysql() ? "bank_b: MySQL cannot pass a snapshot"
+                                      : "bank_b: MariaDB cannot pass a snapshot");
+    lose_everything();
+    assert_true(assert_restores(point, before, 0) >= 2);
+    cJSON_Delete(point);
 }
 
-int main(int argc, char **argv)
+FIXTURE(open_with_gtids)
 {
-    const struct CMUnitTest postgresql[] = {
-        cmocka_unit_test(test_the_books_balance_at_each_point),
-        cmocka_unit_test(test_a_commit_by_recovery_is_no_hazard),
-        cmocka_unit_test(test_a_partial_point_needs_consent),
-        cmocka_unit_test(test_without_the_hold_they_do_not),
-        cmocka_unit_test(test_the_ledger_must_belong_to_the_target),
-    };
-    const struct CMUnitTest mariadb[] = {
-        cmocka_unit_test(test_a_filtered_binary_log_is_refused),
-        cmocka_unit_test(test_with_mariadb),
-    };
-    const struct CMUnitTest with_gtids[] = {
-        {.name = "test_with_mariadb_gtids", .test_func = test_with_mariadb}};
-    int failed = 0;
-
-    kit_main(argc, argv);
-    if (!world_is_mysql())
-        failed = kit_close(&kit, cmocka_run_group_tests(postgresql, take_points, NULL));
-    kit.world = NULL;
-    for (int i = 0; i < POINTS; i++)
-        cJSON_Delete(points[i]);
-    cJSON_Delete(control);
-    cJSON_Delete(in_recovery);
-    cJSON_Delete(partial);
-    failed |= kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL));
-    if (!world_is_mysql())
-        return failed;
-    kit.world = NULL;
     gtid_settings[0] = "gtid-mode=ON";
     gtid_settings[1] = "enforce-gtid-consistency=ON";
-    return kit_close(&kit, cmocka_run_group_tests(with_gtids, open_mariadb, NULL)) || failed;
+    open_mariadb(state);
 }
+
+SUITE(.open = open_with_gtids, .only_if = world_is_mysql);
+
+TEST_AS("test_with_mariadb_gtids", test_with_mariadb);

@@ -6,7 +6,6 @@
 
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/assertions.h"
 #include "tests/lib/kit.h"
 
 enum { NODES = 3, SPARE = 4, COME_BACK_MS = 20000, APART_MS = 1500 };
@@ -41,18 +40,16 @@ static void join(unsigned id)
     world_node_add(world, node[id], id);
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     const struct world_options options = {.name = "power", .fail = kit_fail};
 
-    (void)state;
     world = world_new(&options);
     memset(node, 0, sizeof node);
     new_node(1);
     world_node_begin(world, node[1], 1);
     for (unsigned id = 2; id <= NODES; id++)
         join(id);
-    return 0;
 }
 
 static void power_off(void)
@@ -105,21 +102,19 @@ static void go_through_every_order(unsigned apart_ms)
     }
 }
 
-static void test_every_order(void **state)
+SUITE(.open = open_group);
+
+TEST(test_every_order)
 {
-    (void)state;
     go_through_every_order(APART_MS);
 }
 
 static void fill_log(void)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(world)};
     tx_client *client;
-    struct tx_error e;
 
     for (int i = 0; i < 50; i++) {
-        if (tx_client_open(&client, &options, &e) != TX_OK)
-            fail_msg("tx_client_open: %s", e.msg);
+        client = kit_open_client(world, (struct tx_client_options){0});
         tx_client_close(client);
     }
 }
@@ -133,10 +128,22 @@ static bool all_have_snapshots(void)
     return true;
 }
 
-/* After a snapshot, the peers' keys are no longer in the log. */
-static void test_after_a_snapshot(void **state)
+TEST(test_one_missing)
 {
-    (void)state;
+    static const char *const orders[] = {"23", "31", "12"};
+
+    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
+        power_off();
+        power_on(orders[i], 0);
+        change_keys();
+    }
+    power_off();
+    power_on("123", 0);
+}
+
+/* After a snapshot, the peers' keys are no longer in the log. */
+TEST(test_after_a_snapshot)
+{
     for (int round = 0; !all_have_snapshots(); round++) {
         if (round == 100) /* far more than snapshot_size, however slow the machine is */
             fail_msg("not every node has made a snapshot");
@@ -146,11 +153,10 @@ static void test_after_a_snapshot(void **state)
 }
 
 /* Follows the manual: one node starts from the backup, and the others join it with empty directories. */
-static void test_after_a_restore(void **state)
+TEST(test_after_a_restore)
 {
     char file[WORLD_PATH_SIZE + 16];
 
-    (void)state;
     snprintf(file, sizeof file, "%s/backup", world_dir(world));
     assert_admin(WORLD_ARGS("backup", file));
     power_off();
@@ -162,20 +168,6 @@ static void test_after_a_restore(void **state)
     go_through_every_order(0);
 }
 
-static void test_one_missing(void **state)
-{
-    static const char *const orders[] = {"23", "31", "12"};
-
-    (void)state;
-    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
-        power_off();
-        power_on(orders[i], 0);
-        change_keys();
-    }
-    power_off();
-    power_on("123", 0);
-}
-
 static bool says_how_to_move(void *arg)
 {
     struct world_output o = world_admin(world, WORLD_ARGS("doctor"));
@@ -184,31 +176,6 @@ static bool says_how_to_move(void *arg)
     (void)arg;
     world_output_release(&o);
     return says;
-}
-
-/* If all nodes change address at once, they cannot find each other, and `doctor` names the remedy. They recover
- * at their old addresses. */
-static void test_all_get_new_addresses(void **state)
-{
-    struct world_process *old[NODES + 1];
-    char addresses[256] = "";
-
-    (void)state;
-    power_off();
-    for (unsigned id = 1; id <= NODES; id++) {
-        size_t n = strlen(addresses);
-
-        snprintf(addresses + n, sizeof addresses - n, "%s%s", n > 0 ? "," : "", world_node_address(world, id));
-        old[id] = node[id];
-        new_node(id);
-        world_process_start(node[id], NULL);
-    }
-    if (!world_wait(COME_BACK_MS, says_how_to_move, NULL))
-        fail_msg("txadmin doctor doesn't say what to do");
-    power_off();
-    for (unsigned id = 1; id <= NODES; id++)
-        world_process_start(old[id], NULL);
-    assert_admin(WORLD_ARGS("--coordinators", addresses, "node", "list", "--wait", "--timeout", "20s"));
 }
 
 static void make_leader(unsigned id, unsigned nodes)
@@ -226,11 +193,10 @@ static void make_leader(unsigned id, unsigned nodes)
 }
 
 /* Node 1 is down while node 4 replaces node 3 and becomes leader, so node 1 does not know the leader's key. */
-static void test_one_was_away_when_another_came(void **state)
+TEST(test_one_was_away_when_another_came)
 {
     unsigned all = NODES;
 
-    (void)state;
     make_leader(2, NODES);
     world_process_kill(node[1]);
     join(SPARE);
@@ -245,21 +211,28 @@ static void test_one_was_away_when_another_came(void **state)
     power_on("41", 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_order),
-        cmocka_unit_test(test_one_missing),
-        cmocka_unit_test(test_after_a_snapshot),
-        cmocka_unit_test(test_after_a_restore),
-        cmocka_unit_test(test_one_was_away_when_another_came),
-    };
-    const struct CMUnitTest moves[] = {
-        cmocka_unit_test(test_all_get_new_addresses),
-    };
-    int failed = cmocka_run_group_tests(tests, open_group, NULL), code;
+SUITE(.open = open_group);
 
-    code = !world_free(world, failed != 0) || failed != 0;
-    failed = cmocka_run_group_tests_name("new addresses", moves, open_group, NULL);
-    return !world_free(world, failed != 0) || failed != 0 || code;
+/* If all nodes change address at once, they cannot find each other, and `doctor` names the remedy. They recover
+ * at their old addresses. */
+TEST(test_all_get_new_addresses)
+{
+    struct world_process *old[NODES + 1];
+    char addresses[256] = "";
+
+    power_off();
+    for (unsigned id = 1; id <= NODES; id++) {
+        size_t n = strlen(addresses);
+
+        snprintf(addresses + n, sizeof addresses - n, "%s%s", n > 0 ? "," : "", world_node_address(world, id));
+        old[id] = node[id];
+        new_node(id);
+        world_process_start(node[id], NULL);
+    }
+    if (!world_wait(COME_BACK_MS, says_how_to_move, NULL))
+        fail_msg("txadmin doctor doesn't say what to do");
+    power_off();
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_start(old[id], NULL);
+    assert_admin(WORLD_ARGS("--coordinators", addresses, "node", "list", "--wait", "--timeout", "20s"));
 }

@@ -21,18 +21,16 @@ static struct world_server *bank;
 static struct world_process *coordinator, *agent;
 
 /* The agent's first start registers the resource. */
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "recovery", .no_fsync = true, .fail = kit_fail};
     struct world_server_options server = {.max_prepared_transactions = MANY + 100};
 
-    (void)state;
     world = world_new(&options);
     coordinator = world_coordinator_new(world, "coordinator", NULL);
     world_process_start_ready(coordinator, NULL);
     bank = world_server_new(world, "bank", &server);
     agent = world_agent_new(world, "agent", &bank, 1, NULL);
-    return 0;
 }
 
 static cJSON *the_resource(cJSON *answer)
@@ -47,23 +45,19 @@ static bool resource_is_up(void *arg)
 }
 
 /* Runs the agent until the resource is up, then stops it so that the test can leave branches in doubt. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     if (!world_process_running(coordinator))
         world_process_start_ready(coordinator, NULL);
     world_process_start_ready(agent, NULL);
     assert_true(world_wait(KIT_SETTLE_MS, resource_is_up, NULL));
     assert_int_equal(world_process_stop(agent), 0);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     if (world_process_running(agent))
         assert_int_equal(world_process_stop(agent), 0);
-    return 0;
 }
 
 /* What the operator sees of a recovery under way. */
@@ -146,12 +140,13 @@ static void assert_all_listed(void)
     cJSON_Delete(answer);
 }
 
-static void test_ten_thousand_branches(void **state)
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_ten_thousand_branches)
 {
     const struct doubts d = {.commits = COMMITS, .aborts = ABORTS};
     struct seen seen = {.doubts = &d};
 
-    (void)state;
     doubts_make(world, bank, &d);
     assert_int_equal(world_prepared_count(bank), MANY);
     assert_all_listed();
@@ -173,13 +168,12 @@ static void test_ten_thousand_branches(void **state)
 
 /* The agent must not look up the owner for each branch: that query gets slower the more branches are
  * prepared. */
-static void test_the_owner_is_found_out_once(void **state)
+TEST(test_the_owner_is_found_out_once)
 {
     const struct doubts d = {.commits = 600};
     struct seen seen = {.doubts = &d, .in_tables = true};
     long long failed;
 
-    (void)state;
     doubts_make(world, bank, &d);
     failed = world_sql_number(bank, "SELECT xact_rollback FROM pg_stat_database WHERE datname = 'bank'");
     world_process_start_ready(agent, NULL);
@@ -190,19 +184,4 @@ static void test_the_owner_is_found_out_once(void **state)
         world_sql_number(bank, "SELECT xact_rollback FROM pg_stat_database WHERE datname = 'bank'") - failed;
     /* A try under the agent's own role fails at most once per connection and round trip. */
     assert_in_range(failed, 0, 200);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_ten_thousand_branches),
-        TEST(test_the_owner_is_found_out_once),
-    };
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
-    return world_free(world, failed) && !failed ? 0 : 1;
 }

@@ -7,24 +7,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { TRANSFERS = 50, A_FEW = 5 };
 
-static struct kit kit;
 static char reported[TRANSFERS][KIT_ID_SIZE]; /* ids of the transactions that were reported as committed */
 static int n_reported;
 static struct kit_account heard; /* the results that a client program reported */
 static char backup[WORLD_PATH_SIZE + 32];
 
-static int back_up(void **state)
+FIXTURE(back_up)
 {
-    (void)state;
-    kit_settle(&kit);
     heard.n = 0;
     snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
     kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
-    return 0;
 }
 
 /* Simulates a lost disk: runs txcoordd --restore in a new directory as the manual says, then starts it
@@ -150,10 +146,27 @@ static void resolve_all(void)
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
 }
 
-/* The application saw its commits succeed, but in the databases all branches are still only prepared. */
-static void test_committed_while_both_agents_were_away(void **state)
+SUITE(.set_up = back_up);
+KIT();
+
+/* The leader has heard of prepared branches, but somebody finishes them afterwards. */
+TEST(test_finished_after_the_scan)
 {
-    (void)state;
+    stop_agents(true, true);
+    commit_some(1);
+    lose_and_restore();
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "resolve --all");
+    for (int i = 0; i < 2; i++)
+        world_sql(kit.bank[i], "COMMIT PREPARED 'assent-%s-%d'", reported[0], i + 1);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "no heuristic outcome");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all"), 0, "Nothing is left");
+    assert_nothing_undone();
+}
+
+/* The application saw its commits succeed, but in the databases all branches are still only prepared. */
+TEST(test_committed_while_both_agents_were_away)
+{
     stop_agents(true, true);
     commit_some(TRANSFERS);
     lose_and_restore();
@@ -168,9 +181,8 @@ static void test_committed_while_both_agents_were_away(void **state)
 }
 
 /* Only bank_a has committed. After the restore, only its agent still knows the decision. */
-static void test_committed_while_one_agent_was_away(void **state)
+TEST(test_committed_while_one_agent_was_away)
 {
-    (void)state;
     stop_agents(false, true);
     commit_some(A_FEW);
     await_finished_in_bank_a();
@@ -185,11 +197,10 @@ static void test_committed_while_one_agent_was_away(void **state)
 
 /* Only bank_a has committed, and its agent has restarted since. The decision is lost, and txadmin must not
  * guess. */
-static void test_nobody_remembers(void **state)
+TEST(test_nobody_remembers)
 {
     static const char unproved[] = "nothing proves what became of its other branches";
 
-    (void)state;
     stop_agents(false, true);
     commit_some(1);
     await_finished_in_bank_a();
@@ -204,11 +215,10 @@ static void test_nobody_remembers(void **state)
 }
 
 /* The application died before it asked for the commit, and one agent was told to roll back. */
-static void test_rolled_back_while_one_agent_was_away(void **state)
+TEST(test_rolled_back_while_one_agent_was_away)
 {
     const char *id;
 
-    (void)state;
     stop_agents(false, true);
     id = leave_in_doubt(kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.all_prepared=kill"));
     await_finished_in_bank_a();
@@ -239,11 +249,10 @@ static void assert_typed(const char *typed, const char *command, int code, const
 }
 
 /* An unserved resource may hold a branch, so it blocks the resolution until an operator removes it. */
-static void test_resource_is_gone(void **state)
+TEST(test_resource_is_gone)
 {
     char command[KIT_ID_SIZE + 32];
 
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "gone", "postgresql", "host=/nonexistent"), 0, "gone");
     kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
     stop_agents(true, true);
@@ -261,13 +270,12 @@ static void test_resource_is_gone(void **state)
 
 /* A transaction is staged during the backup and finishes afterwards. The restore brings back only its
  * record. */
-static void test_staged_in_the_backup(void **state)
+TEST(test_staged_in_the_backup)
 {
     struct world_process *client =
         kit_start_transfers(&kit, KIT_PARALLEL, 3, "ASSENT_CRASH=client.staged:2=stop");
     uint64_t end = world_now_ms() + KIT_SETTLE_MS;
 
-    (void)state;
     while (!world_process_stopped(client)) {
         assert_true(world_now_ms() < end);
         kit_hear(client, &heard, 5);
@@ -285,29 +293,12 @@ static void test_staged_in_the_backup(void **state)
     kit_assert_results(&kit, &heard);
 }
 
-/* The leader has heard of prepared branches, but somebody finishes them afterwards. */
-static void test_finished_after_the_scan(void **state)
-{
-    (void)state;
-    stop_agents(true, true);
-    commit_some(1);
-    lose_and_restore();
-    start_agents();
-    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "resolve --all");
-    for (int i = 0; i < 2; i++)
-        world_sql(kit.bank[i], "COMMIT PREPARED 'assent-%s-%d'", reported[0], i + 1);
-    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "no heuristic outcome");
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all"), 0, "Nothing is left");
-    assert_nothing_undone();
-}
-
 /* A commit with remote branches ends after the backup, and its application never gets the answer. */
-static void test_an_outcome_that_the_backup_lacks(void **state)
+TEST(test_an_outcome_that_the_backup_lacks)
 {
     struct world_process *client =
         kit_start_transfers(&kit, KIT_REMOTE, 1, "ASSENT_CRASH=client.commit_sent=kill");
 
-    (void)state;
     kit_hear(client, &heard, KIT_SETTLE_MS);
     kit_await_crash(client, "client.commit_sent");
     kit_await_admin(&kit, WORLD_ARGS("show", heard.results[0].id), 0, "finished");
@@ -317,11 +308,10 @@ static void test_an_outcome_that_the_backup_lacks(void **state)
 }
 
 /* A transaction that began after the restore and has a live session needs no operator. */
-static void test_what_runs_is_left_alone(void **state)
+TEST(test_what_runs_is_left_alone)
 {
     const char *id;
 
-    (void)state;
     lose_and_restore();
     kit_await_agents(&kit);
     id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));
@@ -333,13 +323,15 @@ static void test_what_runs_is_left_alone(void **state)
     kit_assert_sound(&kit);
 }
 
+SUITE(.set_up = back_up);
+KIT(.stock = true);
+
 /* Two of three branches are prepared. The remote one is not, because the client never requested the commit.
  * Committing the two would apply only part of the transaction. */
-static void test_a_remote_branch_was_never_prepared(void **state)
+TEST(test_a_remote_branch_was_never_prepared)
 {
     const char *id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));
 
-    (void)state;
     lose_and_restore();
     kit_await_agents(&kit);
     stock_await(kit.world);
@@ -351,11 +343,10 @@ static void test_a_remote_branch_was_never_prepared(void **state)
 }
 
 /* As above, but the service has restarted, so nobody remembers the third branch. */
-static void test_the_last_branch_left_no_trace(void **state)
+TEST(test_the_last_branch_left_no_trace)
 {
     const char *id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));
 
-    (void)state;
     world_process_kill(kit.stock.process);
     lose_and_restore();
     world_process_start_ready(kit.stock.process, NULL);
@@ -366,45 +357,4 @@ static void test_the_last_branch_left_no_trace(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 0);
-}
-
-static int open_banks(void **state)
-{
-    (void)state;
-    kit_open(&kit, "restore", NULL);
-    return 0;
-}
-
-static int open_banks_and_stock(void **state)
-{
-    const struct kit_options options = {.stock = true};
-
-    (void)state;
-    kit_open(&kit, "restore_stock", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_finished_after_the_scan, back_up),
-        cmocka_unit_test_setup(test_committed_while_both_agents_were_away, back_up),
-        cmocka_unit_test_setup(test_committed_while_one_agent_was_away, back_up),
-        cmocka_unit_test_setup(test_nobody_remembers, back_up),
-        cmocka_unit_test_setup(test_rolled_back_while_one_agent_was_away, back_up),
-        cmocka_unit_test_setup(test_resource_is_gone, back_up),
-        cmocka_unit_test_setup(test_staged_in_the_backup, back_up),
-        cmocka_unit_test_setup(test_an_outcome_that_the_backup_lacks, back_up),
-        cmocka_unit_test_setup(test_what_runs_is_left_alone, back_up),
-    };
-    const struct CMUnitTest with_stock[] = {
-        cmocka_unit_test_setup(test_a_remote_branch_was_never_prepared, back_up),
-        cmocka_unit_test_setup(test_the_last_branch_left_no_trace, back_up),
-    };
-    int code;
-
-    kit_main(argc, argv);
-    code = kit_close(&kit, cmocka_run_group_tests(tests, open_banks, NULL));
-    return code | kit_close(&kit, cmocka_run_group_tests_name("a service takes part", with_stock,
-                                                              open_banks_and_stock, NULL));
 }

@@ -4,6 +4,7 @@
 
 #include "coordinator/ledger/backup.h"
 #include "tests/lib/points_kit.h"
+#include "tests/lib/test.h"
 
 #define SNAPSHOT_SESSION "usename = 'assent_agent' AND state = 'idle in transaction'"
 
@@ -30,9 +31,26 @@ static bool snapshots_are_closed(void *arg)
     return !has_sessions(SNAPSHOT_SESSION);
 }
 
-static void test_wrong_arguments(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
+    kit_settle(&kit);
+}
+
+FIXTURE(open_group)
+{
+    static const char *const calm[] = {"--election", "1s", NULL};
+
+    points_open("points",
+                &(struct kit_options){.nodes = 3,
+                                      .coordinator_flags = calm,
+                                      .settings = WORLD_ARGS("max_prepared_transactions=500", "fsync=off")});
+    gate_install();
+}
+
+SUITE(.open = open_group, .set_up = set_up);
+
+TEST(test_wrong_arguments)
+{
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 0, "No restore points in");
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "Monday's"), 2, "letters, digits");
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "a/b", "--json"), 2, "\"ok\":\tfalse");
@@ -44,12 +62,11 @@ static void test_wrong_arguments(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("snapshot", "--"), 2, "a command must follow");
 }
 
-static void test_a_role_without_the_privilege(void **state)
+TEST(test_a_role_without_the_privilege)
 {
     char conninfo[WORLD_PATH_SIZE];
     struct world_output o;
 
-    (void)state;
     world_sql(kit.bank[0], "REVOKE ALL ON FUNCTION pg_create_restore_point FROM assent_agent");
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "refused"), 1, "bank_a: the agent's role may not call");
     assert_false(world_server_logged(kit.bank[1], "restore point \"refused"));
@@ -63,12 +80,11 @@ static void test_a_role_without_the_privilege(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "whole", PATIENT), 0, "recovery_target_name = 'whole-");
 }
 
-static void test_a_silent_database(void **state)
+TEST(test_a_silent_database)
 {
     int before = count_points();
     PGconn *gate = gate_shut();
 
-    (void)state;
     kit_await_admin(&kit, WORLD_ARGS("restore-point", "silent", "--max-pause=300ms"), 1,
                     "bank_b: the database or its agent did not answer within");
     assert_commits_go_on();
@@ -76,13 +92,12 @@ static void test_a_silent_database(void **state)
     assert_int_equal(count_points(), before);
 }
 
-static void test_concurrent_calls(void **state)
+TEST(test_concurrent_calls)
 {
     enum { CALLS = 8 };
     struct world_process *calls[CALLS];
     int before = count_points();
 
-    (void)state;
     for (int i = 0; i < CALLS; i++)
         calls[i] = txadmin_start(i % 2 == 0 ? WORLD_ARGS("restore-point", "cron", PATIENT)
                                             : WORLD_ARGS("snapshot", PATIENT, "--", "true"));
@@ -93,14 +108,13 @@ static void test_concurrent_calls(void **state)
 }
 
 /* txadmin is stopped meanwhile, because it would begin another hold at the next leader. */
-static void test_the_leader_dies_in_the_hold(void **state)
+TEST(test_the_leader_dies_in_the_hold)
 {
     unsigned leader = kit_await_group(&kit);
     int before = count_points();
     PGconn *gate = gate_shut();
     struct world_process *txadmin = txadmin_start(WORLD_ARGS("restore-point", "dying", PATIENT));
 
-    (void)state;
     gate_await_agent();
     world_process_signal(txadmin, SIGSTOP);
     world_process_kill(kit.node[leader]);
@@ -114,14 +128,13 @@ static void test_the_leader_dies_in_the_hold(void **state)
 }
 
 /* Commits that no agent finishes stay in the ledger. */
-static void test_a_ledger_of_several_pieces(void **state)
+TEST(test_a_ledger_of_several_pieces)
 {
     tx_client *client = kit_client(&kit);
     struct backup backup;
     PGconn *conn[2];
     cJSON *point;
 
-    (void)state;
     world_process_stop(kit.agent[1]);
     kit_connect_both(&kit, conn);
     for (int i = 0; i < 450; i++) {
@@ -145,14 +158,13 @@ static void test_a_ledger_of_several_pieces(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_a_snapshot_stays_open(void **state)
+TEST(test_a_snapshot_stays_open)
 {
     struct world_process *txadmin;
     long long before = receipts_in(kit.bank[1]);
     cJSON *answer;
     char *output;
 
-    (void)state;
     txadmin = txadmin_start(WORLD_ARGS("snapshot", "--json", PATIENT));
     world_process_await(txadmin, "\n}", KIT_SETTLE_MS);
     output = world_process_output(txadmin);
@@ -178,11 +190,10 @@ static void test_a_snapshot_stays_open(void **state)
     free(output);
 }
 
-static void test_commands(void **state)
+TEST(test_commands)
 {
     struct world_process *txadmin;
 
-    (void)state;
     kit_assert_admin(
         &kit,
         WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c",
@@ -210,7 +221,7 @@ static void assert_change(const char *sql, int code, const char *text)
                      code, text);
 }
 
-static void test_a_table_changes_under_the_snapshot(void **state)
+TEST(test_a_table_changes_under_the_snapshot)
 {
     static const char *const changes[] = {
         "ALTER TABLE s.t ALTER a TYPE bigint",
@@ -221,7 +232,6 @@ static void test_a_table_changes_under_the_snapshot(void **state)
     };
     struct world_process *txadmin;
 
-    (void)state;
     for (size_t i = 0; i < sizeof changes / sizeof *changes; i++)
         assert_change(changes[i], 1, "bank_b: s.t");
     assert_change("TRUNCATE s.p", 1, "bank_b: s.p1 ");
@@ -245,9 +255,8 @@ static void test_a_table_changes_under_the_snapshot(void **state)
     assert_int_equal(world_process_wait(txadmin, KIT_SETTLE_MS), 0);
 }
 
-static void test_dumps_under_load_fit_together(void **state)
+TEST(test_dumps_under_load_fit_together)
 {
-    (void)state;
     load_start();
     for (int i = 0; i < 3; i++) {
         struct world_output o;
@@ -267,12 +276,11 @@ static void test_dumps_under_load_fit_together(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_two_resources_on_one_server(void **state)
+TEST(test_two_resources_on_one_server)
 {
     char resource[WORLD_PATH_SIZE];
     struct world_process *agent;
 
-    (void)state;
     snprintf(resource, sizeof resource,
              "--resource.second=postgresql host=127.0.0.1 port=%u dbname=postgres user=postgres",
              world_server_port(kit.bank[0]));
@@ -282,9 +290,8 @@ static void test_two_resources_on_one_server(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "printenv", "PGDATABASE"), 0, "postgres");
 }
 
-static void test_what_cannot_take_part(void **state)
+TEST(test_what_cannot_take_part)
 {
-    (void)state;
     stock_open(&kit.stock, kit.world);
     stock_await(kit.world);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "idle", "postgresql", "dbname=idle"), 0, "idle");
@@ -295,57 +302,14 @@ static void test_what_cannot_take_part(void **state)
                      "Left out: idle,stock");
 }
 
-static void test_a_missing_ledger_is_reported(void **state)
+TEST(test_a_missing_ledger_is_reported)
 {
     cJSON *point = txadmin_answer(WORLD_ARGS("restore-point", "gone", "--without=idle,stock", PATIENT));
 
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 0, json_text(point, "target"));
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "x", "--dir", json_text(point, "ledger")), 2,
                      "cannot write to");
     assert_int_equal(unlink(json_text(point, "ledger")), 0);
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 1, "missing or unreadable");
     cJSON_Delete(point);
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
-
-static int open_group(void **state)
-{
-    static const char *const calm[] = {"--election", "1s", NULL};
-
-    (void)state;
-    points_open("points",
-                &(struct kit_options){.nodes = 3,
-                                      .coordinator_flags = calm,
-                                      .settings = WORLD_ARGS("max_prepared_transactions=500", "fsync=off")});
-    gate_install();
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_wrong_arguments, set_up),
-        cmocka_unit_test_setup(test_a_role_without_the_privilege, set_up),
-        cmocka_unit_test_setup(test_a_silent_database, set_up),
-        cmocka_unit_test_setup(test_concurrent_calls, set_up),
-        cmocka_unit_test_setup(test_the_leader_dies_in_the_hold, set_up),
-        cmocka_unit_test_setup(test_a_ledger_of_several_pieces, set_up),
-        cmocka_unit_test_setup(test_a_snapshot_stays_open, set_up),
-        cmocka_unit_test_setup(test_commands, set_up),
-        cmocka_unit_test_setup(test_a_table_changes_under_the_snapshot, set_up),
-        cmocka_unit_test_setup(test_dumps_under_load_fit_together, set_up),
-        cmocka_unit_test_setup(test_two_resources_on_one_server, set_up),
-        cmocka_unit_test_setup(test_what_cannot_take_part, set_up),
-        cmocka_unit_test_setup(test_a_missing_ledger_is_reported, set_up),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

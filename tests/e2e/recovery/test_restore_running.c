@@ -4,9 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static char backup[WORLD_PATH_SIZE];
 
 /* One application for each way that a commit can go. Their sessions last for an hour, and they send a heartbeat
@@ -40,15 +39,11 @@ static const char *const banks[2] = {"bank_a", "bank_b"};
 
 static void open_app(struct app *a)
 {
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .application_name = a->name,
-                                        .session_timeout_ms = 3600000,
-                                        .transaction_timeout_ms = 3600000,
-                                        .parallel_commit = a->parallel != 0 ? 1 : -1};
-    struct tx_error e;
-
-    if (tx_client_open(&a->client, &options, &e) != TX_OK)
-        fail_msg("%s: tx_client_open: %s", a->name, e.msg);
+    a->client =
+        kit_open_client(kit.world, (struct tx_client_options){.application_name = a->name,
+                                                              .session_timeout_ms = 3600000,
+                                                              .transaction_timeout_ms = 3600000,
+                                                              .parallel_commit = a->parallel != 0 ? 1 : -1});
     kit_connect_both(&kit, a->conn);
 }
 
@@ -137,19 +132,18 @@ static void make_backup(void)
     kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    kit_settle(&kit);
     snprintf(backup, sizeof backup, "%.*s/backup", WORLD_PATH_SIZE - 8, world_dir(kit.world));
-    return 0;
 }
+
+SUITE(.set_up = set_up);
+KIT(.nodes = 1);
 
 /* The transactions begin before the restore. In the first round their sessions are in the backup. In the second
  * they are newer, so the restored ledger does not know them. */
-static void test_commits_under_way(void **state)
+TEST(test_commits_under_way)
 {
-    (void)state;
     for (int later = 0; later < 2; later++) {
         if (later)
             make_backup();
@@ -194,11 +188,10 @@ static bool one_is_left(void *arg)
 
 /* An old session abandons two transactions. The one from after the restore is rolled back automatically. The
  * one from before it needs an operator. */
-static void test_what_nobody_asks_for(void **state)
+TEST(test_what_nobody_asks_for)
 {
     char before[KIT_ID_SIZE], after[KIT_ID_SIZE];
 
-    (void)state;
     make_backup();
     open_app(&apps[0]);
     leave_prepared(&apps[0], before);
@@ -216,11 +209,10 @@ static void test_what_nobody_asks_for(void **state)
 }
 
 /* The leader still lists a transaction that its application rolled back after a scan had reported it. */
-static void test_rolled_back_after_a_scan(void **state)
+TEST(test_rolled_back_after_a_scan)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     make_backup();
     open_app(&apps[0]);
     leave_prepared(&apps[0], id);
@@ -243,9 +235,8 @@ static size_t count_results(int rc)
 
 /* Each thread leaves at most one transaction to the operator: the one in flight when the group died. That
  * transaction keeps its locks until it is resolved. */
-static void test_under_load(void **state)
+TEST(test_under_load)
 {
-    (void)state;
     kit_load_begin(&kit, KIT_CROWD);
     make_backup();
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
@@ -256,39 +247,7 @@ static void test_under_load(void **state)
     kit_load_end_mixed(&kit);
 }
 
-static int open_group(void **state)
-{
-    const struct kit_options options = {.nodes = 1};
+SUITE(.set_up = set_up);
+KIT(.nodes = 1, .mariadb = true);
 
-    (void)state;
-    kit_open(&kit, "restore_running", &options);
-    return 0;
-}
-
-static int open_group_with_mariadb(void **state)
-{
-    const struct kit_options options = {.nodes = 1, .mariadb = true};
-
-    (void)state;
-    kit_open(&kit, "restore_running_mariadb", &options);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_commits_under_way, set_up),
-        cmocka_unit_test_setup(test_what_nobody_asks_for, set_up),
-        cmocka_unit_test_setup(test_rolled_back_after_a_scan, set_up),
-        cmocka_unit_test_setup(test_under_load, set_up),
-    };
-    const struct CMUnitTest with_mariadb[] = {
-        cmocka_unit_test_setup(test_under_load, set_up),
-    };
-    int code;
-
-    kit_main(argc, argv);
-    code = kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-    return code |
-           kit_close(&kit, cmocka_run_group_tests_name("MariaDB", with_mariadb, open_group_with_mariadb, NULL));
-}
+TEST_AGAIN(test_under_load);

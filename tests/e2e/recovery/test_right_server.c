@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/names.h"
 #include "tests/lib/tcp_proxy.h"
 
@@ -22,7 +22,6 @@ enum { ROUNDS = 12, AGENTS = 2, SETTING_SIZE = 256 };
 
 #define EACH_KIND(k) for (enum kind k = POSTGRESQL; (k) < KINDS; (k)++)
 
-static struct kit kit;
 static struct world_server *servers[KINDS][2];
 static struct tcp_proxy *proxies[KINDS];
 static char resources[KINDS][16];
@@ -43,28 +42,33 @@ static void open_servers(enum server s)
     world_sql(servers[MARIADB][s], "CREATE TABLE marks (test int)");
 }
 
-static int open_world(void **state)
+ON_START(open_names)
 {
-    (void)state;
+    const char *obstacle = names_open();
+
+    if (obstacle != NULL) {
+        fprintf(stderr, "%s\n", obstacle);
+        exit(1);
+    }
+    names_set("127.0.0.1 localhost\n");
+}
+
+FIXTURE(open_world)
+{
     kit.world = world_new(&(struct world_options){.name = "right-server", .no_fsync = true, .fail = kit_fail});
     open_servers(RIGHT);
     open_servers(OTHER);
     kit.coordinator = world_coordinator_new(kit.world, "txcoordd", NULL);
     world_process_start_ready(kit.coordinator, NULL);
-    return 0;
 }
 
 static void open_client(void)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .connect_timeout_ms = KIT_SETTLE_MS};
-
-    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.connect_timeout_ms = KIT_SETTLE_MS});
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     test_number++;
     EACH_KIND(k)
     {
@@ -73,7 +77,6 @@ static int set_up(void **state)
             tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(servers[k][RIGHT])});
     }
     open_client();
-    return 0;
 }
 
 static void set_read_only(const char *value)
@@ -83,9 +86,8 @@ static void set_read_only(const char *value)
     world_sql(servers[MARIADB][RIGHT], "SET GLOBAL read_only = %s", value);
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     tx_client_close(client);
     for (int i = 0; i < AGENTS && agents[i] != NULL; i++) {
         world_process_kill(agents[i]);
@@ -97,7 +99,6 @@ static int tear_down(void **state)
     }
     set_read_only("OFF");
     world_redis_do(servers[REDIS][RIGHT], "REPLICAOF NO ONE");
-    return 0;
 }
 
 static void start_agent(int i, enum route route)
@@ -252,11 +253,12 @@ static void assert_second_agent_is_refused(enum route route)
     assert_commits_reach(RIGHT, ONE_PHASE);
 }
 
+SUITE(.open = open_world, .set_up = set_up, .tear_down = tear_down);
+
 /* Without a position, only the first agent shows which server is right. That must outlast it, and the leader.
  */
-static void test_a_second_agent_on_another_server_gets_no_work(void **state)
+TEST(test_a_second_agent_on_another_server_gets_no_work)
 {
-    (void)state;
     start_serving_agent(0, TO_RIGHT);
     assert_second_agent_is_refused(TO_OTHER);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[POSTGRESQL]), 3, "wrong server");
@@ -270,16 +272,14 @@ static void test_a_second_agent_on_another_server_gets_no_work(void **state)
     assert_commits_reach(RIGHT, TWO_PHASES);
 }
 
-static void test_a_second_agent_in_another_database_gets_no_work(void **state)
+TEST(test_a_second_agent_in_another_database_gets_no_work)
 {
-    (void)state;
     use_right_servers();
     assert_second_agent_is_refused(TO_OTHER_DATABASE);
 }
 
-static void test_the_position_names_the_database(void **state)
+TEST(test_the_position_names_the_database)
 {
-    (void)state;
     use_right_servers();
     assert_int_equal(world_process_stop(agents[0]), 0);
     start_agent(1, TO_OTHER_DATABASE);
@@ -289,9 +289,8 @@ static void test_the_position_names_the_database(void **state)
 
 /* Addresses that move */
 
-static void test_a_server_that_answers_at_once_is_checked(void **state)
+TEST(test_a_server_that_answers_at_once_is_checked)
 {
-    (void)state;
     use_right_servers();
     redirect_proxies();
     EACH_KIND(k)
@@ -307,40 +306,9 @@ static void test_a_server_that_answers_at_once_is_checked(void **state)
     await_move();
 }
 
-static void test_an_agent_leaves_a_server_that_became_read_only(void **state)
-{
-    (void)state;
-    start_serving_agent(0, BY_PROXY);
-    assert_commits_reach(RIGHT, ONE_PHASE);
-    set_read_only("ON");
-    world_redis_do(servers[REDIS][RIGHT], "REPLICAOF 127.0.0.1 %u", world_server_port(servers[REDIS][OTHER]));
-    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "read_only is ON");
-    redirect_proxies();
-    await_move();
-}
-
-/* On MySQL, the agent's privileges would let it commit. */
-static void test_a_running_branch_fails_when_its_server_becomes_read_only(void **state)
-{
-    txn *open[] = {begin(ONE_PHASE), begin(TWO_PHASES)};
-
-    (void)state;
-    start_serving_agent(0, TO_RIGHT);
-    for (int i = 0; i < 2; i++)
-        assert_int_equal(write_mark(open[i], MARIADB), TX_OK);
-    set_read_only("ON");
-    for (int i = 0; i < 2; i++) {
-        assert_int_not_equal(txn_commit(open[i], TXN_COMPLETED, &error), TX_OK);
-        txn_free(open[i]);
-    }
-    assert_int_equal(count_marks(MARIADB, RIGHT), 0);
-    assert_int_equal(world_prepared_count(servers[MARIADB][RIGHT]), 0);
-}
-
 /* The first agent's connections still lead to the old server, which is writable. */
-static void test_a_second_agent_makes_the_first_follow_the_address(void **state)
+TEST(test_a_second_agent_makes_the_first_follow_the_address)
 {
-    (void)state;
     start_serving_agent(0, BY_PROXY);
     assert_commits_reach(RIGHT, ONE_PHASE);
     redirect_proxies();
@@ -348,11 +316,10 @@ static void test_a_second_agent_makes_the_first_follow_the_address(void **state)
     assert_commits_reach(OTHER, ONE_PHASE);
 }
 
-static void test_an_agent_follows_a_host_name(void **state)
+TEST(test_an_agent_follows_a_host_name)
 {
     struct tcp_proxy *moved[KINDS];
 
-    (void)state;
     names_set("127.0.0.1 localhost db.test\n");
     start_serving_agent(0, BY_NAME);
     assert_commits_reach(RIGHT, ONE_PHASE);
@@ -371,11 +338,10 @@ static void test_an_agent_follows_a_host_name(void **state)
     }
 }
 
-static void test_an_agent_behind_a_hung_proxy_loses_its_share(void **state)
+TEST(test_an_agent_behind_a_hung_proxy_loses_its_share)
 {
     txn *open = begin(ONE_PHASE);
 
-    (void)state;
     start_serving_agent(0, BY_PROXY);
     assert_int_equal(write_mark(open, MARIADB), TX_OK);
     start_serving_agent(1, TO_RIGHT);
@@ -389,29 +355,30 @@ static void test_an_agent_behind_a_hung_proxy_loses_its_share(void **state)
     assert_commits_reach(RIGHT, TWO_PHASES);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
+TEST(test_an_agent_leaves_a_server_that_became_read_only)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_second_agent_on_another_server_gets_no_work),
-        TEST(test_a_second_agent_in_another_database_gets_no_work),
-        TEST(test_the_position_names_the_database),
-        TEST(test_a_server_that_answers_at_once_is_checked),
-        TEST(test_a_second_agent_makes_the_first_follow_the_address),
-        TEST(test_an_agent_follows_a_host_name),
-        TEST(test_an_agent_behind_a_hung_proxy_loses_its_share),
-        TEST(test_an_agent_leaves_a_server_that_became_read_only),
-        TEST(test_a_running_branch_fails_when_its_server_becomes_read_only),
-    };
-    const char *obstacle;
+    start_serving_agent(0, BY_PROXY);
+    assert_commits_reach(RIGHT, ONE_PHASE);
+    set_read_only("ON");
+    world_redis_do(servers[REDIS][RIGHT], "REPLICAOF 127.0.0.1 %u", world_server_port(servers[REDIS][OTHER]));
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "read_only is ON");
+    redirect_proxies();
+    await_move();
+}
 
-    kit_main(argc, argv);
-    obstacle = names_open();
-    if (obstacle != NULL) {
-        fprintf(stderr, "%s\n", obstacle);
-        return 1;
+/* On MySQL, the agent's privileges would let it commit. */
+TEST(test_a_running_branch_fails_when_its_server_becomes_read_only)
+{
+    txn *open[] = {begin(ONE_PHASE), begin(TWO_PHASES)};
+
+    start_serving_agent(0, TO_RIGHT);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(write_mark(open[i], MARIADB), TX_OK);
+    set_read_only("ON");
+    for (int i = 0; i < 2; i++) {
+        assert_int_not_equal(txn_commit(open[i], TXN_COMPLETED, &error), TX_OK);
+        txn_free(open[i]);
     }
-    names_set("127.0.0.1 localhost\n");
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_world, NULL));
+    assert_int_equal(count_marks(MARIADB, RIGHT), 0);
+    assert_int_equal(world_prepared_count(servers[MARIADB][RIGHT]), 0);
 }

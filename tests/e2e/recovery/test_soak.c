@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/lib/world.h"
 
 /* Finds ../soak/soak, relative to this program's directory. */
@@ -42,39 +42,31 @@ static void run(const char *coordinators, const char *seconds, const char *maria
     assert_int_equal(WEXITSTATUS(status), 0);
 }
 
-static void test_three_coordinators_and_mariadb(void **state)
+SUITE(.only_if = world_lacks_mysql);
+
+TEST(test_three_coordinators_and_mariadb)
 {
-    (void)state;
     run("3", "25", "on", "off");
 }
 
-static void test_postgresql_mariadb_and_mysql(void **state)
-{
-    (void)state;
-    run("3", "20", "on", "on");
-}
-
 /* A short run is enough to show that clients work with a list of five coordinators. */
-static void test_five_coordinators(void **state)
+TEST(test_five_coordinators)
 {
-    (void)state;
     run("5", "8", "off", "off");
 }
 
-static void test_one_coordinator(void **state)
+TEST(test_one_coordinator)
 {
-    (void)state;
     run("1", "10", "off", "off");
 }
 
 /* --forge deletes a receipt from one bank, outside any distributed transaction. */
-static void test_falsified_bank_is_found(void **state)
+TEST(test_falsified_bank_is_found)
 {
     char path[4096], command[4200], line[1024];
     bool found = false;
     FILE *f;
 
-    (void)state;
     soak_path(path, sizeof path);
     snprintf(command, sizeof command, "'%s' --coordinators 1 --seconds 1 --mariadb off --forge 2>&1", path);
     f = popen(command, "r");
@@ -85,17 +77,9 @@ static void test_falsified_bank_is_found(void **state)
     assert_true(found);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_three_coordinators_and_mariadb),
-        cmocka_unit_test(test_five_coordinators),
-        cmocka_unit_test(test_one_coordinator),
-        cmocka_unit_test(test_falsified_bank_is_found),
-    };
-    const struct CMUnitTest with_mysql[] = {cmocka_unit_test(test_postgresql_mariadb_and_mysql)};
+SUITE(.only_if = world_is_mysql);
 
-    if (world_is_mysql())
-        return cmocka_run_group_tests(with_mysql, NULL, NULL);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+TEST(test_postgresql_mariadb_and_mysql)
+{
+    run("3", "20", "on", "on");
 }

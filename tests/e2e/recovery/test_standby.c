@@ -8,26 +8,17 @@
 #include <cjson/cJSON.h>
 
 #include "libtx/shared/db/postgresql.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { XIDS_TO_BURN = 200 };
 
-static struct kit kit;
 static struct world_server *standby;
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     standby = NULL; /* the previous test's standby is freed, and a new server may reuse its memory */
     kit_open(&kit, "standby", NULL);
     kit_await_agents(&kit);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    return kit_close(&kit, 0);
 }
 
 /* Waits for the client to end after `n` transactions, and copies the id of the last one. */
@@ -150,11 +141,12 @@ static long long lose_the_branch(char id[KIT_ID_SIZE])
     return xid;
 }
 
-static void test_a_branch_that_the_standby_lacks_is_a_hazard(void **state)
+SUITE(.set_up = set_up, .tear_down = close_kit);
+
+TEST(test_a_branch_that_the_standby_lacks_is_a_hazard)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     (void)lose_the_branch(id);
     start_agent_b();
     assert_hazard(id, WORLD_ARGS("lost in a failover", "on timeline 1", "for timeline 2", "bank_b"));
@@ -174,11 +166,10 @@ static void give_out_again(long long xid)
         world_sql_number(kit.bank[1], "SELECT (pg_xact_status('%lld'::xid8) = 'committed')::int", xid), 1);
 }
 
-static void test_an_xid_given_out_again_is_no_proof(void **state)
+TEST(test_an_xid_given_out_again_is_no_proof)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     give_out_again(lose_the_branch(id));
     world_sql(kit.bank[1], "SELECT pg_switch_wal()"); /* moves the LSN past that of the vote */
     start_agent_b();
@@ -187,12 +178,11 @@ static void test_an_xid_given_out_again_is_no_proof(void **state)
 }
 
 /* If the agent cannot read the timeline history it can prove nothing. The report says how to grant access. */
-static void test_without_the_history_it_is_a_hazard(void **state)
+TEST(test_without_the_history_it_is_a_hazard)
 {
     struct world_output o;
     char id[KIT_ID_SIZE];
 
-    (void)state;
     (void)lose_the_branch(id);
     world_sql(kit.bank[1], "DROP SCHEMA assent CASCADE");
     start_agent_b();
@@ -212,13 +202,12 @@ static bool shows_its_end(void *arg)
 }
 
 /* When the right server is back, its branch is committed, and txadmin show says so. */
-static void test_another_cluster_under_the_name_is_a_hazard(void **state)
+TEST(test_another_cluster_under_the_name_is_a_hazard)
 {
     struct world_server *right = kit.bank[1], *other = world_server_new(kit.world, "other", NULL);
     char id[KIT_ID_SIZE];
     struct shown s = {id, "heuristic", NULL};
 
-    (void)state;
     leave_second_decided(id);
     fail_over(other);
     start_agent_b();
@@ -234,13 +223,12 @@ static void test_another_cluster_under_the_name_is_a_hazard(void **state)
 }
 
 /* The data directory is put back as it was before the vote. */
-static void test_an_older_copy_of_the_server_is_a_hazard(void **state)
+TEST(test_an_older_copy_of_the_server_is_a_hazard)
 {
     struct world_server *copy = world_server_copy(kit.world, "copy", kit.bank[1]);
     char id[KIT_ID_SIZE];
     long long xid;
 
-    (void)state;
     world_sql(kit.bank[1], "SELECT pg_switch_wal()");
     leave_decided("ASSENT_CRASH=client.decided=kill", id);
     xid = branch_xid();
@@ -311,11 +299,10 @@ static void cancel_commit(const char *id)
 
 /* PREPARE TRANSACTION returns only after the standby has it. A commit made while the standby is down finishes
  * when the standby returns. */
-static void test_a_synchronous_standby_loses_nothing(void **state)
+TEST(test_a_synchronous_standby_loses_nothing)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     add_synchronous_standby();
     leave_decided("ASSENT_CRASH=client.decided=kill", id);
     world_server_stop(standby);
@@ -327,11 +314,10 @@ static void test_a_synchronous_standby_loses_nothing(void **state)
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
-static void test_a_commit_that_the_standby_lacks_is_made_again(void **state)
+TEST(test_a_commit_that_the_standby_lacks_is_made_again)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     add_synchronous_standby();
     leave_decided("ASSENT_CRASH=client.decided=kill", id);
     world_standby_cut(standby);
@@ -344,12 +330,11 @@ static void test_a_commit_that_the_standby_lacks_is_made_again(void **state)
 
 /* A branch is listed as prepared while its PREPARE waits for the standby. The agent must not vote yes for
  * it. */
-static void test_a_branch_that_the_standby_lacks_has_no_vote(void **state)
+TEST(test_a_branch_that_the_standby_lacks_has_no_vote)
 {
     struct world_process *client;
     char id[KIT_ID_SIZE];
 
-    (void)state;
     add_synchronous_standby();
     world_standby_cut(standby);
     client = kit_start_transfers(&kit, KIT_REMOTE, 1, NULL);
@@ -363,11 +348,10 @@ static void test_a_branch_that_the_standby_lacks_has_no_vote(void **state)
 }
 
 /* The branch's commit reached the standby before the failover, but was never reported to the coordinator. */
-static void test_a_commit_that_came_through_is_no_hazard(void **state)
+TEST(test_a_commit_that_came_through_is_no_hazard)
 {
     char id[KIT_ID_SIZE];
 
-    (void)state;
     standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
     leave_decided("ASSENT_CRASH=client.all_committed=kill", id);
     assert_int_equal(world_prepared_count(kit.bank[1]), 0);
@@ -401,12 +385,11 @@ static void read_incarnation(struct world_server *s, char out[PG_INCARNATION_SIZ
 
 /* Since PostgreSQL 15, a copy of a data directory keeps the original's statistics reset time. Only the timeline
  * then reveals a failover to the copy. */
-static void test_a_promoted_copy_is_another_incarnation(void **state)
+TEST(test_a_promoted_copy_is_another_incarnation)
 {
     static const char epoch[] = "SELECT pg_stat_get_bgwriter_stat_reset_time()";
     char before[PG_INCARNATION_SIZE], after[PG_INCARNATION_SIZE];
 
-    (void)state;
     standby = world_standby_new(kit.world, "standby", kit.bank[1], true);
     if (world_sql_number(kit.bank[1], "SHOW server_version_num") >= 150000) {
         read_text(kit.bank[1], epoch, before);
@@ -418,25 +401,4 @@ static void test_a_promoted_copy_is_another_incarnation(void **state)
     world_standby_promote(standby);
     read_incarnation(standby, after);
     assert_string_not_equal(before, after);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_branch_that_the_standby_lacks_is_a_hazard),
-        TEST(test_an_xid_given_out_again_is_no_proof),
-        TEST(test_without_the_history_it_is_a_hazard),
-        TEST(test_another_cluster_under_the_name_is_a_hazard),
-        TEST(test_an_older_copy_of_the_server_is_a_hazard),
-        TEST(test_a_synchronous_standby_loses_nothing),
-        TEST(test_a_commit_that_the_standby_lacks_is_made_again),
-        TEST(test_a_branch_that_the_standby_lacks_has_no_vote),
-        TEST(test_a_commit_that_came_through_is_no_hazard),
-        TEST(test_a_promoted_copy_is_another_incarnation),
-    };
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,14 +14,13 @@ static struct world_server *banks[2];
 static struct world_process *agent;
 
 /* The agent's first start registers the resources. */
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "stuck", .no_fsync = true, .fail = kit_fail};
     const struct world_server_options servers[] = {{.max_prepared_transactions = STUCK + 100},
                                                    {.max_prepared_transactions = HEALTHY + 100}};
     struct world_process *coordinator;
 
-    (void)state;
     world = world_new(&options);
     coordinator = world_coordinator_new(world, "coordinator", NULL);
     world_process_start_ready(coordinator, NULL);
@@ -30,7 +29,6 @@ static int open_group(void **state)
     agent = world_agent_new(world, "agent", banks, 2, NULL);
     for (int i = 0; i < 2; i++)
         world_sql(banks[i], "CREATE TABLE notes (text text); GRANT INSERT ON notes TO assent_agent");
-    return 0;
 }
 
 static bool both_are_up(void *arg)
@@ -74,12 +72,9 @@ static void write_both(tx_client *client)
 
 static void write_remotely(void)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(world),
-                                              .application_name = "remote"};
-    struct tx_error e;
     tx_client *client;
 
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(world, (struct tx_client_options){.application_name = "remote"});
     for (int i = 0; i < TRANSFERS; i++)
         write_both(client);
     tx_client_close(client);
@@ -96,11 +91,12 @@ static void assert_doctor_reports(void)
     world_output_release(&o);
 }
 
-static void test_stuck_branches_hold_up_nothing_else(void **state)
+SUITE(.open = open_group);
+
+TEST(test_stuck_branches_hold_up_nothing_else)
 {
     struct resolving stuck = {banks[0], {.commits = STUCK}}, healthy = {banks[1], {.commits = HEALTHY}};
 
-    (void)state;
     start_agent();
     assert_int_equal(world_process_stop(agent), 0);
     world_sql(banks[0], "REVOKE app FROM assent_agent");
@@ -117,16 +113,4 @@ static void test_stuck_branches_hold_up_nothing_else(void **state)
     assert_int_equal(world_process_stop(agent), 0);
     start_agent();
     assert_true(world_wait(2 * KIT_SETTLE_MS, are_resolved, &stuck));
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_stuck_branches_hold_up_nothing_else),
-    };
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
-    return world_free(world, failed) && !failed ? 0 : 1;
 }

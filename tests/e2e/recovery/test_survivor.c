@@ -72,10 +72,17 @@ static void start_alone(unsigned id)
     kit_await_admin(&kit, WORLD_ARGS("status"), DONE, "");
 }
 
-/* Node 1, which txadmin asks first, is a follower. */
-static void test_overlapping_backups_succeed(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    set_up_banks(state);
+}
+
+KIT(.nodes = NODES, .no_reset = true);
+SUITE(.open = open_group);
+
+/* Node 1, which txadmin asks first, is a follower. */
+TEST(test_overlapping_backups_succeed)
+{
     kit_make_leader(&kit, SURVIVOR);
     assert_shell("seq 6 | xargs -P6 -I{} txadmin --timeout 30s backup early.backup", DONE, "log index");
     assert_false(world_process_logged(kit.node[1], "act=backup"));
@@ -86,11 +93,10 @@ static void test_overlapping_backups_succeed(void **state)
 }
 
 /* Node 2 misses the backup. After it, a key is revoked, and a transfer is committed in only one bank. */
-static void test_the_survivor_makes_no_ordinary_backup(void **state)
+TEST(test_the_survivor_makes_no_ordinary_backup)
 {
     tx_client *client = kit_client(&kit);
 
-    (void)state;
     world_process_kill(kit.node[2]);
     kit_transfer(&kit, client);
     tx_client_close(client);
@@ -112,35 +118,31 @@ static void test_the_survivor_makes_no_ordinary_backup(void **state)
 }
 
 /* The log is as long as that backup's, but cannot confirm the half-committed transfer. */
-static void test_a_salvage_drops_no_decision_of_the_backup(void **state)
+TEST(test_a_salvage_drops_no_decision_of_the_backup)
 {
-    (void)state;
     assert_shell("txadmin backup poorer --salvage --previous late.backup", REFUSED,
                  half_committed.results[0].id);
     assert_shell("test ! -e poorer", DONE, "");
 }
 
 /* The key is still in the node's keys file. */
-static void test_the_survivor_refuses_the_revoked_key(void **state)
+TEST(test_the_survivor_refuses_the_revoked_key)
 {
-    (void)state;
     assert_shell("txadmin --timeout 1s --identity observer.key status", SILENCE, "");
 }
 
-static void test_a_lagging_node_has_less_than_the_backup(void **state)
+TEST(test_a_lagging_node_has_less_than_the_backup)
 {
-    (void)state;
     start_alone(2);
     assert_shell("txadmin backup - --salvage --previous=- <assent.backup >out", REFUSED, "is newer");
     assert_shell("txadmin --json backup lagging --salvage --previous assent.backup", REFUSED, "\"ok\":\tfalse");
     assert_shell("test ! -s out && test ! -e lagging", DONE, "");
 }
 
-static void test_salvage_and_restore(void **state)
+TEST(test_salvage_and_restore)
 {
     const char *id = half_committed.results[0].id;
 
-    (void)state;
     start_alone(SURVIVOR);
     follow("### 1. Get the newest ledger", "assent.backup");
     assert_shell("txadmin backup - --salvage >out && cmp out salvaged.backup", DONE, id);
@@ -166,9 +168,8 @@ static void test_salvage_and_restore(void **state)
     follow("## Resolve the remaining transactions", "");
 }
 
-static void test_backups_go_on_in_the_new_log(void **state)
+TEST(test_backups_go_on_in_the_new_log)
 {
-    (void)state;
     assert_shell("txadmin backup - --previous=- <assent.backup >out", REFUSED, "from before a restore");
     assert_shell("test ! -s out", DONE, "");
     assert_shell("txadmin backup assent.backup", DONE, "is now assent.backup.before-restore-1");
@@ -178,9 +179,8 @@ static void test_backups_go_on_in_the_new_log(void **state)
     assert_shell("test ! -e assent.backup.before-restore-2", DONE, "");
 }
 
-static void test_a_restore_point_travels_as_an_archive(void **state)
+TEST(test_a_restore_point_travels_as_an_archive)
 {
-    (void)state;
     assert_shell("HOME=/nonexistent txadmin restore-point nightly --dir=- >point.tar", DONE,
                  "target is nightly-");
     assert_shell("mkdir points && tar -xf point.tar -C points && stat -c %a points/*", DONE, "600\n600\n");
@@ -191,18 +191,16 @@ static void test_a_restore_point_travels_as_an_archive(void **state)
     assert_shell("txadmin restore-point list --dir=-", USAGE, "Unpack");
 }
 
-static void test_a_restore_that_revives_a_key_is_noticed(void **state)
+TEST(test_a_restore_that_revives_a_key_is_noticed)
 {
-    (void)state;
     kill_nodes();
     world_node_restore(kit.world, kit.node[1], 1, path_of("early.backup"));
     assert_shell("txadmin backup assent.backup", REFUSED, "\"observer\" is revoked in this backup");
     assert_shell("txadmin key revoke observer --yes && txadmin backup assent.backup", DONE, "before-restore-2");
 }
 
-static void test_a_new_group_leaves_the_backup_alone(void **state)
+TEST(test_a_new_group_leaves_the_backup_alone)
 {
-    (void)state;
     world_process_kill(kit.agent[0]);
     world_process_kill(kit.agent[1]);
     kill_nodes();
@@ -210,29 +208,4 @@ static void test_a_new_group_leaves_the_backup_alone(void **state)
     world_node_begin(kit.world, kit.node[1], 1);
     assert_shell("cp assent.backup good && txadmin backup assent.backup", REFUSED, "another group");
     assert_shell("cmp good assent.backup", DONE, "");
-}
-
-static int open_group(void **state)
-{
-    kit_open(&kit, "survivor", &(struct kit_options){.nodes = NODES});
-    return set_up_banks(state);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_overlapping_backups_succeed),
-        cmocka_unit_test(test_the_survivor_makes_no_ordinary_backup),
-        cmocka_unit_test(test_a_salvage_drops_no_decision_of_the_backup),
-        cmocka_unit_test(test_the_survivor_refuses_the_revoked_key),
-        cmocka_unit_test(test_a_lagging_node_has_less_than_the_backup),
-        cmocka_unit_test(test_salvage_and_restore),
-        cmocka_unit_test(test_backups_go_on_in_the_new_log),
-        cmocka_unit_test(test_a_restore_point_travels_as_an_archive),
-        cmocka_unit_test(test_a_restore_that_revives_a_key_is_noticed),
-        cmocka_unit_test(test_a_new_group_leaves_the_backup_alone),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

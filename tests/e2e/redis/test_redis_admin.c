@@ -5,42 +5,25 @@
 
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/json.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/monitored.h"
 
 #define ASSERT_ADMIN(code, part, ...) kit_assert_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)
 #define AWAIT_ADMIN(code, part, ...) kit_await_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)
 
-static struct kit kit;
 static struct monitored node;
 static char id[KIT_ID_SIZE]; /* of the last transaction */
 
-static int open_kit(void **state)
+FIXTURE(open_kit)
 {
-    (void)state;
-    kit_open(&kit, "redis-admin", &(struct kit_options){.redis = true});
     setenv("HOME", world_dir(kit.world), 1);
-    return 0;
 }
 
-static int settle(void **state)
+FIXTURE(settle)
 {
-    (void)state;
     world_redis_do(kit.redis, "ACL SETUSER default +@all ~* &*");
     world_redis_do(kit.redis, "CONFIG SET appendfsync always maxmemory 0");
     kit_settle(&kit);
-    return 0;
-}
-
-static tx_client *open_client(void)
-{
-    tx_client *client = NULL;
-
-    assert_int_equal(tx_client_open(&client,
-                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
-                                    NULL),
-                     TX_OK);
-    return client;
 }
 
 static void push(txn *t, const char *key)
@@ -54,7 +37,7 @@ static void push(txn *t, const char *key)
 /* Commits a row and `n` jobs, the first of them under `key`. */
 static void commit_jobs(const char *key, int n, enum txn_return when)
 {
-    tx_client *client = open_client();
+    tx_client *client = kit_default_client(&kit);
     PGconn *conn = kit_connect(&kit, 0);
     txn *t = kit_begin(client);
 
@@ -121,11 +104,22 @@ static const char *back_up(char path[2 * WORLD_PATH_SIZE])
 
 /* show */
 
-static void test_show_lists_commands_and_keys_but_no_values(void **state)
+KIT(.redis = true, .no_reset = true);
+SUITE(.open = open_kit, .set_up = settle);
+
+/* doctor and resource test */
+
+TEST(test_a_fit_server_passes)
+{
+    AWAIT_ADMIN(0, "never evicted", "doctor");
+    AWAIT_ADMIN(0, "done with an empty branch", "resource", "test", "jobs");
+    assert_int_equal(world_redis_number(kit.redis, "HLEN assent:jobs:prepared"), 0);
+}
+
+TEST(test_show_lists_commands_and_keys_but_no_values)
 {
     struct world_output o;
 
-    (void)state;
     leave_prepared("a\033[2J\n\\ é", 60);
     AWAIT_ADMIN(0, "in jobs holds no locks and blocks nobody", "show", id);
     AWAIT_ADMIN(0, "LPUSH    a\\x1b[2J\\x0a\\x5c\\x20\\xc3\\xa9\nLPUSH    mail\n", "show", id);
@@ -136,19 +130,8 @@ static void test_show_lists_commands_and_keys_but_no_values(void **state)
     finish_prepared(59);
 }
 
-/* doctor and resource test */
-
-static void test_a_fit_server_passes(void **state)
+TEST(test_an_unfit_server)
 {
-    (void)state;
-    AWAIT_ADMIN(0, "never evicted", "doctor");
-    AWAIT_ADMIN(0, "done with an empty branch", "resource", "test", "jobs");
-    assert_int_equal(world_redis_number(kit.redis, "HLEN assent:jobs:prepared"), 0);
-}
-
-static void test_an_unfit_server(void **state)
-{
-    (void)state;
     world_redis_do(kit.redis, "CONFIG SET appendfsync everysec");
     AWAIT_ADMIN(3, "cannot use it: the server has appendfsync everysec", "doctor");
     AWAIT_ADMIN(3, "and maxmemory-policy noeviction", "resource", "test", "jobs");
@@ -160,9 +143,8 @@ static void test_an_unfit_server(void **state)
     world_server_start(kit.redis);
 }
 
-static void test_missing_rights(void **state)
+TEST(test_missing_rights)
 {
-    (void)state;
     world_redis_do(kit.redis, "ACL SETUSER default -lpush -mset");
     AWAIT_ADMIN(0, "lacks +lpush +mset, so transactions", "doctor");
     AWAIT_ADMIN(0, "ACL SETUSER", "resource", "test", "jobs");
@@ -172,12 +154,11 @@ static void test_missing_rights(void **state)
     AWAIT_ADMIN(3, "run txadmin setup for this resource", "resource", "test", "jobs");
 }
 
-static void test_the_acl_rules_of_the_manual_suffice(void **state)
+TEST(test_the_acl_rules_of_the_manual_suffice)
 {
     char path[WORLD_PATH_SIZE], line[WORLD_LINE_SIZE], rules[256] = "";
     FILE *page = fopen(world_program(kit.world, "../../docs/redis.md", path), "re");
 
-    (void)state;
     assert_non_null(page);
     while (rules[0] == '\0' && fgets(line, sizeof line, page) != NULL)
         (void)sscanf(line, "ACL SETUSER assent_agent on >PASSWORD %255[^\n]", rules);
@@ -188,12 +169,11 @@ static void test_the_acl_rules_of_the_manual_suffice(void **state)
     AWAIT_ADMIN(0, "done with an empty branch", "resource", "test", "jobs");
 }
 
-static void test_old_and_foreign_branches(void **state)
+TEST(test_old_and_foreign_branches)
 {
     char gid[GID_SIZE];
     struct txid parsed;
 
-    (void)state;
     leave_prepared("mail", 1);
     assert_true(txid_parse(id, &parsed));
     gid_format(&parsed, 2, gid);
@@ -223,35 +203,12 @@ static void assert_point_is_partial(void)
     cJSON_Delete(point);
 }
 
-static void test_a_declared_resource_that_is_vouched_for(void **state)
-{
-    struct world_process *agent =
-        world_agent_new(kit.world, "agent_hidden", NULL, 0, WORLD_ARGS("--serve", "hidden"));
-    char settings[128];
-    int n =
-        snprintf(settings, sizeof settings, "host=127.0.0.1 port=%u user=blind", world_server_port(kit.redis));
-
-    (void)state;
-    world_redis_do(kit.redis, "ACL SETUSER blind on nopass ~* &* +@all -config");
-    ASSERT_ADMIN(0, "added", "resource", "add", "hidden", "redis", settings);
-    world_process_start_ready(agent, NULL);
-    AWAIT_ADMIN(3, "add assume_durable=yes (txadmin resource alter)", "resource", "test", "hidden");
-    snprintf(settings + n, sizeof settings - (size_t)n, " assume_durable=yes");
-    ASSERT_ADMIN(0, "hidden", "resource", "alter", "hidden", settings);
-    AWAIT_ADMIN(0, "the agent trusts the settings", "resource", "test", "hidden");
-    AWAIT_ADMIN(0, "the agent trusts the settings", "doctor");
-    assert_point_is_partial(); /* there are two Redis resources now */
-    AWAIT_ADMIN(0, "hidden", "resource", "remove", "hidden", "--yes");
-    assert_int_equal(world_process_stop(agent), 0);
-}
-
 /* Several agents, and their metrics */
 
-static void test_a_second_agent_finishes_the_branch(void **state)
+TEST(test_a_second_agent_finishes_the_branch)
 {
     struct monitored second;
 
-    (void)state;
     leave_prepared("mail", 1);
     monitored_init(&second, kit.world);
     second.process =
@@ -269,11 +226,21 @@ static void test_a_second_agent_finishes_the_branch(void **state)
 
 /* Restores */
 
-static void test_resolve_and_forget_after_a_restore(void **state)
+TEST(test_points_and_snapshots_leave_redis_out)
+{
+    assert_int_equal(world_process_stop(kit.redis_agent), 0);
+    AWAIT_ADMIN(0, "jobs: left out. Redis has no restore points", "restore-point", "p", "--max-pause=5s");
+    ASSERT_ADMIN(0, "Left out: jobs\n", "restore-point", "show", "p");
+    ASSERT_ADMIN(0, "\"skipped\"", "--json", "restore-point", "show", "p");
+    AWAIT_ADMIN(0, "Left out: jobs\n", "restore-point", "p", "--max-pause=5s", "--without=jobs");
+    AWAIT_ADMIN(0, "jobs is left out: Redis has no snapshots", "snapshot", "--max-pause=5s", "--", "true");
+    AWAIT_ADMIN(1, "because Redis has no", "snapshot", "--without=bank_a,bank_b");
+}
+
+TEST(test_resolve_and_forget_after_a_restore)
 {
     char path[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     back_up(path);
     leave_prepared("mail", 1);
     restore(path, NULL);
@@ -288,12 +255,11 @@ static void test_resolve_and_forget_after_a_restore(void **state)
 }
 
 /* A further branch of a finished transaction turns up. Only Redis's receipt proves the decision. */
-static void test_a_receipt_is_a_witness(void **state)
+TEST(test_a_receipt_is_a_witness)
 {
     char path[2 * WORLD_PATH_SIZE], gid[GID_SIZE];
     struct txid parsed;
 
-    (void)state;
     back_up(path);
     commit_jobs("mail", 1, TXN_COMPLETED);
     await_jobs(1);
@@ -308,26 +274,13 @@ static void test_a_receipt_is_a_witness(void **state)
     await_jobs(1);
 }
 
-static void test_points_and_snapshots_leave_redis_out(void **state)
-{
-    (void)state;
-    assert_int_equal(world_process_stop(kit.redis_agent), 0);
-    AWAIT_ADMIN(0, "jobs: left out. Redis has no restore points", "restore-point", "p", "--max-pause=5s");
-    ASSERT_ADMIN(0, "Left out: jobs\n", "restore-point", "show", "p");
-    ASSERT_ADMIN(0, "\"skipped\"", "--json", "restore-point", "show", "p");
-    AWAIT_ADMIN(0, "Left out: jobs\n", "restore-point", "p", "--max-pause=5s", "--without=jobs");
-    AWAIT_ADMIN(0, "jobs is left out: Redis has no snapshots", "snapshot", "--max-pause=5s", "--", "true");
-    AWAIT_ADMIN(1, "because Redis has no", "snapshot", "--without=bank_a,bank_b");
-}
-
 /* The test aborts the row's branch by hand, as the database's restore would. */
-static void test_a_job_that_was_prepared_after_the_point(void **state)
+TEST(test_a_job_that_was_prepared_after_the_point)
 {
     char gid[GID_SIZE];
     struct txid parsed;
     cJSON *point;
 
-    (void)state;
     AWAIT_ADMIN(0, "Target", "restore-point", "q", "--max-pause=5s");
     point = world_admin_json(kit.world, WORLD_ARGS("restore-point", "show", "q"), NULL);
     leave_prepared("mail", 1);
@@ -347,7 +300,7 @@ static void test_a_job_that_was_prepared_after_the_point(void **state)
 }
 
 /* restore() starts a coordinator that lets clients open snapshots. */
-static void test_tx_snapshot_refuses_redis(void **state)
+TEST(test_tx_snapshot_refuses_redis)
 {
     char path[2 * WORLD_PATH_SIZE];
     PGconn *conn = kit_connect(&kit, 0);
@@ -355,10 +308,9 @@ static void test_tx_snapshot_refuses_redis(void **state)
     tx_client *client;
     tx_snapshot *s;
 
-    (void)state;
     restore(back_up(path), NULL);
     kit_await_agents(&kit);
-    client = open_client();
+    client = kit_default_client(&kit);
     assert_int_equal(tx_snapshot_new(client, &s, NULL), TX_OK);
     assert_int_equal(tx_snapshot_add_pg(s, "jobs", conn, NULL), TX_OK);
     assert_int_equal(tx_snapshot_open(s, &e), TX_EINVAL);
@@ -368,24 +320,23 @@ static void test_tx_snapshot_refuses_redis(void **state)
     tx_client_close(client);
 }
 
-int main(int argc, char **argv)
+TEST(test_a_declared_resource_that_is_vouched_for)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_a_fit_server_passes, settle),
-        cmocka_unit_test_setup(test_show_lists_commands_and_keys_but_no_values, settle),
-        cmocka_unit_test_setup(test_an_unfit_server, settle),
-        cmocka_unit_test_setup(test_missing_rights, settle),
-        cmocka_unit_test_setup(test_the_acl_rules_of_the_manual_suffice, settle),
-        cmocka_unit_test_setup(test_old_and_foreign_branches, settle),
-        cmocka_unit_test_setup(test_a_second_agent_finishes_the_branch, settle),
-        cmocka_unit_test_setup(test_points_and_snapshots_leave_redis_out, settle),
-        cmocka_unit_test_setup(test_resolve_and_forget_after_a_restore, settle),
-        cmocka_unit_test_setup(test_a_receipt_is_a_witness, settle),
-        cmocka_unit_test_setup(test_a_job_that_was_prepared_after_the_point, settle),
-        cmocka_unit_test_setup(test_tx_snapshot_refuses_redis, settle),
-        cmocka_unit_test_setup(test_a_declared_resource_that_is_vouched_for, settle),
-    };
+    struct world_process *agent =
+        world_agent_new(kit.world, "agent_hidden", NULL, 0, WORLD_ARGS("--serve", "hidden"));
+    char settings[128];
+    int n =
+        snprintf(settings, sizeof settings, "host=127.0.0.1 port=%u user=blind", world_server_port(kit.redis));
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_kit, NULL));
+    world_redis_do(kit.redis, "ACL SETUSER blind on nopass ~* &* +@all -config");
+    ASSERT_ADMIN(0, "added", "resource", "add", "hidden", "redis", settings);
+    world_process_start_ready(agent, NULL);
+    AWAIT_ADMIN(3, "add assume_durable=yes (txadmin resource alter)", "resource", "test", "hidden");
+    snprintf(settings + n, sizeof settings - (size_t)n, " assume_durable=yes");
+    ASSERT_ADMIN(0, "hidden", "resource", "alter", "hidden", settings);
+    AWAIT_ADMIN(0, "the agent trusts the settings", "resource", "test", "hidden");
+    AWAIT_ADMIN(0, "the agent trusts the settings", "doctor");
+    assert_point_is_partial(); /* there are two Redis resources now */
+    AWAIT_ADMIN(0, "hidden", "resource", "remove", "hidden", "--yes");
+    assert_int_equal(world_process_stop(agent), 0);
 }

@@ -14,17 +14,14 @@ enum { NODES = 3, TRIES = 100 };
 static struct job_load load;
 static struct world_process *redis_agent[2];
 
-static int open_kit(void **state)
+FIXTURE(open_kit)
 {
-    (void)state;
-    kit_open(&kit, "redis-crashes", &(struct kit_options){.nodes = NODES, .mariadb = true, .redis = true});
     redis_agent[0] = kit.redis_agent;
     redis_agent[1] =
         world_agent_new(kit.world, "agent_jobs_2", &kit.redis, 1, WORLD_ARGS("--scan_interval", "500ms"));
-    return 0;
 }
 
-static int begin_load(void **state)
+FIXTURE(begin_load)
 {
     world_process_kill(redis_agent[1]);
     set_up_banks(state);
@@ -33,14 +30,11 @@ static int begin_load(void **state)
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     set_up_banks(state);
     job_load_begin(&load, &kit);
-    return 0;
 }
 
-static int end_load(void **state)
+FIXTURE(end_load)
 {
-    (void)state;
     job_load_end(&load);
-    return 0;
 }
 
 /* Two ways to die */
@@ -81,9 +75,15 @@ static void kill_server(struct world_server *server, unsigned clients, int times
     }
 }
 
+CLIENT("client", job_load_client);
+CLIENT("worker", job_load_worker);
+
+KIT(.nodes = NODES, .mariadb = true, .redis = true, .no_reset = true);
+SUITE(.open = open_kit, .set_up = begin_load, .tear_down = end_load);
+
 /* The tests */
 
-static void test_applications_are_killed(void **state)
+TEST(test_applications_are_killed)
 {
     static const struct {
         const char *point;
@@ -93,7 +93,6 @@ static void test_applications_are_killed(void **state)
         {"client.decided", 0},      {"client.one_committed", 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof deaths / sizeof *deaths; i++) {
         for (unsigned bank = 0; bank < 2; bank++) {
             struct world_process *client = load.client[deaths[i].kind + bank];
@@ -115,12 +114,11 @@ static void test_applications_are_killed(void **state)
 }
 
 /* One agent runs at a time, so that the armed one gets the work. The last one must finish for the other. */
-static void test_agents_of_redis_die_at_crash_points(void **state)
+TEST(test_agents_of_redis_die_at_crash_points)
 {
     static const char *const points[] = {"agent.prepared", "agent.voted", "agent.before_commit",
                                          "agent.committed"};
 
-    (void)state;
     world_process_kill(redis_agent[1]);
     for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
         restart_armed(redis_agent[0], points[i]);
@@ -130,9 +128,8 @@ static void test_agents_of_redis_die_at_crash_points(void **state)
     job_load_check(&load);
 }
 
-static void test_agents_of_redis_are_killed_in_turn(void **state)
+TEST(test_agents_of_redis_are_killed_in_turn)
 {
-    (void)state;
     for (int tries = 0, hits = 0; hits < 2; tries++) {
         struct world_process *agent = redis_agent[tries % 2];
 
@@ -145,9 +142,8 @@ static void test_agents_of_redis_are_killed_in_turn(void **state)
 
 /* The agent dies with a commit in its hands. It stays down while the other bank's clients go on, so a job that
  * did not wait for its row would reach a worker. */
-static void test_agents_of_the_databases_are_killed(void **state)
+TEST(test_agents_of_the_databases_are_killed)
 {
-    (void)state;
     for (int bank = 0; bank < 2; bank++) {
         restart_armed(kit.agent[bank], "agent.before_commit");
         kit_await_crash(kit.agent[bank], "agent.before_commit");
@@ -171,13 +167,12 @@ static bool has_led_and_died(void *arg)
     return !world_process_running(kit.node[*id]);
 }
 
-static void test_the_leader_is_killed(void **state)
+TEST(test_the_leader_is_killed)
 {
     static const char *const points[] = {"coord.all_voted", "coord.answered", "coord.commit_work_sent"};
     bool was_hit = false;
     unsigned id = 0;
 
-    (void)state;
     for (int tries = 0; !was_hit; tries++) {
         assert_true(tries < TRIES);
         if (id != 0)
@@ -195,19 +190,17 @@ static void test_the_leader_is_killed(void **state)
     job_load_check(&load);
 }
 
-static void test_redis_is_killed(void **state)
+TEST(test_redis_is_killed)
 {
-    (void)state;
     kill_server(kit.redis, JOB_ALL, 3);
     job_load_check(&load);
 }
 
 /* No agent runs, so the branches are still prepared when Redis dies and when it has read its log. */
-static void test_redis_is_killed_with_decided_branches(void **state)
+TEST(test_redis_is_killed_with_decided_branches)
 {
     int tries = 0;
 
-    (void)state;
     world_process_kill(redis_agent[1]);
     do { /* the agent may die in a repeated commit, whose branch is finished */
         restart_armed(redis_agent[0], "agent.before_commit");
@@ -221,29 +214,9 @@ static void test_redis_is_killed_with_decided_branches(void **state)
     job_load_check(&load);
 }
 
-static void test_the_databases_are_killed(void **state)
+TEST(test_the_databases_are_killed)
 {
-    (void)state;
     kill_server(kit.bank[0], JOB_ALL_POSTGRESQL, 2);
     kill_server(kit.bank[1], JOB_ALL_MARIADB, 1);
     job_load_check(&load);
-}
-
-#define UNDER_LOAD(test) cmocka_unit_test_setup_teardown(test, begin_load, end_load)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        UNDER_LOAD(test_applications_are_killed),
-        UNDER_LOAD(test_agents_of_redis_die_at_crash_points),
-        UNDER_LOAD(test_agents_of_redis_are_killed_in_turn),
-        UNDER_LOAD(test_agents_of_the_databases_are_killed),
-        UNDER_LOAD(test_the_leader_is_killed),
-        UNDER_LOAD(test_redis_is_killed),
-        UNDER_LOAD(test_redis_is_killed_with_decided_branches),
-        UNDER_LOAD(test_the_databases_are_killed),
-    };
-
-    job_load_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_kit, NULL));
 }

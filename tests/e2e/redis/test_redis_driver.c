@@ -2,11 +2,17 @@
 #include "libtx/shared/db/values.h"
 #include "tests/lib/rm_redis_kit.h"
 
-static void test_commands_take_effect_once_and_only_at_the_commit(void **state)
+SUITE(.open = open_world, .close = close_world, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_concurrent_large_branches_arrive_whole)
+{
+    check_large_branches(server);
+}
+
+TEST(test_commands_take_effect_once_and_only_at_the_commit)
 {
     struct driver other;
 
-    (void)state;
     open_driver(&other, "jobs", server, "");
     prepare(gid(1), "rpush mail a b; Incr n");
     expect_reply(server, "EXISTS mail n", "0");
@@ -23,9 +29,8 @@ static void test_commands_take_effect_once_and_only_at_the_commit(void **state)
     close_driver(&other);
 }
 
-static void test_every_listed_command_works(void **state)
+TEST(test_every_listed_command_works)
 {
-    (void)state;
     prepare(gid(1),
             "RPUSH l b x; LPUSH l a; LPUSHX l z; RPUSHX l c; LREM l 0 x; LTRIM l 1 -1;"
             "XADD x 1-1 f v; XADD x 2-1 f v; XADD x 3-1 f v; XDEL x 3-1; XTRIM x MAXLEN 1;"
@@ -46,14 +51,13 @@ static void test_every_listed_command_works(void **state)
     expect_reply(server, "EXISTS b c d e f g", "0");
 }
 
-static void test_values_arrive_unchanged(void **state)
+TEST(test_values_arrive_unchanged)
 {
     static const uint8_t types[] = {TXN_BYTES, TXN_BYTES, TXN_BYTES, TXN_NUMBER, TXN_TEXT};
     char bytes[256], *encoded;
     struct rm_branch *b = begin(&jobs, gid(1), "DEL unused");
     redisReply *r;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bytes; i++)
         bytes[i] = (char)i;
     encoded = value_encode_bytes(bytes, sizeof bytes);
@@ -75,7 +79,7 @@ static void test_values_arrive_unchanged(void **state)
     freeReplyObject(r);
 }
 
-static void test_a_refused_statement_leaves_the_branch_unchanged(void **state)
+TEST(test_a_refused_statement_leaves_the_branch_unchanged)
 {
     static const char *const cases[][2] = {
         {"GET k", "write commands"},
@@ -89,7 +93,6 @@ static void test_a_refused_statement_leaves_the_branch_unchanged(void **state)
     };
     struct rm_branch *b = begin(&jobs, gid(1), "MSET a assent:value");
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_int_equal(exec(b, cases[i][0]), TX_EREFUSED);
         expect_text(cases[i][1]);
@@ -108,7 +111,7 @@ static void test_a_refused_statement_leaves_the_branch_unchanged(void **state)
     expect_reply(server, "GET a", "assent:value");
 }
 
-static void test_a_branch_can_reach_its_limits_but_not_exceed_them(void **state)
+TEST(test_a_branch_can_reach_its_limits_but_not_exceed_them)
 {
     enum { LARGE = REDIS_BRANCH_BYTES_LIMIT / 8 * 5 };
     static const char *values[REDIS_ARGUMENT_LIMIT + 1];
@@ -116,7 +119,6 @@ static void test_a_branch_can_reach_its_limits_but_not_exceed_them(void **state)
     struct rm_branch *b = begin(&jobs, gid(1), "INCR n");
     char *large = memset(calloc(1, LARGE + 1), 'x', LARGE);
 
-    (void)state;
     for (int i = 0; i < s.n_values; i++)
         values[i] = "l";
     assert_int_equal(exec_statement(b, &s), TX_EREFUSED);
@@ -138,13 +140,12 @@ static void test_a_branch_can_reach_its_limits_but_not_exceed_them(void **state)
     assert_int_equal(world_redis_number(server, "LLEN l"), REDIS_ARGUMENT_LIMIT);
 }
 
-static void test_the_arguments_of_a_branch_are_limited(void **state)
+TEST(test_the_arguments_of_a_branch_are_limited)
 {
     static const char *values[REDIS_ARGUMENT_LIMIT];
     const struct rm_statement s = {.text = "SADD", .n_values = REDIS_ARGUMENT_LIMIT, .values = values};
     struct rm_branch *b = ops->begin(jobs.rm, gid(1), NULL, NULL);
 
-    (void)state;
     for (int i = 0; i < s.n_values; i++)
         values[i] = "s";
     for (int n = 0; n < REDIS_BRANCH_ARGUMENT_LIMIT; n += s.n_values)
@@ -154,7 +155,7 @@ static void test_the_arguments_of_a_branch_are_limited(void **state)
     ops->end(b);
 }
 
-static void test_a_command_that_cannot_succeed_makes_the_vote_a_no(void **state)
+TEST(test_a_command_that_cannot_succeed_makes_the_vote_a_no)
 {
     /* The commands, and a part of the reason; NULL: the vote is a yes. */
     static const char *const cases[][2] = {
@@ -182,7 +183,6 @@ static void test_a_command_that_cannot_succeed_makes_the_vote_a_no(void **state)
     char name[GID_SIZE];
     long long keys;
 
-    (void)state;
     prepare(gid(1), "MSET text abc most 9223372036854775807; RPUSH list a b; HSET hash word abc;"
                     "ZADD zset inf top; XADD stream 5-5 f v; XDEL stream 5-5; SETEX brief 9000 v");
     assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
@@ -206,11 +206,10 @@ static void test_a_command_that_cannot_succeed_makes_the_vote_a_no(void **state)
 }
 
 /* A stand-in for each key would block the server for seconds if a branch had very many. */
-static void test_keys_that_are_only_deleted_or_replaced_get_no_stand_in(void **state)
+TEST(test_keys_that_are_only_deleted_or_replaced_get_no_stand_in)
 {
     char *calls;
 
-    (void)state;
     world_redis_do(server, "CONFIG RESETSTAT");
     prepare(gid(1), "DEL a b c; UNLINK d e; MSET f 1 g 2; INCR g");
     calls = world_redis_text(server, "INFO commandstats");
@@ -218,9 +217,8 @@ static void test_keys_that_are_only_deleted_or_replaced_get_no_stand_in(void **s
     free(calls);
 }
 
-static void test_a_command_that_fails_after_the_vote_is_named_every_time(void **state)
+TEST(test_a_command_that_fails_after_the_vote_is_named_every_time)
 {
-    (void)state;
     prepare(gid(1), "INCR n; LPUSH mail 1; INCR n");
     prepare(gid(2), "LPUSH mail 1");
     world_redis_do(server, "SET mail text");
@@ -250,9 +248,8 @@ static int abandon(const char *name)
     return got.code;
 }
 
-static void test_a_duplicate_changes_nothing(void **state)
+TEST(test_a_duplicate_changes_nothing)
 {
-    (void)state;
     assert_int_equal(abandon(gid(1)), RM_DONE);
     prepare(gid(1), "RPUSH mail original");
     prepare(gid(1), "RPUSH mail duplicate");
@@ -266,9 +263,8 @@ static void test_a_duplicate_changes_nothing(void **state)
     expect_reply(server, "EXISTS assent:jobs:prepared", "0");
 }
 
-static void test_a_late_prepare_does_not_bring_a_branch_back(void **state)
+TEST(test_a_late_prepare_does_not_bring_a_branch_back)
 {
-    (void)state;
     prepare(gid(1), "INCR n");
     assert_int_equal(roll_back(gid(1)), RM_DONE);
     assert_int_equal(roll_back(gid(2)), RM_NOT_FOUND);
@@ -289,13 +285,12 @@ static int commit_in_one_phase(struct rm_branch *b)
     return got.code;
 }
 
-static void test_evidence_shows_the_outcome_of_one_phase(void **state)
+TEST(test_evidence_shows_the_outcome_of_one_phase)
 {
     static const char *const commands[] = {"INCR n", "INCR n; LPUSH n 1", "INCR n"};
     char evidence[3][EVIDENCE_LIMIT + 1];
     struct rm_branch *b[3];
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++) {
         b[i] = begin(&jobs, gid(i + 1), commands[i]);
         get_evidence(b[i], evidence[i]);
@@ -312,12 +307,11 @@ static void test_evidence_shows_the_outcome_of_one_phase(void **state)
     expect_reply(server, "GET n", "1");
 }
 
-static void test_a_damaged_key_does_not_separate_a_receipt_from_its_commands(void **state)
+TEST(test_a_damaged_key_does_not_separate_a_receipt_from_its_commands)
 {
     char evidence[EVIDENCE_LIMIT + 1];
     struct rm_branch *b = begin(&jobs, gid(1), "INCR n");
 
-    (void)state;
     get_evidence(b, evidence);
     world_redis_do(server, "SET assent:jobs:commands damaged");
     (void)commit_in_one_phase(b);
@@ -326,9 +320,8 @@ static void test_a_damaged_key_does_not_separate_a_receipt_from_its_commands(voi
 }
 
 /* The server's clock was a year ahead for a moment. */
-static void test_a_receipt_from_the_future_does_not_keep_later_ones(void **state)
+TEST(test_a_receipt_from_the_future_does_not_keep_later_ones)
 {
-    (void)state;
     world_redis_do(server, "EVAL %s 0",
                    "for i, days in ipairs({365, 365, -30, 0}) do redis.call('RPUSH', 'assent:jobs:expiry', i) "
                    "redis.call('HSET', 'assent:jobs:receipts', i, "
@@ -339,13 +332,12 @@ static void test_a_receipt_from_the_future_does_not_keep_later_ones(void **state
     assert_int_equal(world_redis_number(server, "HLEN assent:jobs:receipts"), 3);
 }
 
-static void test_old_receipts_expire_without_a_wrong_answer(void **state)
+TEST(test_old_receipts_expire_without_a_wrong_answer)
 {
     enum { OLD = 2500 };
     char evidence[EVIDENCE_LIMIT + 1];
     struct rm_branch *b;
 
-    (void)state;
     world_redis_do(
         server, "EVAL %s 0 %d",
         "for i = 1, ARGV[1] do redis.call('RPUSH', 'assent:jobs:expiry', i) "
@@ -376,12 +368,11 @@ static int list(const struct driver *d, const char *prefix, const char *after, u
     return await_answer();
 }
 
-static void test_lists_have_pages_and_keep_groups_and_resources_apart(void **state)
+TEST(test_lists_have_pages_and_keep_groups_and_resources_apart)
 {
     char prefix[GID_GROUP_PREFIX_LEN + 1], foreign[GID_SIZE], page[2 * GID_SIZE + 2];
     struct driver mail;
 
-    (void)state;
     gid_format_prefix(1, prefix);
     gid_format(&(struct txid){2, 1, 1, 1}, 1, foreign);
     prepare(foreign, "INCR n");
@@ -407,9 +398,8 @@ static void test_lists_have_pages_and_keep_groups_and_resources_apart(void **sta
     }
 }
 
-static void test_an_unknown_format_is_left_alone(void **state)
+TEST(test_an_unknown_format_is_left_alone)
 {
-    (void)state;
     prepare(gid(1), "INCR n");
     world_redis_do(server, "HSET assent:jobs:meta format 2");
     assert_int_equal(commit(&jobs, gid(1)), RM_UNKNOWN);
@@ -417,16 +407,9 @@ static void test_an_unknown_format_is_left_alone(void **state)
     expect_reply(server, "EXISTS n", "0");
 }
 
-static void test_concurrent_large_branches_arrive_whole(void **state)
-{
-    (void)state;
-    check_large_branches(server);
-}
-
 /* The next connection may lead to a server that the leader has not checked. */
-static void test_a_call_that_waits_for_a_reconnect_fails_when_the_resource_goes_down(void **state)
+TEST(test_a_call_that_waits_for_a_reconnect_fails_when_the_resource_goes_down)
 {
-    (void)state;
     prepare(gid(1), "INCR n");
     RUN_UNTIL(!redis_rm_of(jobs.rm)->is_checking);
     world_redis_do(server, "CONFIG SET appendfsync everysec");
@@ -438,31 +421,4 @@ static void test_a_call_that_waits_for_a_reconnect_fails_when_the_resource_goes_
     RUN_UNTIL(got.has_come && jobs.is_up);
     assert_int_equal(got.code, RM_UNKNOWN);
     expect_reply(server, "EXISTS assent:jobs:prepared", "1");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_concurrent_large_branches_arrive_whole),
-        TEST(test_commands_take_effect_once_and_only_at_the_commit),
-        TEST(test_every_listed_command_works),
-        TEST(test_values_arrive_unchanged),
-        TEST(test_a_refused_statement_leaves_the_branch_unchanged),
-        TEST(test_a_branch_can_reach_its_limits_but_not_exceed_them),
-        TEST(test_the_arguments_of_a_branch_are_limited),
-        TEST(test_a_command_that_cannot_succeed_makes_the_vote_a_no),
-        TEST(test_keys_that_are_only_deleted_or_replaced_get_no_stand_in),
-        TEST(test_a_command_that_fails_after_the_vote_is_named_every_time),
-        TEST(test_a_duplicate_changes_nothing),
-        TEST(test_a_late_prepare_does_not_bring_a_branch_back),
-        TEST(test_evidence_shows_the_outcome_of_one_phase),
-        TEST(test_a_damaged_key_does_not_separate_a_receipt_from_its_commands),
-        TEST(test_a_receipt_from_the_future_does_not_keep_later_ones),
-        TEST(test_old_receipts_expire_without_a_wrong_answer),
-        TEST(test_lists_have_pages_and_keep_groups_and_resources_apart),
-        TEST(test_an_unknown_format_is_left_alone),
-        TEST(test_a_call_that_waits_for_a_reconnect_fails_when_the_resource_goes_down),
-    };
-
-    return close_world(cmocka_run_group_tests(tests, open_world, NULL));
 }

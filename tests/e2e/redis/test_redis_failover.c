@@ -2,32 +2,20 @@
  * must learn of it. A planned failover with Sentinel must lose nothing. Each test has its own world. */
 #include <stdio.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;
 static char id[KIT_ID_SIZE];
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     kit_open(&kit, "redis-failover",
              &(struct kit_options){.redis = true, .coordinator_flags = WORLD_ARGS("--retention", "1s")});
     kit_await_agents(&kit);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    return kit_close(&kit, 0);
 }
 
 /* Leaves a committed transaction whose job is still prepared, and no agent for Redis. */
 static void leave_prepared(void)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .connect_timeout_ms = KIT_SETTLE_MS,
-                                              .transaction_timeout_ms = KIT_SETTLE_MS};
     tx_client *client;
     struct tx_error e;
     txn *t;
@@ -35,7 +23,8 @@ static void leave_prepared(void)
     world_process_kill(kit.redis_agent);
     world_process_start_ready(kit.redis_agent, "ASSENT_CRASH=agent.before_commit=kill");
     kit_await_agents(&kit);
-    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    client = kit_open_client(kit.world, (struct tx_client_options){.connect_timeout_ms = KIT_SETTLE_MS,
+                                                                   .transaction_timeout_ms = KIT_SETTLE_MS});
     t = kit_begin(client);
     snprintf(id, sizeof id, "%s", txn_id(t));
     assert_int_equal(txn_exec(t, "bank_a", "UPDATE accounts SET balance = balance", 0, NULL, NULL, &e), TX_OK);
@@ -61,11 +50,12 @@ static void fail_over(struct world_server *heir)
     kit.redis = heir;
 }
 
-static void test_a_lost_branch_is_a_hazard(void **state)
+SUITE(.set_up = set_up, .tear_down = close_kit);
+
+TEST(test_a_lost_branch_is_a_hazard)
 {
     struct world_server *replica = lagging_replica();
 
-    (void)state;
     leave_prepared();
     fail_over(replica);
     world_process_start_ready(kit.redis_agent, NULL);
@@ -73,11 +63,10 @@ static void test_a_lost_branch_is_a_hazard(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "hazard");
 }
 
-static void test_a_branch_whose_commit_is_lost_waits_for_the_operator(void **state)
+TEST(test_a_branch_whose_commit_is_lost_waits_for_the_operator)
 {
     struct world_server *replica;
 
-    (void)state;
     leave_prepared();
     replica = lagging_replica();
     world_process_start_ready(kit.redis_agent, NULL);
@@ -92,11 +81,10 @@ static void test_a_branch_whose_commit_is_lost_waits_for_the_operator(void **sta
 }
 
 /* Applications' test suites do this. */
-static void test_jobs_go_on_after_the_server_was_emptied(void **state)
+TEST(test_jobs_go_on_after_the_server_was_emptied)
 {
     tx_client *client = kit_client(&kit);
 
-    (void)state;
     for (int i = 0; i <= KIT_LOAD_PROGRESS; i++) {
         txn *t = kit_begin(client);
 
@@ -113,9 +101,8 @@ static void test_jobs_go_on_after_the_server_was_emptied(void **state)
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), KIT_LOAD_PROGRESS);
 }
 
-static void test_doctor_advises_min_replicas_to_write(void **state)
+TEST(test_doctor_advises_min_replicas_to_write)
 {
-    (void)state;
     world_redis_replica(kit.world, "replica", kit.redis);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "CONFIG SET min-replicas-to-write 1");
     world_redis_do(kit.redis, "CONFIG SET min-replicas-to-write 1");
@@ -171,7 +158,7 @@ static bool has_nothing_prepared(void *server)
     return world_prepared_count(server) == 0;
 }
 
-static void test_a_planned_failover_loses_no_job(void **state)
+TEST(test_a_planned_failover_loses_no_job)
 {
     struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis),
                         *sentinel = add_sentinels();
@@ -180,7 +167,6 @@ static void test_a_planned_failover_loses_no_job(void **state)
     bool has_begun = false, is_promoted = false;
     unsigned before = 0, after = 0;
 
-    (void)state;
     while (!commit_job(client, false))
         assert_true(world_now_ms() < end_ms);
     while (after < KIT_LOAD_PROGRESS) {
@@ -218,31 +204,12 @@ static void check_abandoned_replica(bool has_row)
     tx_client_close(client);
 }
 
-static void test_a_failover_to_an_abandoned_replica_is_noticed(void **state)
+TEST(test_a_failover_to_an_abandoned_replica_is_noticed)
 {
-    (void)state;
     check_abandoned_replica(true);
 }
 
-static void test_a_lost_one_phase_commit_is_noticed(void **state)
+TEST(test_a_lost_one_phase_commit_is_noticed)
 {
-    (void)state;
     check_abandoned_replica(false);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_lost_branch_is_a_hazard, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_branch_whose_commit_is_lost_waits_for_the_operator, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_jobs_go_on_after_the_server_was_emptied, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_doctor_advises_min_replicas_to_write, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_planned_failover_loses_no_job, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_failover_to_an_abandoned_replica_is_noticed, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_lost_one_phase_commit_is_noticed, set_up, tear_down),
-    };
-
-    kit_main(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,13 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/step_kit.h"
 
 enum { POSTGRESQL, MARIADB, PATIENT_MS = 600000, SHORT_MS = 6000, ORDERS = 40 };
 
 static const char *const banks[] = {"bank_a", "bank_b"};
-static struct kit kit;
 
 /* The client. Each order is a row in one bank and a job, both named after the transaction. */
 
@@ -95,6 +94,7 @@ static int run_shop(int argc, char **argv)
     tx_client_close(s.client);
     return 0;
 }
+CLIENT("shop", run_shop);
 
 /* The test's side of it */
 
@@ -223,13 +223,14 @@ static void release(const struct order *o)
     work(o);
 }
 
+KIT(.nodes = 3, .mariadb = true, .redis = true);
+
 /* Without faults */
 
-static void test_a_worker_finds_the_row_of_every_job(void **state)
+TEST(test_a_worker_finds_the_row_of_every_job)
 {
     static const char *const hows[] = {"direct", "logged", "step", "remote", "early"};
 
-    (void)state;
     for (size_t i = 0; i < 2 * sizeof hows / sizeof *hows; i++) {
         struct order o = {.how = hows[i / 2], .bank = (int)(i % 2), .count = ORDERS};
 
@@ -240,9 +241,8 @@ static void test_a_worker_finds_the_row_of_every_job(void **state)
 }
 
 /* No agent can take the row over, so only the client's report releases the job. */
-static void test_the_commit_returns_with_the_job_applied(void **state)
+TEST(test_the_commit_returns_with_the_job_applied)
 {
-    (void)state;
     world_process_kill(kit.agent[POSTGRESQL]);
     world_process_kill(kit.agent[MARIADB]);
     for (int i = 0; i < 4; i++) {
@@ -254,11 +254,10 @@ static void test_the_commit_returns_with_the_job_applied(void **state)
     }
 }
 
-static void test_a_client_that_does_not_report_is_taken_over(void **state)
+TEST(test_a_client_that_does_not_report_is_taken_over)
 {
     struct order o = {.how = "direct", .env = "ASSENT_WIRE=7-7"};
 
-    (void)state;
     begin(&o);
     work(&o);
     expect_result(&o, TX_OK, "");
@@ -266,20 +265,18 @@ static void test_a_client_that_does_not_report_is_taken_over(void **state)
 
 /* The database's commit is late */
 
-static void test_the_client_dies_after_the_decision(void **state)
+TEST(test_the_client_dies_after_the_decision)
 {
     struct order o = {.how = "direct", .bank = MARIADB};
 
-    (void)state;
     strand(&o);
     release(&o);
 }
 
-static void test_agents_finish_a_logged_decision(void **state)
+TEST(test_agents_finish_a_logged_decision)
 {
     struct order o = {.how = "logged"};
 
-    (void)state;
     world_process_kill(kit.agent[o.bank]);
     begin(&o);
     expect_result(&o, TX_OK, "");
@@ -287,9 +284,8 @@ static void test_agents_finish_a_logged_decision(void **state)
     release(&o);
 }
 
-static void test_the_agent_of_a_remote_branch_dies(void **state)
+TEST(test_the_agent_of_a_remote_branch_dies)
 {
-    (void)state;
     for (int bank = POSTGRESQL; bank <= MARIADB; bank++) {
         struct order o = {.how = bank == POSTGRESQL ? "early" : "remote", .bank = bank};
 
@@ -312,12 +308,11 @@ static bool is_stopped(void *arg)
 }
 
 /* Meanwhile, the jobs of another database get through. */
-static void test_the_database_is_down(void **state)
+TEST(test_the_database_is_down)
 {
     struct order o = {.how = "direct", .env = "ASSENT_CRASH=client.decided=stop", .timeout_ms = SHORT_MS};
     struct order other = {.how = "direct", .bank = MARIADB};
 
-    (void)state;
     world_process_kill(kit.agent[o.bank]);
     begin(&o);
     assert_true(world_wait(KIT_SETTLE_MS, is_stopped, o.client));
@@ -334,12 +329,11 @@ static void test_the_database_is_down(void **state)
     work(&o);
 }
 
-static void test_the_leader_and_the_agent_of_redis_change(void **state)
+TEST(test_the_leader_and_the_agent_of_redis_change)
 {
     struct order o = {.how = "direct"};
     struct world_process *leader = kit.node[kit_await_group(&kit)];
 
-    (void)state;
     strand(&o);
     world_process_kill(kit.redis_agent);
     world_process_kill(leader);
@@ -351,11 +345,10 @@ static void test_the_leader_and_the_agent_of_redis_change(void **state)
 
 /* The commit of Redis fails */
 
-static void test_the_client_gets_the_agents_text(void **state)
+TEST(test_the_client_gets_the_agents_text)
 {
     struct order o = {.how = "direct", .env = "ASSENT_CRASH=client.decided=stop"};
 
-    (void)state;
     world_process_kill(kit.agent[o.bank]);
     begin(&o);
     assert_true(world_wait(KIT_SETTLE_MS, is_stopped, o.client));
@@ -371,13 +364,12 @@ static void test_the_client_gets_the_agents_text(void **state)
 
 /* An older leader */
 
-static void test_an_older_leader_gets_no_redis_branch(void **state)
+TEST(test_an_older_leader_gets_no_redis_branch)
 {
     struct order waiting = {.how = "direct"}, late = {.how = "direct", .bank = MARIADB};
     struct order begun = {.how = "direct", .bank = MARIADB, .env = "ASSENT_CRASH=client.before_prepare=stop"};
     unsigned newer = kit_await_group(&kit), older = newer % 3 + 1;
 
-    (void)state;
     strand(&waiting);
     begin(&begun);
     assert_true(world_wait(KIT_SETTLE_MS, is_stopped, begun.client));
@@ -394,34 +386,4 @@ static void test_an_older_leader_gets_no_redis_branch(void **state)
     assert_int_equal(count_jobs(), 0);
     kit_make_leader(&kit, newer);
     work(&waiting);
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    static const struct world_job jobs[] = {{"shop", run_shop}, {NULL, NULL}};
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_worker_finds_the_row_of_every_job),
-        TEST(test_the_commit_returns_with_the_job_applied),
-        TEST(test_a_client_that_does_not_report_is_taken_over),
-        TEST(test_the_client_dies_after_the_decision),
-        TEST(test_agents_finish_a_logged_decision),
-        TEST(test_the_agent_of_a_remote_branch_dies),
-        TEST(test_the_database_is_down),
-        TEST(test_the_leader_and_the_agent_of_redis_change),
-        TEST(test_the_client_gets_the_agents_text),
-        TEST(test_an_older_leader_gets_no_redis_branch),
-    };
-
-    world_client_main(argc, argv, jobs);
-    kit_open(&kit, "redis-order", &(struct kit_options){.nodes = 3, .mariadb = true, .redis = true});
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

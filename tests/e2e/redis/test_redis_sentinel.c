@@ -4,16 +4,16 @@
 #include "participant/redis/sentinel.h"
 #include "tests/lib/rm_redis_kit.h"
 
-static int open_own_world(void **state)
+FIXTURE(open_own_world)
 {
     got.has_come = false;
-    return open_world(state);
+    open_world(state);
 }
 
-static int close_own_world(void **state)
+FIXTURE(close_own_world)
 {
     tear_down(state);
-    return close_world(0);
+    close_world(state);
 }
 
 static struct world_server *watch(const char *name, const struct world_server *primary, const char *setting)
@@ -62,13 +62,14 @@ static void count(unsigned n)
     assert_int_equal(commit(&jobs, gid(n)), RM_DONE);
 }
 
+SUITE(.set_up = open_own_world, .tear_down = close_own_world);
+
 /* The agent hears of this failover only after the promotion, and its commit reaches the old primary. */
-static void test_a_commit_on_the_replaced_primary_does_not_count(void **state)
+TEST(test_a_commit_on_the_replaced_primary_does_not_count)
 {
     struct world_server *replica = world_redis_replica(world, "replica", server);
     struct world_server *named = watch("named", server, NULL), *other = watch("other", server, NULL);
 
-    (void)state;
     follow(SENTINELS(named), "");
     RUN_UNTIL(doctor_says("name 1 of 2 Sentinels"));
     await_replicas(1);
@@ -86,12 +87,11 @@ static void test_a_commit_on_the_replaced_primary_does_not_count(void **state)
 }
 
 /* The replica refuses its promotion, so the failover lasts until the Sentinel gives up. */
-static void test_no_work_begins_during_a_promotion(void **state)
+TEST(test_no_work_begins_during_a_promotion)
 {
     struct world_server *replica = world_redis_replica(world, "replica", server);
     struct world_server *sentinel = watch("sentinel", server, NULL);
 
-    (void)state;
     world_redis_do(replica, "ACL SETUSER world -slaveof -replicaof");
     follow(SENTINELS(sentinel), "");
     prepare(gid(1), "INCR n");
@@ -106,12 +106,11 @@ static void test_no_work_begins_during_a_promotion(void **state)
     assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
 }
 
-static void test_a_crash_of_the_primary_loses_nothing(void **state)
+TEST(test_a_crash_of_the_primary_loses_nothing)
 {
     struct world_server *replica = world_redis_replica(world, "replica", server);
     struct world_server *sentinel = watch("sentinel", server, "sentinel failover-timeout queue 10000");
 
-    (void)state;
     follow(SENTINELS(sentinel), "");
     await_replicas(1);
     RUN_UNTIL(world_redis_says(sentinel, "SENTINEL REPLICAS queue", "link-status ok"));
@@ -124,11 +123,10 @@ static void test_a_crash_of_the_primary_loses_nothing(void **state)
     expect_reply(replica, "GET n", "2");
 }
 
-static void test_work_goes_on_without_a_replica_that_hangs_or_dies(void **state)
+TEST(test_work_goes_on_without_a_replica_that_hangs_or_dies)
 {
     struct world_server *replica = world_redis_replica(world, "replica", server);
 
-    (void)state;
     follow(SENTINELS(watch("sentinel", server, NULL)), "");
     await_replicas(1);
     world_redis_signal(replica, SIGSTOP);
@@ -142,13 +140,12 @@ static void test_work_goes_on_without_a_replica_that_hangs_or_dies(void **state)
     count(3);
 }
 
-static void test_the_newest_answer_wins_while_sentinels_are_stale_or_down(void **state)
+TEST(test_the_newest_answer_wins_while_sentinels_are_stale_or_down)
 {
     struct world_server *old = world_redis_new(world, "old", NULL);
     struct world_server *stale = watch("stale", old, NULL), *hung = watch("hung", old, NULL);
     struct world_server *current = watch("current", server, "sentinel config-epoch queue 5");
 
-    (void)state;
     world_redis_signal(hung, SIGSTOP);
     follow(SENTINELS(stale, hung, current), "");
     count(1);
@@ -178,11 +175,10 @@ static const char *login(const char *user, const char *password)
     return settings;
 }
 
-static void test_each_refusal_has_its_remedy(void **state)
+TEST(test_each_refusal_has_its_remedy)
 {
     struct world_server *sentinel = watch("sentinel", server, "requirepass sesame");
 
-    (void)state;
     follow(SENTINELS(server), "");
     await_down(&jobs, "it is not a Sentinel");
     reopen(sentinel, "password=sesame");
@@ -217,14 +213,13 @@ static const char *tls_configuration(unsigned port)
     return lines;
 }
 
-static void test_tls_covers_the_sentinels_and_the_server(void **state)
+TEST(test_tls_covers_the_sentinels_and_the_server)
 {
     static const char *const authorities[] = {"stranger", "ca"};
     unsigned port = world_port(world), sentinel_port = world_port(world);
     char settings[4 * WORLD_PATH_SIZE], ca[WORLD_PATH_SIZE];
     struct world_server *secure;
 
-    (void)state;
     world_tls_authority(world, "stranger");
     world_tls_authority(world, "ca");
     world_tls_certificate(world, "ca", "server", "localhost");
@@ -242,7 +237,7 @@ static void test_tls_covers_the_sentinels_and_the_server(void **state)
     check_large_branches(secure);
 }
 
-static void test_wrong_settings_are_refused(void **state)
+TEST(test_wrong_settings_are_refused, .set_up = no_fixture, .tear_down = no_fixture)
 {
     static const char *const cases[][2] = {
         {"sentinels=a", "write both"},
@@ -256,7 +251,6 @@ static void test_wrong_settings_are_refused(void **state)
     struct redis_settings s;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_int_equal(redis_settings_parse(&s, cases[i][0], &e), TX_EINVAL);
         redis_settings_release(&s);
@@ -266,22 +260,4 @@ static void test_wrong_settings_are_refused(void **state)
     assert_true(s.n_sentinels == 2 && s.sentinels[0].port == 26379 && s.sentinels[1].port == 7);
     assert_string_equal(s.sentinels[1].host, "::1");
     redis_settings_release(&s);
-}
-
-#define WORLD_TEST(f) cmocka_unit_test_setup_teardown(f, open_own_world, close_own_world)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WORLD_TEST(test_a_commit_on_the_replaced_primary_does_not_count),
-        WORLD_TEST(test_no_work_begins_during_a_promotion),
-        WORLD_TEST(test_a_crash_of_the_primary_loses_nothing),
-        WORLD_TEST(test_work_goes_on_without_a_replica_that_hangs_or_dies),
-        WORLD_TEST(test_the_newest_answer_wins_while_sentinels_are_stale_or_down),
-        WORLD_TEST(test_each_refusal_has_its_remedy),
-        WORLD_TEST(test_tls_covers_the_sentinels_and_the_server),
-        cmocka_unit_test(test_wrong_settings_are_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }

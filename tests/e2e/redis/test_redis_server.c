@@ -9,7 +9,9 @@
 /* The rules that the manual gives */
 #define ACL_RULES "~* &* +@read +@write -@dangerous +eval +publish +time +select +wait +info +config|get"
 
-static void test_wrong_settings_get_a_remedy_without_the_password(void **state)
+SUITE(.open = open_world, .close = close_world, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_wrong_settings_get_a_remedy_without_the_password)
 {
     static const char *const cases[][2] = {
         {"", "write either host"},
@@ -26,7 +28,6 @@ static void test_wrong_settings_get_a_remedy_without_the_password(void **state)
         {"host=h ssl-ca=/nonexistent", "ssl"}, /* refused by builds with and without TLS */
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct rm_options options = {.loop = &loop, .name = "jobs", .settings = cases[i][0]};
         struct tx_error e;
@@ -39,12 +40,11 @@ static void test_wrong_settings_get_a_remedy_without_the_password(void **state)
     }
 }
 
-static void test_a_socket_a_database_and_a_password_file(void **state)
+TEST(test_a_socket_a_database_and_a_password_file)
 {
     char socket[WORLD_PATH_SIZE], file[WORLD_PATH_SIZE], settings[3 * WORLD_PATH_SIZE];
     FILE *f;
 
-    (void)state;
     snprintf(file, sizeof file, "%s/password", world_dir(world));
     f = fopen(file, "we");
     fputs("top secret\n", f);
@@ -72,9 +72,8 @@ static void count_in_branch(unsigned n)
     assert_int_equal(world_redis_number(server, "GET n"), n);
 }
 
-static void test_scripts_go_by_digest_if_the_server_allows_it(void **state)
+TEST(test_scripts_go_by_digest_if_the_server_allows_it)
 {
-    (void)state;
     world_redis_do(server, "ACL SETUSER digests on >secret " ACL_RULES " +evalsha");
     reopen(server, "user=digests password=secret");
     count_in_branch(1);
@@ -91,9 +90,8 @@ static void test_scripts_go_by_digest_if_the_server_allows_it(void **state)
     assert_true(world_redis_says(server, "INFO errorstats", "NOPERM:count=1"));
 }
 
-static void test_the_acl_decides_the_vote_and_delays_the_commit(void **state)
+TEST(test_the_acl_decides_the_vote_and_delays_the_commit)
 {
-    (void)state;
     world_redis_do(server, "ACL SETUSER narrow on >secret " ACL_RULES " resetkeys ~assent:* ~mail");
     reopen(server, "user=narrow password=secret");
     assert_int_equal(vote(begin(&jobs, gid(1), "LPUSH mail 1; LPUSH other 1")), RM_REFUSED);
@@ -111,7 +109,7 @@ static void test_the_acl_decides_the_vote_and_delays_the_commit(void **state)
     expect_reply(server, "LRANGE mail 0 -1", "2 1");
 }
 
-static void test_a_server_that_becomes_unfit_is_refused_until_it_is_fit(void **state)
+TEST(test_a_server_that_becomes_unfit_is_refused_until_it_is_fit)
 {
     /* A setting, a bad value and the right one */
     static const char *const cases[][3] = {
@@ -121,7 +119,6 @@ static void test_a_server_that_becomes_unfit_is_refused_until_it_is_fit(void **s
         {"appendonly", "no", "yes"},
     };
 
-    (void)state;
     reopen(server, "assume_durable=yes");
     for (unsigned i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct rm_branch *open = begin(&jobs, gid(9), "INCR n"),
@@ -144,9 +141,8 @@ static void test_a_server_that_becomes_unfit_is_refused_until_it_is_fit(void **s
     }
 }
 
-static void test_the_operator_vouches_only_for_hidden_settings(void **state)
+TEST(test_the_operator_vouches_only_for_hidden_settings)
 {
-    (void)state;
     world_redis_do(server, "ACL SETUSER managed on >secret " ACL_RULES " -config");
     reopen(server, "user=managed password=secret");
     await_down(&jobs, "add assume_durable=yes");
@@ -157,12 +153,11 @@ static void test_the_operator_vouches_only_for_hidden_settings(void **state)
     world_redis_do(server, "CONFIG SET maxmemory-policy noeviction");
 }
 
-static void test_a_cluster_and_a_missing_password_are_refused(void **state)
+TEST(test_a_cluster_and_a_missing_password_are_refused)
 {
     struct world_server *s =
         world_redis_new(world, "cluster", WORLD_ARGS("cluster-enabled yes", "requirepass secret"));
 
-    (void)state;
     reopen(s, "");
     await_down(&jobs, "Add password_file");
     reopen(s, "password=secret");
@@ -171,9 +166,8 @@ static void test_a_cluster_and_a_missing_password_are_refused(void **state)
     await_down(&jobs, "Connection refused");
 }
 
-static void test_a_full_server_votes_no_but_finishes_branches(void **state)
+TEST(test_a_full_server_votes_no_but_finishes_branches)
 {
-    (void)state;
     prepare(gid(1), "RPUSH mail 1");
     prepare(gid(2), "RPUSH mail 2");
     world_redis_do(server, "CONFIG SET maxmemory 1");
@@ -205,19 +199,17 @@ static void check_commit_waits(const char *trouble, const char *error, const cha
     expect_reply(server, "GET n", "1");
 }
 
-static void test_a_busy_server(void **state)
+TEST(test_a_busy_server)
 {
-    (void)state;
     world_redis_do(server, "CONFIG SET busy-reply-threshold 1000");
     check_commit_waits("EVAL repeat--[[]]until(false) 0", "BUSY", "SCRIPT KILL");
     world_redis_do(server, "CONFIG SET busy-reply-threshold 5000");
 }
 
-static void test_a_server_that_cannot_save(void **state)
+TEST(test_a_server_that_cannot_save)
 {
     char path[WORLD_PATH_SIZE];
 
-    (void)state;
     world_redis_socket(server, path);
     strcpy(strrchr(path, '/'), "/dump.rdb");
     assert_int_equal(mkdir(path, 0700), 0);
@@ -228,14 +220,13 @@ static void test_a_server_that_cannot_save(void **state)
 }
 
 /* The file size limit cuts the log in the middle of the commit, and the server exits. */
-static void test_a_commit_that_does_not_fit_into_the_log(void **state)
+TEST(test_a_commit_that_does_not_fit_into_the_log)
 {
     static char large[1 << 20];
     struct rlimit before, small;
     struct world_server *s;
     struct rm_branch *b;
 
-    (void)state;
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     small = (struct rlimit){sizeof large * 3 / 2, before.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
@@ -257,9 +248,8 @@ static void test_a_commit_that_does_not_fit_into_the_log(void **state)
     world_server_kill(s);
 }
 
-static void test_a_server_that_loads_its_log(void **state)
+TEST(test_a_server_that_loads_its_log)
 {
-    (void)state;
     world_server_kill(server);
     world_redis_configure(server, "enable-debug-command local");
     world_server_start(server);
@@ -270,13 +260,12 @@ static void test_a_server_that_loads_its_log(void **state)
     check_commit_waits("DEBUG LOADAOF", "still loading", "CONFIG SET key-load-delay 0");
 }
 
-static void test_a_silent_server_is_noticed_and_its_commit_is_not_repeated(void **state)
+TEST(test_a_silent_server_is_noticed_and_its_commit_is_not_repeated)
 {
     struct tcp_proxy *proxy =
         tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(server)});
     char settings[64];
 
-    (void)state;
     snprintf(settings, sizeof settings, "host=localhost port=%u", tcp_proxy_port(proxy));
     close_driver(&jobs);
     open_with(&jobs, "jobs", settings);
@@ -297,12 +286,11 @@ static void on_lost(void *arg, const char *why)
     *(bool *)arg = true;
 }
 
-static void test_closing_answers_calls_and_ends_branches(void **state)
+TEST(test_closing_answers_calls_and_ends_branches)
 {
     bool is_lost = false;
     struct rm_branch *b = ops->begin(jobs.rm, gid(1), on_lost, &is_lost);
 
-    (void)state;
     assert_int_equal(exec(b, "INCR n"), TX_OK);
     ops->commit(jobs.rm, &(struct rm_prepared){.gid = gid(2)}, on_answer, NULL);
     close_driver(&jobs);
@@ -328,11 +316,10 @@ static struct rm_lineage_answer check_lineage(const char *position, const char *
     return got.lineage;
 }
 
-static void test_a_restart_continues_the_lineage_and_a_flush_does_not(void **state)
+TEST(test_a_restart_continues_the_lineage_and_a_flush_does_not)
 {
     struct rm_lineage_answer before, after;
 
-    (void)state;
     prepare(gid(1), "INCR n");
     prepare(gid(2), "INCR n");
     assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
@@ -392,39 +379,12 @@ static void check_failover(const char *name, bool restarts)
     world_server_kill(replica);
 }
 
-static void test_a_promoted_replica_shows_what_it_lacks(void **state)
+TEST(test_a_promoted_replica_shows_what_it_lacks)
 {
-    (void)state;
     check_failover("promoted", false);
 }
 
-static void test_a_replica_that_restarts_as_the_primary_shows_what_it_lacks(void **state)
+TEST(test_a_replica_that_restarts_as_the_primary_shows_what_it_lacks)
 {
-    (void)state;
     check_failover("restarted", true);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_wrong_settings_get_a_remedy_without_the_password),
-        TEST(test_a_socket_a_database_and_a_password_file),
-        TEST(test_scripts_go_by_digest_if_the_server_allows_it),
-        TEST(test_the_acl_decides_the_vote_and_delays_the_commit),
-        TEST(test_a_server_that_becomes_unfit_is_refused_until_it_is_fit),
-        TEST(test_the_operator_vouches_only_for_hidden_settings),
-        TEST(test_a_cluster_and_a_missing_password_are_refused),
-        TEST(test_a_full_server_votes_no_but_finishes_branches),
-        TEST(test_a_busy_server),
-        TEST(test_a_server_that_cannot_save),
-        TEST(test_a_commit_that_does_not_fit_into_the_log),
-        TEST(test_a_server_that_loads_its_log),
-        TEST(test_a_silent_server_is_noticed_and_its_commit_is_not_repeated),
-        TEST(test_closing_answers_calls_and_ends_branches),
-        TEST(test_a_restart_continues_the_lineage_and_a_flush_does_not),
-        TEST(test_a_promoted_replica_shows_what_it_lacks),
-        TEST(test_a_replica_that_restarts_as_the_primary_shows_what_it_lacks),
-    };
-
-    return close_world(cmocka_run_group_tests(tests, open_world, NULL));
 }

@@ -3,9 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit; /* only its world and Redis server are used */
+#include "tests/lib/banks_kit.h"
 
 /* Runs a command in the world's directory. `add SETTINGS [OPTION…]` sets up the resource jobs. */
 static void assert_shell(const char *command, int code, const char *part)
@@ -34,9 +32,8 @@ static void export_number(const char *name, const char *prefix, unsigned number)
     setenv(name, value, 1);
 }
 
-static int open_server(void **state)
+FIXTURE(open_server)
 {
-    (void)state;
     kit.world = world_new(&(struct world_options){.name = "redis-setup", .fail = kit_fail});
     kit.redis = world_redis_new(
         kit.world, "jobs",
@@ -46,20 +43,18 @@ static int open_server(void **state)
     export_number("NODE", "tcp://127.0.0.1:", world_port(kit.world));
     export_number("AGENT", "tcp://127.0.0.1:", world_port(kit.world));
     setenv("REDISCLI_AUTH", "sesame", 1);
-    return 0;
 }
 
 /* Setup has started these daemons, so the test's world does not stop them. */
-static int end_node(void **state)
+FIXTURE(end_node)
 {
-    (void)state;
     assert_shell("for f in node/*.pid; do [ ! -s $f ] || kill -9 $(cat $f) || true; done", 0, "");
-    return 0;
 }
 
-static void test_mistakes_are_explained(void **state)
+SUITE(.open = open_server, .close = end_node);
+
+TEST(test_mistakes_are_explained)
 {
-    (void)state;
     assert_shell("add \"$R dbname=x\"", 2, "\"dbname\" is not a keyword");
     assert_shell("add \"$R password=x\"", 2, "leave the password out");
     assert_shell("add redis://u:x@127.0.0.1:$PORT", 2, "leave the password out");
@@ -71,18 +66,64 @@ static void test_mistakes_are_explained(void **state)
     assert_shell("test ! -e node/txagentd.conf", 0, "");
 }
 
-static void test_an_unfit_server_gets_all_remedies(void **state)
+TEST(test_an_unfit_server_gets_all_remedies)
 {
-    (void)state;
     assert_shell("add \"$R\" >out 2>&1 || cat out", 0, "the node cannot work yet");
     assert_shell("cat out", 0, "Run CONFIG SET appendfsync always, then");
     assert_shell("cat out", 0, "Run CONFIG SET maxmemory-policy noeviction, then");
     world_redis_do(kit.redis, "CONFIG SET appendfsync always maxmemory-policy noeviction");
 }
 
-static void test_the_user_has_just_enough_rights(void **state)
+/* Starts a server that listens only on own.sock, and may write to the world's directory. */
+static struct world_process *start_own_server(const char *name, const char *arguments)
 {
-    (void)state;
+    static const char start[] = "PATH=${ASSENT_REDIS:+$ASSENT_REDIS/bin:}$PATH;"
+                                "exec $(command -v valkey-server || echo redis-server) $0 --port 0 "
+                                "--unixsocket own.sock --appendonly yes --appendfsync always";
+    struct world_process *p = world_process_new(kit.world, name, WORLD_ARGS("/bin/sh", "-c", start, arguments));
+
+    world_process_start(p, NULL);
+    world_process_await(p, "eady to accept connections", KIT_SETTLE_MS);
+    return p;
+}
+
+TEST(test_the_user_is_saved)
+{
+    static const char *const servers[][3] = {
+        {"with_aclfile", "--aclfile users.acl", "grep -c '^user assent_agent on' users.acl"},
+        {"with_file", "./own.conf", "grep -c '^user assent_agent on' own.conf"},
+        {"without_file", "--save 1000 1", "grep -c 'lasts only until the server restarts' out"},
+    };
+
+    assert_shell("touch users.acl own.conf", 0, "");
+    for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
+        struct world_process *p = start_own_server(servers[i][0], servers[i][1]);
+
+        assert_shell("unset REDISCLI_AUTH; add unix_socket=own.sock >out 2>&1 || { cat out; false; }", 0, "");
+        assert_shell(servers[i][2], 0, "1");
+        world_process_kill(p);
+    }
+}
+
+TEST(test_an_existing_user_keeps_its_password)
+{
+    world_redis_do(kit.redis, "ACL SETUSER own on >old");
+    assert_shell("REDISCLI_AUTH=world add \"$R user=own\" --admin world", 3, "it has kept its old password");
+    assert_shell("(umask 77; echo old >pass); add \"$R user=own password_file=pass\"", 0,
+                 "the user may run every command");
+}
+
+TEST(test_printed_commands_work_and_quote_names)
+{
+    assert_shell(
+        "add \"$R user='q\\\"\\\\\\\\'\" --print-sql >commands 2>/dev/null; ! grep -f node/redis.pass commands;"
+        "redis-cli -p $PORT <commands; redis-cli -p $PORT ACL USERS",
+        0, "\nq\"\\\n");
+    assert_shell("txadmin setup --timeout 50s --directory node", 0, "the user may run every command");
+}
+
+TEST(test_the_user_has_just_enough_rights)
+{
     assert_shell("add \"valkey://127.0.0.1:$PORT/2/ ssl=False \"", 0, "the user may run every command");
     assert_shell("admin resource test jobs", 0, "done with an empty branch");
     assert_shell("grep jobs node/txagentd.conf", 0, " db=2 ssl=off user=assent_agent password_file=/");
@@ -92,7 +133,7 @@ static void test_the_user_has_just_enough_rights(void **state)
 }
 
 /* Existing keys of each type make the vote use every command that the scripts have. */
-static void test_an_application_commits(void **state)
+TEST(test_an_application_commits)
 {
     static const char *const commands[][5] = {{"LPUSH", "l", "x"},        {"SADD", "s", "x"},
                                               {"INCRBY", "n", "1"},       {"HINCRBY", "h", "f", "1"},
@@ -102,7 +143,6 @@ static void test_an_application_commits(void **state)
     struct tx_error e;
     tx_client *client;
 
-    (void)state;
     snprintf(identity, sizeof identity, "%s/node/app.key", world_dir(kit.world));
     snprintf(keys, sizeof keys, "%s/node/keys", world_dir(kit.world));
     setenv("ASSENT_IDENTITY", identity, 1);
@@ -123,69 +163,17 @@ static void test_an_application_commits(void **state)
     assert_shell("redis-cli -p $PORT -n 2 --no-raw XLEN x", 0, "(integer) 2");
 }
 
-/* Starts a server that listens only on own.sock, and may write to the world's directory. */
-static struct world_process *start_own_server(const char *name, const char *arguments)
-{
-    static const char start[] = "PATH=${ASSENT_REDIS:+$ASSENT_REDIS/bin:}$PATH;"
-                                "exec $(command -v valkey-server || echo redis-server) $0 --port 0 "
-                                "--unixsocket own.sock --appendonly yes --appendfsync always";
-    struct world_process *p = world_process_new(kit.world, name, WORLD_ARGS("/bin/sh", "-c", start, arguments));
-
-    world_process_start(p, NULL);
-    world_process_await(p, "eady to accept connections", KIT_SETTLE_MS);
-    return p;
-}
-
-static void test_the_user_is_saved(void **state)
-{
-    static const char *const servers[][3] = {
-        {"with_aclfile", "--aclfile users.acl", "grep -c '^user assent_agent on' users.acl"},
-        {"with_file", "./own.conf", "grep -c '^user assent_agent on' own.conf"},
-        {"without_file", "--save 1000 1", "grep -c 'lasts only until the server restarts' out"},
-    };
-
-    (void)state;
-    assert_shell("touch users.acl own.conf", 0, "");
-    for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
-        struct world_process *p = start_own_server(servers[i][0], servers[i][1]);
-
-        assert_shell("unset REDISCLI_AUTH; add unix_socket=own.sock >out 2>&1 || { cat out; false; }", 0, "");
-        assert_shell(servers[i][2], 0, "1");
-        world_process_kill(p);
-    }
-}
-
-static void test_an_existing_user_keeps_its_password(void **state)
-{
-    (void)state;
-    world_redis_do(kit.redis, "ACL SETUSER own on >old");
-    assert_shell("REDISCLI_AUTH=world add \"$R user=own\" --admin world", 3, "it has kept its old password");
-    assert_shell("(umask 77; echo old >pass); add \"$R user=own password_file=pass\"", 0,
-                 "the user may run every command");
-}
-
-static void test_printed_commands_work_and_quote_names(void **state)
-{
-    (void)state;
-    assert_shell(
-        "add \"$R user='q\\\"\\\\\\\\'\" --print-sql >commands 2>/dev/null; ! grep -f node/redis.pass commands;"
-        "redis-cli -p $PORT <commands; redis-cli -p $PORT ACL USERS",
-        0, "\nq\"\\\n");
-    assert_shell("txadmin setup --timeout 50s --directory node", 0, "the user may run every command");
-}
-
 static bool has_begun_failover(void *sentinel)
 {
     return world_sentinel_fail_over(sentinel);
 }
 
-static void test_with_sentinels_the_replica_gets_the_user_too(void **state)
+TEST(test_with_sentinels_the_replica_gets_the_user_too)
 {
     struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis);
     struct world_server *sentinel = world_sentinel_new(
         kit.world, "sentinel", "127.0.0.1", world_server_port(kit.redis), WORLD_ARGS("requirepass 'a \"b'"));
 
-    (void)state;
     world_redis_do(replica, "CONFIG SET requirepass sesame");
     export_number("S", "db=2 sentinels=127.0.0.1:", world_server_port(sentinel));
     export_number("HEIR", "the primary 127.0.0.1 port ", world_server_port(replica));
@@ -200,22 +188,4 @@ static void test_with_sentinels_the_replica_gets_the_user_too(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, has_begun_failover, sentinel));
     assert_shell("until admin resource test jobs >out && grep \"$HEIR\" out; do sleep 0.2; done; cat out", 0,
                  "done with an empty branch");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_mistakes_are_explained),
-        cmocka_unit_test(test_an_unfit_server_gets_all_remedies),
-        cmocka_unit_test(test_the_user_is_saved),
-        cmocka_unit_test(test_an_existing_user_keeps_its_password),
-        cmocka_unit_test(test_printed_commands_work_and_quote_names),
-        /* These come last, because a resource with commits must keep its server. */
-        cmocka_unit_test(test_the_user_has_just_enough_rights),
-        cmocka_unit_test(test_an_application_commits),
-        cmocka_unit_test(test_with_sentinels_the_replica_gets_the_user_too),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_server, end_node));
 }

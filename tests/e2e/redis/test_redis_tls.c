@@ -9,7 +9,7 @@
 static unsigned tls_port;
 
 /* The tests run in the world's directory, so that they can name its files briefly. */
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     char path[WORLD_PATH_SIZE];
 
@@ -26,7 +26,7 @@ static int open_group(void **state)
     world_redis_configure(server, "tls-key-file \"%s\"", world_tls_file(world, "server", "key", path));
     world_redis_configure(server, "tls-ca-cert-file \"%s\"", world_tls_file(world, "right", "crt", path));
     world_server_start(server);
-    return chdir(world_dir(world));
+    assert_int_equal(chdir(world_dir(world)), 0);
 }
 
 static void connect_to(const char *url, const char *more)
@@ -38,13 +38,14 @@ static void connect_to(const char *url, const char *more)
     open_with(&jobs, "jobs", settings);
 }
 
-static void test_a_branch_larger_than_the_sockets_buffer(void **state)
+SUITE(.open = open_group, .close = close_world, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_a_branch_larger_than_the_sockets_buffer)
 {
     static char job[6 << 20];
     const struct rm_statement set = {.text = "SET", .n_values = 2, .values = (const char *[]){"large", job}};
     struct rm_branch *b;
 
-    (void)state;
     for (size_t i = 0; i < sizeof job - 1; i++)
         job[i] = (char)('a' + i % 23);
     connect_to("rediss://localhost", "ssl-ca=tls-right.crt" CLIENT);
@@ -56,7 +57,7 @@ static void test_a_branch_larger_than_the_sockets_buffer(void **state)
     expect_reply(server, "GET large", job);
 }
 
-static void test_the_servers_certificate_is_verified(void **state)
+TEST(test_the_servers_certificate_is_verified)
 {
     static const char *const refused[][2] = {
         {"redis://localhost", "ssl-ca=tls-wrong.crt" CLIENT},
@@ -66,7 +67,6 @@ static void test_the_servers_certificate_is_verified(void **state)
         {"valkeys://localhost", ""},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
         connect_to(refused[i][0], refused[i][1]);
         await_down(&jobs, "the server's certificate");
@@ -79,16 +79,14 @@ static void test_the_servers_certificate_is_verified(void **state)
     unsetenv("SSL_CERT_FILE");
 }
 
-static void test_the_server_wants_a_certificate(void **state)
+TEST(test_the_server_wants_a_certificate)
 {
-    (void)state;
     connect_to("rediss://localhost", "ssl-ca=tls-right.crt");
     await_down(&jobs, "cannot connect");
 }
 
-static void test_each_connection_reads_the_files_again(void **state)
+TEST(test_each_connection_reads_the_files_again)
 {
-    (void)state;
     assert_int_equal(link("tls-wrong.crt", "authority"), 0);
     connect_to("rediss://localhost", "ssl-ca=authority" CLIENT);
     await_down(&jobs, "the server's certificate");
@@ -99,7 +97,7 @@ static void test_each_connection_reads_the_files_again(void **state)
 }
 
 /* This replaces the server's certificate for good, so it comes last. */
-static void test_a_clients_certificate_does_not_pass_for_the_servers(void **state)
+TEST(test_a_clients_certificate_does_not_pass_for_the_servers)
 {
     char path[WORLD_PATH_SIZE];
     struct world_output o = world_run(
@@ -108,24 +106,10 @@ static void test_a_clients_certificate_does_not_pass_for_the_servers(void **stat
                           "-subj /CN=localhost -addext subjectAltName=DNS:localhost "
                           "-addext extendedKeyUsage=clientAuth -out tls-client-only.crt"));
 
-    (void)state;
     assert_int_equal(o.code, 0);
     world_output_release(&o);
     assert_int_equal(chmod("tls-client-only.crt", 0644), 0);
     world_redis_do(server, "CONFIG SET tls-cert-file %s", world_tls_file(world, "client-only", "crt", path));
     connect_to("rediss://localhost", "ssl-ca=tls-right.crt" CLIENT);
     await_down(&jobs, "the server's certificate");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_branch_larger_than_the_sockets_buffer),
-        TEST(test_the_servers_certificate_is_verified),
-        TEST(test_the_server_wants_a_certificate),
-        TEST(test_each_connection_reads_the_files_again),
-        TEST(test_a_clients_certificate_does_not_pass_for_the_servers),
-    };
-
-    return close_world(cmocka_run_group_tests(tests, open_group, NULL));
 }

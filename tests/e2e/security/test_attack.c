@@ -7,6 +7,7 @@
 #include "libtx/shared/net/handshake_internal.h"
 #include "tests/lib/proxied_kit.h"
 #include "tests/lib/sp.h"
+#include "tests/lib/test.h"
 
 static struct proxied_kit proxied;
 static struct kit *const kit = &proxied.kit;
@@ -21,11 +22,9 @@ enum {
     SETTLED_MS = 10000,
 };
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     proxied_settle(&proxied);
-    return 0;
 }
 
 /* What must not change */
@@ -210,12 +209,23 @@ static void restart(void)
     kit_settle(kit);
 }
 
+FIXTURE(open_group)
+{
+    proxied_open(&proxied, "attack");
+}
+
+FIXTURE(close_group)
+{
+    proxied_close(&proxied);
+}
+
+SUITE(.open = open_group, .close = close_group, .set_up = set_up);
+
 /* Replays on new connections, forwards and backwards, both before and after the coordinators restart. */
-static void test_replayed(void **state)
+TEST(test_replayed)
 {
     struct tally before;
 
-    (void)state;
     record_session();
     kit_assert_sound(kit);
     before = take_tally(0);
@@ -229,11 +239,10 @@ static void test_replayed(void **state)
 }
 
 /* Replays each port's traffic to every other port, including peer traffic to client ports. */
-static void test_replayed_elsewhere(void **state)
+TEST(test_replayed_elsewhere)
 {
     struct tally before;
 
-    (void)state;
     record_session();
     kit_assert_sound(kit);
     before = take_tally(0);
@@ -288,12 +297,11 @@ static void push_everywhere(void)
     }
 }
 
-static void test_replayed_into_connections(void **state)
+TEST(test_replayed_into_connections)
 {
     struct tally before;
     tx_client *client[2];
 
-    (void)state;
     record_begin();
     for (int i = 0; i < 2; i++)
         client[i] = kit_client(kit);
@@ -313,24 +321,3 @@ static void test_replayed_into_connections(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    (void)state;
-    proxied_open(&proxied, "attack");
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_replayed),
-        TEST(test_replayed_elsewhere),
-        TEST(test_replayed_into_connections),
-    };
-
-    kit_main(argc, argv);
-    return proxied_close(&proxied, cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "tests/lib/test.h"
 #include "tests/lib/unauthenticated_kit.h"
 
 enum {
@@ -56,20 +57,32 @@ static void leave(void)
         sp_close(&crowd[i]);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     leave(); /* cleans up after a failed test */
     kit_settle(&kit);
     look_at_targets();
-    return 0;
 }
 
-static void test_ten_thousand(void **state)
+FIXTURE(open_group)
+{
+    static const char *const agent[] = {"--scan_interval", "500ms", "--max_connections", "10100", NULL};
+    static const char *const coordinator[] = {"--max_connections", "10100", NULL};
+    struct kit_options options = {.nodes = 1, .agent_flags = agent, .coordinator_flags = coordinator};
+
+    need_files(FILES);
+    kit_open(&kit, "crowd", &options);
+    find_targets();
+    for (int i = 0; i < CROWD + BEYOND; i++)
+        crowd[i].fd = -1;
+}
+
+SUITE(.open = open_group, .set_up = set_up);
+
+TEST(test_ten_thousand)
 {
     tx_client *old = kit_client(&kit);
 
-    (void)state;
     for (int i = 0; i < TARGETS; i++) {
         come(&targets[i], CROWD, sp_open);
         assert_in_range(held(), CROWD - CROWD / 100, CROWD);
@@ -82,11 +95,10 @@ static void test_ten_thousand(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_ten_thousand_speechless(void **state)
+TEST(test_ten_thousand_speechless)
 {
     tx_client *old = kit_client(&kit);
 
-    (void)state;
     for (int i = 0; i < TARGETS; i++) {
         come(&targets[i], CROWD, open_speechless);
         assert_served(old);
@@ -99,11 +111,10 @@ static void test_ten_thousand_speechless(void **state)
     kit_assert_sound(&kit);
 }
 
-static void test_more_than_there_is_room_for(void **state)
+TEST(test_more_than_there_is_room_for)
 {
     tx_client *old = kit_client(&kit);
 
-    (void)state;
     for (int i = 0; i < TARGETS; i++) {
         come(&targets[i], CROWD + BEYOND, sp_open);
         /* If connecting was slow, the daemon has already closed the first connections. */
@@ -119,32 +130,3 @@ static void test_more_than_there_is_room_for(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    static const char *const agent[] = {"--scan_interval", "500ms", "--max_connections", "10100", NULL};
-    static const char *const coordinator[] = {"--max_connections", "10100", NULL};
-    struct kit_options options = {.nodes = 1, .agent_flags = agent, .coordinator_flags = coordinator};
-
-    (void)state;
-    need_files(FILES);
-    kit_open(&kit, "crowd", &options);
-    find_targets();
-    for (int i = 0; i < CROWD + BEYOND; i++)
-        crowd[i].fd = -1;
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_ten_thousand),
-        TEST(test_ten_thousand_speechless),
-        TEST(test_more_than_there_is_room_for),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

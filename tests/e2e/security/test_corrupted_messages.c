@@ -2,6 +2,7 @@
  * duplicates, delays and misroutes messages, and silences connections without closing them. Transactions must
  * stay atomic, and every reported outcome must be true. */
 #include "tests/lib/proxied_kit.h"
+#include "tests/lib/test.h"
 
 static struct proxied_kit proxied;
 static struct kit *const kit = &proxied.kit;
@@ -11,11 +12,9 @@ enum {
     MIN_DISTURBED = 2, /* at least this many messages must be disturbed in that time */
 };
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     proxied_settle(&proxied);
-    return 0;
 }
 
 /* Diverts every fifth message into another connection of the same proxy. */
@@ -53,21 +52,51 @@ static void disturb(const struct message_faults *plan, int first, int last, enum
 static const struct message_faults flips = {.flip = 150, .break_frame = 30};
 static const struct message_faults flips_alone = {.flip = 150};
 
-static void test_bits_to_callers(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    proxied_open(&proxied, "disturbed");
+}
+
+FIXTURE(close_group)
+{
+    proxied_close(&proxied);
+}
+
+SUITE(.open = open_group, .close = close_group, .set_up = set_up);
+
+/* Four requests are open at once, and answers arrive under the id of the wrong request. */
+TEST(test_answers_misplaced)
+{
+    static const struct message_faults plan = {.misplace = 500};
+
+    kit_load_begin(kit, KIT_CROWD);
+    proxied_set_faults(&proxied, &plan);
+    kit_load_progress(kit, 10 * KIT_LOAD_PROGRESS);
+    proxied_set_faults(&proxied, NULL);
+    assert_true(proxied_disturbed(&proxied) > 0);
+    kit_load_end(kit);
+}
+
+TEST(test_connections_crossed)
+{
+    static unsigned count;
+    static const struct message_faults plan = {.hook = cross, .ctx = &count};
+
+    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
+}
+
+TEST(test_bits_to_callers)
+{
     disturb(&flips, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
 }
 
-static void test_bits_between_peers(void **state)
+TEST(test_bits_between_peers)
 {
-    (void)state;
     disturb(&flips, 1, PROXIED_FIRST_AGENT - 1, KIT_DIRECT);
 }
 
-static void test_bits_to_agents(void **state)
+TEST(test_bits_to_agents)
 {
-    (void)state;
     disturb(&flips_alone, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
 }
 
@@ -91,9 +120,22 @@ static void swallow_all(int first, int step, int limit)
     }
 }
 
-static void test_dead_connections_between_peers(void **state)
+TEST(test_rough)
 {
-    (void)state;
+    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
+
+    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
+}
+
+TEST(test_rough_to_agents)
+{
+    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
+
+    disturb(&plan, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
+}
+
+TEST(test_dead_connections_between_peers)
+{
     kit_load_begin(kit, KIT_DIRECT);
     for (int i = 1; i < PROXIED_FIRST_AGENT; i += 2) {
         swallow_all(i, 2, i + 1);
@@ -103,89 +145,20 @@ static void test_dead_connections_between_peers(void **state)
     kit_load_end_mixed(kit);
 }
 
-static void test_dead_connections_to_callers(void **state)
+TEST(test_dead_connections_to_callers)
 {
-    (void)state;
     kit_load_begin(kit, KIT_REMOTE);
     swallow_all(0, 2, PROXIED_FIRST_AGENT);
     kit_load_progress(kit, KIT_LOAD_PROGRESS);
     kit_load_end_mixed(kit);
 }
 
-static void test_dead_connections_to_agents(void **state)
+TEST(test_dead_connections_to_agents)
 {
-    (void)state;
     kit_load_begin(kit, KIT_REMOTE);
     swallow_all(PROXIED_FIRST_AGENT, 1, PROXIED_ADDRESSES);
     kit_load_progress(kit, KIT_LOAD_PROGRESS);
     kit_load_end_mixed(kit);
 }
 
-static void test_rough(void **state)
-{
-    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
-
-    (void)state;
-    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
-}
-
-static void test_rough_to_agents(void **state)
-{
-    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
-
-    (void)state;
-    disturb(&plan, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
-}
-
-/* Four requests are open at once, and answers arrive under the id of the wrong request. */
-static void test_answers_misplaced(void **state)
-{
-    static const struct message_faults plan = {.misplace = 500};
-
-    (void)state;
-    kit_load_begin(kit, KIT_CROWD);
-    proxied_set_faults(&proxied, &plan);
-    kit_load_progress(kit, 10 * KIT_LOAD_PROGRESS);
-    proxied_set_faults(&proxied, NULL);
-    assert_true(proxied_disturbed(&proxied) > 0);
-    kit_load_end(kit);
-}
-
-static void test_connections_crossed(void **state)
-{
-    static unsigned count;
-    static const struct message_faults plan = {.hook = cross, .ctx = &count};
-
-    (void)state;
-    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
-}
-
 /* The group */
-
-static int open_group(void **state)
-{
-    (void)state;
-    proxied_open(&proxied, "disturbed");
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_answers_misplaced),
-        TEST(test_connections_crossed),
-        TEST(test_bits_to_callers),
-        TEST(test_bits_between_peers),
-        TEST(test_bits_to_agents),
-        TEST(test_rough),
-        TEST(test_rough_to_agents),
-        TEST(test_dead_connections_between_peers),
-        TEST(test_dead_connections_to_callers),
-        TEST(test_dead_connections_to_agents),
-    };
-
-    kit_main(argc, argv);
-    return proxied_close(&proxied, cmocka_run_group_tests(tests, open_group, NULL));
-}

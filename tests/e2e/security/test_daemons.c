@@ -9,9 +9,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
-static struct kit kit;           /* holds the world, two coordinators and an agent */
 static int manager;              /* the service manager's socket */
 static char notifications[4096]; /* the notifications received so far */
 
@@ -27,18 +26,16 @@ static void open_manager(char env[2 * WORLD_PATH_SIZE])
 
 static char environment[2 * WORLD_PATH_SIZE];
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "daemons", .no_fsync = true, .fail = kit_fail};
 
-    (void)state;
     kit.world = world_new(&options);
     open_manager(environment);
     kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
     kit.node[1] = world_node_new(kit.world, 1, true, NULL);
     kit.node[2] = world_node_new(kit.world, 2, true, NULL);
     kit.agent[0] = world_agent_new(kit.world, "agent", kit.bank, 1, NULL);
-    return 0;
 }
 
 /* The service manager */
@@ -75,12 +72,13 @@ static void forget_notifications(void)
     notifications[0] = '\0';
 }
 
+SUITE(.open = open_group);
+
 /* A node that waits to be added reports READY. An agent that waits for a coordinator does not. */
-static void test_a_service_is_ready(void **state)
+TEST(test_a_service_is_ready)
 {
     struct world_process *agent = kit.agent[0], *node = kit.node[1];
 
-    (void)state;
     forget_notifications();
     world_process_start(agent, environment);
     await_notified("STATUS=Waits for a coordinator\n");
@@ -104,9 +102,8 @@ static void test_a_service_is_ready(void **state)
 }
 
 /* A member becomes ready once it knows a leader. If it loses the leader, only its status text changes. */
-static void test_a_service_without_a_leader(void **state)
+TEST(test_a_service_without_a_leader)
 {
-    (void)state;
     world_process_start(kit.node[2], NULL);
     world_process_await(kit.node[2], "event=waiting", KIT_SETTLE_MS);
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "2", world_node_peer(kit.world, 2)), 0, "");
@@ -193,23 +190,10 @@ static void assert_unprivileged(struct world_process *p)
         fail_msg("%s: whoever runs it as root is to be warned, and nobody else", world_process_name(p));
 }
 
-static void test_nothing_is_kept_that_is_not_needed(void **state)
+TEST(test_nothing_is_kept_that_is_not_needed)
 {
-    (void)state;
     world_process_start_ready(kit.node[1], NULL);
     world_process_start_ready(kit.agent[0], NULL);
     assert_unprivileged(kit.node[1]);
     assert_unprivileged(kit.agent[0]);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_service_is_ready),
-        cmocka_unit_test(test_a_service_without_a_leader),
-        cmocka_unit_test(test_nothing_is_kept_that_is_not_needed),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -3,9 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/lib/banks_kit.h"
 
 static const char *add_key(const char *name, const char *resources, char path[WORLD_PATH_SIZE])
 {
@@ -55,12 +53,13 @@ static int change(const char *resource, struct tx_error *e)
     return rc;
 }
 
-static void test_more_resources_for_a_key(void **state)
+KIT(.no_agents = true, .no_reset = true);
+
+TEST(test_more_resources_for_a_key)
 {
     struct world_process *agent = start_agent("half", "bank_a");
     struct tx_error e;
 
-    (void)state;
     assert_true(world_wait(KIT_SETTLE_MS, is_up, (void *)(uintptr_t)WORLD_ARGS("bank_a")));
     if (change("bank_a", &e) != TX_OK)
         fail_msg("%s", e.msg);
@@ -77,16 +76,4 @@ static void test_more_resources_for_a_key(void **state)
     grant("half", "bank_b", 1, "already exists");
     kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
     assert_int_equal(world_process_stop(agent), 0);
-}
-
-int main(int argc, char **argv)
-{
-    static const struct kit_options options = {.no_agents = true};
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_more_resources_for_a_key),
-    };
-
-    kit_main(argc, argv);
-    kit_open(&kit, "grants", &options);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

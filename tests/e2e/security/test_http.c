@@ -16,16 +16,14 @@ static struct world *world;
 static struct monitored node;
 
 /* max_connections is below the endpoint's own limit, and must not apply to it. */
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     world = world_new(&(struct world_options){.name = "http", .fail = kit_fail});
     monitored_init(&node, world);
     node.process = world_coordinator_new(
         world, "coordinator",
         WORLD_ARGS(MONITORED_FLAGS(&node), "--http_hosts=tx1.example", "--max_connections=16"));
     world_process_start_ready(node.process, NULL);
-    return 0;
 }
 
 static void assert_answer(const struct monitored *m, const char *head, const char *part)
@@ -39,7 +37,9 @@ static void assert_answer(const struct monitored *m, const char *head, const cha
         fail_msg("%.200s got no \"%s\", but: %s", head, part, answer);
 }
 
-static void test_answers_and_refusals(void **state)
+SUITE(.open = open_group);
+
+TEST(test_answers_and_refusals)
 {
     static const char *const cases[][2] = {
         {"GET /healthz" LOCAL BEARER, " 200 OK"},
@@ -69,16 +69,14 @@ static void test_answers_and_refusals(void **state)
         {"GET /healthz" LOCAL BEARER "\r\nGET /second" LOCAL BEARER, "ok\nHTTP/1.1 404 "},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_answer(&node, cases[i][0], cases[i][1]);
 }
 
-static void test_large_requests(void **state)
+TEST(test_large_requests)
 {
     static char head[2 * HTTP_REQUEST_LIMIT];
 
-    (void)state;
     snprintf(head, sizeof head, "GET /%0*d" LOCAL BEARER, HTTP_PATH_LIMIT, 0);
     assert_answer(&node, head, " 414 ");
     snprintf(head, sizeof head, "GET /healthz" LOCAL BEARER "Cookie: %0*d\r\n\r\n", HTTP_REQUEST_LIMIT, 0);
@@ -99,11 +97,10 @@ static bool trickle_is_ended(void *arg)
     return send(*fd, "x", 1, MSG_NOSIGNAL) < 0;
 }
 
-static void test_slow_callers_are_limited_and_ended(void **state)
+TEST(test_slow_callers_are_limited_and_ended)
 {
     int fds[HTTP_PER_ADDRESS_LIMIT];
 
-    (void)state;
     restart_node();
     for (int i = 0; i < HTTP_PER_ADDRESS_LIMIT; i++)
         fds[i] = monitored_send(&node, "GET /healthz" LOCAL BEARER "\r\nGET /healthz" LOCAL "Cookie: ");
@@ -116,11 +113,10 @@ static void test_slow_callers_are_limited_and_ended(void **state)
     monitored_await(&node, "/healthz", " 200 OK");
 }
 
-static void test_stops_while_requests_wait(void **state)
+TEST(test_stops_while_requests_wait)
 {
     struct pollfd fds[HTTP_PER_ADDRESS_LIMIT];
 
-    (void)state;
     for (int i = 0; i < HTTP_PER_ADDRESS_LIMIT; i++)
         fds[i] = (struct pollfd){monitored_send(&node, "GET /metrics" LOCAL BEARER "\r\n"), POLLIN, 0};
     assert_true(poll(fds, HTTP_PER_ADDRESS_LIMIT, KIT_SETTLE_MS) > 0);
@@ -148,7 +144,7 @@ static void serve_only_last(void *arg, const struct http_request *request)
 }
 
 /* Without the limit, /last would be served at once, and no request would time out. */
-static void test_a_full_endpoint_recovers_when_requests_time_out(void **state)
+TEST(test_a_full_endpoint_recovers_when_requests_time_out)
 {
     int fds[HTTP_CONNECTION_LIMIT + 1], timeouts = 0;
     struct monitored m;
@@ -156,7 +152,6 @@ static void test_a_full_endpoint_recovers_when_requests_time_out(void **state)
     struct http *http;
     uv_loop_t loop;
 
-    (void)state;
     monitored_init(&m, world);
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_int_equal(http_open(&http, &loop, &(struct http_settings){.listen = m.listen}, &e), TX_OK);
@@ -174,14 +169,13 @@ static void test_a_full_endpoint_recovers_when_requests_time_out(void **state)
     close_endpoint(http, &loop);
 }
 
-static void test_a_port_in_use(void **state)
+TEST(test_a_port_in_use)
 {
     struct world_process *daemons[] = {
         world_coordinator_new(world, "second", WORLD_ARGS(MONITORED_FLAGS(&node))),
         world_agent_new(world, "agent", NULL, 0, WORLD_ARGS(MONITORED_FLAGS(&node), "--serve=bank_a")),
     };
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         world_process_start(daemons[i], NULL);
         assert_int_equal(world_process_wait(daemons[i], KIT_SETTLE_MS), 1);
@@ -189,11 +183,10 @@ static void test_a_port_in_use(void **state)
     }
 }
 
-static void test_a_waiting_node_without_a_token(void **state)
+TEST(test_a_waiting_node_without_a_token)
 {
     struct monitored m;
 
-    (void)state;
     monitored_init(&m, world);
     m.process = world_node_new(world, 2, false, WORLD_ARGS("--http_listen", m.listen));
     world_process_start(m.process, NULL);
@@ -204,11 +197,10 @@ static void test_a_waiting_node_without_a_token(void **state)
     assert_answer(&m, "GET /metrics HTTP/1.1\r\nHost: other.example\r\n", " 421 ");
 }
 
-static void test_only_the_token_reveals_why_a_node_is_not_ready(void **state)
+TEST(test_only_the_token_reveals_why_a_node_is_not_ready)
 {
     struct monitored m;
 
-    (void)state;
     monitored_init(&m, world);
     m.process = world_node_new(world, 3, false, WORLD_ARGS(MONITORED_FLAGS(&m)));
     world_process_start(m.process, NULL);
@@ -228,7 +220,7 @@ static void serve_counted(void *arg, const struct http_request *request)
 }
 
 /* The requests ask to keep their connections, which would let strangers occupy the endpoint for good. */
-static void test_probes_share_an_answer_and_keep_no_connection(void **state)
+TEST(test_probes_share_an_answer_and_keep_no_connection)
 {
     struct pollfd fds[HTTP_PER_ADDRESS_LIMIT - 1];
     const int n = sizeof fds / sizeof *fds;
@@ -238,7 +230,6 @@ static void test_probes_share_an_answer_and_keep_no_connection(void **state)
     struct http *http;
     uv_loop_t loop;
 
-    (void)state;
     monitored_init(&m, world);
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_int_equal(
@@ -257,24 +248,4 @@ static void test_probes_share_an_answer_and_keep_no_connection(void **state)
     }
     assert_in_range(calls, 1, n - 1);
     close_endpoint(http, &loop);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers_and_refusals),
-        cmocka_unit_test(test_large_requests),
-        cmocka_unit_test(test_slow_callers_are_limited_and_ended),
-        cmocka_unit_test(test_stops_while_requests_wait),
-        cmocka_unit_test(test_a_full_endpoint_recovers_when_requests_time_out),
-        cmocka_unit_test(test_a_port_in_use),
-        cmocka_unit_test(test_a_waiting_node_without_a_token),
-        cmocka_unit_test(test_only_the_token_reveals_why_a_node_is_not_ready),
-        cmocka_unit_test(test_probes_share_an_answer_and_keep_no_connection),
-    };
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
-    return world_free(world, failed) && !failed ? 0 : 1;
 }

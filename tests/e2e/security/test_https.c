@@ -53,11 +53,10 @@ static struct world_process *agent_new(const char *name, const struct monitored 
                                       flag("http_tls_key", key_file, key)));
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     char cert[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     world = world_new(&(struct world_options){.name = "https", .fail = kit_fail});
     monitored_init(&node, world);
     assert_prints(&node,
@@ -68,12 +67,12 @@ static int open_group(void **state)
                               WORLD_ARGS(MONITORED_FLAGS(&node), flag("http_tls_cert", "live/crt", cert),
                                          flag("http_tls_key", "live/key", key)));
     world_process_start_ready(node.process, NULL);
-    return 0;
 }
 
-static void test_the_coordinator_answers_only_with_tls(void **state)
+SUITE(.open = open_group);
+
+TEST(test_the_coordinator_answers_only_with_tls)
 {
-    (void)state;
     assert_prints(&node, "get /metrics " MONITORED_TOKEN " -tls1_3", "\nassent_ready ");
     assert_prints(&node, "get /metrics " MONITORED_TOKEN " -tls1_2", "\nassent_ready ");
     assert_prints(&node, "get / " MONITORED_TOKEN, "</html>");
@@ -83,11 +82,10 @@ static void test_the_coordinator_answers_only_with_tls(void **state)
     assert_null(strstr(monitored_get(&node, "/healthz"), "HTTP"));
 }
 
-static void test_the_agent_with_one_file_from_windows(void **state)
+TEST(test_the_agent_with_one_file_from_windows)
 {
     struct monitored m;
 
-    (void)state;
     monitored_init(&m, world);
     assert_prints(&m, "{ printf '\\357\\273\\277'; sed 's/$/\\r/' first/crt first/key; } >both && echo ok",
                   "ok");
@@ -97,11 +95,10 @@ static void test_the_agent_with_one_file_from_windows(void **state)
     assert_int_equal(world_process_stop(m.process), 0);
 }
 
-static void test_renewal_needs_no_restart(void **state)
+TEST(test_renewal_needs_no_restart)
 {
     int older = monitored_send(&node, "");
 
-    (void)state;
     assert_prints(&node, "mount second; get /healthz wrong", "subject=CN=second");
     assert_true(world_process_logged(node.process, "event=http_certificate state=renewed"));
     assert_prints(&node, "server third; cp third/crt live/; get /healthz wrong", "subject=CN=second");
@@ -110,11 +107,10 @@ static void test_renewal_needs_no_restart(void **state)
     close(older);
 }
 
-static void test_a_pipe_is_read_only_at_the_start(void **state)
+TEST(test_a_pipe_is_read_only_at_the_start)
 {
     struct monitored m;
 
-    (void)state;
     monitored_init(&m, world);
     assert_prints(&m, "mkfifo pipe && echo ok", "ok");
     m.process = agent_new("piped", &m, "first/crt", "pipe");
@@ -126,7 +122,7 @@ static void test_a_pipe_is_read_only_at_the_start(void **state)
     assert_int_equal(world_process_stop(m.process), 0);
 }
 
-static void test_unusable_files(void **state)
+TEST(test_unusable_files)
 {
     static const char *const cases[][3] = {
         {"first/crt", NULL, "http_tls_cert and http_tls_key: set both"},
@@ -144,7 +140,6 @@ static void test_unusable_files(void **state)
     struct monitored m;
     char name[16];
 
-    (void)state;
     monitored_init(&m, world);
     assert_prints(
         &m,
@@ -163,13 +158,12 @@ static void test_unusable_files(void **state)
 
 /* Half of the clients are silent, and half stop within their first record. A daemon also stops while they wait.
  */
-static void test_unfinished_handshakes_are_limited_and_ended(void **state)
+TEST(test_unfinished_handshakes_are_limited_and_ended)
 {
     int fds[HTTP_PER_ADDRESS_LIMIT];
     struct monitored stranger = node;
     char byte;
 
-    (void)state;
     stranger.source = 1;
     for (int i = 0; i < HTTP_PER_ADDRESS_LIMIT; i++)
         fds[i] = monitored_send(&stranger, i % 2 == 0 ? "" : "\x16\x03\x01\x01\x01\x01");
@@ -183,21 +177,4 @@ static void test_unfinished_handshakes_are_limited_and_ended(void **state)
     assert_prints(&node, "get /healthz wrong", " 200 OK");
     assert_int_equal(world_process_stop(node.process), 0);
     close(fds[0]);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_coordinator_answers_only_with_tls),
-        cmocka_unit_test(test_the_agent_with_one_file_from_windows),
-        cmocka_unit_test(test_renewal_needs_no_restart),
-        cmocka_unit_test(test_a_pipe_is_read_only_at_the_start),
-        cmocka_unit_test(test_unusable_files),
-        cmocka_unit_test(test_unfinished_handshakes_are_limited_and_ended),
-    };
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
-    return world_free(world, failed) && !failed ? 0 : 1;
 }

@@ -11,11 +11,9 @@
 
 #include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/protocol/wire.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/message_proxy.h"
 #include "tests/lib/sp.h"
-
-static struct kit kit;
 
 enum {
     NODES = 3,
@@ -24,13 +22,11 @@ enum {
     AN_HOUR_MS = 3600000,
 };
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     for (unsigned id = 1; id <= NODES; id++)
         message_proxy_set_faults(world_proxy(kit.world, id, false), NULL);
     kit_settle(&kit);
-    return 0;
 }
 
 static void assert_not_opened(const struct tx_client_options *options, int code, const char *part)
@@ -95,15 +91,17 @@ static void assert_transfer(tx_client *client)
         fail_msg("txn_commit: %s", e.msg);
 }
 
+KIT(.nodes = NODES, .proxies = true, .no_reset = true);
+SUITE(.set_up = set_up);
+
 /* Clear text */
 
-static void test_clear_text_to_secure_daemons(void **state)
+TEST(test_clear_text_to_secure_daemons)
 {
     struct tx_client_options options = {.insecure = 1};
     char conninfo[WORLD_PATH_SIZE], resource[WORLD_PATH_SIZE + 32], path[WORLD_PATH_SIZE], address[32];
     struct world_process *agent;
 
-    (void)state;
     options.coordinators = world_coordinators(kit.world);
     assert_not_opened(&options, TX_EDENIED, "it requires encryption; set an identity");
     assert_ends("txadmin", WORLD_ARGS("--insecure", "status"), 5, "it requires encryption; set an identity");
@@ -124,13 +122,12 @@ static void test_clear_text_to_secure_daemons(void **state)
 #define FAR "tcp://233.252.0.1:7401"
 #define REFUSED "insecure works only on this machine, and \"" FAR "\" is not a loopback address"
 
-static void test_secure_initiators_of_an_insecure_daemon(void **state)
+TEST(test_secure_initiators_of_an_insecure_daemon)
 {
     char listen[64], path[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE];
     struct tx_client_options options = {.coordinators = listen};
     struct world_process *naked;
 
-    (void)state;
     snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", world_port(kit.world));
     snprintf(data, sizeof data, "%.400s/naked.data", world_dir(kit.world));
     naked = world_process_new(kit.world, "naked",
@@ -148,12 +145,11 @@ static void test_secure_initiators_of_an_insecure_daemon(void **state)
     assert_int_equal(world_process_stop(naked), 0);
 }
 
-static void test_insecure_elsewhere(void **state)
+TEST(test_insecure_elsewhere)
 {
     struct tx_client_options options = {.coordinators = FAR, .insecure = 1};
     char data[WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(data, sizeof data, "%.400s/far.data", world_dir(kit.world));
     assert_not_opened(&options, TX_EREFUSED, "coordinators: " REFUSED);
     options.coordinators = "tcp://127.0.0.1:0," FAR;
@@ -231,7 +227,7 @@ static void plan_callers(const struct message_faults *plan)
         message_proxy_set_faults(world_proxy(kit.world, id, false), plan);
 }
 
-static void test_answers_in_clear_text(void **state)
+TEST(test_answers_in_clear_text)
 {
     static const struct message_faults plan = {.hook = forge};
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -246,7 +242,6 @@ static void test_answers_in_clear_text(void **state)
     tx_client *client;
     txn *t;
 
-    (void)state;
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
     assert_transfer(client);
     transfer_begin(client, conn, &t);
@@ -334,12 +329,11 @@ static void load_identity(const char *who, struct identity *i)
         fail_msg("%s", e.msg);
 }
 
-static void test_an_impostor_with_its_own_keys(void **state)
+TEST(test_an_impostor_with_its_own_keys)
 {
     static struct impostor i;
     struct identity node;
 
-    (void)state;
     identity_generate(&i.identity);
     assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
     load_identity("client", &i.identity); /* a known key without the coordinator role */
@@ -390,7 +384,7 @@ static bool session_expired(void *arg)
 }
 
 /* The client is revoked while it has prepared branches. Its session and transaction would last for an hour. */
-static void test_a_revoked_client(void **state)
+TEST(test_a_revoked_client)
 {
     char identity[WORLD_PATH_SIZE];
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -404,7 +398,6 @@ static void test_a_revoked_client(void **state)
     PGconn *conn[2];
     txn *t;
 
-    (void)state;
     key_add("mallory", "client", NULL);
     options.identity = world_identity(kit.world, "mallory", identity);
     if (tx_client_open(&client, &options, &e) != TX_OK)
@@ -466,7 +459,7 @@ static void begin_at_both(tx_client *client, PGconn *conn, txn **t)
         fail_msg("txn_exec: %s", e.msg);
 }
 
-static void test_a_revoked_agent(void **state)
+TEST(test_a_revoked_agent)
 {
     struct world_process *agent;
     tx_client *client, *other;
@@ -474,7 +467,6 @@ static void test_a_revoked_agent(void **state)
     PGconn *conn;
     txn *t;
 
-    (void)state;
     key_add("agent_c", "agent", "bank_c");
     agent = third_agent();
     world_process_start_ready(agent, NULL);
@@ -515,11 +507,10 @@ static bool node_is_out(void *arg)
 }
 
 /* Revokes the leader under load. This test must run last, because it leaves only two nodes. */
-static void test_a_revoked_coordinator(void **state)
+TEST(test_a_revoked_coordinator)
 {
     unsigned id = 3;
 
-    (void)state;
     kit_make_leader(&kit, id);
     kit_load_begin(&kit, KIT_MIXED);
     key_revoke("node_3");
@@ -532,31 +523,3 @@ static void test_a_revoked_coordinator(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    struct kit_options options = {.nodes = NODES, .proxies = true};
-
-    (void)state;
-    kit_open(&kit, "impostor", &options);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_clear_text_to_secure_daemons),
-        TEST(test_secure_initiators_of_an_insecure_daemon),
-        TEST(test_insecure_elsewhere),
-        TEST(test_answers_in_clear_text),
-        TEST(test_an_impostor_with_its_own_keys),
-        TEST(test_a_revoked_client),
-        TEST(test_a_revoked_agent),
-        TEST(test_a_revoked_coordinator),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

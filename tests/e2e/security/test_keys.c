@@ -7,17 +7,9 @@
 
 static struct line line; /* too large for the stack */
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     open_world("keys");
-    return 0;
-}
-
-static int close_group(void **state)
-{
-    (void)state;
-    return world_free(world, false) ? 0 : -1;
 }
 
 static void restart(void)
@@ -34,14 +26,15 @@ static const char *in_world(const char *name, char out[WORLD_PATH_SIZE])
     return out;
 }
 
-static void test_keygen(void **state)
+SUITE(.open = open_group);
+
+TEST(test_keygen)
 {
     char file[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE], line_text[256];
     struct key_entry entry;
     struct world_output o;
     struct stat st;
 
-    (void)state;
     in_world("made.key", file);
     o = world_admin(world, WORLD_ARGS("keygen", file, "--name", "bank_a", "--role", "agent", "--resources",
                                       "bank_a,bank_b"));
@@ -66,11 +59,10 @@ static void test_keygen(void **state)
     assert_admin(WORLD_ARGS("keygen", in_world("no/such/dir", file)), REFUSED, "no/such/dir");
 }
 
-static void test_a_key_that_others_can_read(void **state)
+TEST(test_a_key_that_others_can_read)
 {
     char file[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE];
 
-    (void)state;
     world_identity_make(world, "open", text);
     assert_int_equal(chmod(world_identity(world, "open", file), 0644), 0);
     assert_status_as("open", USAGE, "chmod 600");
@@ -79,11 +71,10 @@ static void test_a_key_that_others_can_read(void **state)
 
 /* Keys that are refused */
 
-static void test_a_wrong_key(void **state)
+TEST(test_a_wrong_key)
 {
     char text[KEY_TEXT_SIZE], words[128];
 
-    (void)state;
     world_identity_make(world, "eve", text);
     assert_status_as("eve", DENIED, "does not know this program's key|txadmin key add");
     snprintf(words, sizeof words, "key=%.8s act=handshake outcome=denied", text);
@@ -94,12 +85,11 @@ static void test_a_wrong_key(void **state)
 }
 
 /* Authentication is mutual: the server must prove that it is a coordinator. */
-static void test_an_untrusted_coordinator(void **state)
+TEST(test_an_untrusted_coordinator)
 {
     char keys[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE], entry[256];
     FILE *f = fopen(in_world("other-keys", keys), "w");
 
-    (void)state;
     assert_non_null(f);
     snprintf(entry, sizeof entry, "elsewhere coordinator %s\nnode_0 client %s\n", key_of("node_5", text),
              "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAI");
@@ -115,9 +105,8 @@ static void test_an_untrusted_coordinator(void **state)
                  "is not in the keys file, or lacks the required role");
 }
 
-static void test_clear_text(void **state)
+TEST(test_clear_text)
 {
-    (void)state;
     assert_admin(WORLD_ARGS("--insecure", "status"), DENIED, "requires encryption");
     assert_admin(WORLD_ARGS("--insecure", "--coordinators", "tcp://233.252.0.1:7401", "status"), USAGE,
                  "loopback");
@@ -125,12 +114,11 @@ static void test_clear_text(void **state)
 
 /* Adding and revoking keys */
 
-static void test_keys_from_a_file_have_a_plausible_age(void **state)
+TEST(test_keys_from_a_file_have_a_plausible_age)
 {
     cJSON *answer = world_admin_json(world, WORLD_ARGS("key", "list"), NULL), *key;
     const cJSON *keys = cJSON_GetObjectItem(answer, "keys");
 
-    (void)state;
     assert_true(cJSON_GetArraySize(keys) > 0);
     cJSON_ArrayForEach(key, keys)
     {
@@ -139,11 +127,10 @@ static void test_keys_from_a_file_have_a_plausible_age(void **state)
     cJSON_Delete(answer);
 }
 
-static void test_a_key_is_added_while_it_runs(void **state)
+TEST(test_a_key_is_added_while_it_runs)
 {
     char text[KEY_TEXT_SIZE], words[256];
 
-    (void)state;
     world_identity_make(world, "guest", text);
     assert_status_as("guest", DENIED, "does not know");
     assert_admin(WORLD_ARGS("key", "add", "guest", "observer", text), DONE, "guest");
@@ -159,11 +146,10 @@ static void test_a_key_is_added_while_it_runs(void **state)
     assert_status_as("guest", DONE, "leader");
 }
 
-static void test_what_is_no_key(void **state)
+TEST(test_what_is_no_key)
 {
     char text[KEY_TEXT_SIZE];
 
-    (void)state;
     key_of("guest", text);
     assert_admin(WORLD_ARGS("key", "add", "x", "observer", "no-key"), USAGE, "not a public key");
     assert_admin(WORLD_ARGS("key", "add", "x", "king", text), USAGE, "roles are");
@@ -192,13 +178,12 @@ static bool session_is(uint64_t id, const char *state)
 
 /* A revocation acts at once: sessions expire, requests on open connections are denied, and new connections
  * fail. */
-static void test_a_key_is_revoked(void **state)
+TEST(test_a_key_is_revoked)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat = {.nonce = 41}};
     const struct wire_message *m;
     char text[KEY_TEXT_SIZE], words[128];
 
-    (void)state;
     add_key("shop", "shop", "client", NULL);
     assert_true(line_open(&line, "shop"));
     beat.heartbeat.session = open_session(&line, 41);
@@ -220,9 +205,8 @@ static void test_a_key_is_revoked(void **state)
 }
 
 /* A key stays revoked even if the coordinator's own keys file lists it. */
-static void test_a_file_does_not_bring_it_back(void **state)
+TEST(test_a_file_does_not_bring_it_back)
 {
-    (void)state;
     assert_status_as("observer", DONE, "leader");
     assert_admin(WORLD_ARGS("key", "revoke", "observer", "--yes"), DONE, "Revoked: observer");
     assert_status_as("observer", DENIED, "does not know");
@@ -242,11 +226,10 @@ static void write_down(const char *name, const char *key)
 }
 
 /* A key may be stolen before anybody has added it. */
-static void test_a_key_that_nobody_knows_is_revoked(void **state)
+TEST(test_a_key_that_nobody_knows_is_revoked)
 {
     char text[KEY_TEXT_SIZE];
 
-    (void)state;
     world_identity_make(world, "stolen", text);
     assert_admin(WORLD_ARGS("key", "revoke", text, "--yes"), DONE, text);
     assert_admin(WORLD_ARGS("key", "add", "thief", "operator", text), REFUSED, "revoked");
@@ -255,11 +238,10 @@ static void test_a_key_that_nobody_knows_is_revoked(void **state)
     assert_status_as("stolen", DENIED, "does not know");
 }
 
-static void test_rotation(void **state)
+TEST(test_rotation)
 {
     char old[KEY_TEXT_SIZE], text[KEY_TEXT_SIZE];
 
-    (void)state;
     add_key("watch_1", "watch", "observer", NULL);
     add_key("watch_2", "watch", "observer", NULL);
     assert_status_as("watch_1", DONE, "leader");
@@ -278,20 +260,18 @@ static void test_rotation(void **state)
     assert_admin(WORLD_ARGS("key", "revoke", "watch", "--yes"), DONE, text);
 }
 
-static void test_each_revoked_key_has_a_json_document(void **state)
+TEST(test_each_revoked_key_has_a_json_document)
 {
-    (void)state;
     add_key("pair_1", "pair", "observer", NULL);
     add_key("pair_2", "pair", "observer", NULL);
     assert_admin(WORLD_ARGS("key", "revoke", "pair", "--yes", "--json"), DONE, "}\n{\n\t\"ok\":\ttrue");
 }
 
-static void test_doctor_on_keys(void **state)
+TEST(test_doctor_on_keys)
 {
     char keys[WORLD_PATH_SIZE], mine[WORLD_PATH_SIZE + 16];
     struct world_output copied;
 
-    (void)state;
     world_keys(world, keys);
     snprintf(mine, sizeof mine, "%s.mine", keys);
     copied = world_run(world, WORLD_ARGS("/bin/cp", keys, mine));
@@ -307,11 +287,10 @@ static void test_doctor_on_keys(void **state)
 }
 
 /* This test must run last, because it revokes the key that the others use. */
-static void test_the_last_operator(void **state)
+TEST(test_the_last_operator)
 {
     char text[KEY_TEXT_SIZE];
 
-    (void)state;
     assert_admin(WORLD_ARGS("key", "revoke", "operator", "--yes"), REFUSED, "last");
     assert_admin(WORLD_ARGS("key", "revoke", "operator", "--yes", "--force"), DONE, "Revoked: operator");
     assert_admin(WORLD_ARGS("status"), DENIED, "does not know");
@@ -320,29 +299,4 @@ static void test_the_last_operator(void **state)
     restart();
     assert_status_as("successor", DONE, "leader");
     assert_status_as("operator", DENIED, "does not know");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keygen),
-        cmocka_unit_test(test_a_key_that_others_can_read),
-        cmocka_unit_test(test_a_wrong_key),
-        cmocka_unit_test(test_an_untrusted_coordinator),
-        cmocka_unit_test(test_clear_text),
-        cmocka_unit_test(test_keys_from_a_file_have_a_plausible_age),
-        cmocka_unit_test(test_a_key_is_added_while_it_runs),
-        cmocka_unit_test(test_what_is_no_key),
-        cmocka_unit_test(test_a_key_is_revoked),
-        cmocka_unit_test(test_a_file_does_not_bring_it_back),
-        cmocka_unit_test(test_a_key_that_nobody_knows_is_revoked),
-        cmocka_unit_test(test_rotation),
-        cmocka_unit_test(test_each_revoked_key_has_a_json_document),
-        cmocka_unit_test(test_doctor_on_keys),
-        cmocka_unit_test(test_the_last_operator),
-    };
-
-    (void)argc;
-    (void)argv;
-    return cmocka_run_group_tests(tests, open_group, close_group);
 }

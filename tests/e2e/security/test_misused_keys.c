@@ -141,23 +141,20 @@ static bool nobody_is_there(void *arg)
     return at_work == 0 && ledger_count_of("open_sessions") == 0;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     spoiled = false;
     kit_settle(&kit);
     if (!world_wait(KIT_SETTLE_MS, nobody_is_there, NULL))
         fail_msg("sessions, or branches of theirs, stay open");
     look_at_targets();
-    return 0;
 }
 
-static void test_sessions_are_kept(void **state)
+TEST(test_sessions_are_kept)
 {
     tx_client *old = kit_client(&kit);
     struct many q;
 
-    (void)state;
     session_ms = 3000;
     assert_true(line_open(&line, "mallory"));
     ask_many(&q, 3000, make_open);
@@ -170,13 +167,12 @@ static void test_sessions_are_kept(void **state)
 }
 
 /* The sessions expire quickly, which makes room for new ones. */
-static void test_sessions_for_ever(void **state)
+TEST(test_sessions_for_ever)
 {
     tx_client *old = kit_client(&kit);
     unsigned opened = 0;
     struct many q;
 
-    (void)state;
     session_ms = SHORT_MS;
     assert_true(line_open(&line, "mallory"));
     while (opened < FOREVER) {
@@ -196,12 +192,11 @@ static void test_sessions_for_ever(void **state)
 
 /* Malformed messages */
 
-static void test_malformed(void **state)
+TEST(test_malformed)
 {
     tx_client *old = kit_client(&kit);
     struct many q;
 
-    (void)state;
     for (int i = 0; i < TARGETS; i += 2) { /* skips the peer port, which accepts only nodes */
         assert_true(line_open_at(&line, "mallory", targets[i].address));
         spoiled = true;
@@ -288,13 +283,12 @@ static bool finished_meanwhile(void *arg)
 }
 
 /* A dead client's branches are finished even while the liar reports more branches than the leader can track. */
-static void test_phantoms(void **state)
+TEST(test_phantoms)
 {
     tx_client *old = kit_client(&kit);
     struct world_process *victim;
     static struct many q;
 
-    (void)state;
     end_a_session();
     open_liar();
     ask_many(&q, FLOOD / REPORT_LIMIT, make_phantoms);
@@ -369,7 +363,7 @@ static void commit_with_liar(const struct txid *id, uint64_t heuristic_before, e
 }
 
 /* The honest branch commits whatever the liar reports. Any outcome but a commit is kept as a heuristic one. */
-static void test_lies_about_its_own(void **state)
+TEST(test_lies_about_its_own)
 {
     static const struct {
         enum report_kind finished;
@@ -380,7 +374,6 @@ static void test_lies_about_its_own(void **state)
                 {REPORT_HEURISTIC_ROLLBACK, true}};
     long long before = ledger_count_of("heuristic");
 
-    (void)state;
     open_liar();
     assert_true(line_open(&client, "client"));
     for (size_t i = 0; i < sizeof lies / sizeof *lies; i++) {
@@ -395,13 +388,12 @@ static void test_lies_about_its_own(void **state)
 }
 
 /* The liar reports on running transactions that have no branch in its resource. */
-static void test_lies_about_others(void **state)
+TEST(test_lies_about_others)
 {
     uint64_t end = world_now_ms() + 2000;
     struct txid id;
     size_t n;
 
-    (void)state;
     open_liar();
     kit_load_begin(&kit, KIT_MIXED);
     while (world_now_ms() < end) {
@@ -453,12 +445,11 @@ static void make_commit(unsigned i, struct wire_message *m)
 }
 
 /* The branches are in a resource whose agent never finishes them. */
-static void test_transactions_for_ever(void **state)
+TEST(test_transactions_for_ever)
 {
     tx_client *old = kit_client(&kit);
     struct many q;
 
-    (void)state;
     where = "bank_l";
     assert_true(line_open(&line, "mallory"));
     open_mallorys();
@@ -472,13 +463,12 @@ static void test_transactions_for_ever(void **state)
 }
 
 /* A real agent fails to find the branches, so each becomes a hazard that is kept for an operator. */
-static void test_hazards_for_ever(void **state)
+TEST(test_hazards_for_ever)
 {
     tx_client *old = kit_client(&kit);
     uint64_t end = world_now_ms() + 15000;
     struct many q;
 
-    (void)state;
     where = "bank_b";
     assert_true(line_open(&line, "trudy"));
     open_mallorys();
@@ -498,7 +488,7 @@ static void test_hazards_for_ever(void **state)
 
 /* The group */
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     static const char *const agent[] = {"--scan_interval", "500ms", NULL};
     static const char *const limits[] = {"--max_sessions_per_key",
@@ -511,7 +501,6 @@ static int open_group(void **state)
     struct kit_options options = {.nodes = 1, .coordinator_flags = limits, .agent_flags = agent};
     const struct wire_message introduction = liars_pull(NULL, 0);
 
-    (void)state;
     kit_open(&kit, "hostile", &options);
     world = kit.world;
     find_targets();
@@ -521,24 +510,6 @@ static int open_group(void **state)
     open_liar();
     (void)line_ask(&line, &introduction, LINE_MS);
     line_close(&line);
-    return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_sessions_are_kept),
-        TEST(test_sessions_for_ever),
-        TEST(test_malformed),
-        TEST(test_phantoms),
-        TEST(test_lies_about_its_own),
-        TEST(test_lies_about_others),
-        TEST(test_transactions_for_ever),
-        TEST(test_hazards_for_ever),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}
+SUITE(.open = open_group, .set_up = set_up);

@@ -2,16 +2,7 @@
  * it, and keeps answering. */
 #include <stdio.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "pipes", &(struct kit_options){.mariadb = true, .redis = true, .no_agents = true});
-    return 0;
-}
+#include "tests/lib/banks_kit.h"
 
 static const char *path_of(const char *name, char out[WORLD_PATH_SIZE])
 {
@@ -56,17 +47,17 @@ static void assert_survives(struct world_server *s, const char *more, const char
     shell("rm $1", file);
 }
 
-static void test_password_files(void **state)
+KIT(.mariadb = true, .redis = true, .no_agents = true, .no_reset = true);
+
+TEST(test_password_files)
 {
-    (void)state;
     assert_survives(kit.bank[0], "", "password_file=", "password");
     assert_survives(kit.bank[1], "", "password_file=", "password");
     assert_survives(kit.redis, "", "password_file=", "password");
 }
 
-static void test_files_of_libpq(void **state)
+TEST(test_files_of_libpq)
 {
-    (void)state;
     assert_survives(kit.bank[0], "", "passfile=", "password");
     assert_survives(kit.bank[0], "", "sslrootcert=", "authority");
     assert_survives(kit.bank[0], "service=bank", NULL, ".pg_service.conf");
@@ -75,21 +66,8 @@ static void test_files_of_libpq(void **state)
     assert_survives(kit.bank[0], "", NULL, ".postgresql/root.crl");
 }
 
-static void test_files_of_libmariadb(void **state)
+TEST(test_files_of_libmariadb)
 {
-    (void)state;
     assert_survives(kit.bank[1], "", "ssl-ca=", "authority");
     assert_survives(kit.bank[1], "", "ssl-cert=", "certificate");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_password_files),
-        cmocka_unit_test(test_files_of_libpq),
-        cmocka_unit_test(test_files_of_libmariadb),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -7,17 +7,9 @@
 
 enum { PARKED_MS = 300 /* a denial would arrive within this time */ };
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
     open_world("roles");
-    return 0;
-}
-
-static int close_group(void **state)
-{
-    (void)state;
-    return world_free(world, false) ? 0 : -1;
 }
 
 /* One identity from the world's keys file for each role. */
@@ -38,9 +30,10 @@ static struct line line; /* static because it is large */
 static const struct txid nobodys = {.group = 1, .session = 4711, .sequence = 1, .nonce = 2};
 static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL, NULL, RANK_WRITER};
 
-static void test_requests(void **state)
+SUITE(.open = open_group);
+
+TEST(test_requests)
 {
-    (void)state;
     for (size_t c = 0; c < CALLERS; c++) {
         assert_true(line_open(&line, callers[c].who));
         for (const struct sender_rule *s = senders; s < senders + SENDERS; s++) {
@@ -64,35 +57,6 @@ static bool admits_client(void *address)
 
     line_close(&line);
     return admits;
-}
-
-/* An agent checks the role in the handshake, with the list of keys that it gets from the leader. */
-static void test_requests_to_an_agent(void **state)
-{
-    char address[64];
-    struct world_process *agent;
-
-    (void)state;
-    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(world));
-    agent = world_agent_new(world, "agent_r", NULL, 0,
-                            WORLD_ARGS("--listen", address, "--resource.r=postgresql host=/nonexistent"));
-    world_process_start_ready(agent, NULL);
-    assert_true(world_wait(KIT_SETTLE_MS, admits_client, address));
-    for (size_t c = 0; c < CALLERS; c++) {
-        bool is_admitted = line_open_at(&line, callers[c].who, address);
-
-        for (const struct sender_rule *s = senders; s < senders + SENDERS; s++) {
-            const struct wire_message *m = is_admitted ? line_ask(&line, &s->message, LINE_MS) : NULL;
-            bool is_served = is_admitted && (m == NULL || m->type != WIRE_ERROR ||
-                                             strstr(m->error.text, "to a coordinator") == NULL);
-
-            if (is_served != ((s->to_agent & callers[c].role) != 0))
-                fail_msg("%s: %s is %s", callers[c].who, wire_type_name(s->message.type),
-                         is_served ? "served" : "refused");
-        }
-        line_close(&line);
-    }
-    assert_int_equal(world_process_stop(agent), 0);
 }
 
 /* Verbs */
@@ -129,9 +93,8 @@ static bool deny_verb(const char *command)
     return is_denied(m);
 }
 
-static void test_every_verb_has_a_row(void **state)
+TEST(test_every_verb_has_a_row)
 {
-    (void)state;
     for (size_t i = 0; i < admin_command_count; i++) {
         size_t row = 0;
 
@@ -143,9 +106,8 @@ static void test_every_verb_has_a_row(void **state)
     assert_int_equal(admin_command_count, VERBS);
 }
 
-static void test_verbs(void **state)
+TEST(test_verbs)
 {
-    (void)state;
     for (size_t c = 0; c < CALLERS; c++) {
         assert_true(line_open(&line, callers[c].who));
         for (size_t i = 0; i < VERBS; i++) {
@@ -160,12 +122,11 @@ static void test_verbs(void **state)
 }
 
 /* Each denial is written to the audit log exactly once, with its verb. */
-static void test_denials_are_audited(void **state)
+TEST(test_denials_are_audited)
 {
     char text[KEY_TEXT_SIZE], words[256];
     unsigned before, denials = 0;
 
-    (void)state;
     assert_true(line_open(&line, "observer"));
     for (size_t i = 0; i < VERBS; i++) {
         if (commands[i].acts && denials++ % (AUDIT_REPEATS - 2) == 0)
@@ -190,12 +151,11 @@ static void test_denials_are_audited(void **state)
     line_close(&line);
 }
 
-static void test_refusals_are_audited_once(void **state)
+TEST(test_refusals_are_audited_once)
 {
     unsigned before = audited("name=operator |act=forget what=x outcome=refused error="),
              all = audited("act=forget");
 
-    (void)state;
     assert_true(line_open(&line, "operator"));
     assert_false(deny_verb("forget"));
     assert_int_equal(audited("name=operator |act=forget what=x outcome=refused error="), before + 1);
@@ -204,12 +164,11 @@ static void test_refusals_are_audited_once(void **state)
 }
 
 /* An action is audited when it begins and when it ends. One that completes at once gets a single line. */
-static void test_acts_are_audited(void **state)
+TEST(test_acts_are_audited)
 {
     char file[WORLD_PATH_SIZE];
     unsigned before;
 
-    (void)state;
     before = audited("name=operator |act=backup outcome=ok"); /* left by test_verbs */
     snprintf(file, sizeof file, "%s/ledger", world_dir(world));
     assert_admin(WORLD_ARGS("backup", file), DONE, "log index");
@@ -223,11 +182,10 @@ static void test_acts_are_audited(void **state)
     assert_int_equal(audited("hush"), 0);
 }
 
-static void test_txadmin_says_what_is_missing(void **state)
+TEST(test_txadmin_says_what_is_missing)
 {
     char path[WORLD_PATH_SIZE], file[2 * WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(file, sizeof file, "%s/backup", world_dir(world));
     assert_status_as("observer", DONE, "leader");
     assert_admin(WORLD_ARGS("--identity", world_identity(world, "observer", path), "backup", file), DENIED,
@@ -257,7 +215,7 @@ static bool is_audited(void *arg)
 }
 
 /* An agent may serve only the resources that its key names. Any other is denied, and the denial is audited. */
-static void test_an_agents_resources(void **state)
+TEST(test_an_agents_resources)
 {
     static char denied[] = "name=branch_office|act=pull|what=bank_b|outcome=denied|does not name this resource";
     struct wire_resource resources[] = {{.name = "bank_a", .kind = "postgresql", .up = 1},
@@ -265,7 +223,6 @@ static void test_an_agents_resources(void **state)
     struct wire_report report = {.kind = REPORT_COMMITTED, .id = nobodys, .branch = 1, .resource = "bank_c"};
     struct wire_message offer = pull(1, resources, NULL), reporting = pull(2, NULL, &report);
 
-    (void)state;
     offer.pull.n_resources = 2;
     add_key("branch_office", "branch_office", "agent", "bank_a,bank_c");
     assert_true(line_open(&line, "branch_office"));
@@ -298,13 +255,12 @@ static unsigned denied_on(struct line *l, uint64_t session, uint64_t nonce)
     return n;
 }
 
-static void test_sessions_of_others(void **state)
+TEST(test_sessions_of_others)
 {
     static struct line stranger, twin;
     const struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat = {.session = 1, .nonce = 31}};
     struct wire_message own = beat;
 
-    (void)state;
     add_key("stranger", "stranger", "client", NULL);
     add_key("client_2", "client", "client", NULL);
     assert_true(line_open(&line, "client"));
@@ -322,22 +278,30 @@ static void test_sessions_of_others(void **state)
     line_close(&twin);
 }
 
-int main(int argc, char **argv)
+/* An agent checks the role in the handshake, with the list of keys that it gets from the leader. */
+TEST(test_requests_to_an_agent)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_requests),
-        cmocka_unit_test(test_every_verb_has_a_row),
-        cmocka_unit_test(test_verbs),
-        cmocka_unit_test(test_denials_are_audited),
-        cmocka_unit_test(test_refusals_are_audited_once),
-        cmocka_unit_test(test_acts_are_audited),
-        cmocka_unit_test(test_txadmin_says_what_is_missing),
-        cmocka_unit_test(test_an_agents_resources),
-        cmocka_unit_test(test_sessions_of_others),
-        cmocka_unit_test(test_requests_to_an_agent),
-    };
+    char address[64];
+    struct world_process *agent;
 
-    (void)argc;
-    (void)argv;
-    return cmocka_run_group_tests(tests, open_group, close_group);
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(world));
+    agent = world_agent_new(world, "agent_r", NULL, 0,
+                            WORLD_ARGS("--listen", address, "--resource.r=postgresql host=/nonexistent"));
+    world_process_start_ready(agent, NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, admits_client, address));
+    for (size_t c = 0; c < CALLERS; c++) {
+        bool is_admitted = line_open_at(&line, callers[c].who, address);
+
+        for (const struct sender_rule *s = senders; s < senders + SENDERS; s++) {
+            const struct wire_message *m = is_admitted ? line_ask(&line, &s->message, LINE_MS) : NULL;
+            bool is_served = is_admitted && (m == NULL || m->type != WIRE_ERROR ||
+                                             strstr(m->error.text, "to a coordinator") == NULL);
+
+            if (is_served != ((s->to_agent & callers[c].role) != 0))
+                fail_msg("%s: %s is %s", callers[c].who, wire_type_name(s->message.type),
+                         is_served ? "served" : "refused");
+        }
+        line_close(&line);
+    }
+    assert_int_equal(world_process_stop(agent), 0);
 }

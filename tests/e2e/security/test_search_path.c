@@ -6,9 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/lib/banks_kit.h"
 
 static void run(const char *user, int bank, const char *file)
 {
@@ -36,26 +34,25 @@ static void assert_nothing_planted_ran(void)
     }
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
-    kit_open(&kit, "names", NULL);
     for (int i = 0; i < 2; i++) {
         run("postgres", i, "tests/e2e/security/planted.sql");
         world_sql(kit.bank[i], "CREATE ROLE dba LOGIN SUPERUSER");
         world_sql(kit.bank[i], "CREATE TABLE marks (id int)");
         world_sql(kit.bank[i], "GRANT ALL ON marks TO app");
     }
-    return 0;
 }
 
+KIT(.no_reset = true);
+SUITE(.open = open_group);
+
 /* This is the control: without it, the other tests would prove nothing. */
-static void test_what_is_planted_would_run(void **state)
+TEST(test_what_is_planted_would_run)
 {
     struct world_server *bank = kit.bank[0];
     PGconn *conn;
 
-    (void)state;
     look_into_public_first("dba");
     conn = world_server_connect(bank, "dba");
     assert_non_null(conn);
@@ -69,9 +66,8 @@ static void test_what_is_planted_would_run(void **state)
     assert_nothing_planted_ran();
 }
 
-static void test_set_up(void **state)
+TEST(test_set_up)
 {
-    (void)state;
     run("dba", 0, "sql/setup-postgresql.sql");
     run("dba", 0, "sql/in-doubt-postgresql.sql");
     assert_nothing_planted_ran();
@@ -101,14 +97,13 @@ static void leave_behind(enum kit_mode mode, const char *point)
     kit_assert_results(&kit, &account);
 }
 
-static void test_agents(void **state)
+TEST(test_agents)
 {
     static const char sql[] = "INSERT INTO marks VALUES (1)";
     tx_client *client;
     struct tx_error e;
     txn *t;
 
-    (void)state;
     look_into_public_first("assent_agent");
     restart_agents();
     leave_behind(KIT_DIRECT, "client.all_prepared");
@@ -129,13 +124,12 @@ static void test_agents(void **state)
     assert_nothing_planted_ran();
 }
 
-static void test_direct_branches(void **state)
+TEST(test_direct_branches)
 {
     tx_client *client = kit_client(&kit);
     PGconn *conn[2];
     txn *t;
 
-    (void)state;
     look_into_public_first("app");
     kit_connect_both(&kit, conn);
     for (int i = 0; i < 6; i++) {
@@ -150,17 +144,4 @@ static void test_direct_branches(void **state)
     tx_client_close(client);
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_nothing_planted_ran();
-}
-
-int main(int argc, char **argv)
-{
-    static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_is_planted_would_run),
-        cmocka_unit_test(test_set_up),
-        cmocka_unit_test(test_agents),
-        cmocka_unit_test(test_direct_branches),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -8,13 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 #define SECRET "hunter2-correct-horse"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
-
-static struct kit kit; /* only its world, daemons and banks are used */
 
 /* Files */
 
@@ -67,12 +65,11 @@ static struct world_process *agent_new(const char *name, const char *conf)
 
 /* Set-up */
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "secrets", .no_fsync = true, .fail = kit_fail};
     struct world_server_options mariadb = {.mariadb = true};
 
-    (void)state;
     kit.world = world_new(&options);
     kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
     kit.bank[1] = world_server_new(kit.world, "bank_b", &mariadb);
@@ -80,7 +77,6 @@ static int open_group(void **state)
     kit.agent[0] = agent_new("agent", "agent.conf");
     world_server_let_in(kit.bank[0], "host all assent_agent all scram-sha-256");
     world_process_start_ready(kit.coordinator, NULL);
-    return 0;
 }
 
 static void set_password(const char *password)
@@ -89,11 +85,9 @@ static void set_password(const char *password)
     world_sql(kit.bank[1], "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY '%s'", password);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     set_password(SECRET);
-    return 0;
 }
 
 /* Checks for leaked passwords */
@@ -238,18 +232,18 @@ static void assert_works(const char *const settings[2], const char *env)
     assert_not_logged();
 }
 
-static void test_in_the_configuration(void **state)
+SUITE(.open = open_group, .set_up = set_up);
+
+TEST(test_in_the_configuration)
 {
-    (void)state;
     assert_works((const char *const[]){"password=" SECRET, "password=" SECRET}, NULL);
 }
 
-static void test_in_a_password_file(void **state)
+TEST(test_in_a_password_file)
 {
     char pg[2 * WORLD_PATH_SIZE], maria[2 * WORLD_PATH_SIZE], of_pg[3 * WORLD_PATH_SIZE],
         of_maria[3 * WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(of_pg, sizeof of_pg, "passfile=%s", write_file("pgpass", 0600, "*:*:*:*:" SECRET "\n", pg));
     snprintf(of_maria, sizeof of_maria, "passfile=%s",
              write_file("mysqlpass", 0600, "\xEF\xBB\xBF" SECRET "\r\n", maria));
@@ -265,33 +259,10 @@ static void mount_password(const char *text, char path[2 * WORLD_PATH_SIZE])
     assert_int_equal(rename(draft, in_world("password", path)), 0);
 }
 
-static void test_in_a_mounted_secret(void **state)
-{
-    char path[2 * WORLD_PATH_SIZE], setting[3 * WORLD_PATH_SIZE];
-
-    (void)state;
-    mount_password(SECRET, path);
-    snprintf(setting, sizeof setting, "password_file=%s", path);
-    assert_works((const char *const[]){setting, setting}, NULL);
-
-    mount_password("outdated", path);
-    world_process_start_ready(kit.agent[0], NULL);
-    await_resources(false);
-    mount_password("\nmisplaced", path);
-    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), FINDINGS, "expected in the first line");
-    world_process_await(kit.agent[0], "password_file: ", KIT_SETTLE_MS);
-    mount_password("\xEF\xBB\xBF" SECRET "\r\n", path);
-    await_resources(true);
-    transfer();
-    assert_int_equal(world_process_stop(kit.agent[0]), 0);
-    assert_not_logged();
-}
-
-static void test_in_the_environment(void **state)
+TEST(test_in_the_environment)
 {
     char maria[2 * WORLD_PATH_SIZE], of_maria[3 * WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(of_maria, sizeof of_maria, "passfile=%s", write_file("mysqlpass", 0600, SECRET "\n", maria));
     assert_works((const char *const[]){"", of_maria}, "PGPASSWORD=" SECRET);
     assert_works((const char *const[]){"password=" SECRET, ""}, "MYSQL_PWD=" SECRET);
@@ -320,9 +291,8 @@ static void assert_flag_refused(const char *name, int bank, const char *settings
                    world_server_name(kit.bank[bank]), remedy);
 }
 
-static void test_in_a_flag(void **state)
+TEST(test_in_a_flag)
 {
-    (void)state;
     assert_flag_refused("pg_flag", 0, "password=" SECRET, "password_file=");
     assert_flag_refused("my_flag", 1, "password = '" SECRET "'", "MYSQL_PWD");
     assert_flag_refused("url_flag", 0, "postgresql://u:" SECRET "@h/db", "PGPASSWORD");
@@ -334,11 +304,10 @@ static void assert_file_refused(const char *name, const char *const settings[2],
     assert_refuses(agent_new(name, "open.conf"), part, "chmod 600");
 }
 
-static void test_in_a_file_of_everybody(void **state)
+TEST(test_in_a_file_of_everybody)
 {
     char maria[2 * WORLD_PATH_SIZE], of_maria[3 * WORLD_PATH_SIZE];
 
-    (void)state;
     assert_file_refused("open_pg", (const char *const[]){"password=" SECRET, ""},
                         "resource.bank_a: others may read");
     assert_file_refused("open_my", (const char *const[]){"", "password=" SECRET},
@@ -348,11 +317,10 @@ static void test_in_a_file_of_everybody(void **state)
 }
 
 /* libpq reads its password file itself, and takes a byte-order mark for the beginning of a host's name. */
-static void test_in_a_file_with_a_mark(void **state)
+TEST(test_in_a_file_with_a_mark)
 {
     char pg[2 * WORLD_PATH_SIZE], of_pg[3 * WORLD_PATH_SIZE];
 
-    (void)state;
     snprintf(of_pg, sizeof of_pg, "passfile=%s",
              write_file("markedpass", 0600, "\xEF\xBB\xBF*:*:*:*:" SECRET "\n", pg));
     configure("marked.conf", (const char *const[]){of_pg, ""}, 0600);
@@ -360,7 +328,7 @@ static void test_in_a_file_with_a_mark(void **state)
 }
 
 /* A password in a malformed setting must not be quoted in the error message. */
-static void test_in_a_wrong_place(void **state)
+TEST(test_in_a_wrong_place)
 {
     static const struct {
         const char *name, *line, *part, *remedy;
@@ -371,7 +339,6 @@ static void test_in_a_wrong_place(void **state)
     };
     char path[2 * WORLD_PATH_SIZE], text[256];
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         snprintf(text, sizeof text, "resource.bank_a = %s\n", cases[i].line);
         write_file("wrong.conf", 0600, text, path);
@@ -379,12 +346,11 @@ static void test_in_a_wrong_place(void **state)
     }
 }
 
-static void test_in_the_registry(void **state)
+TEST(test_in_the_registry)
 {
     struct world_output o = world_admin(
         kit.world, WORLD_ARGS("resource", "add", "bank_x", "postgresql", "host=x password=" SECRET));
 
-    (void)state;
     assert_int_equal(o.code, REFUSED);
     assert_non_null(strstr(o.error, "password_file="));
     assert_null(strstr(o.error, SECRET));
@@ -392,18 +358,23 @@ static void test_in_the_registry(void **state)
     assert_not_logged();
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(int argc, char **argv)
+TEST(test_in_a_mounted_secret)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_in_the_configuration),   TEST(test_in_a_password_file),
-        TEST(test_in_the_environment),     TEST(test_in_a_flag),
-        TEST(test_in_a_file_of_everybody), TEST(test_in_a_file_with_a_mark),
-        TEST(test_in_a_wrong_place),       TEST(test_in_the_registry),
-        TEST(test_in_a_mounted_secret),
-    };
+    char path[2 * WORLD_PATH_SIZE], setting[3 * WORLD_PATH_SIZE];
 
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    mount_password(SECRET, path);
+    snprintf(setting, sizeof setting, "password_file=%s", path);
+    assert_works((const char *const[]){setting, setting}, NULL);
+
+    mount_password("outdated", path);
+    world_process_start_ready(kit.agent[0], NULL);
+    await_resources(false);
+    mount_password("\nmisplaced", path);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), FINDINGS, "expected in the first line");
+    world_process_await(kit.agent[0], "password_file: ", KIT_SETTLE_MS);
+    mount_password("\xEF\xBB\xBF" SECRET "\r\n", path);
+    await_resources(true);
+    transfer();
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    assert_not_logged();
 }

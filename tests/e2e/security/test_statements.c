@@ -39,11 +39,10 @@ static struct world_process *new_agent(const char *name, const char *statements)
     return world_agent_new(world, name, NULL, 0, WORLD_ARGS(resource, "--statements", statements));
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     char path[WORLD_PATH_SIZE];
 
-    (void)state;
     open_world("statements");
     bank = world_server_new(world, "bank_a", NULL);
     write_statements("statements",
@@ -55,20 +54,11 @@ static int open_group(void **state)
         agents[i] = new_agent(resources[i], i == NAMED ? path : resources[i]);
         world_process_start_ready(agents[i], NULL);
     }
-    return 0;
 }
 
-static int close_group(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
-    return world_free(world, false) ? 0 : -1;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
     world_accounts(bank, ACCOUNTS, BALANCE);
-    return 0;
 }
 
 /* clients */
@@ -76,15 +66,9 @@ static int set_up(void **state)
 static tx_client *open_client(const char *who)
 {
     char identity[WORLD_PATH_SIZE];
-    const struct tx_client_options options = {.coordinators = world_coordinators(world),
-                                              .identity = world_identity(world, who, identity),
-                                              .transaction_timeout_ms = 20000};
-    tx_client *client;
-    struct tx_error e;
 
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("%s: %s", who, e.msg);
-    return client;
+    return kit_open_client(world, (struct tx_client_options){.identity = world_identity(world, who, identity),
+                                                             .transaction_timeout_ms = 20000});
 }
 
 static txn *begin(tx_client *client)
@@ -145,14 +129,15 @@ static void assert_balance(long long balance)
     assert_int_equal(world_sql_number(bank, "SELECT balance FROM accounts WHERE id = 1"), balance);
 }
 
+SUITE(.open = open_group, .set_up = set_up);
+
 /* what may be executed */
 
-static void named_statements_alone(void **state)
+TEST(named_statements_alone)
 {
     tx_client *client;
     struct tx_error e;
 
-    (void)state;
     client = open_client_of(NAMED);
     if (exec_alone(client, NAMED, "@debit", &e) != TX_OK)
         fail_msg("%s", e.msg);
@@ -167,13 +152,12 @@ static void named_statements_alone(void **state)
     tx_client_close(client);
 }
 
-static void a_named_statement_takes_typed_values(void **state)
+TEST(a_named_statement_takes_typed_values)
 {
     const struct txn_value values[] = {{TXN_NUMBER, "1", 0}, {TXN_NUMBER, "100", 2}};
     tx_client *client = open_client_of(NAMED);
     txn *t = begin(client);
 
-    (void)state;
     assert_int_equal(txn_exec_typed(t, resources[NAMED], "@debit", 2, values, NULL, NULL), TX_OK);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_OK);
     txn_free(t);
@@ -182,13 +166,12 @@ static void a_named_statement_takes_typed_values(void **state)
 }
 
 /* A denied statement forces a rollback, like any other failed statement. */
-static void a_denied_statement_leaves_rollback(void **state)
+TEST(a_denied_statement_leaves_rollback)
 {
     tx_client *client;
     struct tx_error e;
     txn *t;
 
-    (void)state;
     client = open_client_of(NAMED);
     t = begin(client);
     assert_int_equal(exec(t, NAMED, "@debit", &e), TX_OK);
@@ -200,7 +183,7 @@ static void a_denied_statement_leaves_rollback(void **state)
 }
 
 /* An agent that allows no statements still finishes prepared branches. */
-static void no_statements_but_recovery(void **state)
+TEST(no_statements_but_recovery)
 {
     char conninfo[WORLD_PATH_SIZE];
     tx_client *client;
@@ -208,7 +191,6 @@ static void no_statements_but_recovery(void **state)
     PGconn *conn;
     txn *t;
 
-    (void)state;
     client = open_client_of(NONE);
     assert_int_equal(exec_alone(client, NONE, "SELECT $1", &e), TX_EDENIED);
     assert_non_null(strstr(e.msg, "executes no statements"));
@@ -228,12 +210,11 @@ static void no_statements_but_recovery(void **state)
     tx_client_close(client);
 }
 
-static void a_bad_file_ends_the_agent(void **state)
+TEST(a_bad_file_ends_the_agent)
 {
     char path[WORLD_PATH_SIZE];
     struct world_process *agent;
 
-    (void)state;
     agent = new_agent("bad", write_statements("bad", "look = SELECT 1\nDROP TABLE accounts\n", path));
     world_process_start(agent, NULL);
     assert_int_equal(world_process_wait(agent, SETTLE_MS), 1);
@@ -270,7 +251,7 @@ static int ask_as(tx_client *other, const char *id, const struct wire_message *w
     return rc;
 }
 
-static void another_clients_branch(void **state)
+TEST(another_clients_branch)
 {
     const struct wire_message statement = {
         .type = WIRE_EXEC,
@@ -281,7 +262,6 @@ static void another_clients_branch(void **state)
     struct tx_error e;
     txn *t;
 
-    (void)state;
     add_key("other", "other", "client", NULL);
     client = open_client_of(ANY);
     other = open_client("other");
@@ -344,11 +324,10 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
     assert_balance(BALANCE);
 }
 
-static void another_clients_work_after_a_restart(void **state)
+TEST(another_clients_work_after_a_restart)
 {
     tx_client *client, *other;
 
-    (void)state;
     add_key("thief", "thief", "client", NULL);
     client = open_client_of(ANY);
     other = open_client("thief");
@@ -360,7 +339,7 @@ static void another_clients_work_after_a_restart(void **state)
 
 /* After an agent restart, a duplicate request begins the branch again. The client never saw the results of that
  * branch, so it must not commit, even if later statements succeed. */
-static void a_duplicate_after_a_restart(void **state)
+TEST(a_duplicate_after_a_restart)
 {
     static const char update[] = "UPDATE accounts SET balance = balance - 1";
     const struct wire_message twice = {
@@ -370,7 +349,6 @@ static void a_duplicate_after_a_restart(void **state)
     struct tx_error e;
     txn *t = begin(client);
 
-    (void)state;
     assert_int_equal(txn_exec(t, "any", update, 0, NULL, NULL, &e), TX_OK);
     world_process_kill(agents[ANY]);
     world_process_start_ready(agents[ANY], NULL);
@@ -383,7 +361,7 @@ static void a_duplicate_after_a_restart(void **state)
 }
 
 /* The answer to a statement that ended its branch may be lost, so a duplicate must get the same answer. */
-static void a_duplicate_of_a_row_that_is_too_large(void **state)
+TEST(a_duplicate_of_a_row_that_is_too_large)
 {
     static const char large[] = "SELECT repeat('x', 20000000)";
     const struct wire_message twice = {
@@ -393,7 +371,6 @@ static void a_duplicate_of_a_row_that_is_too_large(void **state)
     struct tx_error e;
     txn *t = begin(client);
 
-    (void)state;
     assert_int_equal(txn_exec(t, "any", large, 0, NULL, NULL, &e), TX_ETOOBIG);
     assert_int_equal(ask_as(client, txn_id(t), &twice, WIRE_ROWS, &e), TX_ETOOBIG);
     txn_free(t);
@@ -401,14 +378,13 @@ static void a_duplicate_of_a_row_that_is_too_large(void **state)
 }
 
 /* The three rows together still fit in one message. */
-static void large_rows_of_one_statement(void **state)
+TEST(large_rows_of_one_statement)
 {
     tx_client *client = open_client_of(ANY);
     struct tx_error e;
     txn_rows *rows;
     txn *t = begin(client);
 
-    (void)state;
     if (txn_exec(t, "any", "SELECT repeat('x', 5000000) FROM generate_series(1, 3)", 0, NULL, &rows, &e) !=
         TX_OK)
         fail_msg("%s", e.msg);
@@ -438,14 +414,13 @@ static bool is_refused(void *t)
 }
 
 /* The agent accepts a key as soon as it is added, and rejects it once it is revoked. */
-static void a_key_comes_and_goes(void **state)
+TEST(a_key_comes_and_goes)
 {
     char text[KEY_TEXT_SIZE];
     tx_client *client;
     struct tx_error e;
     txn *t;
 
-    (void)state;
     tx_client_close(open_client_of(ANY));
     add_key("guest", "guest", "client", NULL);
     client = open_client("guest");
@@ -462,7 +437,7 @@ static void a_key_comes_and_goes(void **state)
     assert_balance(BALANCE);
 }
 
-static void an_unknown_key_learns_why_it_is_refused(void **state)
+TEST(an_unknown_key_learns_why_it_is_refused)
 {
     char text[KEY_TEXT_SIZE], identity[WORLD_PATH_SIZE];
     /* A refusal must not wait for the timeout, which is longer than the test may run. */
@@ -471,7 +446,6 @@ static void an_unknown_key_learns_why_it_is_refused(void **state)
     tx_client *client;
     struct tx_error e;
 
-    (void)state;
     world_identity_make(world, "eve", text);
     options.identity = world_identity(world, "eve", identity);
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EDENIED);
@@ -487,26 +461,4 @@ static void an_unknown_key_learns_why_it_is_refused(void **state)
     options.identity = NULL;
     options.coordinators = "tcp://0.0.0.0:1";
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EREFUSED);
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(named_statements_alone),
-        TEST(a_named_statement_takes_typed_values),
-        TEST(a_denied_statement_leaves_rollback),
-        TEST(no_statements_but_recovery),
-        TEST(a_bad_file_ends_the_agent),
-        TEST(another_clients_branch),
-        TEST(another_clients_work_after_a_restart),
-        TEST(a_duplicate_after_a_restart),
-        TEST(a_duplicate_of_a_row_that_is_too_large),
-        TEST(large_rows_of_one_statement),
-        TEST(a_key_comes_and_goes),
-        TEST(an_unknown_key_learns_why_it_is_refused),
-    };
-
-    return cmocka_run_group_tests(tests, open_group, close_group);
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
@@ -14,7 +14,6 @@ enum { SETTINGS_SIZE = 4 * WORLD_PATH_SIZE };
 
 /* Each engine has one server with a certificate for "localhost", and one without TLS. */
 static struct world_server *pg, *pg_plain, *maria, *maria_plain;
-static struct kit kit; /* only its world, coordinator and first agent are used */
 
 static const char *file(const char *name, const char *type)
 {
@@ -53,12 +52,11 @@ static void open_mariadb(void)
     world_sql(maria, "ALTER USER assent_agent@'127.0.0.1' REQUIRE SSL");
 }
 
-static int open_group(void **state)
+FIXTURE(open_group)
 {
     struct world_options options = {.name = "tls", .no_fsync = true, .fail = kit_fail};
     static char home[WORLD_PATH_SIZE + 8];
 
-    (void)state;
     kit.world = world_new(&options);
     world_tls_authority(kit.world, "right");
     world_tls_authority(kit.world, "wrong");
@@ -77,7 +75,6 @@ static int open_group(void **state)
     kit_assert_admin(
         &kit, WORLD_ARGS("resource", "add", "maria", world_server_kind(maria), "host=nowhere.invalid user=x"),
         DONE, "");
-    return 0;
 }
 
 /* Trying settings out */
@@ -140,13 +137,14 @@ static const char *verify_full(const char *authority, char out[SETTINGS_SIZE])
     return out;
 }
 
+SUITE(.open = open_group);
+
 /* PostgreSQL */
 
-static void test_postgresql_verified(void **state)
+TEST(test_postgresql_verified)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     assert_accepted(pg, "localhost", verify_full("right", settings));
     assert_int_equal(world_sql_number(pg, "SELECT count(*) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)"
                                           " WHERE usename = 'assent_agent' AND NOT ssl"),
@@ -155,53 +153,47 @@ static void test_postgresql_verified(void **state)
                                      " WHERE usename = 'assent_agent' AND ssl") > 0);
 }
 
-static void test_postgresql_of_another_authority(void **state)
+TEST(test_postgresql_of_another_authority)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     assert_refused(pg, "localhost", verify_full("wrong", settings), "certificate verify failed", "sslrootcert");
 }
 
-static void test_postgresql_of_another_name(void **state)
+TEST(test_postgresql_of_another_name)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     assert_refused(pg, "bank.example", verify_full("right", settings), "does not match host name",
                    "as its certificate does");
 }
 
-static void test_postgresql_without_tls(void **state)
+TEST(test_postgresql_without_tls)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     assert_refused(pg_plain, "localhost", verify_full("right", settings), "does not support SSL",
                    "switch TLS on");
 }
 
-static void test_postgresql_wants_tls(void **state)
+TEST(test_postgresql_wants_tls)
 {
-    (void)state;
     assert_refused(pg, "localhost", "sslmode=disable", "rejects connection", "sslmode=verify-full");
 }
 
-static void test_postgresql_without_a_root(void **state)
+TEST(test_postgresql_without_a_root)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     assert_refused(pg, "localhost", verify_full("missing", settings), "root certificate file",
                    "sslrootcert says");
 }
 
 /* Left to itself, libpq would connect in each of these cases. */
-static void test_postgresql_files_are_never_ignored(void **state)
+TEST(test_postgresql_files_are_never_ignored)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(settings, sizeof settings, "sslrootcert=%s", file("right", "crt"));
     assert_refused(pg_plain, "localhost", settings, "does not support SSL", "switch TLS on");
     assert_accepted(pg, "localhost", settings);
@@ -215,11 +207,10 @@ static void test_postgresql_files_are_never_ignored(void **state)
 }
 
 /* The agent authenticates with a client certificate instead of a password. */
-static void test_postgresql_client_certificate(void **state)
+TEST(test_postgresql_client_certificate)
 {
     char settings[SETTINGS_SIZE], with[2 * SETTINGS_SIZE];
 
-    (void)state;
     world_server_let_in(pg, "hostssl all assent_agent all cert");
     verify_full("right", settings);
     assert_refused(pg, "localhost", settings, "client certificate", "sslcert");
@@ -234,31 +225,28 @@ static void test_postgresql_client_certificate(void **state)
 
 /* MariaDB */
 
-static void test_mariadb_verified(void **state)
+TEST(test_mariadb_verified)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(settings, sizeof settings, "ssl-ca=%s", file("right", "crt"));
     assert_accepted(maria, "localhost", settings);
 }
 
-static void test_mariadb_of_another_authority(void **state)
+TEST(test_mariadb_of_another_authority)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(settings, sizeof settings, "ssl-ca=%s", file("wrong", "crt"));
     assert_refused(maria, "localhost", settings, "SSL error", "ssl-ca");
 }
 
 /* Connector/C 3.4 checks no name if the host is written as 127.0.0.1, but it still checks the authority.
  * "127.1" is another spelling of that address. */
-static void test_mariadb_of_another_name(void **state)
+TEST(test_mariadb_of_another_name)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(settings, sizeof settings, "ssl-ca=%s", file("right", "crt"));
     assert_refused(maria, "127.1", settings, "SSL error", "ssl-ca");
     if (MARIADB_PACKAGE_VERSION_ID >= 30400)
@@ -270,20 +258,18 @@ static void test_mariadb_of_another_name(void **state)
     assert_refused(maria, "127.0.0.1", settings, "SSL error", "ssl-ca");
 }
 
-static void test_mariadb_without_tls(void **state)
+TEST(test_mariadb_without_tls)
 {
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(settings, sizeof settings, "ssl-ca=%s", file("right", "crt"));
     assert_refused(maria_plain, "localhost", settings, "the server does not support", "switch TLS on");
 }
 
 /* ssl=on requires encryption, but does not verify the server's certificate. Without TLS the agent must not even
  * try to log in, which would give "Access denied" here. */
-static void test_mariadb_unverified(void **state)
+TEST(test_mariadb_unverified)
 {
-    (void)state;
     assert_accepted(maria, "127.0.0.1", "ssl=on");
     assert_refused(maria_plain, "127.0.0.1", "ssl=on user=unknown", "the server does not support",
                    "switch TLS on");
@@ -298,9 +284,8 @@ static void restart_agent(const char *variable, const char *value)
     world_process_start_ready(kit.agent[0], env);
 }
 
-static void test_mariadb_verifies_with_the_systems_authorities(void **state)
+TEST(test_mariadb_verifies_with_the_systems_authorities)
 {
-    (void)state;
     assert_refused(maria_plain, "localhost", "ssl-verify=on", "the server does not support", "switch TLS on");
     assert_refused(maria, "localhost", "ssl=on ssl-verify=on", "certificate", "ssl-ca");
     restart_agent("SSL_CERT_FILE", file("right", "crt"));
@@ -308,14 +293,13 @@ static void test_mariadb_verifies_with_the_systems_authorities(void **state)
     restart_agent("HOME", world_dir(kit.world));
 }
 
-static void test_mariadb_with_only_a_key(void **state)
+TEST(test_mariadb_with_only_a_key)
 {
     struct world_output o =
         world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", "cat \"$1\" \"$2\" >\"$0\"", file("agent", "pem"),
                                         file("agent", "key"), file("agent", "crt")));
     char settings[SETTINGS_SIZE];
 
-    (void)state;
     world_output_release(&o);
     snprintf(settings, sizeof settings, "ssl-key=%s", file("agent", "pem"));
     assert_refused(maria_plain, "localhost", settings, "the server does not support", "switch TLS on");
@@ -370,68 +354,32 @@ static void assert_first_login(struct login l, const char *place)
     assert_works(l.server, place);
 }
 
-static void test_mysql_first_login_with_tls(void **state)
+TEST(test_mysql_first_login_with_tls, .only_if = world_is_mysql)
 {
     char place[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(place, sizeof place, "host=localhost port=%u ssl-ca=%s", world_server_port(maria),
              file("right", "crt"));
     assert_first_login((struct login){maria, "secure", "SSL/TLS"}, place);
 }
 
-static void test_mysql_first_login_without_tls(void **state)
+TEST(test_mysql_first_login_without_tls, .only_if = world_is_mysql)
 {
     char place[SETTINGS_SIZE];
 
-    (void)state;
     snprintf(place, sizeof place, "host=127.0.0.1 port=%u", world_server_port(maria_plain));
     log_in_anew(maria_plain, "mistaken", place, "another");
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "maria"), FINDINGS, "Access denied");
     assert_first_login((struct login){maria_plain, "plain", "TCP/IP"}, place);
 }
 
-static void test_mysql_first_login_on_the_socket(void **state)
+TEST(test_mysql_first_login_on_the_socket, .only_if = world_is_mysql)
 {
     char *directory = world_sql_text(maria_plain, "SELECT @@datadir"), place[SETTINGS_SIZE];
 
-    (void)state;
     assert_int_equal(chmod(directory, 0711),
                      0); /* even as root, the agent cannot enter another user's directory */
     snprintf(place, sizeof place, "unix_socket=%ssocket", directory);
     free(directory);
     assert_first_login((struct login){maria_plain, "nearby", "Socket"}, place);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_postgresql_verified),
-        cmocka_unit_test(test_postgresql_of_another_authority),
-        cmocka_unit_test(test_postgresql_of_another_name),
-        cmocka_unit_test(test_postgresql_without_tls),
-        cmocka_unit_test(test_postgresql_wants_tls),
-        cmocka_unit_test(test_postgresql_without_a_root),
-        cmocka_unit_test(test_postgresql_files_are_never_ignored),
-        cmocka_unit_test(test_postgresql_client_certificate),
-        cmocka_unit_test(test_mariadb_verified),
-        cmocka_unit_test(test_mariadb_of_another_authority),
-        cmocka_unit_test(test_mariadb_of_another_name),
-        cmocka_unit_test(test_mariadb_without_tls),
-        cmocka_unit_test(test_mariadb_unverified),
-        cmocka_unit_test(test_mariadb_verifies_with_the_systems_authorities),
-        cmocka_unit_test(test_mariadb_with_only_a_key),
-    };
-    const struct CMUnitTest mysql[] = {
-        cmocka_unit_test(test_mysql_first_login_with_tls),
-        cmocka_unit_test(test_mysql_first_login_without_tls),
-        cmocka_unit_test(test_mysql_first_login_on_the_socket),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    if (world_is_mysql() && kit.agent[0] != NULL)
-        failed += cmocka_run_group_tests(mysql, NULL, NULL);
-    return kit_close(&kit, failed);
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/handshake_internal.h"
+#include "tests/lib/test.h"
 #include "tests/lib/unauthenticated_kit.h"
 
 enum {
@@ -55,12 +56,10 @@ static void close_silent(int n)
         sp_close(&silent[i]);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     kit_settle(&kit);
     look_at_targets();
-    return 0;
 }
 
 /* Callers without a key */
@@ -223,37 +222,55 @@ static void flood_all(enum kind kind)
     kit_assert_sound(&kit);
 }
 
-static void test_greetings(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    static const char *const coordinator[] = {"--max_connections", "1500", NULL};
+    static const char *const agent[] = {"--max_connections", "1500", "--scan_interval", "500ms", NULL};
+    struct kit_options options = {.nodes = 1, .coordinator_flags = coordinator, .agent_flags = agent};
+
+    need_files(FILES);
+    kit_open(&kit, "flood", &options);
+    find_targets();
+    for (int i = 0; i < TOO_MANY; i++)
+        silent[i].fd = -1;
+}
+
+/* A failed test leaves its threads, connections and row locks behind, which would fail the next tests too. */
+FIXTURE(tear_down)
+{
+    (void)flood_stop();
+    close_silent(TOO_MANY);
+    world_server_end_sessions(kit.bank[0], "usename = 'app'");
+}
+
+SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_greetings)
+{
     flood_all(HELLOS);
 }
 
-static void test_forged_proofs(void **state)
+TEST(test_forged_proofs)
 {
-    (void)state;
     flood_all(PROOFS);
 }
 
-static void test_garbage(void **state)
+TEST(test_garbage)
 {
-    (void)state;
     flood_all(GARBAGE);
 }
 
-static void test_strays(void **state)
+TEST(test_strays)
 {
-    (void)state;
     flood_all(STRAYS);
 }
 
 /* Connections */
 
-static void test_silent_connections(void **state)
+TEST(test_silent_connections)
 {
     tx_client *old = kit_client(&kit);
 
-    (void)state;
     for (int i = 0; i < TARGETS; i++) {
         assert_int_equal(open_silent(targets[i].address, SILENT), SILENT);
         assert_served(old);
@@ -266,11 +283,10 @@ static void test_silent_connections(void **state)
 
 /* A full daemon refuses connections but keeps descriptors for its other work. It accepts again once there is
  * room. */
-static void test_too_many_connections(void **state)
+TEST(test_too_many_connections)
 {
     tx_client *old = kit_client(&kit);
 
-    (void)state;
     for (int i = 0; i < TARGETS; i++) {
         assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, TOO_MANY - 1);
         assert_in_range(count_open(TOO_MANY), 0, MAX_CONNECTIONS);
@@ -289,14 +305,13 @@ static void test_too_many_connections(void **state)
 }
 
 /* A coordinator without free descriptors keeps running and serves its connections. New callers have to wait. */
-static void test_no_descriptors(void **state)
+TEST(test_no_descriptors)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                               .connect_timeout_ms = 1000};
     tx_client *old = kit_client(&kit), *none;
     struct tx_error e;
 
-    (void)state;
     assert_served(old);
     world_process_limit_files(kit.node[1], 3);
     assert_int_not_equal(tx_client_open(&none, &options, &e), TX_OK);
@@ -312,13 +327,12 @@ static void test_no_descriptors(void **state)
 }
 
 /* An agent without free descriptors cannot reconnect to its database. It logs the cause, and recovers later. */
-static void test_no_descriptors_at_the_agent(void **state)
+TEST(test_no_descriptors_at_the_agent)
 {
     tx_client *old = kit_client(&kit);
     struct tx_error e;
     txn *t;
 
-    (void)state;
     assert_served(old);
     world_process_limit_files(kit.agent[1], 3);
     world_server_end_sessions(kit.bank[1], "usename = 'assent_agent'");
@@ -336,14 +350,13 @@ static void test_no_descriptors_at_the_agent(void **state)
 }
 
 /* Each connection may hold memory for one unfinished message, and no more. */
-static void test_unfinished_messages(void **state)
+TEST(test_unfinished_messages)
 {
     static uint8_t part[UNFINISHED_BYTES];
     struct sp lines[TARGETS][UNFINISHED];
     tx_client *old = kit_client(&kit);
     uint8_t frame[8];
 
-    (void)state;
     randombytes_buf(part, sizeof part);
     sp_frame("", UNFINISHED_BYTES + 1, frame);
     for (int i = 0; i < TARGETS * UNFINISHED; i++) {
@@ -362,14 +375,13 @@ static void test_unfinished_messages(void **state)
 }
 
 /* A length prefix above the message limit closes the connection at once. */
-static void test_claims(void **state)
+TEST(test_claims)
 {
     static const uint64_t lengths[] = {17 << 20, 1ULL << 31, 1ULL << 32, 1ULL << 63, UINT64_MAX};
     tx_client *old = kit_client(&kit);
     uint8_t frame[8];
     struct sp s;
 
-    (void)state;
     for (int i = 0; i < TARGETS; i++) {
         for (size_t k = 0; k < sizeof lengths / sizeof *lengths; k++) {
             assert_true(sp_open(&s, targets[i].address));
@@ -386,49 +398,3 @@ static void test_claims(void **state)
 }
 
 /* The group */
-
-static int open_group(void **state)
-{
-    static const char *const coordinator[] = {"--max_connections", "1500", NULL};
-    static const char *const agent[] = {"--max_connections", "1500", "--scan_interval", "500ms", NULL};
-    struct kit_options options = {.nodes = 1, .coordinator_flags = coordinator, .agent_flags = agent};
-
-    (void)state;
-    need_files(FILES);
-    kit_open(&kit, "flood", &options);
-    find_targets();
-    for (int i = 0; i < TOO_MANY; i++)
-        silent[i].fd = -1;
-    return 0;
-}
-
-/* A failed test leaves its threads, connections and row locks behind, which would fail the next tests too. */
-static int tear_down(void **state)
-{
-    (void)state;
-    (void)flood_stop();
-    close_silent(TOO_MANY);
-    world_server_end_sessions(kit.bank[0], "usename = 'app'");
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_greetings),
-        TEST(test_forged_proofs),
-        TEST(test_garbage),
-        TEST(test_strays),
-        TEST(test_silent_connections),
-        TEST(test_too_many_connections),
-        TEST(test_no_descriptors),
-        TEST(test_no_descriptors_at_the_agent),
-        TEST(test_unfinished_messages),
-        TEST(test_claims),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -3,13 +3,12 @@
 #include "libtx/libtx.h"
 #include "tests/lib/keys_kit.h"
 
-static void test_an_unknown_key(void **state)
+TEST(test_an_unknown_key)
 {
     char key[KEY_TEXT_SIZE], path[WORLD_PATH_SIZE], words[256];
     const struct world_options options = {.name = "newcomer", .fail = kit_fail};
     struct world_process *first, *second;
 
-    (void)state;
     world = world_new(&options);
     world_identity_make(world, "newcomer", key);
     first = world_node_new(world, 1, true, NULL);
@@ -27,15 +26,9 @@ static void test_an_unknown_key(void **state)
 static tx_client *open_client(const char *who)
 {
     char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
-    const struct tx_client_options options = {.coordinators = world_coordinators(world),
-                                              .identity = world_identity(world, who, identity),
-                                              .keys = world_keys(world, keys)};
-    tx_client *client;
-    struct tx_error e;
 
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        fail_msg("%s", e.msg);
-    return client;
+    return kit_open_client(world, (struct tx_client_options){.identity = world_identity(world, who, identity),
+                                                             .keys = world_keys(world, keys)});
 }
 
 static void lose_data(void)
@@ -50,7 +43,7 @@ static void lose_data(void)
 }
 
 /* The new group knows only the keys in its node's keys file. */
-static void test_a_lost_data_directory(void **state)
+TEST(test_a_lost_data_directory)
 {
     static const char lost[] = "it now belongs to another group";
     char path[WORLD_PATH_SIZE];
@@ -60,7 +53,6 @@ static void test_a_lost_data_directory(void **state)
     tx_client *client;
     txn *t;
 
-    (void)state;
     open_world("lost");
     add_key("late_agent", "late_agent", "agent", "*");
     add_key("late_shop", "late_shop", "client", NULL);
@@ -81,14 +73,4 @@ static void test_a_lost_data_directory(void **state)
     tx_client_close(client);
     assert_status_as("late_ops", DENIED, "txadmin key add|Its group is new");
     assert_true(world_free(world, false));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_unknown_key),
-        cmocka_unit_test(test_a_lost_data_directory),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

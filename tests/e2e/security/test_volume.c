@@ -18,12 +18,11 @@ static void mount_volume(const char *path)
     world_output_release(&o);
 }
 
-static void test_a_new_and_a_remounted_volume(void **state)
+TEST(test_a_new_and_a_remounted_volume)
 {
     char path[2 * WORLD_PATH_SIZE];
     struct world_process *node;
 
-    (void)state;
     world = world_new(&(struct world_options){.name = "volume", .fail = kit_fail});
     snprintf(path, sizeof path, "%s/volume", world_dir(world));
     node = world_coordinator_new(world, "coordinator", WORLD_ARGS("--data_dir", path));
@@ -40,14 +39,4 @@ static void test_a_new_and_a_remounted_volume(void **state)
     }
     snprintf(path, sizeof path, "%s/volume/lost+found", world_dir(world));
     assert_int_equal(remove(path), 0);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_new_and_a_remounted_volume)};
-    bool failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, NULL, NULL) != 0;
-    return world_free(world, failed) && !failed ? 0 : 1;
 }

@@ -3,22 +3,10 @@
 #include <string.h>
 
 #include "libtx/libtx_lock.h"
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 
 enum { NODES = 3, PAIRS = 500 /* more than a snapshot's worth of log */ };
-
-static struct kit kit;
-
-static tx_client *open_client(void)
-{
-    tx_client *client = NULL;
-
-    assert_int_equal(tx_client_open(&client,
-                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
-                                    NULL),
-                     TX_OK);
-    return client;
-}
 
 static void assert_no_locks_yet(tx_client *client, const char *why)
 {
@@ -40,11 +28,19 @@ static bool takes_a_lock(void *client)
            tx_lock_release(lock, NULL) == TX_OK;
 }
 
-static void test_rolling_upgrade(void **state)
+FIXTURE(open_group)
 {
-    tx_client *client = open_client();
+    static const char *const flags[] = {"--snapshot_size", "64k", NULL};
 
-    (void)state;
+    versions_open(&kit, "first_lock", &(struct kit_options){.nodes = NODES, .coordinator_flags = flags});
+}
+
+SUITE(.open = open_group);
+
+TEST(test_rolling_upgrade)
+{
+    tx_client *client = kit_default_client(&kit);
+
     assert_no_locks_yet(client, "a coordinator runs an older version");
     versions_change(&kit, kit.node[1], CURRENT);
     versions_change(&kit, kit.node[2], CURRENT);
@@ -56,9 +52,8 @@ static void test_rolling_upgrade(void **state)
 
 /* A follower applies committed entries before it acknowledges them, so the old node stops before it has caught
  * up. */
-static void test_an_old_node_gets_no_vote(void **state)
+TEST(test_an_old_node_gets_no_vote)
 {
-    (void)state;
     kit_remove_node(&kit, 3);
     versions_set(&kit, kit.node[3], RELEASED);
     world_process_start(kit.node[3], NULL);
@@ -75,12 +70,11 @@ static void test_an_old_node_gets_no_vote(void **state)
 }
 
 /* Node 3 gets the lock with a snapshot. After the restart, node 1 stays down and reports no version. */
-static void test_the_migrated_data(void **state)
+TEST(test_the_migrated_data)
 {
-    tx_client *client = open_client();
+    tx_client *client = kit_default_client(&kit);
     tx_lock *lock;
 
-    (void)state;
     versions_use(&kit, CURRENT);
     assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_EXCLUSIVE, 0, &lock, NULL), TX_OK);
     kit_remove_node(&kit, 3);
@@ -99,23 +93,4 @@ static void test_the_migrated_data(void **state)
     assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
     tx_client_close(client);
     kit_assert_sound(&kit);
-}
-
-static int open_group(void **state)
-{
-    static const char *const flags[] = {"--snapshot_size", "64k", NULL};
-
-    (void)state;
-    versions_open(&kit, "first_lock", &(struct kit_options){.nodes = NODES, .coordinator_flags = flags});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_rolling_upgrade),
-                                       cmocka_unit_test(test_an_old_node_gets_no_vote),
-                                       cmocka_unit_test(test_the_migrated_data)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

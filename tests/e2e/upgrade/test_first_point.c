@@ -1,5 +1,6 @@
 /* test_first_point: restore points and snapshots work while programs of the released version are running. */
 #include "tests/lib/points_kit.h"
+#include "tests/lib/test.h"
 #include "tests/lib/versions.h"
 
 enum { READS = 10 };
@@ -8,12 +9,32 @@ static PGconn *conn[2];
 static tx_client *client;
 static tx_snapshot *snapshot;
 
-static void test_each_old_part_is_named(void **state)
+FIXTURE(open_group)
+{
+    versions_open(&kit, "first_point", &(struct kit_options){.nodes = 1});
+    versions_use(&kit, CURRENT);
+    setenv("HOME", world_dir(kit.world), 1);
+    client = kit_client(&kit);
+    kit_connect_both(&kit, conn);
+    assert_int_equal(tx_snapshot_new(client, &snapshot, NULL), TX_OK);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(tx_snapshot_add_pg(snapshot, world_server_name(kit.bank[i]), conn[i], NULL), TX_OK);
+}
+
+FIXTURE(close_reader)
+{
+    tx_snapshot_free(snapshot);
+    kit_disconnect_both(conn);
+    tx_client_close(client);
+}
+
+SUITE(.open = open_group, .close = close_reader);
+
+TEST(test_each_old_part_is_named)
 {
     const char *const *create = WORLD_ARGS("restore-point", "first", PATIENT);
     struct tx_error e;
 
-    (void)state;
     kit_assert_admin(&kit, create, 1, "upgrade");
     assert_int_equal(tx_snapshot_open(snapshot, &e), TX_EPROTO);
     assert_non_null(strstr(e.msg, "too old for snapshots"));
@@ -46,9 +67,8 @@ static long long money_in(PGconn *bank)
 }
 
 /* Released clients do not understand the request to report finished branches at once. */
-static void test_snapshots_while_old_clients_write(void **state)
+TEST(test_snapshots_while_old_clients_write)
 {
-    (void)state;
     versions_use(&kit, RELEASED);
     setenv("KIT_PAUSE_MS", "5", 1);
     load_start();
@@ -60,36 +80,4 @@ static void test_snapshots_while_old_clients_write(void **state)
     }
     load_kill();
     kit_assert_sound(&kit);
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    versions_open(&kit, "first_point", &(struct kit_options){.nodes = 1});
-    versions_use(&kit, CURRENT);
-    setenv("HOME", world_dir(kit.world), 1);
-    client = kit_client(&kit);
-    kit_connect_both(&kit, conn);
-    assert_int_equal(tx_snapshot_new(client, &snapshot, NULL), TX_OK);
-    for (int i = 0; i < 2; i++)
-        assert_int_equal(tx_snapshot_add_pg(snapshot, world_server_name(kit.bank[i]), conn[i], NULL), TX_OK);
-    return 0;
-}
-
-static int close_reader(void **state)
-{
-    (void)state;
-    tx_snapshot_free(snapshot);
-    kit_disconnect_both(conn);
-    tx_client_close(client);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_each_old_part_is_named),
-                                       cmocka_unit_test(test_snapshots_while_old_clients_write)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, close_reader));
 }

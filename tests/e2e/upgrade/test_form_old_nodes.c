@@ -1,12 +1,10 @@
 /* test_form_old_nodes: txadmin node form works with a released group, and explains why it cannot add a released
  * node. */
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 
-static struct kit kit;
-
-static void test_old_members_and_an_old_newcomer(void **state)
+TEST(test_old_members_and_an_old_newcomer)
 {
-    (void)state;
     versions_open(&kit, "form_old", &(struct kit_options){.nodes = 1, .no_agents = true});
     kit_new_node(&kit, 2, true);
     world_process_start(kit.node[2], NULL);
@@ -19,12 +17,4 @@ static void test_old_members_and_an_old_newcomer(void **state)
     versions_set(&kit, kit.node[2], CURRENT);
     world_process_start(kit.node[2], NULL);
     kit_assert_admin(&kit, WORLD_ARGS("node", "form", world_coordinators(kit.world)), 0, "adding node 2");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_old_members_and_an_old_newcomer)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

@@ -5,18 +5,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 #include "tests/lib/world_internal.h"
 
 enum { A_FEW = 4 /* transfers; a client uses parallel commit from the second one on */ };
 
-static struct kit kit;
-
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     kit_settle(&kit);
-    return 0;
 }
 
 /* Waits for the client to die at the crash point, and collects the results that it has printed. */
@@ -48,19 +45,6 @@ static void leave_staged(enum version from, enum version to, const char *point, 
     kit_assert_results(&kit, &account);
 }
 
-static void test_staged_by_the_other_version(void **state)
-{
-    static const char *const points[] = {"client.stage_sent", "client.staged", "client.parallel_told"};
-
-    (void)state;
-    for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
-        for (int changes_agents = 0; changes_agents < 2; changes_agents++) {
-            leave_staged(RELEASED, CURRENT, points[i], changes_agents);
-            leave_staged(CURRENT, RELEASED, points[i], changes_agents);
-        }
-    }
-}
-
 /* Begins a named transaction with a remote branch in bank_a and a direct one in bank_b. */
 static txn *begin_named(tx_client *client, PGconn *conn)
 {
@@ -75,17 +59,22 @@ static txn *begin_named(tx_client *client, PGconn *conn)
     return t;
 }
 
-/* The agents are the released ones throughout. */
-static void test_business_names_beside_released_programs(void **state)
+FIXTURE(open_group)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    versions_open(&kit, "inherited", &(struct kit_options){.nodes = 1});
+}
+
+SUITE(.open = open_group, .set_up = set_up);
+
+/* The agents are the released ones throughout. */
+TEST(test_business_names_beside_released_programs)
+{
     PGconn *conn = kit_connect(&kit, 1);
     char id[KIT_ID_SIZE];
     tx_client *client;
     txn *t;
 
-    (void)state;
-    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    client = kit_default_client(&kit);
     kit_commit(begin_named(client, conn), TXN_COMPLETED);
     versions_change(&kit, kit.node[1], CURRENT);
     kit_await_agents(&kit);
@@ -102,6 +91,18 @@ static void test_business_names_beside_released_programs(void **state)
     kit_assert_sound(&kit);
     tx_client_close(client);
     PQfinish(conn);
+}
+
+TEST(test_staged_by_the_other_version)
+{
+    static const char *const points[] = {"client.stage_sent", "client.staged", "client.parallel_told"};
+
+    for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
+        for (int changes_agents = 0; changes_agents < 2; changes_agents++) {
+            leave_staged(RELEASED, CURRENT, points[i], changes_agents);
+            leave_staged(CURRENT, RELEASED, points[i], changes_agents);
+        }
+    }
 }
 
 /* Wipes the node and restores the backup. Transactions decided since the backup are left to an operator. */
@@ -150,20 +151,18 @@ static void restore_with(enum version from, enum version to)
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
-static void test_backup_of_the_other_version(void **state)
+TEST(test_backup_of_the_other_version)
 {
-    (void)state;
     restore_with(RELEASED, CURRENT);
     restore_with(CURRENT, RELEASED);
 }
 
 /* A release refuses a log with a record that it cannot read, but can restore a backup. 0.3.0 reads them all. */
-static void test_the_way_back_with_the_newest_records(void **state)
+TEST(test_the_way_back_with_the_newest_records)
 {
     char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
     static struct kit_account account;
 
-    (void)state;
     versions_change_all(&kit, CURRENT);
     kit_await_agents(&kit);
     kit_hear(kit_start_transfers(&kit, KIT_REMOTE, 1, NULL), &account, KIT_SETTLE_MS);
@@ -183,24 +182,4 @@ static void test_the_way_back_with_the_newest_records(void **state)
         world_process_await(kit.node[1], "upgrade this node", KIT_SETTLE_MS);
     restore(file, RELEASED);
     kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    versions_open(&kit, "inherited", &(struct kit_options){.nodes = 1});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_business_names_beside_released_programs, set_up),
-        cmocka_unit_test_setup(test_staged_by_the_other_version, set_up),
-        cmocka_unit_test_setup(test_backup_of_the_other_version, set_up),
-        cmocka_unit_test_setup(test_the_way_back_with_the_newest_records, set_up),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

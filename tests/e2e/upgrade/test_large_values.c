@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 
 enum { LARGE = 3 << 20 };
 
-static struct kit kit;
 static char text[LARGE + 1];
 
 /* The functions of the libtx under test. They start out as the current version's. */
@@ -57,18 +57,25 @@ static void assert_echoes(void)
     libtx.tx_client_close(client);
 }
 
-static void test_current_client_and_released_agent(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    for (size_t i = 0; i < LARGE; i++)
+        text[i] = (char)('a' + i % 23);
+    versions_open(&kit, "large_values", &(struct kit_options){0});
+}
+
+SUITE(.open = open_group);
+
+TEST(test_current_client_and_released_agent)
+{
     assert_echoes();
 }
 
-static void test_released_client_and_current_agent(void **state)
+TEST(test_released_client_and_current_agent)
 {
     char path[4096];
     void *library;
 
-    (void)state;
     snprintf(path, sizeof path, "%s/libtx.so", getenv("ASSENT_RELEASED"));
     library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
     if (library == NULL)
@@ -84,24 +91,4 @@ static void test_released_client_and_current_agent(void **state)
     versions_change(&kit, kit.agent[0], CURRENT);
     kit_await_agents(&kit);
     assert_echoes();
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    for (size_t i = 0; i < LARGE; i++)
-        text[i] = (char)('a' + i % 23);
-    versions_open(&kit, "large_values", &(struct kit_options){0});
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_current_client_and_released_agent),
-        cmocka_unit_test(test_released_client_and_current_agent),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -3,11 +3,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 
 enum { NODES = 3, DONE = 0, REFUSED = 1, SILENCE = 4 };
-
-static struct kit kit;
 
 static void restart_alone(enum version v)
 {
@@ -19,11 +18,10 @@ static void restart_alone(enum version v)
     kit_await_admin(&kit, WORLD_ARGS("status"), DONE, "");
 }
 
-static void test_old_survivor(void **state)
+TEST(test_old_survivor)
 {
     char good[WORLD_PATH_SIZE + 16], next[WORLD_PATH_SIZE + 16];
 
-    (void)state;
     versions_open(&kit, "survivor", &(struct kit_options){.nodes = NODES, .no_agents = true});
     snprintf(good, sizeof good, "%s/good", world_dir(kit.world));
     snprintf(next, sizeof next, "%s/next", world_dir(kit.world));
@@ -47,12 +45,4 @@ static void test_old_survivor(void **state)
     versions_set(&kit, kit.node[1], RELEASED);
     world_node_restore(kit.world, kit.node[1], 1, next);
     kit_assert_admin(&kit, WORLD_ARGS("resources"), DONE, "stock");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_old_survivor)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

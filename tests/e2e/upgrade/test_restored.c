@@ -4,15 +4,23 @@
  */
 #include <stdio.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 
-static struct kit kit;
+FIXTURE(open_group)
+{
+    const struct kit_options options = {.nodes = 1};
 
-static void test_released_application(void **state)
+    versions_open(&kit, "restored", &options);
+    versions_change_all(&kit, CURRENT);
+}
+
+SUITE(.open = open_group);
+
+TEST(test_released_application)
 {
     char backup[WORLD_PATH_SIZE + 16];
 
-    (void)state;
     versions_use(&kit, RELEASED);
     kit_load_begin(&kit, KIT_CROWD);
     versions_use(&kit, CURRENT);
@@ -25,22 +33,4 @@ static void test_released_application(void **state)
     kit_resolve_all(&kit);
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     kit_load_end_mixed(&kit);
-}
-
-static int open_group(void **state)
-{
-    const struct kit_options options = {.nodes = 1};
-
-    (void)state;
-    versions_open(&kit, "restored", &options);
-    versions_change_all(&kit, CURRENT);
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_released_application)};
-
-    kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -4,6 +4,7 @@
  */
 #include "libtx/libtx_lock.h"
 #include "tests/lib/points_kit.h"
+#include "tests/lib/test.h"
 #include "tests/lib/versions.h"
 
 enum { TRANSFERS = 600 /* more than a snapshot's worth of log */ };
@@ -48,9 +49,39 @@ static void assert_commits(void)
     kit_assert_sound(&kit);
 }
 
-static void test_log_and_snapshot(void **state)
+FIXTURE(store_with_the_release)
 {
-    (void)state;
+    static const char *const flags[] = {"--snapshot_size", "64k", NULL};
+    static struct kit_account account;
+
+    versions_open(&kit, "stored", &(struct kit_options){.nodes = 1, .coordinator_flags = flags});
+    setenv("HOME", world_dir(kit.world), 1);
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world),
+                                                                .session_timeout_ms = 10 * KIT_SETTLE_MS},
+                                    NULL),
+                     TX_OK);
+    add_key("in_snapshot");
+    if (has_version_7())
+        assert_int_equal(tx_lock_acquire(client, "kept", TX_LOCK_EXCLUSIVE, 0, &lock, NULL), TX_OK);
+    kit_hear(kit_start_transfers(&kit, KIT_DIRECT, TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
+    world_process_await(kit.node[1], "event=snapshot", KIT_SETTLE_MS);
+    add_key("in_log");
+    snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
+    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
+    if (has_version_7())
+        point = txadmin_answer(WORLD_ARGS("restore-point", "old", PATIENT));
+}
+
+FIXTURE(free_point)
+{
+    cJSON_Delete(point);
+}
+
+SUITE(.open = store_with_the_release, .close = free_point);
+
+TEST(test_log_and_snapshot)
+{
     versions_change_all(&kit, CURRENT);
     assert_keys();
     if (has_version_7()) {
@@ -62,9 +93,8 @@ static void test_log_and_snapshot(void **state)
     assert_commits();
 }
 
-static void test_backup(void **state)
+TEST(test_backup)
 {
-    (void)state;
     world_process_kill(kit.node[1]);
     world_node_restore(kit.world, kit.node[1], 1, backup);
     assert_keys();
@@ -89,49 +119,9 @@ static void restore_point_with(enum version v)
 }
 
 /* If the release restores the point, this version finds the record of that restore in the log. */
-static void test_restore_point(void **state)
+TEST(test_restore_point, .only_if = has_version_7)
 {
-    (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "old"), 0, json_text(point, "target"));
     restore_point_with(CURRENT);
     restore_point_with(RELEASED);
-}
-
-static int store_with_the_release(void **state)
-{
-    static const char *const flags[] = {"--snapshot_size", "64k", NULL};
-    static struct kit_account account;
-
-    (void)state;
-    versions_open(&kit, "stored", &(struct kit_options){.nodes = 1, .coordinator_flags = flags});
-    setenv("HOME", world_dir(kit.world), 1);
-    assert_int_equal(tx_client_open(&client,
-                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world),
-                                                                .session_timeout_ms = 10 * KIT_SETTLE_MS},
-                                    NULL),
-                     TX_OK);
-    add_key("in_snapshot");
-    if (has_version_7())
-        assert_int_equal(tx_lock_acquire(client, "kept", TX_LOCK_EXCLUSIVE, 0, &lock, NULL), TX_OK);
-    kit_hear(kit_start_transfers(&kit, KIT_DIRECT, TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
-    world_process_await(kit.node[1], "event=snapshot", KIT_SETTLE_MS);
-    add_key("in_log");
-    snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
-    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
-    if (has_version_7())
-        point = txadmin_answer(WORLD_ARGS("restore-point", "old", PATIENT));
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest first[] = {cmocka_unit_test(test_log_and_snapshot), cmocka_unit_test(test_backup)};
-    const struct CMUnitTest all[] = {first[0], first[1], cmocka_unit_test(test_restore_point)};
-    int failed;
-
-    kit_main(argc, argv);
-    failed = has_version_7() ? cmocka_run_group_tests(all, store_with_the_release, NULL)
-                             : cmocka_run_group_tests(first, store_with_the_release, NULL);
-    cJSON_Delete(point);
-    return kit_close(&kit, failed);
 }

@@ -2,9 +2,9 @@
  * otherwise not at all. */
 #include <string.h>
 
+#include "tests/lib/banks_kit.h"
 #include "tests/lib/versions.h"
 
-static struct kit kit;
 static tx_client *client;
 
 /* Executes the statement twice, because the client learns the agent's version from the first one. `expected` is
@@ -32,9 +32,24 @@ static void assert_selects(const char *resource, const char *sql, enum txn_type 
     }
 }
 
-static void test_postgresql_needs_no_types_for_numbers(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    versions_open(&kit, "typed_values", &(struct kit_options){.mariadb = true});
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
+                                    NULL),
+                     0);
+}
+
+FIXTURE(close_group)
+{
+    tx_client_close(client);
+}
+
+SUITE(.open = open_group, .close = close_group);
+
+TEST(test_postgresql_needs_no_types_for_numbers)
+{
     assert_selects("bank_a", "SELECT 9007199254740993 + $1", TXN_NUMBER, "10", "9007199254741003");
     assert_selects("bank_a", "SELECT length($1::bytea)", TXN_BYTES, "a\xff", "2");
     assert_selects("bank_a", "SELECT $1::float8", TXN_FLOAT, "nan", "NaN");
@@ -43,9 +58,8 @@ static void test_postgresql_needs_no_types_for_numbers(void **state)
     assert_selects("bank_a", "SELECT $1::time", TXN_ZONED_TIME, "03:04:05+02:00", NULL);
 }
 
-static void test_mariadb_gets_nothing_that_it_could_change(void **state)
+TEST(test_mariadb_gets_nothing_that_it_could_change)
 {
-    (void)state;
     assert_selects("bank_b", "SELECT 9007199254740993 + ?", TXN_NUMBER, "10", NULL);
     assert_selects("bank_b", "SELECT 1 + ?", TXN_FLOAT, "0.5", "1.5");
     assert_selects("bank_b", "SELECT 1 + ?", TXN_FLOAT, "nan", NULL);
@@ -56,33 +70,9 @@ static void test_mariadb_gets_nothing_that_it_could_change(void **state)
     assert_selects("bank_b", "SELECT 9007199254740993 + ?", TXN_NUMBER, "10", NULL);
 }
 
-static void test_an_upgraded_agent_takes_types(void **state)
+TEST(test_an_upgraded_agent_takes_types)
 {
-    (void)state;
     versions_change(&kit, kit.agent[1], CURRENT);
     kit_await_agents(&kit);
     assert_selects("bank_b", "SELECT 9007199254740993 + ?", TXN_NUMBER, "10", "9007199254741003");
-}
-
-static int open_group(void **state)
-{
-    (void)state;
-    versions_open(&kit, "typed_values", &(struct kit_options){.mariadb = true});
-    return tx_client_open(&client, &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
-                          NULL);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_postgresql_needs_no_types_for_numbers),
-        cmocka_unit_test(test_mariadb_gets_nothing_that_it_could_change),
-        cmocka_unit_test(test_an_upgraded_agent_takes_types),
-    };
-    int failed;
-
-    kit_main(argc, argv);
-    failed = cmocka_run_group_tests(tests, open_group, NULL);
-    tx_client_close(client);
-    return kit_close(&kit, failed);
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire_version.h"
+#include "tests/lib/test.h"
 #include "tests/lib/versions.h"
 
 enum {
@@ -20,15 +21,13 @@ enum {
 /* Both kits share one world. Each has a client of its version that runs continuously. */
 static struct kit kits[2];
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     for (int v = RELEASED; v <= CURRENT; v++) {
         if (kits[v].load.client != NULL)
             world_process_kill(kits[v].load.client); /* left over from a failed test */
     }
     kit_settle(&kits[CURRENT]);
-    return 0;
 }
 
 /* Clients of both versions */
@@ -123,22 +122,27 @@ static void upgrade(unsigned n_nodes)
     load_end((const size_t[2]){1, 0});
 }
 
-/* While one node is old, the log gets no position that would prevent a downgrade. */
-static void test_upgrade_but_for_one_node(void **state)
+FIXTURE(open_group)
 {
-    (void)state;
+    static const char *const often[] = {"--snapshot_size", "64k", NULL};
+    struct kit_options options = {.nodes = NODES, .mariadb = true, .coordinator_flags = often};
+
+    setenv("KIT_ROW", "2", 1); /* the released client always uses row 1, so this avoids lock waits */
+    versions_open(&kits[RELEASED], "upgrade", &options);
+    kits[CURRENT] = kits[RELEASED];
+    kits[CURRENT].n_clients = 100; /* keeps the two kits' client names distinct */
+}
+
+SUITE(.open = open_group, .set_up = set_up);
+
+/* While one node is old, the log gets no position that would prevent a downgrade. */
+TEST(test_upgrade_but_for_one_node)
+{
     upgrade(NODES - 1);
 }
 
-static void test_upgrade(void **state)
+TEST(test_going_back)
 {
-    (void)state;
-    upgrade(NODES);
-}
-
-static void test_going_back(void **state)
-{
-    (void)state;
     load_begin(RELEASED, KIT_DIRECT);
     load_begin(CURRENT, KIT_REMOTE);
     change_all(RELEASED, NODES - 1);
@@ -156,12 +160,11 @@ static void transfer_a_few(struct kit *k, const char *env)
 }
 
 /* An application whose messages are one version ahead (wire_version.h). */
-static void test_the_next_protocol(void **state)
+TEST(test_the_next_protocol)
 {
     struct kit *k = &kits[CURRENT];
     char env[32];
 
-    (void)state;
     versions_use(k, CURRENT);
     snprintf(env, sizeof env, "ASSENT_WIRE=%d-%d", WIRE_OLDEST, WIRE_VERSION + 1);
     transfer_a_few(k, env);
@@ -178,11 +181,10 @@ static void join_and_lead(struct kit *k, enum version v)
     transfer_a_few(k, NULL);
 }
 
-static void test_new_node_of_the_other_version(void **state)
+TEST(test_new_node_of_the_other_version)
 {
     struct kit *k = &kits[CURRENT];
 
-    (void)state;
     join_and_lead(k, CURRENT);
     for (unsigned id = 1; id < NODES; id++)
         versions_change(k, k->node[id], CURRENT);
@@ -227,11 +229,10 @@ static void leave_and_finish(struct kit *k, const struct left *left, enum versio
     kit_assert_results(k, &account);
 }
 
-static void test_branches_left_by_the_other_version(void **state)
+TEST(test_branches_left_by_the_other_version)
 {
     struct kit *k = &kits[CURRENT];
 
-    (void)state;
     for (size_t i = 0; i < sizeof lefts / sizeof *lefts; i++) {
         leave_and_finish(k, &lefts[i], RELEASED, CURRENT);
         leave_and_finish(k, &lefts[i], CURRENT, RELEASED);
@@ -239,12 +240,11 @@ static void test_branches_left_by_the_other_version(void **state)
 }
 
 /* The new record is also refused while the last old node is down. Only the first release cannot read it. */
-static void test_a_new_record_waits_for_all_nodes(void **state)
+TEST(test_a_new_record_waits_for_all_nodes)
 {
     struct kit *k = &kits[CURRENT];
     char key[KEY_TEXT_SIZE];
 
-    (void)state;
     for (unsigned id = 1; id < NODES; id++)
         versions_change(k, k->node[id], CURRENT);
     kit_make_leader(k, 1);
@@ -262,34 +262,9 @@ static void test_a_new_record_waits_for_all_nodes(void **state)
     kit_await_group(k);
 }
 
+TEST(test_upgrade)
+{
+    upgrade(NODES);
+}
+
 /* The group */
-
-static int open_group(void **state)
-{
-    static const char *const often[] = {"--snapshot_size", "64k", NULL};
-    struct kit_options options = {.nodes = NODES, .mariadb = true, .coordinator_flags = often};
-
-    (void)state;
-    setenv("KIT_ROW", "2", 1); /* the released client always uses row 1, so this avoids lock waits */
-    versions_open(&kits[RELEASED], "upgrade", &options);
-    kits[CURRENT] = kits[RELEASED];
-    kits[CURRENT].n_clients = 100; /* keeps the two kits' client names distinct */
-    return 0;
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_upgrade_but_for_one_node, set_up),
-        cmocka_unit_test_setup(test_going_back, set_up),
-        cmocka_unit_test_setup(test_the_next_protocol, set_up),
-        cmocka_unit_test_setup(test_new_node_of_the_other_version, set_up),
-        cmocka_unit_test_setup(test_branches_left_by_the_other_version, set_up),
-        /* last: they prevent a downgrade */
-        cmocka_unit_test_setup(test_a_new_record_waits_for_all_nodes, set_up),
-        cmocka_unit_test_setup(test_upgrade, set_up),
-    };
-
-    kit_main(argc, argv);
-    return kit_close(&kits[CURRENT], cmocka_run_group_tests(tests, open_group, NULL));
-}

@@ -6,11 +6,9 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire_version.h"
-#include "tests/lib/kit.h"
+#include "tests/lib/banks_kit.h"
 
 enum { A_FEW = 5 };
-
-static struct kit kit;
 
 /* Entries for the environment. Only the first has a version in common with this build. */
 static char newer[32], too_new[32];
@@ -33,9 +31,17 @@ static void assert_transfers(enum kit_mode mode, const char *env)
     kit_assert_results(&kit, &account);
 }
 
-static void test_newer_applications(void **state)
+FIXTURE(name_versions)
 {
-    (void)state;
+    snprintf(newer, sizeof newer, "ASSENT_WIRE=%d-%d", WIRE_VERSION, WIRE_VERSION + 1);
+    snprintf(too_new, sizeof too_new, "ASSENT_WIRE=%d-%d", WIRE_VERSION + 1, WIRE_VERSION + 2);
+}
+
+KIT(.no_reset = true);
+SUITE(.open = name_versions);
+
+TEST(test_newer_applications)
+{
     assert_transfers(KIT_DIRECT, newer);
     assert_transfers(KIT_MIXED, newer);
     assert_transfers(KIT_CROWD, newer);
@@ -44,9 +50,8 @@ static void test_newer_applications(void **state)
     assert_false(world_process_logged(kit.agent[1], "event=refused"));
 }
 
-static void test_newer_agents(void **state)
+TEST(test_newer_agents)
 {
-    (void)state;
     for (int i = 0; i < 2; i++)
         restart(kit.agent[i], newer);
     kit_await_agents(&kit);
@@ -56,9 +61,8 @@ static void test_newer_agents(void **state)
 }
 
 /* The agents keep working when the coordinator is upgraded and then downgraded again. */
-static void test_a_newer_coordinator_is_taken_back(void **state)
+TEST(test_a_newer_coordinator_is_taken_back)
 {
-    (void)state;
     restart(kit.coordinator, newer);
     kit_await_agents(&kit);
     assert_transfers(KIT_REMOTE, NULL);
@@ -68,11 +72,10 @@ static void test_a_newer_coordinator_is_taken_back(void **state)
     assert_transfers(KIT_REMOTE, newer);
 }
 
-static void test_newer_txadmin(void **state)
+TEST(test_newer_txadmin)
 {
     char refusal[80];
 
-    (void)state;
     putenv(newer);
     kit_assert_admin(&kit, WORLD_ARGS("status"), 0, "Leader");
     kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "leader");
@@ -83,14 +86,13 @@ static void test_newer_txadmin(void **state)
     unsetenv("ASSENT_WIRE");
 }
 
-static void test_none_in_common(void **state)
+TEST(test_none_in_common)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
     char refusal[80];
     tx_client *client;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     world_process_start(kit.agent[0], too_new);
     snprintf(refusal, sizeof refusal, "protocol version %d is too old: upgrade it first", WIRE_VERSION);
@@ -101,21 +103,4 @@ static void test_none_in_common(void **state)
     assert_non_null(strstr(e.msg, "upgrade the program that sent it first"));
     restart(kit.coordinator, NULL);
     restart(kit.agent[0], NULL);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_newer_applications),
-        cmocka_unit_test(test_newer_agents),
-        cmocka_unit_test(test_a_newer_coordinator_is_taken_back),
-        cmocka_unit_test(test_newer_txadmin),
-        cmocka_unit_test(test_none_in_common),
-    };
-
-    kit_main(argc, argv);
-    snprintf(newer, sizeof newer, "ASSENT_WIRE=%d-%d", WIRE_VERSION, WIRE_VERSION + 1);
-    snprintf(too_new, sizeof too_new, "ASSENT_WIRE=%d-%d", WIRE_VERSION + 1, WIRE_VERSION + 2);
-    kit_open(&kit, "versions", NULL);
-    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
 }

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "coordinator/admin/advice.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { FIRST = 1, SECOND = 2, THIRD = 4, SILENT = 1 << 8, LONG_AGO = 60000 };
 
@@ -255,9 +255,8 @@ static struct recollection recollection(const char *resource, const struct seen 
                                  .received = s->received};
 }
 
-static void test_rows(void **state)
+TEST(test_rows)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         const struct row *r = &rows[i];
         const struct recollection recollections[] = {
@@ -271,13 +270,4 @@ static void test_rows(void **state)
             fail_msg("%s: %s, %s; %s", r->name, advice_action_name(out.action), out.reason,
                      out.risk != NULL ? out.risk : "no risk");
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rows),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@
 
 #include "coordinator/auth/audit.h"
 #include "libtx/shared/util/log.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static const uint8_t key_one[KEY_SIZE] = {1};
 
@@ -24,9 +24,8 @@ static const char *format(const struct audit_entry *entry)
     return line;
 }
 
-static void test_a_line(void **state)
+TEST(test_a_line, .set_up = no_fixture, .tear_down = no_fixture)
 {
-    (void)state;
     assert_string_equal(format(&(struct audit_entry){.name = "ops",
                                                      .key = key_one,
                                                      .act = "resolve",
@@ -51,7 +50,7 @@ struct quoting {
     const char *value, *written;
 };
 
-static void test_values_cannot_forge(void **state)
+TEST(test_values_cannot_forge, .set_up = no_fixture, .tear_down = no_fixture)
 {
     static const struct quoting rows[] = {
         {"", "\"\""},
@@ -74,7 +73,6 @@ static void test_values_cannot_forge(void **state)
         {"\xf0\x9f\x98", "\"\\xf0\\x9f\\x98\""},                   /* cut short */
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         char expected[256];
 
@@ -88,12 +86,11 @@ static void test_values_cannot_forge(void **state)
 }
 
 /* Long values are truncated, so that the fields after them still fit. */
-static void test_long_values_end(void **state)
+TEST(test_long_values_end, .set_up = no_fixture, .tear_down = no_fixture)
 {
     static char much[100000];
     const char *line;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         memset(much, i == 0 ? 'a' : '\n', sizeof much - 1);
         line = format(&(struct audit_entry){.name = much,
@@ -113,23 +110,22 @@ static void test_long_values_end(void **state)
 
 static char dir[256], path[288];
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     snprintf(dir, sizeof dir, "%s/audit-XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     assert_non_null(mkdtemp(dir));
     snprintf(path, sizeof path, "%s/audit.log", dir);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     char command[288];
 
-    (void)state;
     snprintf(command, sizeof command, "rm -rf %s", dir);
-    return system(command);
+    assert_int_equal(system(command), 0);
 }
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
 
 /* Checks the file's timestamps and returns its text without them. The text is valid until the next call. */
 static const char *content(const char *file)
@@ -168,12 +164,11 @@ static void act(struct audit *a, const char *what)
     audit_write(a, 0, &(struct audit_entry){.name = "ops", .act = "forget", .what = what, .outcome = AUDIT_OK});
 }
 
-static void test_the_file(void **state)
+TEST(test_the_file)
 {
     struct audit *a = open_audit();
     struct stat st;
 
-    (void)state;
     assert_int_equal(stat(path, &st), 0);
     assert_int_equal(st.st_mode & 07777, 0600);
     act(a, "one");
@@ -186,12 +181,11 @@ static void test_the_file(void **state)
                                        "name=ops key=\"\" act=forget what=two outcome=ok\n");
 }
 
-static void test_rotation(void **state)
+TEST(test_rotation)
 {
     struct audit *a = open_audit();
     char old[296];
 
-    (void)state;
     snprintf(old, sizeof old, "%s.1", path);
     act(a, "one");
     assert_int_equal(rename(path, old), 0);
@@ -221,11 +215,10 @@ static void divert(void)
 }
 
 /* If the new file cannot be opened, lines still go to the old one. */
-static void test_rotation_fails(void **state)
+TEST(test_rotation_fails)
 {
     struct audit *a = open_audit();
 
-    (void)state;
     assert_int_equal(unlink(path), 0);
     assert_int_equal(mkdir(path, 0700), 0);
     divert();
@@ -238,12 +231,11 @@ static void test_rotation_fails(void **state)
     assert_null(strstr(logged, "what=one"));
 }
 
-static void test_no_such_file(void **state)
+TEST(test_no_such_file)
 {
     struct audit *a;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(audit_open(&a, dir, &e), TX_EIO);
     assert_non_null(strstr(e.msg, dir));
     assert_int_equal(mkfifo(path, 0600), 0);
@@ -252,12 +244,11 @@ static void test_no_such_file(void **state)
     assert_non_null(strstr(e.msg, "/dev/null"));
 }
 
-static void test_without_a_file(void **state)
+TEST(test_without_a_file)
 {
     struct audit *a;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(audit_open(&a, NULL, &e), TX_OK);
     divert();
     act(a, "one");
@@ -271,7 +262,7 @@ static void test_without_a_file(void **state)
 
 /* While the disk is full, lines go to the daemon's log. The audit file continues readably once there is
  * space. */
-static void test_a_full_disk(void **state)
+TEST(test_a_full_disk)
 {
     struct audit *a = open_audit();
     struct rlimit before, full = {.rlim_cur = 100, .rlim_max = RLIM_INFINITY};
@@ -279,7 +270,6 @@ static void test_a_full_disk(void **state)
     ssize_t n;
     int fd;
 
-    (void)state;
     signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     full.rlim_max = before.rlim_max;
@@ -319,11 +309,10 @@ static void deny(struct audit *a, uint64_t now, const char *name, const uint8_t 
 #define DENIED_AGAIN(act, count) \
     "name=eve key=AQAAAAAA act=" act " outcome=denied count=" count " error=\"why not\"\n"
 
-static void test_the_same_again_is_counted(void **state)
+TEST(test_the_same_again_is_counted)
 {
     struct audit *a = open_audit();
 
-    (void)state;
     for (int i = 0; i < 100; i++)
         deny(a, 5000, "eve", key_one, "DECIDE");
     deny(a, 5000, "eve", key_one, "PULL");
@@ -346,11 +335,10 @@ static void test_the_same_again_is_counted(void **state)
     audit_close(a);
 }
 
-static void test_counts_are_logged_at_the_end(void **state)
+TEST(test_counts_are_logged_at_the_end)
 {
     struct audit *a = open_audit();
 
-    (void)state;
     deny(a, 5000, "eve", key_one, "DECIDE");
     deny(a, 5001, "eve", key_one, "DECIDE");
     audit_close(a);
@@ -358,11 +346,10 @@ static void test_counts_are_logged_at_the_end(void **state)
 }
 
 /* Only denials are summarized. Every other action gets its own line, even if it was refused. */
-static void test_acts_are_not_counted(void **state)
+TEST(test_acts_are_not_counted)
 {
     struct audit *a = open_audit();
 
-    (void)state;
     for (int i = 0; i < 2; i++)
         audit_write(a, 0, &(struct audit_entry){.name = "ops", .act = "forget", .outcome = AUDIT_REFUSED});
     assert_string_equal(content(path), "name=ops key=\"\" act=forget outcome=refused\n"
@@ -380,13 +367,12 @@ static unsigned count(const char *text, const char *what)
 }
 
 /* A thousand unknown keys a second produce only a few lines, and a known key's denial is still logged. */
-static void test_many_keys(void **state)
+TEST(test_many_keys)
 {
     struct audit *a = open_audit();
     uint8_t key[KEY_SIZE] = {9};
     const char *text;
 
-    (void)state;
     for (int second = 0; second < 10; second++) {
         for (int i = 0; i < 1000; i++) {
             key[1] = (uint8_t)i;
@@ -404,7 +390,7 @@ static void test_many_keys(void **state)
 }
 
 /* Known keys with many denials do not crowd out the line of a key that is denied once. */
-static void test_many_known_keys(void **state)
+TEST(test_many_known_keys)
 {
     static const char *const acts[] = {"DECIDE", "PULL", "OUTCOME", "LOCATE", "HEARTBEAT", "admin"};
     struct audit *a = open_audit();
@@ -412,7 +398,6 @@ static void test_many_known_keys(void **state)
     char act[32];
     const char *text;
 
-    (void)state;
     for (uint8_t i = 0; i < AUDIT_KEYS - 1; i++) {
         key[1] = i;
         for (size_t n = 0; n < sizeof acts / sizeof *acts; n++)
@@ -435,26 +420,4 @@ static void test_many_known_keys(void **state)
     deny(a, 6000, "late", key, "DECIDE"); /* expired entries have made room */
     assert_int_equal(count(content(path), "name=late"), 1);
     audit_close(a);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_line),
-        cmocka_unit_test(test_values_cannot_forge),
-        cmocka_unit_test(test_long_values_end),
-        cmocka_unit_test_setup_teardown(test_the_file, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_rotation, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_rotation_fails, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_no_such_file, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_without_a_file, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_full_disk, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_the_same_again_is_counted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_counts_are_logged_at_the_end, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_acts_are_not_counted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_many_keys, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_many_known_keys, set_up, tear_down),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

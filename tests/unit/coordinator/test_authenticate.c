@@ -4,7 +4,7 @@
 
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/ledger/record.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED };
 
@@ -41,7 +41,7 @@ static void apply(struct ledger *l, struct record r)
     assert_int_equal(ledger_apply(l, ++index, &r, &result), 0);
 }
 
-static int open_authenticator(void **state)
+FIXTURE(open_authenticator)
 {
     static struct authenticator authenticator;
     const struct authenticator_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
@@ -57,15 +57,13 @@ static int open_authenticator(void **state)
     authenticator.ledger = ledger;
     authenticator_end_grace(&authenticator, false, false);
     *state = &authenticator;
-    return 0;
 }
 
-static int close_authenticator(void **state)
+FIXTURE(close_authenticator)
 {
     authenticator_release(*state);
     buf_release(&entry);
     ledger_free(ledger);
-    return 0;
 }
 
 static void log_has(struct authenticator *g, struct record r)
@@ -81,9 +79,11 @@ static bool accepts(const struct channel_security *s, uint8_t number)
     return s->accept(s->ctx, key);
 }
 
+SUITE(.set_up = open_authenticator, .tear_down = close_authenticator);
+
 /* Requests are checked against the applied ledger. So a client whose key is not applied yet must wait instead
  * of being denied. */
-static void test_clients_wait_until_their_key_is_applied(void **state)
+TEST(test_clients_wait_until_their_key_is_applied)
 {
     const uint8_t client[KEY_SIZE] = {CLIENT};
     struct authenticator *g = *state;
@@ -99,7 +99,7 @@ static void test_clients_wait_until_their_key_is_applied(void **state)
 }
 
 /* The ledger overrides unapplied entries, because a new leader may have replaced them. */
-static void test_an_applied_revocation_stands(void **state)
+TEST(test_an_applied_revocation_stands)
 {
     struct authenticator *g = *state;
 
@@ -131,7 +131,7 @@ static void take_list(struct authenticator *g, uint8_t by, uint64_t version, uin
     buf_release(&list);
 }
 
-static void test_a_list_counts_as_long_as_its_sender(void **state)
+TEST(test_a_list_counts_as_long_as_its_sender)
 {
     struct authenticator *g = *state;
 
@@ -149,7 +149,7 @@ static void test_a_list_counts_as_long_as_its_sender(void **state)
 
 /* A node that is known only from a list cannot vouch for others. Otherwise keys that a node introduced could
  * outlive its revocation. */
-static void test_a_node_from_a_list_sends_none(void **state)
+TEST(test_a_node_from_a_list_sends_none)
 {
     struct authenticator *g = *state;
 
@@ -161,7 +161,7 @@ static void test_a_node_from_a_list_sends_none(void **state)
 }
 
 /* This holds for keys from the ledger and for keys from another node's list. */
-static void test_a_node_is_known_by_the_name_of_its_keys(void **state)
+TEST(test_a_node_is_known_by_the_name_of_its_keys)
 {
     const uint8_t first[KEY_SIZE] = {FIRST}, second[KEY_SIZE] = {SECOND}, renewed[KEY_SIZE] = {RENEWED};
     struct authenticator *g = *state;
@@ -174,22 +174,4 @@ static void test_a_node_is_known_by_the_name_of_its_keys(void **state)
     assert_true(authenticator_one_node(g, first, renewed));
     apply(ledger, key_record(RECORD_REVOKE_KEY, RENEWED, 0));
     assert_false(authenticator_one_node(g, first, renewed));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_clients_wait_until_their_key_is_applied, open_authenticator,
-                                        close_authenticator),
-        cmocka_unit_test_setup_teardown(test_an_applied_revocation_stands, open_authenticator,
-                                        close_authenticator),
-        cmocka_unit_test_setup_teardown(test_a_list_counts_as_long_as_its_sender, open_authenticator,
-                                        close_authenticator),
-        cmocka_unit_test_setup_teardown(test_a_node_from_a_list_sends_none, open_authenticator,
-                                        close_authenticator),
-        cmocka_unit_test_setup_teardown(test_a_node_is_known_by_the_name_of_its_keys, open_authenticator,
-                                        close_authenticator),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "coordinator/auth/authenticate.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 
@@ -69,14 +69,13 @@ static struct ledger *look_ahead(const struct ledger *now, const struct record *
     return ahead;
 }
 
-static void test_added_and_revoked(void **state)
+TEST(test_added_and_revoked)
 {
     const struct record records[] = {key_record(RECORD_ADD_KEY, COMES, ROLE_COORDINATOR),
                                      {.type = RECORD_CLOSE_SESSION, .session = 1},
                                      key_record(RECORD_REVOKE_KEY, LEFT, 0)};
     struct ledger *now = two_nodes(), *ahead = look_ahead(now, records, 3);
 
-    (void)state;
     assert_non_null(ahead);
     assert_true(trusted(ahead, STAYS));
     assert_true(trusted(ahead, COMES));
@@ -89,13 +88,12 @@ static void test_added_and_revoked(void **state)
 }
 
 /* A restore replaces the keys with those of the backup. */
-static void test_restored(void **state)
+TEST(test_restored)
 {
     struct ledger *now = ledger_new(GROUP), *backup = two_nodes(), *ahead;
     struct record r = {.type = RECORD_RESTORE, .at_ms = 1700000000000};
     struct buf bytes;
 
-    (void)state;
     buf_init(&bytes);
     ledger_snapshot(backup, &bytes);
     r.restore.total = r.restore.len = (uint32_t)bytes.len;
@@ -109,7 +107,7 @@ static void test_restored(void **state)
     ledger_free(now);
 }
 
-static void test_relayed_keys(void **state)
+TEST(test_relayed_keys)
 {
     static struct relayed_keys relayed;
     const uint8_t comes[KEY_SIZE] = {COMES}, left[KEY_SIZE] = {LEFT}, client[KEY_SIZE] = {CLIENT},
@@ -117,7 +115,6 @@ static void test_relayed_keys(void **state)
     struct ledger *l = two_nodes();
     struct buf old, new;
 
-    (void)state;
     buf_init(&old);
     buf_init(&new);
     relayed_keys_write(l, &old);
@@ -138,15 +135,4 @@ static void test_relayed_keys(void **state)
     buf_release(&old);
     buf_release(&new);
     ledger_free(l);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_added_and_revoked),
-        cmocka_unit_test(test_restored),
-        cmocka_unit_test(test_relayed_keys),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "coordinator/auth/authenticate.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { SHOP = 1, OPS, OPS_TOO, KNOWN };
 
@@ -37,13 +37,12 @@ static void take(void *arg, const struct key_entry *entry)
     t->entries[t->n++] = *entry;
 }
 
-static void test_new_operators(void **state)
+TEST(test_new_operators)
 {
     struct ledger *l = open_ledger();
     static struct taken taken, ignored;
     struct buf out;
 
-    (void)state;
     buf_init(&out);
     assert_int_equal(file_operators_write(&file, l, &out), 2);
     assert_true(file_operators_read(out.data, out.len, take, &taken));
@@ -59,7 +58,7 @@ static void test_new_operators(void **state)
     ledger_free(l);
 }
 
-static void test_nothing_but_operators(void **state)
+TEST(test_nothing_but_operators)
 {
     const struct keyring others = {1, entries};
     struct ledger *l = open_ledger();
@@ -67,7 +66,6 @@ static void test_nothing_but_operators(void **state)
     struct taken taken = {.n = 0};
     struct buf out;
 
-    (void)state;
     buf_init(&out);
     assert_int_equal(file_operators_write(&others, l, &out), 0);
     assert_int_equal(out.len, 0);
@@ -78,14 +76,4 @@ static void test_nothing_but_operators(void **state)
     assert_int_equal(taken.n, 0);
     buf_release(&out);
     ledger_free(l);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_new_operators),
-        cmocka_unit_test(test_nothing_but_operators),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

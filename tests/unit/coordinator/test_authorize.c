@@ -2,6 +2,7 @@
  * revoked or listed only in a keys file. */
 #include "coordinator/auth/authorize.h"
 #include "tests/lib/senders.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 enum { SHOP = 1, SHOP_TOO, WEB, AGENT, ALL, OPS, EYE, NODE, BOTH, GONE, IN_FILE, STRANGER };
@@ -15,9 +16,8 @@ static struct key_entry file_entries[] = {{.key = {IN_FILE}, .roles = ROLE_CLIEN
                                           {.key = {SHOP}, .roles = ROLE_OPERATOR, .name = "shop"}};
 static const struct keyring file = {3, file_entries};
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     kit_init(&k);
     kit_key(&k, SHOP, "shop", ROLE_CLIENT, "");
     kit_key(&k, SHOP_TOO, "shop", ROLE_CLIENT, "");
@@ -34,14 +34,11 @@ static int set_up(void **state)
     kit_open_as(&k, 102, WEB);
     kit_open(&k, 103);
     kit_open_as(&k, 104, STRANGER);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_release(&k);
-    return 0;
 }
 
 static struct sender sender(uint8_t number)
@@ -63,12 +60,13 @@ static int check(uint8_t who, const struct wire_message *m)
     return rc;
 }
 
-static void test_callers(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_callers)
 {
     const uint8_t stranger[KEY_SIZE] = {STRANGER}, gone[KEY_SIZE] = {GONE}, nobody[KEY_SIZE] = {0};
     struct sender c = sender(SHOP);
 
-    (void)state;
     assert_int_equal(c.roles, ROLE_CLIENT); /* the ledger takes precedence over the file */
     assert_string_equal(c.name, "shop");
     assert_int_equal(c.key[0], SHOP);
@@ -86,13 +84,12 @@ static void test_callers(void **state)
 }
 
 /* Tries every type of message with every combination of roles. */
-static void test_roles(void **state)
+TEST(test_roles)
 {
     static const struct wire_message unknown = {.type = (enum wire_type)99};
     static const struct sender insecure;
     struct sender c = sender(SHOP);
 
-    (void)state;
     for (size_t i = 0; i < SENDERS; i++) {
         const struct wire_message *m = &senders[i].message;
 
@@ -109,7 +106,7 @@ static void test_roles(void **state)
     assert_int_equal(check(BOTH, &unknown), TX_EDENIED);
 }
 
-static void test_sessions(void **state)
+TEST(test_sessions)
 {
     static const struct {
         uint8_t who;
@@ -133,7 +130,6 @@ static void test_sessions(void **state)
         {ALL, OF_SHOP, TX_EDENIED},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint64_t s = cases[i].session;
         const struct wire_message messages[] = {
@@ -151,20 +147,19 @@ static void test_sessions(void **state)
 }
 
 /* After a session's key is revoked, another key of the same name can still look up the session's outcomes. */
-static void test_sessions_of_a_revoked_key(void **state)
+TEST(test_sessions_of_a_revoked_key)
 {
     const struct wire_message m = {WIRE_OUTCOME, .outcome = {{GROUP, OF_SHOP, 1, 101}}};
     const uint8_t key[KEY_SIZE] = {SHOP};
     struct sender c;
 
-    (void)state;
     kit_key(&k, SHOP, "shop", 0, NULL);
     assert_int_equal(check(SHOP_TOO, &m), TX_OK);
     assert_int_equal(check(WEB, &m), TX_EDENIED);
     assert_false(authorize_sender(k.l, &file, key, &c));
 }
 
-static void test_grants(void **state)
+TEST(test_grants)
 {
     static const struct {
         uint8_t who;
@@ -176,7 +171,6 @@ static void test_grants(void **state)
     };
     static const struct sender insecure;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct sender c = sender(cases[i].who);
 
@@ -185,13 +179,12 @@ static void test_grants(void **state)
     assert_true(authorize_serves(&insecure, "bank_c"));
 }
 
-static void test_verbs(void **state)
+TEST(test_verbs)
 {
     const struct sender ops = sender(OPS), eye = sender(EYE), shop = sender(SHOP), both = sender(BOTH);
     static const struct sender insecure;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(authorize_command(&ops, "resolve", ROLE_OPERATOR, &e), TX_OK);
     assert_int_equal(authorize_command(&insecure, "resolve", ROLE_OPERATOR, &e), TX_OK);
     assert_int_equal(authorize_command(&eye, "show", ROLE_OPERATOR | ROLE_OBSERVER, &e), TX_OK);
@@ -205,33 +198,17 @@ static void test_verbs(void **state)
 }
 
 /* A denial says who was denied what, and why. */
-static void test_messages(void **state)
+TEST(test_messages)
 {
     const struct wire_message decide = {WIRE_DECIDE, .decide = {.id = {GROUP, OF_SHOP, 1, 101}}};
     const struct wire_message pull = {WIRE_PULL, .pull = {.name = "agent"}};
     const struct sender web = sender(WEB), ops = sender(OPS);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(authorize_request(k.l, &web, &decide, &e), TX_EDENIED);
     assert_non_null(strstr(e.msg, "client \"web\" may not commit: session 1 belongs to another client"));
     assert_int_equal(authorize_request(k.l, &ops, &decide, &e), TX_EDENIED);
     assert_string_equal(e.msg, "operator \"ops\" may not commit; a client's key is needed");
     assert_int_equal(authorize_request(k.l, &web, &pull, &e), TX_EDENIED);
     assert_string_equal(e.msg, "client \"web\" may not pull work; an agent's key is needed");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_callers, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_roles, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_sessions, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_sessions_of_a_revoked_key, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_grants, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_verbs, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_messages, set_up, tear_down),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "coordinator/leader/commit_fsm.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* The states of a transaction's two branches, as the table's guards distinguish them. */
 enum mix {
@@ -112,20 +112,19 @@ static void take_step(enum commit_state from, enum commit_event event, enum mix 
     s->why = c.why;
 }
 
-static int take_all_steps(void **state)
+FIXTURE(take_all_steps)
 {
-    (void)state;
     n_steps = 0;
     for (enum commit_state s = 0; s <= COMMIT_OVER; s++)
         for (enum commit_event e = 0; e <= COMMIT_ENDED; e++)
             for (enum mix mix = MISSING; mix <= DONE && listed(s, e); mix++)
                 take_step(s, e, mix);
-    return 0;
 }
 
-static void test_a_decision_is_never_reversed(void **state)
+SUITE(.open = take_all_steps);
+
+TEST(test_a_decision_is_never_reversed)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         if (s->from == COMMIT_DECIDING || is_decided(s->from))
             assert_rule(s, s->verdict == s->verdict_before && !does(s, COMMIT_DO_PROPOSE));
@@ -135,9 +134,8 @@ static void test_a_decision_is_never_reversed(void **state)
 }
 
 /* The client of a staged transaction asks for the commit only when all its branches are prepared. */
-static void test_no_commit_without_all_votes(void **state)
+TEST(test_no_commit_without_all_votes)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         if (does(s, COMMIT_DO_PROPOSE) && s->verdict == VERDICT_COMMIT) {
             assert_rule(s, s->event == COMMIT_ASKED || s->event == COMMIT_VOTED);
@@ -147,9 +145,8 @@ static void test_no_commit_without_all_votes(void **state)
 }
 
 /* Its client may already know that it is committed, so a timeout must not abort it. */
-static void test_a_staged_transaction_is_aborted_only_for_a_reason(void **state)
+TEST(test_a_staged_transaction_is_aborted_only_for_a_reason)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         if (s->from != COMMIT_STAGED && s->from != COMMIT_INSPECTING)
             continue;
@@ -159,9 +156,8 @@ static void test_a_staged_transaction_is_aborted_only_for_a_reason(void **state)
     }
 }
 
-static void test_the_state_follows_the_log(void **state)
+TEST(test_the_state_follows_the_log)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         if (is_decided(s->from))
             continue;
@@ -172,9 +168,8 @@ static void test_the_state_follows_the_log(void **state)
     }
 }
 
-static void test_a_decision_is_kept_until_every_branch_is_finished(void **state)
+TEST(test_a_decision_is_kept_until_every_branch_is_finished)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         if (enters(s, COMMIT_RESOLVING) || (s->from == COMMIT_RESOLVING && s->event == COMMIT_REPORTED))
             assert_rule(s, (s->to == COMMIT_RESOLVING) == s->branches_left);
@@ -186,9 +181,8 @@ static void test_a_decision_is_kept_until_every_branch_is_finished(void **state)
 }
 
 /* Without the action, the transaction would wait for ever. Only a lost end record is proposed again. */
-static void test_a_step_starts_what_the_next_state_waits_for(void **state)
+TEST(test_a_step_starts_what_the_next_state_waits_for)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         bool end_is_lost = s->from == COMMIT_ENDING && s->event == COMMIT_LOST;
 
@@ -204,9 +198,8 @@ static void test_a_step_starts_what_the_next_state_waits_for(void **state)
 }
 
 /* No request waits for a NEW transaction. */
-static void test_clients_are_answered_exactly_when_the_outcome_is_known(void **state)
+TEST(test_clients_are_answered_exactly_when_the_outcome_is_known)
 {
-    (void)state;
     for (const struct step *s = steps; s < steps + n_steps; s++) {
         bool waits = s->from != COMMIT_NEW && !is_decided(s->from);
         bool known = s->event == COMMIT_DECISION_LOGGED || s->event == COMMIT_PRESUMED ||
@@ -219,9 +212,8 @@ static void test_clients_are_answered_exactly_when_the_outcome_is_known(void **s
 }
 
 /* An unlisted event ends the program, so each state must accept the events that can come at any time. */
-static void test_requests_and_late_events_are_accepted(void **state)
+TEST(test_requests_and_late_events_are_accepted)
 {
-    (void)state;
     for (enum commit_state s = 0; s < COMMIT_OVER; s++) {
         assert_true(listed(s, COMMIT_ASKED) && listed(s, COMMIT_STAGE) && listed(s, COMMIT_CHOSEN));
         assert_true(listed(s, COMMIT_DECISION_LOGGED));
@@ -239,11 +231,10 @@ static void test_requests_and_late_events_are_accepted(void **state)
     assert_true(listed(COMMIT_NEW, COMMIT_STAGE_LOGGED));
 }
 
-static void test_every_state_is_reached_and_can_reach_the_end(void **state)
+TEST(test_every_state_is_reached_and_can_reach_the_end)
 {
     bool reached[COMMIT_STATES] = {[COMMIT_NEW] = true}, ends[COMMIT_STATES] = {[COMMIT_OVER] = true};
 
-    (void)state;
     for (int round = 0; round < COMMIT_STATES; round++) {
         for (const struct step *s = steps; s < steps + n_steps; s++) {
             reached[s->to] |= reached[s->from];
@@ -256,11 +247,10 @@ static void test_every_state_is_reached_and_can_reach_the_end(void **state)
             fail_msg("%s is never %s", commit_fsm_state_name(s), reached[s] ? "left" : "reached");
 }
 
-static void test_no_row_is_hidden_by_another(void **state)
+TEST(test_no_row_is_hidden_by_another)
 {
     struct commit_row row;
 
-    (void)state;
     for (size_t i = 0; commit_fsm_get_row(i, &row); i++) {
         bool taken = false;
 
@@ -293,9 +283,8 @@ static bool step_dies(enum commit_state state, enum commit_event event)
     return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
 }
 
-static void test_every_illegal_pair(void **state)
+TEST(test_every_illegal_pair)
 {
-    (void)state;
     for (int s = 0; s < COMMIT_STATES; s++) {
         for (int e = 0; e < COMMIT_EVENTS; e++) {
             if (!listed((enum commit_state)s, (enum commit_event)e))
@@ -307,13 +296,12 @@ static void test_every_illegal_pair(void **state)
 /* Votes and reports */
 
 /* Only the last yes vote makes the leader propose COMMIT. Any other event that ends the voting means ABORT. */
-static void test_doubt_means_abort(void **state)
+TEST(test_doubt_means_abort)
 {
     static const enum commit_event events[] = {COMMIT_CHOSEN, COMMIT_REFUSED, COMMIT_OVERDUE};
     struct commit_branch branches[2];
     struct commit_fsm c;
 
-    (void)state;
     for (size_t i = 0; i < 3; i++) {
         set_up(&c, branches, COMMIT_PREPARING, MISSING);
         (void)commit_fsm_step(&c, events[i]);
@@ -328,13 +316,12 @@ static void test_doubt_means_abort(void **state)
 
 /* A staged transaction commits if its client or the agents report all branches as prepared. Any other decision
  * is ABORT. */
-static void test_how_staged_ones_are_decided(void **state)
+TEST(test_how_staged_ones_are_decided)
 {
     static const enum commit_state states[] = {COMMIT_STAGING, COMMIT_STAGED, COMMIT_INSPECTING};
     struct commit_branch branches[2];
     struct commit_fsm c;
 
-    (void)state;
     for (size_t i = 0; i < 3; i++) {
         for (int asked = 0; asked < 2; asked++) {
             set_up(&c, branches, states[i], MISSING);
@@ -362,13 +349,12 @@ static void test_how_staged_ones_are_decided(void **state)
     }
 }
 
-static void test_votes(void **state)
+TEST(test_votes)
 {
     struct commit_branch branches[2];
     struct branch_ref out[2];
     struct commit_fsm c;
 
-    (void)state;
     set_up(&c, branches, COMMIT_PREPARING, MISSING);
     assert_int_equal(commit_fsm_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0); /* the earlier yes counts */
     assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
@@ -390,12 +376,11 @@ static void test_votes(void **state)
     assert_int_equal(branches[1].state, BRANCH_FINISHING);
 }
 
-static void test_completion(void **state)
+TEST(test_completion)
 {
     struct commit_branch branches[2];
     struct commit_fsm c;
 
-    (void)state;
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     assert_false(commit_fsm_completed(&c));
     branches[1].kind = BRANCH_DIRECT; /* the client finishes this branch */
@@ -413,7 +398,7 @@ static void test_completion(void **state)
 }
 
 /* A duplicate report changes nothing, and the client's report does not cover branches that agents finish. */
-static void test_branches_commit_turn_by_turn(void **state)
+TEST(test_branches_commit_turn_by_turn)
 {
     struct commit_branch b[] = {{.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_LAST},
                                 {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_LAST},
@@ -422,7 +407,6 @@ static void test_branches_commit_turn_by_turn(void **state)
                                 {.state = BRANCH_FINISHING, .kind = BRANCH_DIRECT}};
     struct commit_fsm c;
 
-    (void)state;
     commit_fsm_init(&c, VERDICT_ABORT, false, b, 5);
     (void)commit_fsm_step(&c, COMMIT_DECISION_LOGGED);
     assert_false(commit_fsm_is_waiting(&c, &b[0]) || commit_fsm_awaits_client(&c));
@@ -439,41 +423,15 @@ static void test_branches_commit_turn_by_turn(void **state)
     assert_false(commit_fsm_completed(&c));
 }
 
-static void test_reported_twice(void **state)
+TEST(test_reported_twice)
 {
     struct commit_branch branches[2];
     struct commit_fsm c;
 
-    (void)state;
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     branches[0].kind = BRANCH_DIRECT;
     assert_int_equal(commit_fsm_report_direct(&c), COMMIT_DO_COMPLETE);
     assert_int_equal(commit_fsm_report(&c, &branches[0]), COMMIT_DO_COMPLETE);
     assert_int_equal(branches[0].state, BRANCH_DONE);
     assert_int_equal(branches[1].state, BRANCH_FINISHING);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_decision_is_never_reversed),
-        cmocka_unit_test(test_no_commit_without_all_votes),
-        cmocka_unit_test(test_a_staged_transaction_is_aborted_only_for_a_reason),
-        cmocka_unit_test(test_the_state_follows_the_log),
-        cmocka_unit_test(test_a_decision_is_kept_until_every_branch_is_finished),
-        cmocka_unit_test(test_a_step_starts_what_the_next_state_waits_for),
-        cmocka_unit_test(test_clients_are_answered_exactly_when_the_outcome_is_known),
-        cmocka_unit_test(test_requests_and_late_events_are_accepted),
-        cmocka_unit_test(test_every_state_is_reached_and_can_reach_the_end),
-        cmocka_unit_test(test_no_row_is_hidden_by_another),
-        cmocka_unit_test(test_every_illegal_pair),
-        cmocka_unit_test(test_doubt_means_abort),
-        cmocka_unit_test(test_how_staged_ones_are_decided),
-        cmocka_unit_test(test_votes),
-        cmocka_unit_test(test_completion),
-        cmocka_unit_test(test_branches_commit_turn_by_turn),
-        cmocka_unit_test(test_reported_twice),
-    };
-
-    return cmocka_run_group_tests(tests, take_all_steps, NULL);
 }

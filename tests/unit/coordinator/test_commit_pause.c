@@ -1,5 +1,6 @@
 /* test_commit_pause: the leader holds back commits for restore points and snapshots. */
 #include "coordinator/leader/commit_pause.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
 enum { NO_EVENT = -1 };
@@ -55,14 +56,13 @@ static void report_resolved(struct kit *k, uint64_t sequence)
     (void)kit_ask(k, &(struct wire_message){WIRE_RESOLVED, .outcome = {kit_id(k, sequence)}});
 }
 
-static void test_commits_and_stages_wait_but_aborts_do_not(void **state)
+TEST(test_commits_and_stages_wait_but_aborts_do_not)
 {
     struct watched_hold w;
     struct kit *k = held(&w);
     uint32_t staging = stage(k), asked = ask_commit(k, 2);
     uint32_t aborted = kit_decide(k, 3, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
 
-    (void)state;
     kit_pass(k, 500);
     kit_expect_silence(k, staging);
     kit_expect_silence(k, asked);
@@ -74,12 +74,11 @@ static void test_commits_and_stages_wait_but_aborts_do_not(void **state)
     kit_free(k);
 }
 
-static void test_earlier_proposals_are_applied_first(void **state)
+TEST(test_earlier_proposals_are_applied_first)
 {
     struct kit *k = kit_new(NULL);
     struct watched_hold w;
 
-    (void)state;
     (void)ask_commit(k, 1);
     hold(k, &w, PAUSE_APPLIED, NULL);
     kit_flush(k);
@@ -90,12 +89,11 @@ static void test_earlier_proposals_are_applied_first(void **state)
     kit_free(k);
 }
 
-static void test_the_fence_hits_a_kept_commit(void **state)
+TEST(test_the_fence_hits_a_kept_commit)
 {
     struct watched_hold w;
     struct kit *k = held(&w);
 
-    (void)state;
     (void)ask_commit(k, 1);
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
@@ -105,9 +103,8 @@ static void test_the_fence_hits_a_kept_commit(void **state)
     kit_free(k);
 }
 
-static void test_a_deposed_leader_confirms_nothing(void **state)
+TEST(test_a_deposed_leader_confirms_nothing)
 {
-    (void)state;
     for (int knows = 0; knows < 2; knows++) {
         struct watched_hold w;
         struct kit *k = held(&w);
@@ -127,13 +124,12 @@ static void test_a_deposed_leader_confirms_nothing(void **state)
     }
 }
 
-static void test_commits_get_half_of_the_time(void **state)
+TEST(test_commits_get_half_of_the_time)
 {
     struct watched_hold first, second, third;
     struct kit *k = held(&first);
     uint32_t asked = ask_commit(k, 1);
 
-    (void)state;
     hold(k, &second, PAUSE_APPLIED, NULL);
     hold(k, &third, PAUSE_APPLIED, NULL);
     kit_pass(k, PAUSE_DEFAULT_MS);
@@ -150,13 +146,12 @@ static void test_commits_get_half_of_the_time(void **state)
     kit_free(k);
 }
 
-static void test_an_operators_commit_ends_the_hold(void **state)
+TEST(test_an_operators_commit_ends_the_hold)
 {
     struct watched_hold w;
     struct kit *k = held(&w);
     const struct txid id = kit_id(k, 1);
 
-    (void)state;
     (void)kit_found(k, 1, 1, 10);
     assert_int_equal(leader_resolve(k->d, k->now, KIT_WALL, &id, VERDICT_COMMIT, kit_on_done, k, NULL), TX_OK);
     commit_pause_release(k->d, w.id);
@@ -183,24 +178,22 @@ static struct kit *waiting_for_the_second(struct watched_hold *w)
     return k;
 }
 
-static void test_lazy_reports_pause_no_commits(void **state)
+TEST(test_lazy_reports_pause_no_commits)
 {
     struct watched_hold w;
     struct kit *k = waiting_for_the_second(&w);
 
-    (void)state;
     report_resolved(k, 2);
     expect_event(k, &w, PAUSE_READY);
     kit_free(k);
 }
 
-static void test_agents_take_over_from_a_silent_client(void **state)
+TEST(test_agents_take_over_from_a_silent_client)
 {
     struct watched_hold w;
     struct kit *k = waiting_for_the_second(&w);
     uint32_t pull = kit_pull(k, NULL, 0);
 
-    (void)state;
     kit_pass(k, 100);
     kit_expect_work(k, pull, TASK_COMMIT, 2);
     (void)kit_report(k, 2, 2, REPORT_COMMITTED);
@@ -208,13 +201,12 @@ static void test_agents_take_over_from_a_silent_client(void **state)
     kit_free(k);
 }
 
-static void test_a_stuck_branch_concerns_only_its_resource(void **state)
+TEST(test_a_stuck_branch_concerns_only_its_resource)
 {
     struct kit *k = kit_new(NULL);
     struct watched_hold stuck, other;
     uint32_t asked;
 
-    (void)state;
     (void)ask_commit(k, 1);
     kit_turn(k);
     hold(k, &stuck, PAUSE_FINISHED, "bank_b");
@@ -228,13 +220,12 @@ static void test_a_stuck_branch_concerns_only_its_resource(void **state)
     kit_free(k);
 }
 
-static void test_only_a_snapshot_lets_staged_ones_commit(void **state)
+TEST(test_only_a_snapshot_lets_staged_ones_commit)
 {
     struct kit *k = kit_new(NULL);
     struct watched_hold point, snapshot;
     uint32_t asked;
 
-    (void)state;
     (void)stage(k);
     hold(k, &point, PAUSE_APPLIED, NULL);
     hold(k, &snapshot, PAUSE_FINISHED, NULL);
@@ -272,13 +263,12 @@ static uint64_t expect_held(struct kit *k, uint32_t asked, int code)
     return m.paused.index;
 }
 
-static void test_duplicates_change_nothing(void **state)
+TEST(test_duplicates_change_nothing)
 {
     struct kit *k = kit_new(NULL);
     uint64_t index = expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK);
     uint32_t asked;
 
-    (void)state;
     assert_int_equal(expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK), index);
     expect_held(k, ask_hold(k, 7, index, NULL), TX_OK);
     expect_held(k, ask_hold(k, 7, index, NULL), TX_OK);
@@ -289,12 +279,11 @@ static void test_duplicates_change_nothing(void **state)
     kit_free(k);
 }
 
-static void test_a_broken_hold_is_not_confirmed(void **state)
+TEST(test_a_broken_hold_is_not_confirmed)
 {
     struct kit *k = kit_new(NULL);
     uint64_t index = expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK);
 
-    (void)state;
     kit_pass(k, PAUSE_DEFAULT_MS);
     expect_held(k, ask_hold(k, 7, index, NULL), TX_ETIMEOUT);
     kit_fail_over(k);
@@ -304,12 +293,11 @@ static void test_a_broken_hold_is_not_confirmed(void **state)
     kit_free(k);
 }
 
-static void test_refusals(void **state)
+TEST(test_refusals)
 {
     struct kit *k = kit_new(&(struct leader_options){.snapshot_clients = "audit,reports"});
     struct watched_hold w;
 
-    (void)state;
     kit_as(k, 1, "shop");
     assert_non_null(
         strstr(kit_expect_error(k, ask_hold(k, 1, 0, "bank_a"), TX_EDENIED).text, "snapshot_clients"));
@@ -324,25 +312,4 @@ static void test_refusals(void **state)
                                         NULL),
                      TX_EINVAL);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commits_and_stages_wait_but_aborts_do_not),
-        cmocka_unit_test(test_earlier_proposals_are_applied_first),
-        cmocka_unit_test(test_the_fence_hits_a_kept_commit),
-        cmocka_unit_test(test_a_deposed_leader_confirms_nothing),
-        cmocka_unit_test(test_commits_get_half_of_the_time),
-        cmocka_unit_test(test_an_operators_commit_ends_the_hold),
-        cmocka_unit_test(test_lazy_reports_pause_no_commits),
-        cmocka_unit_test(test_agents_take_over_from_a_silent_client),
-        cmocka_unit_test(test_a_stuck_branch_concerns_only_its_resource),
-        cmocka_unit_test(test_only_a_snapshot_lets_staged_ones_commit),
-        cmocka_unit_test(test_duplicates_change_nothing),
-        cmocka_unit_test(test_a_broken_hold_is_not_confirmed),
-        cmocka_unit_test(test_refusals),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

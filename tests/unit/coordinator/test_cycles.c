@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/cycles.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { NODES = 12, GRAPHS = 2000, FAR = 1000, RING = 50000 };
 
@@ -56,11 +56,10 @@ static struct cycle_edge best_on_a_cycle(const struct cycle_graph *g)
     return best;
 }
 
-static void every_cycle_is_found_and_its_best_victim_breaks_it(void **state)
+TEST(every_cycle_is_found_and_its_best_victim_breaks_it)
 {
     size_t victims = 0, n;
 
-    (void)state;
     for (unsigned seed = 0; seed < GRAPHS; seed++) {
         struct cycle_graph g = random_graph(seed, true);
         struct cycle_edge best = best_on_a_cycle(&g);
@@ -80,9 +79,8 @@ static void every_cycle_is_found_and_its_best_victim_breaks_it(void **state)
     assert_true(victims > GRAPHS / 2);
 }
 
-static void no_victim_without_a_cycle(void **state)
+TEST(no_victim_without_a_cycle)
 {
-    (void)state;
     for (unsigned seed = 0; seed < GRAPHS; seed++) {
         struct cycle_graph g = random_graph(seed, false);
 
@@ -90,26 +88,14 @@ static void no_victim_without_a_cycle(void **state)
     }
 }
 
-static void one_victim_breaks_a_long_ring(void **state)
+TEST(one_victim_breaks_a_long_ring)
 {
     struct cycle_graph g = {RING, RING, edges};
 
-    (void)state;
     for (size_t i = 0; i < RING; i++)
         edges[i] = (struct cycle_edge){i, (i + 1) % RING, 1 + i};
     assert_int_equal(cycles_find(&g, path), RING);
     cycles_remove(&g, path[0]);
     assert_int_equal(g.n_edges, RING - 1);
     assert_int_equal(cycles_find(&g, path), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_cycle_is_found_and_its_best_victim_breaks_it),
-        cmocka_unit_test(no_victim_without_a_cycle),
-        cmocka_unit_test(one_victim_breaks_a_long_ring),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "libtx/client/open_txns.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
@@ -121,9 +122,8 @@ static void end_all(void)
 }
 
 /* The first two transactions wait for each other. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&s, 0, sizeof s);
     open_txns_init(&s.open_txns);
     s.k = kit_new(&(struct leader_options){.deadlock_timeout_ms = 1000});
@@ -134,17 +134,14 @@ static int set_up(void **state)
         begin(i, (uint64_t)i + 1);
         pass(STEP_MS);
     }
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     end_all();
     open_txns_release(&s.open_txns);
     if (s.k != NULL)
         kit_free(s.k);
-    return 0;
 }
 
 static void expect_victims(uint64_t after_ms, unsigned bits)
@@ -153,9 +150,10 @@ static void expect_victims(uint64_t after_ms, unsigned bits)
     assert_int_equal(victims(), bits);
 }
 
-static void the_youngest_is_cancelled_within_two_seconds_and_before_its_end(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(the_youngest_is_cancelled_within_two_seconds_and_before_its_end)
 {
-    (void)state;
     expect_victims(800, 0);
     expect_victims(1000, 2);
     assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across bank_a, bank_b with 000000000000abcd-1-1-"));
@@ -178,9 +176,8 @@ static bool may_cancel(int i, const char *resource, uint16_t branch, uint64_t ba
     return strstr(m.finished.text, "has not chosen") == NULL;
 }
 
-static void an_agent_cancels_only_what_the_leader_chose(void **state)
+TEST(an_agent_cancels_only_what_the_leader_chose)
 {
-    (void)state;
     assert_false(may_cancel(1, "bank_a", 1, 2, 7));
     expect_victims(1800, 2);
     assert_true(may_cancel(1, "bank_a", 1, 2, 7));
@@ -194,9 +191,8 @@ static void an_agent_cancels_only_what_the_leader_chose(void **state)
     assert_false(may_cancel(1, "bank_a", 1, 99, 7));
 }
 
-static void young_transactions_cause_no_message(void **state)
+TEST(young_transactions_cause_no_message)
 {
-    (void)state;
     for (int i = 0; i < 30; i++) {
         open_txns_remove(&s.txn[i % TXNS]);
         begin(i % TXNS, 1);
@@ -205,9 +201,8 @@ static void young_transactions_cause_no_message(void **state)
     assert_int_equal(s.reports + s.questions, 0);
 }
 
-static void messages_end_with_the_last_old_transaction(void **state)
+TEST(messages_end_with_the_last_old_transaction)
 {
-    (void)state;
     pass(LONG_MS);
     end_all();
     pass(500);
@@ -217,9 +212,8 @@ static void messages_end_with_the_last_old_transaction(void **state)
     assert_int_equal(s.reports + s.questions, 0);
 }
 
-static void slow_databases_are_asked_less_often(void **state)
+TEST(slow_databases_are_asked_less_often)
 {
-    (void)state;
     s.waits[0] = "";
     pass(LONG_MS);
     s.questions = 0;
@@ -228,18 +222,16 @@ static void slow_databases_are_asked_less_often(void **state)
     assert_in_range(s.questions / 2, 2, LONG_MS / (2 * s.answer_ms) + 1);
 }
 
-static void a_committing_transaction_is_spared(void **state)
+TEST(a_committing_transaction_is_spared)
 {
-    (void)state;
     open_txns_begin_end(&s.txn[1]);
     expect_victims(LONG_MS, 1);
 }
 
-static void a_commit_that_overtakes_the_choice_wins(void **state)
+TEST(a_commit_that_overtakes_the_choice_wins)
 {
     struct leader_counters n = {0};
 
-    (void)state;
     pass(1150);
     s.is_silent = true;
     pass(500);
@@ -251,16 +243,14 @@ static void a_commit_that_overtakes_the_choice_wins(void **state)
     kit_expect_outcome(s.k, 2, TX_OUTCOME_PENDING);
 }
 
-static void waits_of_changing_statements_are_no_deadlock(void **state)
+TEST(waits_of_changing_statements_are_no_deadlock)
 {
-    (void)state;
     s.statements_change = true;
     expect_victims(LONG_MS, 0);
 }
 
-static void a_report_from_before_the_waits_does_not_count(void **state)
+TEST(a_report_from_before_the_waits_does_not_count)
 {
-    (void)state;
     s.waits[0] = "";
     pass(LONG_MS);
     s.is_silent = true;
@@ -270,32 +260,28 @@ static void a_report_from_before_the_waits_does_not_count(void **state)
     assert_int_equal(victims(), 0);
 }
 
-static void a_cycle_in_one_database_is_left_to_it(void **state)
+TEST(a_cycle_in_one_database_is_left_to_it)
 {
-    (void)state;
     s.waits[0] = WAIT(1, "2") "," WAIT(2, "1");
     s.waits[1] = "";
     expect_victims(LONG_MS, 0);
 }
 
-static void a_transaction_that_only_queues_is_spared(void **state)
+TEST(a_transaction_that_only_queues_is_spared)
 {
-    (void)state;
     s.waits[0] = WAIT(2, "3") "," WAIT(3, "1");
     expect_victims(LONG_MS, 2);
 }
 
-static void a_session_that_two_claim_makes_no_victim(void **state)
+TEST(a_session_that_two_claim_makes_no_victim)
 {
-    (void)state;
     open_txns_remove(&s.txn[2]);
     begin(2, 2);
     expect_victims(LONG_MS, 0);
 }
 
-static void another_is_chosen_if_cancelling_fails(void **state)
+TEST(another_is_chosen_if_cancelling_fails)
 {
-    (void)state;
     expect_victims(LONG_MS, 2);
     expect_victims(2 * LONG_MS, 3);
 }
@@ -311,29 +297,26 @@ static void fail_over(void)
     kit_agent(k);
 }
 
-static void a_new_leader_keeps_the_victim(void **state)
+TEST(a_new_leader_keeps_the_victim)
 {
-    (void)state;
     expect_victims(2000, 2);
     fail_over();
     expect_victims(LONG_MS, 2);
 }
 
-static void a_leader_can_switch_detection_off(void **state)
+TEST(a_leader_can_switch_detection_off)
 {
-    (void)state;
     s.k->options.deadlock_timeout_ms = 0;
     fail_over();
     expect_victims(LONG_MS, 0);
     assert_int_equal(s.reports + s.questions, 1);
 }
 
-static void damaged_reports_and_answers_make_no_victim(void **state)
+TEST(damaged_reports_and_answers_make_no_victim)
 {
     struct buf memory = {0};
     size_t len = open_txns_fill_report(&s.open_txns, s.k->session, s.k->now + LONG_MS, &memory).len;
 
-    (void)state;
     s.waits[0] = "1,null,{\"backend\":2,\"holders\":7}," WAIT(3, "  -1 x assent-");
     for (size_t i = 0; i < len; i++) {
         send_list((struct wire_list){memory.data, i});
@@ -348,9 +331,8 @@ static void damaged_reports_and_answers_make_no_victim(void **state)
 
 #define STAMP(backend, stamp) "\"stamps\":[{\"backend\":" #backend ",\"stamp\":" #stamp "}],"
 
-static void another_session_with_the_same_number_makes_no_victim(void **state)
+TEST(another_session_with_the_same_number_makes_no_victim)
 {
-    (void)state;
     s.branch[0][0].stamp = 5;
     s.more = STAMP(1, 6);
     expect_victims(LONG_MS, 0);
@@ -360,21 +342,19 @@ static void another_session_with_the_same_number_makes_no_victim(void **state)
     expect_victims(1000, 2);
 }
 
-static void an_agent_without_stamps_is_trusted(void **state)
+TEST(an_agent_without_stamps_is_trusted)
 {
-    (void)state;
     s.branch[0][0].stamp = 5;
     expect_victims(2000, 2);
 }
 
 /* The agent still has a connection from before the server's restart. */
-static void an_agents_former_session_makes_no_victim(void **state)
+TEST(an_agents_former_session_makes_no_victim)
 {
     static const char format[] = STAMP(0, 6) "\"branches\":[{\"backend\":1,\"gid\":\"%s\",\"stamp\":%d}],";
     static char more[256];
     char gid[GID_SIZE];
 
-    (void)state;
     s.branch[0][0].wire.backend = s.branch[0][1].wire.backend = 0;
     gid_format(&s.txn[0].id, 1, gid);
     s.more = more;
@@ -401,9 +381,8 @@ static void wait_for_named_lock(void)
     open_txns_begin_wait(&s.txn[1], open_txns_thread(), 1);
 }
 
-static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
+TEST(a_named_lock_closes_a_cycle_and_nothing_is_cancelled)
 {
-    (void)state;
     wait_for_named_lock();
     expect_victims(1800, 2);
     assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across lock \"x\", bank_b with "));
@@ -411,19 +390,17 @@ static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
     assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 0);
 }
 
-static void a_queued_request_that_was_given_up_makes_no_victim(void **state)
+TEST(a_queued_request_that_was_given_up_makes_no_victim)
 {
-    (void)state;
     wait_for_named_lock();
     open_txns_end_wait(&s.txn[1]);
     expect_victims(LONG_MS, 0);
 }
 
-static void a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored(void **state)
+TEST(a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored)
 {
     struct leader_counters n = {0};
 
-    (void)state;
     wait_for_named_lock();
     for (int i = 0; i < LONG_MS / STEP_MS && n.deadlocks == 0; i++) {
         s.is_silent = true;
@@ -437,43 +414,9 @@ static void a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored(void 
     assert_int_equal(victims(), 0);
 }
 
-static void a_transaction_of_another_open_session_is_not_taken(void **state)
+TEST(a_transaction_of_another_open_session_is_not_taken)
 {
-    (void)state;
     s.txn[0].id.session = kit_session(s.k, 5);
     s.txn[0].id.nonce = 5;
     expect_victims(LONG_MS, 0);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_youngest_is_cancelled_within_two_seconds_and_before_its_end),
-        TEST(an_agent_cancels_only_what_the_leader_chose),
-        TEST(young_transactions_cause_no_message),
-        TEST(messages_end_with_the_last_old_transaction),
-        TEST(slow_databases_are_asked_less_often),
-        TEST(a_committing_transaction_is_spared),
-        TEST(a_commit_that_overtakes_the_choice_wins),
-        TEST(waits_of_changing_statements_are_no_deadlock),
-        TEST(a_report_from_before_the_waits_does_not_count),
-        TEST(a_cycle_in_one_database_is_left_to_it),
-        TEST(a_transaction_that_only_queues_is_spared),
-        TEST(a_session_that_two_claim_makes_no_victim),
-        TEST(another_session_with_the_same_number_makes_no_victim),
-        TEST(an_agent_without_stamps_is_trusted),
-        TEST(an_agents_former_session_makes_no_victim),
-        TEST(a_named_lock_closes_a_cycle_and_nothing_is_cancelled),
-        TEST(a_queued_request_that_was_given_up_makes_no_victim),
-        TEST(a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored),
-        TEST(a_transaction_of_another_open_session_is_not_taken),
-        TEST(another_is_chosen_if_cancelling_fails),
-        TEST(a_new_leader_keeps_the_victim),
-        TEST(a_leader_can_switch_detection_off),
-        TEST(damaged_reports_and_answers_make_no_victim),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Tests of snapshots between nodes, piece by piece: what the leader sends when, and what a follower accepts. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_play_kit.h"
 
 #include "coordinator/raft/step.h"
@@ -39,9 +40,8 @@ static void begin_shipping(void)
     assert_pieces(2, 4, 4 * CHUNK);
 }
 
-static void four_pieces_are_in_flight(void **state)
+TEST(four_pieces_are_in_flight)
 {
-    (void)state;
     begin_shipping();
     confirm(2, TERM, INDEX, CHUNK);
     assert_pieces(2, 1, 5 * CHUNK);
@@ -53,9 +53,8 @@ static void four_pieces_are_in_flight(void **state)
     net_close(&net);
 }
 
-static void wrong_acknowledgements_are_ignored(void **state)
+TEST(wrong_acknowledgements_are_ignored)
 {
-    (void)state;
     begin_shipping();
     confirm(2, TERM + 1, INDEX, CHUNK);
     confirm(2, TERM, INDEX + 1, CHUNK);
@@ -68,9 +67,8 @@ static void wrong_acknowledgements_are_ignored(void **state)
     net_close(&net);
 }
 
-static void one_piece_is_resent_after_a_pause(void **state)
+TEST(one_piece_is_resent_after_a_pause)
 {
-    (void)state;
     begin_shipping();
     confirm(2, TERM, INDEX, CHUNK);
     forget();
@@ -86,9 +84,8 @@ static void one_piece_is_resent_after_a_pause(void **state)
     net_close(&net);
 }
 
-static void transfer_without_progress_ends(void **state)
+TEST(transfer_without_progress_ends)
 {
-    (void)state;
     begin_shipping();
     jump(5000);
     confirm(2, TERM, INDEX, CHUNK);
@@ -101,9 +98,8 @@ static void transfer_without_progress_ends(void **state)
     net_close(&net);
 }
 
-static void transfers_are_independent(void **state)
+TEST(transfers_are_independent)
 {
-    (void)state;
     begin_shipping();
     ship(2, INDEX + 1, 10);
     ship(3, INDEX + 1, 10);
@@ -116,9 +112,8 @@ static void transfers_are_independent(void **state)
     net_close(&net);
 }
 
-static void transfers_end_with_their_term(void **state)
+TEST(transfers_end_with_their_term)
 {
-    (void)state;
     lead();
     ship(2, INDEX, 10);
     ask_vote(3, 4, 9, 3);
@@ -147,9 +142,8 @@ static void commit(size_t n)
     wait_for_disk();
 }
 
-static void file_is_read_at_once_and_again(void **state)
+TEST(file_is_read_at_once_and_again)
 {
-    (void)state;
     lead();
     install_snapshot_send(node(), 2, net.nodes[2].address); /* there is no file yet */
     commit(40);
@@ -161,9 +155,8 @@ static void file_is_read_at_once_and_again(void **state)
     net_close(&net);
 }
 
-static void snapshots_follow_the_growth_of_the_log(void **state)
+TEST(snapshots_follow_the_growth_of_the_log)
 {
-    (void)state;
     lead();
     commit(97);
     assert_int_equal(status().snapshot_index, 100);
@@ -208,7 +201,7 @@ static int64_t offer(uint64_t from, struct replog_piece piece)
     return (int64_t)ack->received;
 }
 
-static void pieces_are_taken_in_order(void **state)
+TEST(pieces_are_taken_in_order)
 {
     static const struct {
         uint64_t from, term, index, total, offset;
@@ -230,7 +223,6 @@ static void pieces_are_taken_in_order(void **state)
     };
     static const uint8_t data[10];
 
-    (void)state;
     begin();
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         struct replog_piece p = {steps[i].term,   steps[i].index, steps[i].total,
@@ -271,9 +263,8 @@ static bool installs(uint64_t index, uint64_t term, uint64_t config_index)
     return status().installs == 1;
 }
 
-static void only_a_consistent_snapshot_is_installed(void **state)
+TEST(only_a_consistent_snapshot_is_installed)
 {
-    (void)state;
     begin();
     assert_false(installs(INDEX + 1, TERM, 1));
     assert_false(installs(INDEX, 0, 1));
@@ -289,9 +280,8 @@ static void only_a_consistent_snapshot_is_installed(void **state)
     net_close(&net);
 }
 
-static void node_stops_while_it_installs(void **state)
+TEST(node_stops_while_it_installs)
 {
-    (void)state;
     begin();
     wait_for_disk();
     offer_file(INDEX, TERM, 1);
@@ -310,9 +300,8 @@ static int refuse_snapshot(void *ctx, const void *data, size_t len, struct tx_er
     return err_set(e, TX_ECORRUPT, "unreadable");
 }
 
-static void refused_snapshot_is_fatal(void **state)
+TEST(refused_snapshot_is_fatal)
 {
-    (void)state;
     begin();
     node()->cb.restore = refuse_snapshot;
     offer_file(INDEX, TERM, 1);
@@ -322,12 +311,11 @@ static void refused_snapshot_is_fatal(void **state)
 }
 
 /* The snapshot's configuration is unreadable, so a fatal error shows that the node used it. */
-static void own_snapshot_counts_only_if_it_is_newer(void **state)
+TEST(own_snapshot_counts_only_if_it_is_newer)
 {
     uint8_t config[16] = {0};
     struct snapshot s = {.index = INDEX, .config = {.data = config, .len = sizeof config}};
 
-    (void)state;
     begin();
     assert_true(installs(INDEX, TERM, 1));
     node()->snapshotting = true;
@@ -340,25 +328,8 @@ static void own_snapshot_counts_only_if_it_is_newer(void **state)
     net_close(&net);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(four_pieces_are_in_flight),
-        cmocka_unit_test(wrong_acknowledgements_are_ignored),
-        cmocka_unit_test(one_piece_is_resent_after_a_pause),
-        cmocka_unit_test(transfer_without_progress_ends),
-        cmocka_unit_test(transfers_are_independent),
-        cmocka_unit_test(transfers_end_with_their_term),
-        cmocka_unit_test(file_is_read_at_once_and_again),
-        cmocka_unit_test(snapshots_follow_the_growth_of_the_log),
-        cmocka_unit_test(pieces_are_taken_in_order),
-        cmocka_unit_test(only_a_consistent_snapshot_is_installed),
-        cmocka_unit_test(node_stops_while_it_installs),
-        cmocka_unit_test(refused_snapshot_is_fatal),
-        cmocka_unit_test(own_snapshot_counts_only_if_it_is_newer),
-    };
-
     log_init("test_install_snapshot", LOG_WARN);
     log_divert(on_logged, NULL);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
 /* test_leader: what the leader does, request by request: sessions, decisions, votes, phase two, ends. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 /* Direct branches */
 
-static void test_direct_commit(void **state)
+TEST(test_direct_commit)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_direct);
@@ -11,7 +12,6 @@ static void test_direct_commit(void **state)
     const struct range one = {1, 1};
     uint32_t beat;
 
-    (void)state;
     kit_expect_silence(k, ask); /* no answer before the decision is logged */
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
@@ -32,14 +32,13 @@ static void test_direct_commit(void **state)
 }
 
 /* Duplicate requests get the same verdict, and the transaction is decided only once. */
-static void test_duplicates(void **state)
+TEST(test_duplicates)
 {
     struct kit *k = kit_new(NULL);
     uint32_t a, b, c, late;
     const struct range one = {1, 1};
     struct leader_counters n;
 
-    (void)state;
     a = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     b = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_flush(k);
@@ -66,13 +65,12 @@ static void test_duplicates(void **state)
 }
 
 /* The client goes silent, so an agent commits its branches after the grace period. */
-static void test_direct_by_agent_after_grace(void **state)
+TEST(test_direct_by_agent_after_grace)
 {
     struct kit *k = kit_new(NULL);
     struct leader_counters n;
     uint32_t pull;
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     pull = kit_pull(k, NULL, 0);
@@ -107,12 +105,11 @@ static uint32_t decide_logged(struct kit *k, uint64_t sequence, enum verdict ver
     return kit_ask(k, &m);
 }
 
-static void test_agents_finish(void **state)
+TEST(test_agents_finish)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = decide_logged(k, 1, VERDICT_ABORT), again;
 
-    (void)state;
     kit_turn(k);
     kit_expect_silence(k, ask);
     kit_expect_work(k, pull, TASK_ROLLBACK, 1);
@@ -128,14 +125,13 @@ static void test_agents_finish(void **state)
 
 /* Remote branches */
 
-static void test_remote_commit(void **state)
+TEST(test_remote_commit)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
     uint32_t decided = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     uint32_t completed = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
 
-    (void)state;
     kit_turn(k);
     kit_expect_work(k, pull, TASK_PREPARE, 1);
     kit_expect_work(k, pull, TASK_PREPARE, 2);
@@ -158,7 +154,7 @@ static void test_remote_commit(void **state)
     kit_free(k);
 }
 
-static void test_early_votes_are_not_asked_for(void **state)
+TEST(test_early_votes_are_not_asked_for)
 {
     static const struct branch_ref voted[] = {
         {1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7", RANK_WRITER},
@@ -166,7 +162,6 @@ static void test_early_votes_are_not_asked_for(void **state)
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, voted);
 
-    (void)state;
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 0);
     assert_null(kit_work(k, pull, TASK_PREPARE, 1));
@@ -175,7 +170,7 @@ static void test_early_votes_are_not_asked_for(void **state)
     kit_free(k);
 }
 
-static void test_an_early_vote_counts_only_for_its_branch(void **state)
+TEST(test_an_early_vote_counts_only_for_its_branch)
 {
     static const struct branch_ref half[] = {
         {1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7", RANK_WRITER},
@@ -183,7 +178,6 @@ static void test_an_early_vote_counts_only_for_its_branch(void **state)
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, half);
 
-    (void)state;
     kit_turn(k);
     kit_expect_silence(k, ask);
     assert_null(kit_work(k, pull, TASK_PREPARE, 1));
@@ -195,12 +189,11 @@ static void test_an_early_vote_counts_only_for_its_branch(void **state)
     kit_free(k);
 }
 
-static void test_vote_no(void **state)
+TEST(test_vote_no)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote), pull;
 
-    (void)state;
     kit_turn(k);
     pull = kit_report(k, 1, 2, REPORT_REFUSED);
     kit_turn(k);
@@ -218,12 +211,11 @@ static void test_vote_no(void **state)
     kit_free(k);
 }
 
-static void test_no_vote(void **state)
+TEST(test_no_vote)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
 
-    (void)state;
     kit_turn(k);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     for (int i = 0; i < 11; i++) {
@@ -235,12 +227,11 @@ static void test_no_vote(void **state)
     kit_free(k);
 }
 
-static void test_read_only_votes(void **state)
+TEST(test_read_only_votes)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
 
-    (void)state;
     kit_turn(k);
     (void)kit_report(k, 1, 1, REPORT_READ_ONLY);
     (void)kit_report(k, 1, 2, REPORT_READ_ONLY);
@@ -250,13 +241,12 @@ static void test_read_only_votes(void **state)
     kit_free(k);
 }
 
-static void test_mixed_commit(void **state)
+TEST(test_mixed_commit)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_mixed);
     const struct range one = {1, 1};
 
-    (void)state;
     kit_turn(k);
     assert_null(kit_work(k, pull, TASK_PREPARE, 1));
     kit_expect_work(k, pull, TASK_PREPARE, 2);
@@ -274,12 +264,11 @@ static void test_mixed_commit(void **state)
 
 /* Messages can be lost, so the leader resends work that gets no report. A dead agent's work goes to another
  * agent. */
-static void test_work_again(void **state)
+TEST(test_work_again)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_turn(k);
     kit_expect_work(k, pull, TASK_PREPARE, 1);
@@ -300,13 +289,12 @@ static void test_work_again(void **state)
 }
 
 /* The leader answers the same PULL again when there is new work, but stops if the agent stays silent. */
-static void test_a_pull_stays_open(void **state)
+TEST(test_a_pull_stays_open)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
     size_t n;
 
-    (void)state;
     for (uint64_t sequence = 1; sequence <= 3; sequence++) {
         (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
         kit_turn(k);
@@ -324,12 +312,11 @@ static void test_a_pull_stays_open(void **state)
 }
 
 /* Statements went to the first agent of the resource, so nobody else can prepare. */
-static void test_prepare_goes_to_the_first_agent(void **state)
+TEST(test_prepare_goes_to_the_first_agent)
 {
     struct kit *k = kit_new(NULL);
     uint32_t second = kit_pull_as(k, "agent-b", 2, true, NULL, 0), first;
 
-    (void)state;
     kit_pass(k, 3600); /* the first agent's PULL expires */
     second = kit_pull_as(k, "agent-b", 2, false, NULL, 0);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
@@ -368,12 +355,11 @@ static void expect_taken(struct kit *k, uint32_t pull)
 
 /* A new instance of an agent takes over the name at once. If the old one keeps pulling, it gets no work, and
  * the leader reports a name clash. */
-static void test_two_agents_of_one_name(void **state)
+TEST(test_two_agents_of_one_name)
 {
     struct kit *k = kit_new(NULL);
     struct leader_name_clash n;
 
-    (void)state;
     expect_taken(k, kit_pull_as(k, "agent-a", 2, true, NULL, 0));
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
     assert_null(leader_clashing_name(k->d, k->now)); /* the PULL may just have been delayed */
@@ -394,7 +380,7 @@ static void test_two_agents_of_one_name(void **state)
     kit_free(k);
 }
 
-static void test_unknown_resource(void **state)
+TEST(test_unknown_resource)
 {
     static const struct branch_ref branches[] = {{.number = 1, .resource = "bank_a"},
                                                  {.number = 2, .resource = "bnak_b"}};
@@ -402,7 +388,6 @@ static void test_unknown_resource(void **state)
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, branches);
     const struct decision *decision;
 
-    (void)state;
     kit_expect_silence(k, ask); /* ABORT is logged first, so that a late duplicate cannot commit */
     kit_turn(k);
     assert_string_equal(kit_expect_decided(k, ask, VERDICT_ABORT).reason,
@@ -414,12 +399,11 @@ static void test_unknown_resource(void **state)
     kit_free(k);
 }
 
-static void test_no_living_agent(void **state)
+TEST(test_no_living_agent)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask;
 
-    (void)state;
     kit_pass(k, 11000);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_turn(k);
@@ -430,13 +414,12 @@ static void test_no_living_agent(void **state)
 
 /* Heuristic outcomes */
 
-static void test_hazard(void **state)
+TEST(test_hazard)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
     const struct range one = {1, 1};
 
-    (void)state;
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
@@ -452,12 +435,11 @@ static void test_hazard(void **state)
     kit_free(k);
 }
 
-static void test_finished_against_the_decision(void **state)
+TEST(test_finished_against_the_decision)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = decide_logged(k, 1, VERDICT_COMMIT);
 
-    (void)state;
     kit_turn(k);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 2, REPORT_HEURISTIC_ROLLBACK);
@@ -468,12 +450,11 @@ static void test_finished_against_the_decision(void **state)
 
 /* The leader ignores a heuristic outcome of an undecided transaction, but records one after a presumed
  * abort. */
-static void test_heuristic_without_a_record(void **state)
+TEST(test_heuristic_without_a_record)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask;
 
-    (void)state;
     (void)kit_report(k, 1, 1, REPORT_HEURISTIC_COMMIT);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
@@ -487,12 +468,11 @@ static void test_heuristic_without_a_record(void **state)
 
 /* An agent reports a prepared branch, but the transaction is committed, acknowledged and dropped before the
  * leader answers with a rollback. The commit that the agent then sees is not a heuristic outcome. */
-static void test_committed_and_forgotten(void **state)
+TEST(test_committed_and_forgotten)
 {
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, &one);
@@ -523,13 +503,12 @@ static void forget(struct kit *k, uint64_t sequence)
 
 /* Logging takes so long that the leader resends the work. The logged outcome must still finish the branch,
  * because an operator may forget the outcome and so remove the record that the work is built from. */
-static void test_a_heuristic_outcome_that_is_logged_slowly(void **state)
+TEST(test_a_heuristic_outcome_that_is_logged_slowly)
 {
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     uint32_t pull;
 
-    (void)state;
     (void)decide_logged(k, 1, VERDICT_COMMIT);
     kit_turn(k);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
@@ -550,34 +529,4 @@ static void test_a_heuristic_outcome_that_is_logged_slowly(void **state)
     kit_pass(k, 3000);
     assert_null(kit_work(k, pull, TASK_COMMIT, 2));
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_direct_commit),
-        cmocka_unit_test(test_duplicates),
-        cmocka_unit_test(test_direct_by_agent_after_grace),
-        cmocka_unit_test(test_agents_finish),
-        cmocka_unit_test(test_remote_commit),
-        cmocka_unit_test(test_early_votes_are_not_asked_for),
-        cmocka_unit_test(test_an_early_vote_counts_only_for_its_branch),
-        cmocka_unit_test(test_vote_no),
-        cmocka_unit_test(test_no_vote),
-        cmocka_unit_test(test_read_only_votes),
-        cmocka_unit_test(test_mixed_commit),
-        cmocka_unit_test(test_work_again),
-        cmocka_unit_test(test_a_pull_stays_open),
-        cmocka_unit_test(test_prepare_goes_to_the_first_agent),
-        cmocka_unit_test(test_two_agents_of_one_name),
-        cmocka_unit_test(test_unknown_resource),
-        cmocka_unit_test(test_no_living_agent),
-        cmocka_unit_test(test_hazard),
-        cmocka_unit_test(test_finished_against_the_decision),
-        cmocka_unit_test(test_a_heuristic_outcome_that_is_logged_slowly),
-        cmocka_unit_test(test_heuristic_without_a_record),
-        cmocka_unit_test(test_committed_and_forgotten),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,15 @@
 /* test_leader_admin: branches that scans discover, the leader's tracking of agents, and the operator's commands
  * and views. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 /* Discovered branches */
 
-static void test_found_pending_then_old(void **state)
+TEST(test_found_pending_then_old)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_found(k, 1, 1, 5000), ask;
 
-    (void)state;
     kit_pass(k, 100);
     assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
     kit_expect_outcome(k, 1, TX_OUTCOME_PENDING);
@@ -29,12 +29,11 @@ static void test_found_pending_then_old(void **state)
 }
 
 /* A scan's report changes nothing while the client's decision is being logged. */
-static void test_found_while_deciding(void **state)
+TEST(test_found_while_deciding)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), pull;
 
-    (void)state;
     (void)kit_found(k, 1, 1, 90000);
     kit_turn(k);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
@@ -44,13 +43,12 @@ static void test_found_while_deciding(void **state)
     kit_free(k);
 }
 
-static void test_found_of_expired_session(void **state)
+TEST(test_found_of_expired_session)
 {
     struct kit *k = kit_new(NULL);
     struct leader_counters n;
     uint32_t pull;
 
-    (void)state;
     kit_pass(k, 31000);
     pull = kit_found(k, 7, 1, 10);
     kit_turn(k);
@@ -63,13 +61,12 @@ static void test_found_of_expired_session(void **state)
 }
 
 /* A branch that shows up as prepared after its transaction has ended gets the same verdict again. */
-static void test_found_after_the_end(void **state)
+TEST(test_found_after_the_end)
 {
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     uint32_t pull;
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
@@ -86,12 +83,11 @@ static void test_found_after_the_end(void **state)
     kit_free(k);
 }
 
-static void test_found_foreign(void **state)
+TEST(test_found_foreign)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull;
 
-    (void)state;
     k->nonce++;
     pull = kit_found(k, 1, 1, 90000);
     kit_pass(k, 100);
@@ -110,13 +106,12 @@ static bool is_introduced(struct kit *k, uint32_t pull)
     return m.work.introduce == 0;
 }
 
-static void test_pulls(void **state)
+TEST(test_pulls)
 {
     struct kit *k = kit_bare(NULL);
     uint32_t first = kit_pull(k, NULL, 0), second;
     struct wire_message m;
 
-    (void)state;
     kit_flush(k);
     assert_false(is_introduced(k, first));
     kit_agent(k);
@@ -138,12 +133,11 @@ static void test_pulls(void **state)
     kit_free(k);
 }
 
-static void test_locate(void **state)
+TEST(test_locate)
 {
     struct kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}}, answer;
 
-    (void)state;
     assert_true(kit_answer(k, kit_ask(k, &m), &answer));
     assert_string_equal(answer.located.address, "tcp://127.0.0.1:7500");
     m.locate.resource = "bnak";
@@ -157,12 +151,11 @@ static void test_locate(void **state)
     kit_free(k);
 }
 
-static void test_agents_refused(void **state)
+TEST(test_agents_refused)
 {
     const struct leader_options options = {.max_agents = 1};
     struct kit *k = kit_new(&options);
 
-    (void)state;
     kit_expect_error(k, kit_pull_as(k, "agent-b", 2, true, NULL, 0), TX_EBUSY);
     kit_pass(k, 11000); /* a dead agent frees its slot */
     (void)kit_pull_as(k, "agent-b", 2, true, NULL, 0);
@@ -203,14 +196,13 @@ static int forget(struct kit *k, uint64_t sequence, struct outcome *o)
     return leader_forget(k->d, k->now, KIT_WALL + k->now, &id, on_done, o, &e);
 }
 
-static void test_resolve_and_forget(void **state)
+TEST(test_resolve_and_forget)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
     const struct range one = {1, 1};
     uint32_t pull, ask;
 
-    (void)state;
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_ENOTFOUND);
     pull = kit_found(k, 1, 1, 20000);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
@@ -236,12 +228,11 @@ static void test_resolve_and_forget(void **state)
     kit_free(k);
 }
 
-static void test_resolve_refused(void **state)
+TEST(test_resolve_refused)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
 
-    (void)state;
     (void)kit_found(k, 1, 1, 100);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     assert_int_equal(resolve(k, 1, VERDICT_ABORT, &o), TX_EREFUSED); /* the client is committing it */
@@ -255,12 +246,11 @@ static void test_resolve_refused(void **state)
 }
 
 /* The session's expiry is already proposed, so any node may soon report the transaction as aborted. */
-static void test_resolve_too_late(void **state)
+TEST(test_resolve_too_late)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
 
-    (void)state;
     for (int i = 0; i < 900; i++) {
         k->now += 50;
         leader_tick(k->d, k->now, KIT_WALL + k->now);
@@ -276,12 +266,11 @@ static void test_resolve_too_late(void **state)
 }
 
 /* The node loses leadership before it learns the result of the proposal. */
-static void test_resolve_unknown(void **state)
+TEST(test_resolve_unknown)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
 
-    (void)state;
     (void)kit_found(k, 1, 1, 100);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
     kit_flush(k);
@@ -298,14 +287,13 @@ static int remove_resource(struct kit *k, const char *name, struct outcome *o)
     return leader_remove_resource(k->d, k->now, KIT_WALL + k->now, name, on_done, o, &e);
 }
 
-static void test_remove_resource(void **state)
+TEST(test_remove_resource)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
     const struct range one = {1, 1};
     uint32_t pull;
 
-    (void)state;
     assert_int_equal(remove_resource(k, "bnak", &o), TX_ENOTFOUND);
     assert_int_equal(remove_resource(k, "bank_a", &o), TX_EREFUSED); /* its agent is alive */
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -341,7 +329,7 @@ static int ask_to_inspect(struct kit *k, const char *agent, struct outcome *o)
     return leader_inspect(k->d, k->now, &q, on_answer, o, NULL);
 }
 
-static void test_inspection_request(void **state)
+TEST(test_inspection_request)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
@@ -349,7 +337,6 @@ static void test_inspection_request(void **state)
     const struct wire_task *w;
     uint32_t pull = kit_pull(k, NULL, 0);
 
-    (void)state;
     assert_int_equal(ask_to_inspect(k, "agent-b", &o), TX_ENOTFOUND);
     assert_int_equal(ask_to_inspect(k, NULL, &o), 0);
     kit_turn(k);
@@ -411,12 +398,11 @@ static void expect_view(struct kit *k, uint64_t sequence, const char *view_state
     assert_int_equal(n, 1);
 }
 
-static void test_view_of_a_commit(void **state)
+TEST(test_view_of_a_commit)
 {
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     expect_view(k, 1, "preparing", "preparing",
                 "agent-a votes on bank_a's branch; without a vote it is rolled back in 10 s");
@@ -440,13 +426,12 @@ static void test_view_of_a_commit(void **state)
     kit_free(k);
 }
 
-static void test_view_in_doubt(void **state)
+TEST(test_view_in_doubt)
 {
     struct kit *k = kit_new(NULL);
     struct txid id = kit_id(k, 9);
     struct seen s = {0};
 
-    (void)state;
     assert_false(leader_show(k->d, k->now, KIT_WALL, &id, on_transaction, &s));
     kit_pass(k, 3000);
     (void)kit_found(k, 9, 1, 3000);
@@ -477,13 +462,12 @@ static bool on_walk(void *arg, const struct leader_transaction *t)
 }
 
 /* Views are sorted by number, whatever the order of discovery, and can start after any transaction. */
-static void test_views_are_sorted(void **state)
+TEST(test_views_are_sorted)
 {
     struct kit *k = kit_new(NULL);
     struct txid after = kit_id(k, 3);
     struct walked all = {.n = 0}, rest = {.n = 0};
 
-    (void)state;
     kit_pass(k, 3000);
     (void)kit_found(k, 9, 2, 3000);
     (void)kit_found(k, 9, 1, 3000);
@@ -510,42 +494,15 @@ static bool on_resource(void *arg, const struct leader_resource *r)
     return true;
 }
 
-static void test_view_of_resources(void **state)
+TEST(test_view_of_resources)
 {
     struct kit *k = kit_new(NULL);
     size_t n = 0;
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_mixed);
     leader_each_resource(k->d, k->now, on_resource, &n);
     assert_int_equal(n, 2);
     leader_each_resource(k->d, k->now + 10001, on_resource, &n);
     assert_int_equal(n, 4);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_found_pending_then_old),
-        cmocka_unit_test(test_found_while_deciding),
-        cmocka_unit_test(test_found_of_expired_session),
-        cmocka_unit_test(test_found_after_the_end),
-        cmocka_unit_test(test_found_foreign),
-        cmocka_unit_test(test_pulls),
-        cmocka_unit_test(test_locate),
-        cmocka_unit_test(test_agents_refused),
-        cmocka_unit_test(test_resolve_and_forget),
-        cmocka_unit_test(test_resolve_refused),
-        cmocka_unit_test(test_resolve_too_late),
-        cmocka_unit_test(test_resolve_unknown),
-        cmocka_unit_test(test_remove_resource),
-        cmocka_unit_test(test_inspection_request),
-        cmocka_unit_test(test_view_of_a_commit),
-        cmocka_unit_test(test_view_in_doubt),
-        cmocka_unit_test(test_views_are_sorted),
-        cmocka_unit_test(test_view_of_resources),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* test_leader_causes: the leader states causes as data, so that no client has to read its sentences. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 static void expect_cause_from_new_leader(struct wire_cause cause, const char *sqlstate)
@@ -27,31 +28,19 @@ static void expect_cause_from_new_leader(struct wire_cause cause, const char *sq
     kit_free(k);
 }
 
-static void test_a_new_leader_knows_the_cause_of_an_abort(void **state)
+TEST(test_a_new_leader_knows_the_cause_of_an_abort)
 {
-    (void)state;
     expect_cause_from_new_leader((struct wire_cause){WIRE_REASON_REFUSED, "40P01", 0}, "40P01");
     expect_cause_from_new_leader((struct wire_cause){WIRE_REASON_CONFLICT, "", UINT32_MAX}, "");
     expect_cause_from_new_leader((struct wire_cause){WIRE_REASON_UNAVAILABLE, "a \n", 0}, "");
     expect_cause_from_new_leader((struct wire_cause){WIRE_REASON_UNSTATED, "", 0}, "");
 }
 
-static void test_a_missing_agent_may_return(void **state)
+TEST(test_a_missing_agent_may_return)
 {
     const struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "unserved"}};
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     assert_int_equal(kit_expect_error(k, kit_ask(k, &m), TX_ENOTFOUND).cause.reason, WIRE_REASON_UNAVAILABLE);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_new_leader_knows_the_cause_of_an_abort),
-        cmocka_unit_test(test_a_missing_agent_may_return),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,15 @@
 /* test_leader_counters: the causes of decisions, and the buckets of a histogram. */
 #include "libtx/shared/util/histogram.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
-static void test_each_abort_has_its_cause(void **state)
+TEST(test_each_abort_has_its_cause)
 {
     static const struct branch_ref unknown[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
                                                 {.number = 2, .kind = BRANCH_DIRECT, .resource = "nowhere"}};
     struct kit *k = kit_new(&(struct leader_options){.vote_timeout_ms = 200});
     struct leader_counters n;
 
-    (void)state;
     kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
     kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, unknown);
     kit_decide(k, 3, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
@@ -25,12 +25,11 @@ static void test_each_abort_has_its_cause(void **state)
     kit_free(k);
 }
 
-static void test_a_heuristic_outcome_counts_once(void **state)
+TEST(test_a_heuristic_outcome_counts_once)
 {
     struct kit *k = kit_new(NULL);
     struct leader_counters n;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
         kit_turn(k);
@@ -43,11 +42,10 @@ static void test_a_heuristic_outcome_counts_once(void **state)
     kit_free(k);
 }
 
-static void test_a_bucket_includes_its_bound(void **state)
+TEST(test_a_bucket_includes_its_bound)
 {
     struct histogram h = {0};
 
-    (void)state;
     histogram_add(&h, 100);
     histogram_add(&h, 101);
     histogram_add(&h, 10000001);
@@ -55,15 +53,4 @@ static void test_a_bucket_includes_its_bound(void **state)
         assert_int_equal(h.counts[i], i < 2);
     assert_int_equal(h.count, 3);
     assert_int_equal(h.sum_us, 10000202);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_abort_has_its_cause),
-        cmocka_unit_test(test_a_heuristic_outcome_counts_once),
-        cmocka_unit_test(test_a_bucket_includes_its_bound),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

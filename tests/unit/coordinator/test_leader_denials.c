@@ -1,23 +1,20 @@
 /* test_leader_denials: an agent offers two resources, but its key grants only one. The leader lets it serve
  * that one and ignores its reports about the other. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 static struct kit *k;
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     k = kit_bare(NULL);
     kit_as(k, 7, "office");
     k->sender.grant = "bank_a";
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_free(k);
-    return 0;
 }
 
 static uint32_t offer(const char *agent)
@@ -66,14 +63,15 @@ static struct seen see(void)
     return seen;
 }
 
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* The PULL gets two answers: first the denial, then the usual WORK. */
-static void test_the_other_resource_is_served(void **state)
+TEST(test_the_other_resource_is_served)
 {
     uint32_t pull = offer("agent-a");
     struct wire_message m;
     struct wire_error e;
 
-    (void)state;
     assert_int_equal(kit_answers(k, pull), 2);
     assert_true(kit_answer(k, pull, &m));
     assert_int_equal(m.type, WIRE_WORK);
@@ -84,12 +82,11 @@ static void test_the_other_resource_is_served(void **state)
     assert_null(ledger_get_resource(leader_ledger(k->d), "bank_b"));
 }
 
-static void test_operators_see_it(void **state)
+TEST(test_operators_see_it)
 {
     struct leader_denial n;
     struct seen seen;
 
-    (void)state;
     (void)offer("agent-a");
     (void)offer("agent-a");
     seen = see();
@@ -102,11 +99,10 @@ static void test_operators_see_it(void **state)
     assert_int_equal(see().times, 0);
 }
 
-static void test_another_key_lifts_it(void **state)
+TEST(test_another_key_lifts_it)
 {
     struct seen seen;
 
-    (void)state;
     (void)offer("agent-a");
     k->sender.grant = "bank_a,bank_b";
     (void)offer("agent-a");
@@ -116,11 +112,10 @@ static void test_another_key_lifts_it(void **state)
 }
 
 /* The authorized agent keeps serving the resource, and the list still shows the other agent's denial. */
-static void test_who_may_is_not_disturbed(void **state)
+TEST(test_who_may_is_not_disturbed)
 {
     struct seen seen;
 
-    (void)state;
     kit_as(k, 8, "head office");
     (void)offer("agent-b");
     kit_as(k, 7, "office");
@@ -147,9 +142,8 @@ static unsigned transactions(void)
 }
 
 /* The leader ignores a prepared branch that the agent reports in the denied resource. */
-static void test_reports_do_not_count(void **state)
+TEST(test_reports_do_not_count)
 {
-    (void)state;
     (void)offer("agent-a");
     k->nonce = KIT_NONCE;
     k->session = kit_session(k, KIT_NONCE);
@@ -157,17 +151,4 @@ static void test_reports_do_not_count(void **state)
     assert_int_equal(transactions(), 0);
     (void)kit_found(k, 1, 1, 5000);
     assert_int_equal(transactions(), 1);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_the_other_resource_is_served), TEST(test_operators_see_it),
-        TEST(test_another_key_lifts_it),         TEST(test_who_may_is_not_disturbed),
-        TEST(test_reports_do_not_count),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* test_leader_failover: replaces the leader between any two steps of a transaction. The new leader has only the
  * ledger, and unapplied proposals are either lost or committed late. Both branches must always end with the
  * same outcome, the one that the client received. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum branch { WORKING, PREPARED, COMMITTED, ROLLED_BACK };
@@ -297,18 +298,16 @@ static void perform(enum scenario scenario, int fail_at, int fail_again, bool la
     kit_free(p.k);
 }
 
-static void test_one_failover(void **state)
+TEST(test_one_failover)
 {
-    (void)state;
     for (int s = 0; s < SCENARIOS; s++)
         for (int at = -1; at < 30; at++)
             for (int late = 0; late < 2; late++)
                 perform((enum scenario)s, at, -1, late);
 }
 
-static void test_two_failovers(void **state)
+TEST(test_two_failovers)
 {
-    (void)state;
     for (int s = 0; s < SCENARIOS; s++)
         for (int at = 0; at < 16; at++)
             for (int again = at + 1; again < 18; again++)
@@ -337,12 +336,11 @@ static const struct branch_ref held_by_a[] = {
 
 /* Two agents serve both resources, and the one that holds the branches reaches the new leader last. The leader
  * must not ask the other one to prepare, since that one would have to vote no. */
-static void test_the_holder_prepares(void **state)
+TEST(test_the_holder_prepares)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask, a, b;
 
-    (void)state;
     kit_fail_over(k);
     b = pull_of(k, "agent-b", "tcp://127.0.0.1:7501", true);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, held_by_a);
@@ -360,12 +358,11 @@ static void test_the_holder_prepares(void **state)
 
 /* If the agent that holds the branches never returns, the leader asks another, which can still see whether they
  * are prepared. */
-static void test_the_holder_is_gone(void **state)
+TEST(test_the_holder_is_gone)
 {
     struct kit *k = kit_new(NULL);
     uint32_t b;
 
-    (void)state;
     kit_fail_over(k);
     (void)pull_of(k, "agent-b", "tcp://127.0.0.1:7501", true);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, held_by_a);
@@ -383,12 +380,11 @@ static uint32_t locate(struct kit *k, const char *resource)
 }
 
 /* Until agents have had time to reach a new leader, LOCATE returns an error that makes the client retry. */
-static void test_agents_are_on_their_way(void **state)
+TEST(test_agents_are_on_their_way)
 {
     struct kit *k = kit_new(NULL);
     struct wire_message m;
 
-    (void)state;
     kit_fail_over(k);
     kit_expect_error(k, locate(k, "bank_a"), TX_EUNREACHABLE);
     kit_expect_error(k, locate(k, "nobody_has_this"), TX_ENOTFOUND);
@@ -402,13 +398,12 @@ static void test_agents_are_on_their_way(void **state)
 }
 
 /* A deposed leader answers all waiting requests with TX_ENOTLEADER and then stays passive. */
-static void test_deposed(void **state)
+TEST(test_deposed)
 {
     struct kit *k = kit_new(NULL);
     const uint64_t members[] = {KIT_NODE, 2};
     uint32_t ask, pull;
 
-    (void)state;
     leader_set_members(k->d, k->now, members, 2);
     leader_set_node_address(k->d, k->now, 2, "tcp://other:7401");
     kit_flush(k);
@@ -432,13 +427,12 @@ static void test_deposed(void **state)
 }
 
 /* If a proposal's result is unknown, the waiting requests get TX_EUNKNOWN at once, and a retry is safe. */
-static void test_lost_proposal(void **state)
+TEST(test_lost_proposal)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), open = kit_open(k, 5);
     struct kit_entry e;
 
-    (void)state;
     kit_flush(k);
     e = k->entries[0];
     k->n_entries = 0;
@@ -456,13 +450,12 @@ static void test_lost_proposal(void **state)
 }
 
 /* If a proposal never reached the log, the client's retry causes a new one. */
-static void test_refused_proposal(void **state)
+TEST(test_refused_proposal)
 {
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     uint32_t ask, beat;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
         kit_flush(k);
@@ -489,14 +482,13 @@ static void test_refused_proposal(void **state)
 
 /* Raft refuses proposals during a leadership transfer. The leader retries them, but not in every turn of the
  * loop. */
-static void test_refused_for_a_while(void **state)
+TEST(test_refused_for_a_while)
 {
     enum { MS = 1000, TURNS = 20 /* per millisecond */ };
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     size_t proposed = 0;
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, &one); /* causes an END and an ACKNOWLEDGE record */
@@ -518,21 +510,4 @@ static void test_refused_for_a_while(void **state)
     kit_pass(k, 200);
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_failover),
-        cmocka_unit_test(test_two_failovers),
-        cmocka_unit_test(test_deposed),
-        cmocka_unit_test(test_lost_proposal),
-        cmocka_unit_test(test_the_holder_prepares),
-        cmocka_unit_test(test_the_holder_is_gone),
-        cmocka_unit_test(test_agents_are_on_their_way),
-        cmocka_unit_test(test_refused_proposal),
-        cmocka_unit_test(test_refused_for_a_while),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

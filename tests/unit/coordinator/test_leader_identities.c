@@ -1,5 +1,6 @@
 /* test_leader_identities: how the leader learns which database is behind a resource. It asks the agent once for
  * all clients, and again when the answer may have changed. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 #include "libtx/shared/db/identity.h"
@@ -39,12 +40,11 @@ static uint32_t agent_replies(struct kit *k, uint32_t pull, const char *json)
     return kit_pull(k, &r, 1);
 }
 
-static void test_asked_once(void **state)
+TEST(test_asked_once)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), first = ask_identity(k, "bank_a"), second = ask_identity(k, "bank_a");
 
-    (void)state;
     kit_expect_silence(k, first);
     (void)agent_replies(k, pull, "{\"identity\":\"7/1 bank\"}");
     expect_identity(k, first, "7/1 bank");
@@ -53,12 +53,11 @@ static void test_asked_once(void **state)
     kit_free(k);
 }
 
-static void test_not_known(void **state)
+TEST(test_not_known)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0), asked;
 
-    (void)state;
     expect_identity(k, ask_identity(k, "nobody's"), NULL);
     asked = ask_identity(k, "bank_a");
     (void)agent_replies(k, pull, "{\"error\":\"the agent does not understand the question\"}");
@@ -70,14 +69,13 @@ static void test_not_known(void **state)
 }
 
 /* After an outage, the agent may reconnect to a different database. */
-static void test_asked_again_after_an_outage(void **state)
+TEST(test_asked_again_after_an_outage)
 {
     struct kit *k = kit_new(NULL);
     struct wire_resource r = {.name = "bank_a", .kind = "postgresql", .up = 0};
     struct wire_message m = {.type = WIRE_PULL};
     uint32_t pull = kit_pull(k, NULL, 0), asked = ask_identity(k, "bank_a");
 
-    (void)state;
     (void)agent_replies(k, pull, "{\"identity\":\"7/1 bank\"}");
     expect_identity(k, asked, "7/1 bank");
     for (unsigned up = 0; up < 2; up++) {
@@ -96,11 +94,10 @@ static void test_asked_again_after_an_outage(void **state)
     kit_free(k);
 }
 
-static void test_text(void **state)
+TEST(test_text)
 {
     char a[PG_IDENTITY_SIZE], b[PG_IDENTITY_SIZE];
 
-    (void)state;
     identity_format_pg("739", "16384", "my bank", a);
     identity_format_pg("739", "16384", "bank, renamed", b);
     assert_true(identity_same(a, b));
@@ -108,16 +105,4 @@ static void test_text(void **state)
     identity_format_pg("739", "163840", "my bank", b);
     assert_false(identity_same(a, b));
     assert_string_equal(identity_name("no-name"), "no-name");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_asked_once),
-        cmocka_unit_test(test_not_known),
-        cmocka_unit_test(test_asked_again_after_an_outage),
-        cmocka_unit_test(test_text),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

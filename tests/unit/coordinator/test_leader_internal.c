@@ -1,14 +1,14 @@
 /* test_leader_internal: the helpers that all parts of the leader share. */
 #include "coordinator/leader/leader_internal.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 /* Some records must be applied together, so they share a log entry even if it reaches its size limit. */
-static void test_records_that_are_kept_together(void **state)
+TEST(test_records_that_are_kept_together)
 {
     struct kit *k = kit_new(NULL);
     struct record r = {.type = RECORD_FORGET, .session = k->session, .sequence = 1};
 
-    (void)state;
     for (size_t bytes = 0; bytes < 4 * ENTRY_LIMIT; bytes += 3 * 16) {
         uint64_t first;
 
@@ -18,11 +18,4 @@ static void test_records_that_are_kept_together(void **state)
         assert_int_equal(leader_log(k->d, &r), first);
     }
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_records_that_are_kept_together)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

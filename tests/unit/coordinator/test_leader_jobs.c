@@ -1,6 +1,7 @@
 /* test_leader_jobs: how the leader passes a client's job to an agent, and the answer back. test_deadlock has
  * the rules for cancelling. */
 #include "libtx/shared/util/json.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { APPEARED_MS = 3100, RENEW_MS = 250 };
@@ -82,26 +83,24 @@ static void expect(uint32_t number, int code, const char *part)
     assert_true(code == TX_OK || strstr(m.finished.text, part) != NULL);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     k = kit_bare(NULL);
     k->nonce = KIT_NONCE;
     k->session = kit_session(k, KIT_NONCE);
     kit_pass(k, APPEARED_MS);
     first = (struct agent){.name = "first", .instance = 1};
     second = (struct agent){.name = "second", .instance = 2};
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_free(k);
-    return 0;
 }
 
-static void the_agents_answer_reaches_the_client(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(the_agents_answer_reaches_the_client)
 {
     static const struct {
         const char *result;
@@ -112,7 +111,6 @@ static void the_agents_answer_reaches_the_client(void **state)
                 {"refused", TX_EHAZARD},
                 {"later", TX_EINDOUBT}};
 
-    (void)state;
     pull(&first, NULL);
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         uint32_t number = ask();
@@ -124,22 +122,20 @@ static void the_agents_answer_reaches_the_client(void **state)
 }
 
 /* A new leader numbers its questions from 1 again. */
-static void an_answer_to_another_question_counts_for_nothing(void **state)
+TEST(an_answer_to_another_question_counts_for_nothing)
 {
     uint32_t number;
 
-    (void)state;
     pull(&first, NULL);
     number = ask();
     answer(&first, "rolled back", "2-1-0");
     expect(number, TX_EINDOUBT, "did not answer");
 }
 
-static void the_next_agent_is_asked_after_a_refusal(void **state)
+TEST(the_next_agent_is_asked_after_a_refusal)
 {
     uint32_t number;
 
-    (void)state;
     pull(&first, NULL);
     pull(&second, NULL);
     number = ask();
@@ -150,9 +146,8 @@ static void the_next_agent_is_asked_after_a_refusal(void **state)
     expect(number, TX_OK, "");
 }
 
-static void old_agents_are_not_asked(void **state)
+TEST(old_agents_are_not_asked)
 {
-    (void)state;
     expect(ask(), TX_EHAZARD, "start txagentd");
     first.is_old = true;
     pull(&first, NULL);
@@ -164,20 +159,18 @@ static void old_agents_are_not_asked(void **state)
     assert_true(has_job(&second));
 }
 
-static void a_new_leader_waits_for_the_agents(void **state)
+TEST(a_new_leader_waits_for_the_agents)
 {
-    (void)state;
     pull(&first, NULL);
     (void)ask();
     kit_fail_over(k);
     expect(ask(), TX_EINDOUBT, "no agent");
 }
 
-static void a_silent_agent_is_not_waited_for(void **state)
+TEST(a_silent_agent_is_not_waited_for)
 {
     uint32_t number;
 
-    (void)state;
     pull(&first, NULL);
     number = ask();
     kit_pass(k, 4 * RENEW_MS);
@@ -188,11 +181,10 @@ static void a_silent_agent_is_not_waited_for(void **state)
     assert_int_equal(kit_answers(k, number), 1);
 }
 
-static void the_session_must_be_known(void **state)
+TEST(the_session_must_be_known)
 {
     struct txid id = kit_id(k, 1);
 
-    (void)state;
     pull(&first, NULL);
     id.nonce++;
     expect(ask_about("bank_a", id), TX_EHAZARD, "session");
@@ -202,11 +194,10 @@ static void the_session_must_be_known(void **state)
     assert_false(has_job(&first));
 }
 
-static void one_resource_cannot_take_all_room(void **state)
+TEST(one_resource_cannot_take_all_room)
 {
     uint32_t number, waiting;
 
-    (void)state;
     pull(&first, NULL);
     waiting = number = ask();
     while (kit_answers(k, number) == 0 && number < waiting + 100)
@@ -215,22 +206,4 @@ static void one_resource_cannot_take_all_room(void **state)
     kit_expect_silence(k, ask_about("bank_b", kit_id(k, 2)));
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     expect(waiting, TX_EINDOUBT, "did not answer");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_agents_answer_reaches_the_client),
-        TEST(an_answer_to_another_question_counts_for_nothing),
-        TEST(the_next_agent_is_asked_after_a_refusal),
-        TEST(old_agents_are_not_asked),
-        TEST(a_new_leader_waits_for_the_agents),
-        TEST(a_silent_agent_is_not_waited_for),
-        TEST(the_session_must_be_known),
-        TEST(one_resource_cannot_take_all_room),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

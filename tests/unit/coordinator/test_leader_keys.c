@@ -1,5 +1,6 @@
 /* test_leader_keys: which key changes the leader accepts from operators, a node's own keys file, session
  * ownership, and what revoking a key does to its sessions. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { SHOP = 1, WEB, OPS, OPS_TOO, AGENT, NODE };
@@ -18,11 +19,10 @@ static int refused(struct kit *k, uint8_t number, const char *name, unsigned rol
     return rc;
 }
 
-static void test_adding(void **state)
+TEST(test_adding)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_string_equal(kit_known(k, SHOP)->name, "shop");
     assert_int_equal(refused(k, SHOP, "shop", ROLE_CLIENT, "already exists, as shop"), TX_EREFUSED);
@@ -47,11 +47,10 @@ static int add_agent(struct kit *k, const char *resources, const char *why)
     return rc;
 }
 
-static void test_more_resources(void **state)
+TEST(test_more_resources)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     assert_int_equal(add_agent(k, "a", ""), TX_OK);
     assert_int_equal(add_agent(k, "b,a", ""), TX_OK);
     assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
@@ -62,12 +61,11 @@ static void test_more_resources(void **state)
 
 /* The leader writes a newer kind of record only if all members, even those that are down, are known to
  * understand it. */
-static void test_older_nodes(void **state)
+TEST(test_older_nodes)
 {
     const uint64_t ids[] = {1, 2, 3};
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     leader_set_members(k->d, k->now, ids, 3);
     assert_int_equal(add_agent(k, "a", ""), TX_OK);
     leader_set_node_version(k->d, 1, RECORD_VERSION);
@@ -83,13 +81,12 @@ static void test_older_nodes(void **state)
     kit_free(k);
 }
 
-static void test_revoking(void **state)
+TEST(test_revoking)
 {
     struct leader_revocation last = {.key = (const uint8_t[KEY_SIZE]){OPS_TOO}, .force = true};
     struct kit *k = kit_bare(NULL);
     char text[KEY_TEXT_SIZE];
 
-    (void)state;
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
     kit_set_key(k, OPS_TOO, "ops2", ROLE_OPERATOR | ROLE_CLIENT);
     kit_set_key(k, OPS, NULL, 0);
@@ -127,12 +124,11 @@ static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
 
 /* A node without a key cannot talk to the others, so revoking the keys of a majority would stop the group for
  * good. */
-static void test_revoking_coordinators(void **state)
+TEST(test_revoking_coordinators)
 {
     const uint64_t ids[] = {1, 2, 3};
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     leader_set_members(k->d, k->now, ids, 3);
     for (uint8_t i = 0; i < 4; i++)
         kit_set_key(k, (uint8_t)(NODE + i), "node", ROLE_COORDINATOR);
@@ -153,7 +149,7 @@ static void test_revoking_coordinators(void **state)
 }
 
 /* Unused keys do not make it safe to revoke a key that a node is using. */
-static void test_spare_keys_of_coordinators(void **state)
+TEST(test_spare_keys_of_coordinators)
 {
     const uint64_t ids[] = {1, 2, 3};
     const struct leader_live_node live_nodes[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
@@ -161,7 +157,6 @@ static void test_spare_keys_of_coordinators(void **state)
     const struct leader_revocation two_are_up = {.live_nodes = live_nodes, .n_live_nodes = 2};
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     circumstances = &two_are_up;
     leader_set_members(k->d, k->now, ids, 3);
     for (uint8_t i = 0; i < 6; i++)
@@ -176,12 +171,11 @@ static void test_spare_keys_of_coordinators(void **state)
     kit_free(k);
 }
 
-static void test_spare_keys_of_operators(void **state)
+TEST(test_spare_keys_of_operators)
 {
     const struct leader_revocation by_ops = {.asker = (const uint8_t[KEY_SIZE]){OPS}};
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     circumstances = &by_ops;
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
     kit_set_key(k, OPS_TOO, "ops_too", ROLE_OPERATOR);
@@ -193,12 +187,11 @@ static void test_spare_keys_of_operators(void **state)
 }
 
 /* One key can have both the operator and the coordinator role. */
-static void test_revoking_one_of_both(void **state)
+TEST(test_revoking_one_of_both)
 {
     const uint64_t ids[] = {1};
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     leader_set_members(k->d, k->now, ids, 1);
     kit_set_key(k, NODE, "all", ROLE_COORDINATOR | ROLE_OPERATOR);
     kit_set_key(k, NODE + 1, "node", ROLE_COORDINATOR);
@@ -208,12 +201,11 @@ static void test_revoking_one_of_both(void **state)
 }
 
 /* A concurrent key change could invalidate the checks of the first one. */
-static void test_one_change_at_a_time(void **state)
+TEST(test_one_change_at_a_time)
 {
     struct kit *k = kit_bare(NULL);
     struct tx_error e;
 
-    (void)state;
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
     kit_set_key(k, OPS_TOO, "ops2", ROLE_OPERATOR);
     assert_int_equal(kit_propose_key(k, OPS, NULL, 0, &e), 0);
@@ -225,12 +217,11 @@ static void test_one_change_at_a_time(void **state)
     kit_free(k);
 }
 
-static void test_lost_and_not_leading(void **state)
+TEST(test_lost_and_not_leading)
 {
     struct kit *k = kit_bare(NULL);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
     kit_flush(k);
     leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
@@ -242,11 +233,10 @@ static void test_lost_and_not_leading(void **state)
     kit_free(k);
 }
 
-static void test_bounds(void **state)
+TEST(test_bounds)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     for (unsigned i = 1; i <= NODE_KEY_LIMIT; i++)
         kit_set_key(k, (uint8_t)(100 + i), "nodes", ROLE_COORDINATOR);
     assert_int_equal(refused(k, NODE, "nodes", ROLE_COORDINATOR, "nodes that are gone"), TX_EBUSY);
@@ -274,12 +264,11 @@ static struct key_entry entries[] = {{.key = {SHOP}, .roles = ROLE_CLIENT, .name
 static const struct keyring ring = {4, entries};
 static const struct leader_options with_file = {.bootstrap = &ring};
 
-static void test_own_file(void **state)
+TEST(test_own_file)
 {
     struct kit *k = kit_bare(&with_file);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(kit_propose_key(k, OPS_TOO, "ops", ROLE_OPERATOR, &e), TX_EBUSY);
     kit_turn(k);
     assert_int_equal(kit_known(k, SHOP)->roles, ROLE_CLIENT);
@@ -296,11 +285,10 @@ static void test_own_file(void **state)
     kit_free(k);
 }
 
-static void test_own_file_is_lost(void **state)
+TEST(test_own_file_is_lost)
 {
     struct kit *k = kit_bare(&with_file);
 
-    (void)state;
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
     leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
@@ -313,13 +301,12 @@ static void test_own_file_is_lost(void **state)
 }
 
 /* A restore replaces all keys with those of the backup. The leader then adds the keys from its file again. */
-static void test_own_file_after_restore(void **state)
+TEST(test_own_file_after_restore)
 {
     struct kit *k = kit_bare(NULL), *other = kit_bare(&with_file);
     struct record r = {.type = RECORD_RESTORE};
     struct buf snapshot, entry;
 
-    (void)state;
     kit_set_key(k, SHOP, NULL, 0);
     buf_init(&snapshot);
     buf_init(&entry);
@@ -344,11 +331,10 @@ static void test_own_file_after_restore(void **state)
 /* Sessions */
 
 /* The operator is in another node's keys file. That node keeps reporting the key until the ledger has it. */
-static void test_operator_of_another_file(void **state)
+TEST(test_operator_of_another_file)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_true(leader_add_operator(k->d, k->now, &entries[1]));
     assert_false(leader_add_operator(k->d, k->now, &entries[1]));
@@ -362,12 +348,11 @@ static void test_operator_of_another_file(void **state)
     kit_free(k);
 }
 
-static void test_owner(void **state)
+TEST(test_owner)
 {
     struct kit *k = kit_bare(NULL);
     uint64_t session;
 
-    (void)state;
     kit_as(k, SHOP, "shop");
     session = kit_session(k, 71);
     assert_int_equal(ledger_session(leader_ledger(k->d), session)->owner[0], SHOP);
@@ -377,14 +362,13 @@ static void test_owner(void **state)
     kit_free(k);
 }
 
-static void test_nonce_of_another(void **state)
+TEST(test_nonce_of_another)
 {
     struct kit *k = kit_bare(NULL);
     struct wire_message m;
     uint64_t session;
     uint32_t first, other;
 
-    (void)state;
     kit_as(k, SHOP, "shop");
     first = kit_open(k, 71);
     kit_as(k, WEB, "web");
@@ -399,12 +383,11 @@ static void test_nonce_of_another(void **state)
     kit_free(k);
 }
 
-static void test_sessions_per_key(void **state)
+TEST(test_sessions_per_key)
 {
     const struct leader_options options = {.max_sessions_per_key = 2};
     struct kit *k = kit_bare(&options);
 
-    (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* a second key of the same name */
     kit_as(k, SHOP, "shop");
@@ -431,13 +414,12 @@ static void test_sessions_per_key(void **state)
 
 /* One client may use only a share of max_transactions, so that others still have room. Transactions of its
  * closed sessions count too. */
-static void test_transactions_per_client(void **state)
+TEST(test_transactions_per_client)
 {
     const struct leader_options options = {.max_transactions = 8};
     struct kit *k = kit_bare(&options);
     uint32_t other;
 
-    (void)state;
     kit_agent(k);
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     kit_as(k, SHOP, "shop");
@@ -462,12 +444,11 @@ static void test_transactions_per_client(void **state)
     kit_free(k);
 }
 
-static void test_lost_opening_is_not_counted(void **state)
+TEST(test_lost_opening_is_not_counted)
 {
     const struct leader_options options = {.max_sessions_per_key = 1};
     struct kit *k = kit_bare(&options);
 
-    (void)state;
     kit_as(k, SHOP, "shop");
     (void)kit_open(k, 71);
     kit_flush(k);
@@ -480,14 +461,13 @@ static void test_lost_opening_is_not_counted(void **state)
 /* Revoking */
 
 /* The client's session and transactions end at once; another client's do not. */
-static void test_revoked_client(void **state)
+TEST(test_revoked_client)
 {
     struct kit *k = kit_bare(NULL);
     const struct range one = {1, 1};
     uint32_t commit, beat, other;
     struct leader_counters c;
 
-    (void)state;
     kit_agent(k);
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     kit_as(k, WEB, "web");
@@ -522,12 +502,11 @@ static void test_revoked_client(void **state)
 }
 
 /* Agents finish the decided transactions of a revoked client, since nobody else will. */
-static void test_revoked_client_has_decided(void **state)
+TEST(test_revoked_client_has_decided)
 {
     struct kit *k = kit_bare(NULL);
     uint32_t pull;
 
-    (void)state;
     kit_agent(k);
     kit_as(k, SHOP, "shop");
     k->nonce = 71;
@@ -543,12 +522,11 @@ static void test_revoked_client_has_decided(void **state)
     kit_free(k);
 }
 
-static void test_follower_expires_too(void **state)
+TEST(test_follower_expires_too)
 {
     struct kit *k = kit_bare(NULL);
     uint64_t session;
 
-    (void)state;
     kit_as(k, SHOP, "shop");
     session = kit_session(k, 71);
     assert_int_equal(kit_propose_key(k, SHOP, NULL, 0, NULL), 0);
@@ -564,13 +542,12 @@ static void test_follower_expires_too(void **state)
 }
 
 /* The request passed the access check just before the revocation was applied. */
-static void test_revoked_while_opening(void **state)
+TEST(test_revoked_while_opening)
 {
     struct kit *k = kit_bare(NULL);
     struct leader_counters c;
     uint32_t open;
 
-    (void)state;
     assert_int_equal(kit_propose_key(k, SHOP, NULL, 0, NULL), 0);
     kit_as(k, SHOP, "shop");
     open = kit_open(k, 71);
@@ -579,36 +556,4 @@ static void test_revoked_while_opening(void **state)
     leader_count(k->d, &c);
     assert_int_equal(c.sessions_opened, 0);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_adding),
-        cmocka_unit_test(test_more_resources),
-        cmocka_unit_test(test_older_nodes),
-        cmocka_unit_test(test_revoking),
-        cmocka_unit_test(test_revoking_coordinators),
-        cmocka_unit_test(test_spare_keys_of_coordinators),
-        cmocka_unit_test(test_spare_keys_of_operators),
-        cmocka_unit_test(test_revoking_one_of_both),
-        cmocka_unit_test(test_one_change_at_a_time),
-        cmocka_unit_test(test_lost_and_not_leading),
-        cmocka_unit_test(test_bounds),
-        cmocka_unit_test(test_own_file),
-        cmocka_unit_test(test_own_file_is_lost),
-        cmocka_unit_test(test_own_file_after_restore),
-        cmocka_unit_test(test_operator_of_another_file),
-        cmocka_unit_test(test_owner),
-        cmocka_unit_test(test_nonce_of_another),
-        cmocka_unit_test(test_sessions_per_key),
-        cmocka_unit_test(test_transactions_per_client),
-        cmocka_unit_test(test_lost_opening_is_not_counted),
-        cmocka_unit_test(test_revoked_client),
-        cmocka_unit_test(test_revoked_client_has_decided),
-        cmocka_unit_test(test_follower_expires_too),
-        cmocka_unit_test(test_revoked_while_opening),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
 #include "coordinator/leader/lineage.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 #define FIRST "{\"position\":\"first\"}"
@@ -72,7 +73,7 @@ static struct ledger_position position(const struct kit *k)
 }
 
 /* Leaves transaction 1 committed and forgotten. Its record must wait for the first position. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct kit *k = kit_new(NULL);
 
@@ -83,21 +84,21 @@ static int set_up(void **state)
     assert_string_equal(position(k).text, "first");
     assert_false(has_record(k, 1));
     *state = k;
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     kit_free(*state);
-    return 0;
 }
 
-static void test_an_idle_server_is_not_checked(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_an_idle_server_is_not_checked)
 {
     assert_null(next_work(*state, TASK_INSPECT, 0));
 }
 
-static void test_a_forgotten_branch_waits_for_a_check(void **state)
+TEST(test_a_forgotten_branch_waits_for_a_check)
 {
     struct kit *k = *state;
 
@@ -107,7 +108,7 @@ static void test_a_forgotten_branch_waits_for_a_check(void **state)
     assert_non_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
-static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
+TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back)
 {
     struct kit *k = *state;
 
@@ -121,7 +122,7 @@ static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
 }
 
 /* An agent with an address gets the work before one without. The two may reach different servers. */
-static void test_the_agent_that_would_roll_back_is_asked(void **state)
+TEST(test_the_agent_that_would_roll_back_is_asked)
 {
     struct kit *k = *state;
     const struct wire_resource bank_b = {.name = "bank_b", .kind = "postgresql", .up = 1, .checks_lineage = 1};
@@ -144,7 +145,7 @@ static void test_the_agent_that_would_roll_back_is_asked(void **state)
 }
 
 /* A copy issues the missing commit's xid again. Then it would answer like the right server. */
-static void test_a_copy_is_not_checked_again(void **state)
+TEST(test_a_copy_is_not_checked_again)
 {
     struct kit *k = *state;
 
@@ -160,7 +161,7 @@ static void ignore_result(void *arg, int rc, enum verdict verdict)
 }
 
 /* The operator may commit the very branch that the position names. The server can still lack others. */
-static void test_an_operators_choice_keeps_the_problem(void **state)
+TEST(test_an_operators_choice_keeps_the_problem)
 {
     struct kit *k = *state;
     const struct txid id = kit_id(k, 1);
@@ -174,7 +175,7 @@ static void test_an_operators_choice_keeps_the_problem(void **state)
     assert_string_equal(position(k).problem, "it is behind");
 }
 
-static void test_a_record_waits_for_the_position_of_a_successor(void **state)
+TEST(test_a_record_waits_for_the_position_of_a_successor)
 {
     struct kit *k = *state;
 
@@ -194,7 +195,7 @@ static void assert_names_check(void *arg, const struct leader_transaction *t)
     assert_non_null(strstr(t->next, "an agent of bank_b has checked its server"));
 }
 
-static void test_show_says_that_a_record_waits_for_a_check(void **state)
+TEST(test_show_says_that_a_record_waits_for_a_check)
 {
     struct kit *k = *state;
     const struct txid id = kit_id(k, 2);
@@ -204,7 +205,7 @@ static void test_show_says_that_a_record_waits_for_a_check(void **state)
     assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &id, assert_names_check, NULL));
 }
 
-static void test_a_successor_with_a_forgotten_branch_needs_an_operator(void **state)
+TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator)
 {
     struct kit *k = *state;
 
@@ -220,7 +221,7 @@ static void test_a_successor_with_a_forgotten_branch_needs_an_operator(void **st
     assert_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
-static void test_a_missing_witness_counts_only_after_a_reconnect(void **state)
+TEST(test_a_missing_witness_counts_only_after_a_reconnect)
 {
     static const char missing[] = "{\"position\":\"first\",\"lacks_witness\":true}";
     struct kit *k = *state;
@@ -234,7 +235,7 @@ static void test_a_missing_witness_counts_only_after_a_reconnect(void **state)
     assert_string_equal(position(k).problem, "it lacks one of the last commits");
 }
 
-static void test_a_check_expires(void **state)
+TEST(test_a_check_expires)
 {
     struct kit *k = *state;
 
@@ -268,7 +269,7 @@ static uint32_t pull_second(struct kit *k, const struct wire_report *report)
 }
 
 /* Neither agent reconnects, and the first one's check is too young to expire. */
-static void test_a_new_server_voids_the_other_agents_checks(void **state)
+TEST(test_a_new_server_voids_the_other_agents_checks)
 {
     static const char *const answers[] = {SUCCESSOR, "{}", SUCCESSOR};
     struct kit *k = *state;
@@ -291,26 +292,4 @@ static void test_a_new_server_voids_the_other_agents_checks(void **state)
     assert_string_equal(position(k).text, "second");
     commit_by_agent(k, 3);
     assert_true(has_record(k, 3));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_an_idle_server_is_not_checked),
-        TEST(test_a_forgotten_branch_waits_for_a_check),
-        TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back),
-        TEST(test_the_agent_that_would_roll_back_is_asked),
-        TEST(test_a_copy_is_not_checked_again),
-        TEST(test_an_operators_choice_keeps_the_problem),
-        TEST(test_a_record_waits_for_the_position_of_a_successor),
-        TEST(test_show_says_that_a_record_waits_for_a_check),
-        TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator),
-        TEST(test_a_missing_witness_counts_only_after_a_reconnect),
-        TEST(test_a_check_expires),
-        TEST(test_a_new_server_voids_the_other_agents_checks),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* test_leader_locks: when the leader answers requests about named locks, and its limits. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 static uint32_t ask_lock(struct kit *k, uint64_t sequence, uint8_t op, const char *name)
@@ -16,12 +17,11 @@ static enum lock_state answered_state(struct kit *k, uint32_t request)
 }
 
 /* No time passes here, so the waiter cannot have polled. */
-static void test_the_logged_release_wakes_the_waiter(void **state)
+TEST(test_the_logged_release_wakes_the_waiter)
 {
     struct kit *k = kit_new(NULL);
     uint32_t first = ask_lock(k, 1, LOCK_ACQUIRE, "a"), second = ask_lock(k, 2, LOCK_ACQUIRE, "a"), release;
 
-    (void)state;
     kit_flush(k);
     kit_expect_silence(k, first);
     kit_apply(k);
@@ -38,13 +38,12 @@ static void test_the_logged_release_wakes_the_waiter(void **state)
     kit_free(k);
 }
 
-static void test_limits_count_requests_under_way(void **state)
+TEST(test_limits_count_requests_under_way)
 {
     struct kit *k = kit_new(NULL);
     uint32_t duplicate, other;
     uint64_t second = kit_session(k, 5);
 
-    (void)state;
     for (uint64_t i = 1; i <= LOCK_QUEUE_LIMIT; i++)
         (void)ask_lock(k, i, LOCK_ACQUIRE, "a");
     duplicate = ask_lock(k, 1, LOCK_ACQUIRE, "a");
@@ -96,38 +95,24 @@ static bool is_confirmed_deadlock(struct kit *k, uint32_t request)
     return m.locked.text == NULL;
 }
 
-static void test_a_renewed_watch_confirms_a_deadlock(void **state)
+TEST(test_a_renewed_watch_confirms_a_deadlock)
 {
     struct kit *k = kit_new(NULL);
     uint32_t request = close_cycle(k);
 
-    (void)state;
     (void)ask_second_lock(k, 1, LOCK_AWAIT_GRANT, "b");
     kit_turn(k);
     assert_true(is_confirmed_deadlock(k, request));
     kit_free(k);
 }
 
-static void test_a_waiter_whose_withdrawal_is_late_confirms_none(void **state)
+TEST(test_a_waiter_whose_withdrawal_is_late_confirms_none)
 {
     struct kit *k = kit_new(NULL);
     uint32_t request = close_cycle(k);
 
-    (void)state;
     kit_pass(k, LOCK_WATCH_MS);
     kit_turn(k);
     assert_false(is_confirmed_deadlock(k, request));
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_logged_release_wakes_the_waiter),
-        cmocka_unit_test(test_limits_count_requests_under_way),
-        cmocka_unit_test(test_a_renewed_watch_confirms_a_deadlock),
-        cmocka_unit_test(test_a_waiter_whose_withdrawal_is_late_confirms_none),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

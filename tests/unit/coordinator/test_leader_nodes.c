@@ -1,4 +1,5 @@
 /* test_leader_nodes: how the leader keeps the coordinators' addresses in the ledger. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { MEMBERS = 3 };
@@ -31,13 +32,12 @@ static size_t reported_nodes(struct kit *k, uint64_t nonce, struct wire_message 
     return m->session.nodes.n;
 }
 
-static void test_nodes_are_reported(void **state)
+TEST(test_nodes_are_reported)
 {
     const struct leader_options options = {.node_id = KIT_NODE, .address = "tcp://one:7401"};
     struct kit *k = kit_bare(&options);
     struct wire_message m;
 
-    (void)state;
     assert_int_equal(reported_nodes(k, 71, &m), 0);
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 2, "tcp://two:7401");
@@ -48,11 +48,10 @@ static void test_nodes_are_reported(void **state)
     kit_free(k);
 }
 
-static void test_a_node_moves(void **state)
+TEST(test_a_node_moves)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 2, "tcp://two:7401");
     announce_node(k, 2, "tcp://two:7777");
@@ -63,11 +62,10 @@ static void test_a_node_moves(void **state)
     kit_free(k);
 }
 
-static void test_strangers_are_not_listed(void **state)
+TEST(test_strangers_are_not_listed)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     announce_node(k, 2, "tcp://two:7401");
     assert_null(address_of(k, 2));
     leader_set_members(k->d, k->now, members, MEMBERS);
@@ -76,11 +74,10 @@ static void test_strangers_are_not_listed(void **state)
     kit_free(k);
 }
 
-static void test_removed_nodes_go(void **state)
+TEST(test_removed_nodes_go)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 2, "tcp://two:7401");
     announce_node(k, 3, "tcp://three:7401");
@@ -93,11 +90,10 @@ static void test_removed_nodes_go(void **state)
 }
 
 /* If a leader is deposed before it records a membership change, the next leader records it. */
-static void test_the_next_leader_corrects_the_list(void **state)
+TEST(test_the_next_leader_corrects_the_list)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
     announce_node(k, 3, "tcp://three:7401");
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
@@ -112,12 +108,11 @@ static void test_the_next_leader_corrects_the_list(void **state)
 }
 
 /* A follower answers with final outcomes, and refers all other lookups to the leader. */
-static void test_lookups_at_a_follower(void **state)
+TEST(test_lookups_at_a_follower)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
 
-    (void)state;
     kit_flush(k);
     kit_apply(k);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
@@ -128,13 +123,12 @@ static void test_lookups_at_a_follower(void **state)
 }
 
 /* A leader may be deposed without knowing it, so it answers "pending" only after the log confirms its role. */
-static void test_lookups_wait_for_the_log(void **state)
+TEST(test_lookups_wait_for_the_log)
 {
     struct kit *k = kit_new(NULL);
     struct wire_message m;
     uint32_t ask;
 
-    (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
     kit_flush(k);
     kit_apply(k);
@@ -149,19 +143,4 @@ static void test_lookups_wait_for_the_log(void **state)
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     kit_expect_error(k, ask, TX_ENOTLEADER);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nodes_are_reported),
-        cmocka_unit_test(test_a_node_moves),
-        cmocka_unit_test(test_strangers_are_not_listed),
-        cmocka_unit_test(test_removed_nodes_go),
-        cmocka_unit_test(test_the_next_leader_corrects_the_list),
-        cmocka_unit_test(test_lookups_at_a_follower),
-        cmocka_unit_test(test_lookups_wait_for_the_log),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* test_leader_order: the leader commits a Redis branch only after all other branches of its transaction. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { SHOP = 1, JOBS = 2, STOCK = 3, GRACE_MS = 1000 };
@@ -105,26 +106,38 @@ static void expect_writers_first(bool fails_over)
     assert_true(was_sent(TASK_COMMIT, SHOP));
 }
 
-static void test_a_later_rank_waits_for_the_writers(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
+    k = kit_bare(&(struct leader_options){.grace_ms = GRACE_MS, .max_transactions = 40});
+    pull(NULL);
+    k->nonce = KIT_NONCE;
+    k->session = kit_session(k, KIT_NONCE);
+}
+
+FIXTURE(tear_down)
+{
+    kit_free(k);
+}
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_a_later_rank_waits_for_the_writers)
+{
     expect_writers_first(false);
 }
 
-static void test_a_new_leader_keeps_the_ranks(void **state)
+TEST(test_a_new_leader_keeps_the_ranks)
 {
-    (void)state;
     expect_writers_first(true);
 }
 
-static void test_the_clients_report_releases_it_without_delay(void **state)
+TEST(test_the_clients_report_releases_it_without_delay)
 {
     const struct range first = {1, 1};
     struct wire_message m = {.type = WIRE_DECIDE};
     struct wire_decided decided;
     uint32_t asked;
 
-    (void)state;
     assert_true(commit(direct).report_at_once);
     assert_false(was_sent(TASK_COMMIT, JOBS));
     m.decide = (struct wire_decide){.id = kit_id(k, 1),
@@ -142,67 +155,59 @@ static void test_the_clients_report_releases_it_without_delay(void **state)
     assert_string_equal(decided.reason, "jobs: the agent's text");
 }
 
-static void test_other_transactions_do_not_report_at_once(void **state)
+TEST(test_other_transactions_do_not_report_at_once)
 {
     const struct branch_ref branches[] = {direct[0], remote[1]};
 
-    (void)state;
     assert_false(commit(branches).report_at_once);
     assert_true(was_sent(TASK_COMMIT, STOCK));
 }
 
-static void test_an_agent_takes_over_from_a_silent_client(void **state)
+TEST(test_an_agent_takes_over_from_a_silent_client)
 {
-    (void)state;
     (void)commit(direct);
     expect_jobs_after(SHOP, REPORT_COMMITTED);
 }
 
-static void test_it_waits_for_a_service(void **state)
+TEST(test_it_waits_for_a_service)
 {
-    (void)state;
     assert_false(commit(remote).report_at_once);
     expect_jobs_after(STOCK, REPORT_COMMITTED);
 }
 
-static void test_a_heuristic_outcome_does_not_hold_it_forever(void **state)
+TEST(test_a_heuristic_outcome_does_not_hold_it_forever)
 {
-    (void)state;
     (void)commit(direct);
     expect_jobs_after(SHOP, REPORT_HEURISTIC_ROLLBACK);
 }
 
-static void test_a_new_leader_keeps_the_order(void **state)
+TEST(test_a_new_leader_keeps_the_order)
 {
-    (void)state;
     (void)commit(direct);
     kit_fail_over(k);
     expect_jobs_after(SHOP, REPORT_COMMITTED);
 }
 
-static void test_a_restored_group_keeps_the_order(void **state)
+TEST(test_a_restored_group_keeps_the_order)
 {
-    (void)state;
     (void)commit(direct);
     kit_begin_anew(k);
     expect_jobs_after(SHOP, REPORT_COMMITTED);
 }
 
-static void test_a_rollback_does_not_wait(void **state)
+TEST(test_a_rollback_does_not_wait)
 {
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, direct);
     kit_turn(k);
     assert_true(was_sent(TASK_ROLLBACK, JOBS));
 }
 
-static void test_it_is_never_staged(void **state)
+TEST(test_it_is_never_staged)
 {
     const struct branch_ref branches[] = {{.number = SHOP, .resource = "shop", .evidence = "pid=1 start=2"},
                                           {.number = JOBS, .resource = "jobs", .evidence = "pid=1 start=2"}};
     uint32_t asked = kit_decide(k, 1, VERDICT_STAGED, WAIT_DECIDED, branches);
 
-    (void)state;
     kit_turn(k);
     assert_non_null(strstr(kit_expect_decided(k, asked, VERDICT_ABORT).reason, "jobs is of kind redis"));
 }
@@ -225,18 +230,16 @@ static void force_commit(void)
     kit_turn(k);
 }
 
-static void test_an_operators_commit_keeps_the_order(void **state)
+TEST(test_an_operators_commit_keeps_the_order)
 {
-    (void)state;
     report(1, JOBS, REPORT_FOUND);
     report(1, SHOP, REPORT_FOUND);
     force_commit();
     expect_jobs_after(SHOP, REPORT_COMMITTED);
 }
 
-static void test_it_waits_for_a_branch_that_the_operator_missed(void **state)
+TEST(test_it_waits_for_a_branch_that_the_operator_missed)
 {
-    (void)state;
     report(1, JOBS, REPORT_FOUND);
     report(1, SHOP, REPORT_FOUND);
     force_commit();
@@ -249,9 +252,8 @@ static void test_it_waits_for_a_branch_that_the_operator_missed(void **state)
     assert_true(was_sent(TASK_COMMIT, JOBS));
 }
 
-static void test_it_waits_if_the_operator_missed_it(void **state)
+TEST(test_it_waits_if_the_operator_missed_it)
 {
-    (void)state;
     report(1, SHOP, REPORT_FOUND);
     force_commit();
     report(1, JOBS, REPORT_FOUND);
@@ -262,11 +264,10 @@ static void test_it_waits_if_the_operator_missed_it(void **state)
 }
 
 /* Both servers have gone back in time, and the ledger has dropped the transaction. */
-static void test_an_operators_commit_of_a_forgotten_transaction_keeps_the_order(void **state)
+TEST(test_an_operators_commit_of_a_forgotten_transaction_keeps_the_order)
 {
     struct buf entry;
 
-    (void)state;
     (void)kit_beat(k, WIRE_HEARTBEAT, &(struct range){1, 1}, NULL);
     pass(GRACE_MS);
     buf_init(&entry);
@@ -310,13 +311,12 @@ static uint64_t oldest_job_ms(void)
     return age_ms;
 }
 
-static void test_operators_are_pointed_to_the_cause(void **state)
+TEST(test_operators_are_pointed_to_the_cause)
 {
     const struct txid id = kit_id(k, 1);
     char next[] = "agent-a tries again to commit stock's branch: the agent's text; jobs's branch commits only "
                   "after that";
 
-    (void)state;
     (void)commit(remote);
     report(1, STOCK, REPORT_STUCK);
     report(1, JOBS, REPORT_FOUND);
@@ -328,12 +328,11 @@ static void test_operators_are_pointed_to_the_cause(void **state)
     assert_int_equal(oldest_job_ms(), 90000);
 }
 
-static void test_one_outage_does_not_use_up_the_quota_of_redis(void **state)
+TEST(test_one_outage_does_not_use_up_the_quota_of_redis)
 {
     struct wire_message m = {.type = WIRE_ERROR};
     uint64_t sequence = 1;
 
-    (void)state;
     do {
         uint32_t asked = kit_decide(k, ++sequence, VERDICT_COMMIT, WAIT_DECIDED, remote);
 
@@ -342,48 +341,4 @@ static void test_one_outage_does_not_use_up_the_quota_of_redis(void **state)
     } while (m.type == WIRE_DECIDED);
     assert_non_null(strstr(m.error.text, "stock"));
     (void)commit(direct);
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    k = kit_bare(&(struct leader_options){.grace_ms = GRACE_MS, .max_transactions = 40});
-    pull(NULL);
-    k->nonce = KIT_NONCE;
-    k->session = kit_session(k, KIT_NONCE);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    kit_free(k);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_the_clients_report_releases_it_without_delay),
-        TEST(test_a_later_rank_waits_for_the_writers),
-        TEST(test_a_new_leader_keeps_the_ranks),
-        TEST(test_other_transactions_do_not_report_at_once),
-        TEST(test_an_agent_takes_over_from_a_silent_client),
-        TEST(test_it_waits_for_a_service),
-        TEST(test_a_heuristic_outcome_does_not_hold_it_forever),
-        TEST(test_a_new_leader_keeps_the_order),
-        TEST(test_a_restored_group_keeps_the_order),
-        TEST(test_a_rollback_does_not_wait),
-        TEST(test_it_is_never_staged),
-        TEST(test_an_operators_commit_keeps_the_order),
-        TEST(test_it_waits_for_a_branch_that_the_operator_missed),
-        TEST(test_it_waits_if_the_operator_missed_it),
-        TEST(test_an_operators_commit_of_a_forgotten_transaction_keeps_the_order),
-        TEST(test_operators_are_pointed_to_the_cause),
-        TEST(test_one_outage_does_not_use_up_the_quota_of_redis),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,17 @@
 /* test_leader_parallel_commit: parallel commit in the leader. The client stages and decides, and the leader's
  * timeouts never abort a staged transaction. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
 /* Decisions by the client */
 
-static void test_the_way_of_one(void **state)
+TEST(test_the_way_of_one)
 {
     struct kit *k = staged();
     const struct range one = {1, 1};
     struct leader_counters n;
     uint32_t pull, asked;
 
-    (void)state;
     kit_expect_outcome(k, 1, TX_OUTCOME_PENDING);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL); /* acknowledged before the final decision */
     kit_pass(k, 300);
@@ -36,13 +36,12 @@ static void test_the_way_of_one(void **state)
 }
 
 /* A client resends STAGED when the answer is lost. */
-static void test_staged_twice(void **state)
+TEST(test_staged_twice)
 {
     struct kit *k = kit_new(NULL);
     uint32_t first = stage(k), second = stage(k), third;
     uint64_t index;
 
-    (void)state;
     kit_turn(k);
     kit_expect_decided(k, first, VERDICT_STAGED);
     kit_expect_decided(k, second, VERDICT_STAGED);
@@ -60,13 +59,12 @@ static void test_staged_twice(void **state)
 
 /* The client asks for COMMIT before STAGED is answered. The record must get the evidence, not the staged
  * session names. */
-static void test_commit_while_staging(void **state)
+TEST(test_commit_while_staging)
 {
     for (int apart = 0; apart < 2; apart++) {
         struct kit *k = kit_new(NULL);
         uint32_t staging = stage(k), asked;
 
-        (void)state;
         if (apart)
             kit_flush(k);
         asked = commit(k);
@@ -80,13 +78,12 @@ static void test_commit_while_staging(void **state)
 }
 
 /* A branch has voted no. The client says which ones are prepared. */
-static void test_abort_by_the_client(void **state)
+TEST(test_abort_by_the_client)
 {
     for (int early = 0; early < 2; early++) {
         struct kit *k = early ? kit_new(NULL) : staged();
         uint32_t asked;
 
-        (void)state;
         if (early)
             (void)stage(k);
         asked = ask(k, VERDICT_ABORT, &prepared[1], 1);
@@ -102,7 +99,7 @@ static void test_abort_by_the_client(void **state)
 
 /* No agent can settle a branch that names no database session. The transaction would stay in flight, and count
  * against the limit, until an operator resolved it. */
-static void test_what_could_never_be_settled_is_not_staged(void **state)
+TEST(test_what_could_never_be_settled_is_not_staged)
 {
     static const struct branch_ref nobody[] = {
         {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
@@ -110,13 +107,12 @@ static void test_what_could_never_be_settled_is_not_staged(void **state)
     struct kit *k = kit_new(NULL);
     uint32_t asked = ask(k, VERDICT_STAGED, nobody, 2);
 
-    (void)state;
     kit_turn(k);
     assert_non_null(strstr(kit_expect_error(k, asked, TX_EINVAL).text, "must name its database session"));
     kit_free(k);
 }
 
-static void test_refused_requests(void **state)
+TEST(test_refused_requests)
 {
     static const struct branch_ref remote[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
                                                {.number = 2, .kind = BRANCH_REMOTE, .resource = "bank_b"}};
@@ -126,7 +122,6 @@ static void test_refused_requests(void **state)
                                               {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"}};
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     assert_non_null(
         strstr(kit_expect_error(k, ask(k, VERDICT_STAGED, &remote[1], 1), TX_EINVAL).text, "a remote branch"));
     assert_non_null(
@@ -146,7 +141,7 @@ static void test_refused_requests(void **state)
     kit_free(k);
 }
 
-static void test_no_such_resource(void **state)
+TEST(test_no_such_resource)
 {
     static const struct branch_ref unknown[] = {
         {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "pid=1 start=2"},
@@ -154,7 +149,6 @@ static void test_no_such_resource(void **state)
     struct kit *k = kit_new(NULL);
     uint32_t asked = ask(k, VERDICT_STAGED, unknown, 2);
 
-    (void)state;
     kit_turn(k);
     assert_non_null(strstr(kit_expect_decided(k, asked, VERDICT_ABORT).reason, "no resource bnak"));
     expect_record(k, VERDICT_ABORT, ORIGIN_COORDINATOR);
@@ -164,12 +158,11 @@ static void test_no_such_resource(void **state)
 }
 
 /* The session's expiry precedes the staged record in the log. */
-static void test_fenced(void **state)
+TEST(test_fenced)
 {
     struct kit *k = kit_new(NULL);
     uint32_t asked;
 
-    (void)state;
     for (int i = 0; i < 620; i++) {
         k->now += 50;
         leader_tick(k->d, k->now, KIT_WALL + k->now);
@@ -185,13 +178,12 @@ static void test_fenced(void **state)
 
 /* ◆ The leader assumes that the staged record is lost, and proposes ABORT for a branch that has been prepared
  * for too long. By the time the ABORT is applied, the client may have reported a commit. */
-static void test_its_own_abort_comes_too_late(void **state)
+TEST(test_its_own_abort_comes_too_late)
 {
     struct kit *k = kit_new(NULL);
     struct kit_entry stage_entry, abort_entry;
     uint32_t asked;
 
-    (void)state;
     (void)stage(k);
     kit_flush(k);
     stage_entry = k->entries[0];
@@ -218,11 +210,10 @@ static void test_its_own_abort_comes_too_late(void **state)
 }
 
 /* ◆ The leader never aborts a staged transaction because of a branch's age. */
-static void test_old_branches(void **state)
+TEST(test_old_branches)
 {
     struct kit *k = staged();
 
-    (void)state;
     (void)kit_found(k, 1, 1, 90000);
     kit_pass(k, 1000);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
@@ -231,14 +222,13 @@ static void test_old_branches(void **state)
 
 /* If the result of proposing the decision is unknown, the leader still tracks the transaction as staged, even
  * if the client never retries. */
-static void test_a_lost_decision(void **state)
+TEST(test_a_lost_decision)
 {
     for (int late = 0; late < 2; late++) {
         struct kit *k = staged();
         uint32_t asked = commit(k);
         struct kit_entry e;
 
-        (void)state;
         kit_flush(k);
         e = k->entries[0];
         k->n_entries = 0;
@@ -260,12 +250,11 @@ static void test_a_lost_decision(void **state)
 }
 
 /* If it is unknown whether the staged record was logged, the client's retry is answered through the log. */
-static void test_a_lost_stage(void **state)
+TEST(test_a_lost_stage)
 {
     struct kit *k = kit_new(NULL);
     uint32_t asked = stage(k);
 
-    (void)state;
     kit_flush(k);
     leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
     kit_expect_error(k, asked, TX_EUNKNOWN);
@@ -274,24 +263,4 @@ static void test_a_lost_stage(void **state)
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_STAGED);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_way_of_one),
-        cmocka_unit_test(test_staged_twice),
-        cmocka_unit_test(test_commit_while_staging),
-        cmocka_unit_test(test_abort_by_the_client),
-        cmocka_unit_test(test_what_could_never_be_settled_is_not_staged),
-        cmocka_unit_test(test_refused_requests),
-        cmocka_unit_test(test_no_such_resource),
-        cmocka_unit_test(test_fenced),
-        cmocka_unit_test(test_its_own_abort_comes_too_late),
-        cmocka_unit_test(test_old_branches),
-        cmocka_unit_test(test_a_lost_decision),
-        cmocka_unit_test(test_a_lost_stage),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

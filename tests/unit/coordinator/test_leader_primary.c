@@ -1,5 +1,6 @@
 /* Tests the leader's verdicts on the servers that two agents of bank_b reach. */
 #include "coordinator/leader/lineage.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 #define COMPLETE "{\"position\":\"first\"}"
@@ -115,13 +116,12 @@ static void bar_second_agent(uint64_t database)
 }
 
 /* Leaves agent A on the primary, which has a position, and transaction 1 committed and forgotten. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     static const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_b"},
                                                  {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
     const struct range first = {1, 1};
 
-    (void)state;
     k = kit_bare(NULL);
     *A = (struct fake_agent){.name = "agent-a", .answer = COMPLETE};
     *B = (struct fake_agent){.name = "agent-b", .answer = COMPLETE};
@@ -135,45 +135,40 @@ static int set_up(void **state)
     pass(1500);
     assert_verdict(A, PRIMARY);
     assert_string_equal(ledger_get_position(leader_ledger(k->d), "bank_b").text, "first db=0000000000000001");
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_free(k);
-    return 0;
 }
 
-static void test_a_second_server_gets_no_work(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_a_second_server_gets_no_work)
 {
-    (void)state;
     connect_to(B, SECOND_RUN, DATABASE);
     pass(300);
     assert_verdict(A, PRIMARY);
     assert_verdict(B, OTHER);
 }
 
-static void test_a_second_database_gets_no_work(void **state)
+TEST(test_a_second_database_gets_no_work)
 {
-    (void)state;
     connect_to(B, FIRST_RUN, WRONG_DATABASE);
     pass(300);
     assert_verdict(B, OTHER);
 }
 
-static void test_the_primary_needs_no_question(void **state)
+TEST(test_the_primary_needs_no_question)
 {
-    (void)state;
     A->answer = B->answer = NULL;
     connect_to(B, FIRST_RUN, DATABASE);
     pass(100);
     assert_verdict(B, PRIMARY);
 }
 
-static void test_a_moved_address_is_no_second_server(void **state)
+TEST(test_a_moved_address_is_no_second_server)
 {
-    (void)state;
     A->next_run = SECOND_RUN;
     connect_to(B, SECOND_RUN, DATABASE);
     pass(500);
@@ -181,9 +176,8 @@ static void test_a_moved_address_is_no_second_server(void **state)
     assert_verdict(B, PRIMARY);
 }
 
-static void test_a_refused_server_does_not_take_over(void **state)
+TEST(test_a_refused_server_does_not_take_over)
 {
-    (void)state;
     bar_second_agent(DATABASE);
     disconnect(A);
     connect_to(B, SECOND_RUN, DATABASE);
@@ -191,9 +185,8 @@ static void test_a_refused_server_does_not_take_over(void **state)
     assert_verdict(B, OTHER);
 }
 
-static void test_a_new_leader_keeps_the_refusal(void **state)
+TEST(test_a_new_leader_keeps_the_refusal)
 {
-    (void)state;
     bar_second_agent(DATABASE);
     disconnect(A);
     fail_over();
@@ -201,9 +194,8 @@ static void test_a_new_leader_keeps_the_refusal(void **state)
     assert_verdict(B, OTHER);
 }
 
-static void test_a_restarted_server_is_judged_anew(void **state)
+TEST(test_a_restarted_server_is_judged_anew)
 {
-    (void)state;
     bar_second_agent(DATABASE);
     disconnect(A);
     connect_to(B, THIRD_RUN, DATABASE);
@@ -211,9 +203,8 @@ static void test_a_restarted_server_is_judged_anew(void **state)
     assert_verdict(B, PRIMARY);
 }
 
-static void test_a_wrong_database_stays_wrong(void **state)
+TEST(test_a_wrong_database_stays_wrong)
 {
-    (void)state;
     bar_second_agent(WRONG_DATABASE);
     disconnect(A);
     connect_to(B, THIRD_RUN, WRONG_DATABASE);
@@ -221,17 +212,15 @@ static void test_a_wrong_database_stays_wrong(void **state)
     assert_verdict(B, OTHER);
 }
 
-static void test_the_position_names_the_database(void **state)
+TEST(test_the_position_names_the_database)
 {
-    (void)state;
     connect_to(A, FIRST_RUN, WRONG_DATABASE);
     pass(300);
     assert_verdict(A, BEHIND);
 }
 
-static void test_a_reconnect_without_a_failure_is_checked(void **state)
+TEST(test_a_reconnect_without_a_failure_is_checked)
 {
-    (void)state;
     A->answer = LAGGING;
     connect_to(A, SECOND_RUN, DATABASE);
     pass(500);
@@ -244,9 +233,8 @@ static void test_a_reconnect_without_a_failure_is_checked(void **state)
     assert_verdict(A, PRIMARY);
 }
 
-static void test_a_silent_agent_loses_its_verdict(void **state)
+TEST(test_a_silent_agent_loses_its_verdict)
 {
-    (void)state;
     A->is_silent = true;
     connect_to(B, SECOND_RUN, DATABASE);
     pass(2000);
@@ -258,18 +246,16 @@ static void test_a_silent_agent_loses_its_verdict(void **state)
     assert_verdict(A, OTHER);
 }
 
-static void test_a_new_leader_inherits_the_primary(void **state)
+TEST(test_a_new_leader_inherits_the_primary)
 {
-    (void)state;
     A->answer = NULL;
     fail_over();
     pass(300);
     assert_verdict(A, PRIMARY);
 }
 
-static void test_a_new_leader_waits_for_the_primarys_agent(void **state)
+TEST(test_a_new_leader_waits_for_the_primarys_agent)
 {
-    (void)state;
     A->is_silent = true;
     B->answer = SUCCESSOR;
     fail_over();
@@ -280,9 +266,8 @@ static void test_a_new_leader_waits_for_the_primarys_agent(void **state)
     assert_verdict(B, PRIMARY);
 }
 
-static void test_an_outdated_verdict_yields_to_the_right_server(void **state)
+TEST(test_an_outdated_verdict_yields_to_the_right_server)
 {
-    (void)state;
     A->answer = LAGGING;
     fail_over();
     connect_to(B, SECOND_RUN, DATABASE);
@@ -291,18 +276,16 @@ static void test_an_outdated_verdict_yields_to_the_right_server(void **state)
     assert_verdict(A, OTHER);
 }
 
-static void test_an_outdated_verdict_ends_without_a_second_agent(void **state)
+TEST(test_an_outdated_verdict_ends_without_a_second_agent)
 {
-    (void)state;
     A->answer = LAGGING;
     fail_over();
     pass(1500);
     assert_verdict(A, BEHIND);
 }
 
-static void test_a_checked_primary_that_loses_data_stays_the_primary(void **state)
+TEST(test_a_checked_primary_that_loses_data_stays_the_primary)
 {
-    (void)state;
     fail_over();
     pass(1500);
     A->answer = LAGGING;
@@ -312,18 +295,16 @@ static void test_a_checked_primary_that_loses_data_stays_the_primary(void **stat
     assert_verdict(A, PRIMARY);
 }
 
-static void test_a_presumed_abort_names_its_generation(void **state)
+TEST(test_a_presumed_abort_names_its_generation)
 {
-    (void)state;
     pull(A, &(struct wire_report){
                 .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 2, .resource = "bank_b", .age_ms = 5000});
     pass(500);
     assert_int_equal(A->rollback_generation, A->resource.generation);
 }
 
-static void test_an_answer_to_an_earlier_leader_does_not_count(void **state)
+TEST(test_an_answer_to_an_earlier_leader_does_not_count)
 {
-    (void)state;
     assert_int_equal(A->first_question.sequence, 1);
     A->answer = NULL;
     kit_fail_over(k);
@@ -333,32 +314,4 @@ static void test_an_answer_to_an_earlier_leader_does_not_count(void **state)
                 .kind = REPORT_ANSWER, .id = A->first_question, .resource = "bank_b", .text = COMPLETE});
     pass(100);
     assert_false(A->was_primary);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_second_server_gets_no_work),
-        TEST(test_a_second_database_gets_no_work),
-        TEST(test_the_primary_needs_no_question),
-        TEST(test_a_moved_address_is_no_second_server),
-        TEST(test_a_refused_server_does_not_take_over),
-        TEST(test_a_new_leader_keeps_the_refusal),
-        TEST(test_a_restarted_server_is_judged_anew),
-        TEST(test_a_wrong_database_stays_wrong),
-        TEST(test_the_position_names_the_database),
-        TEST(test_a_reconnect_without_a_failure_is_checked),
-        TEST(test_a_silent_agent_loses_its_verdict),
-        TEST(test_a_new_leader_inherits_the_primary),
-        TEST(test_a_new_leader_waits_for_the_primarys_agent),
-        TEST(test_an_outdated_verdict_yields_to_the_right_server),
-        TEST(test_an_outdated_verdict_ends_without_a_second_agent),
-        TEST(test_an_answer_to_an_earlier_leader_does_not_count),
-        TEST(test_a_checked_primary_that_loses_data_stays_the_primary),
-        TEST(test_a_presumed_abort_names_its_generation),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,18 +1,18 @@
 /* test_leader_resolve_staged: how a staged transaction is decided without its client: from agents' reports, by
  * a new leader, or by an operator. */
 #include "coordinator/leader/decision_facts.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
 /* Decisions from agents' reports */
 
 /* The client's final COMMIT is lost, and scans find every branch prepared. */
-static void test_all_are_found(void **state)
+TEST(test_all_are_found)
 {
     struct kit *k = staged();
     struct leader_counters n;
     uint32_t pull;
 
-    (void)state;
     (void)kit_found(k, 1, 2, 10);
     (void)kit_found(k, 1, 2, 20);
     kit_turn(k);
@@ -31,13 +31,12 @@ static void test_all_are_found(void **state)
 }
 
 /* A discovered branch counts only if both its number and its resource match the staged record. */
-static void test_found_elsewhere(void **state)
+TEST(test_found_elsewhere)
 {
     struct kit *k = staged();
     struct wire_report r = {
         .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 1, .resource = "bank_b", .age_ms = 10};
 
-    (void)state;
     (void)kit_pull(k, &r, 1);
     (void)kit_found(k, 1, 2, 10);
     (void)kit_found(k, 1, 3, 10);
@@ -46,12 +45,11 @@ static void test_found_elsewhere(void **state)
     kit_free(k);
 }
 
-static void test_all_are_prepared(void **state)
+TEST(test_all_are_prepared)
 {
     struct kit *k = staged();
     uint32_t pull = doubted(k);
 
-    (void)state;
     assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
     assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
     assert_int_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 2)->branch_kind, BRANCH_DIRECT);
@@ -67,12 +65,11 @@ static void test_all_are_prepared(void **state)
 }
 
 /* The branch that can never be prepared needs no more work. The other one is rolled back. */
-static void test_one_never_will_be(void **state)
+TEST(test_one_never_will_be)
 {
     struct kit *k = staged();
     uint32_t pull;
 
-    (void)state;
     (void)doubted(k);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     pull = kit_report(k, 1, 2, REPORT_REFUSED);
@@ -90,7 +87,7 @@ static void test_one_never_will_be(void **state)
 
 /* The leader ignores reports that a staged branch is read-only or finished, since neither shows that it is
  * prepared. */
-static void test_other_reports(void **state)
+TEST(test_other_reports)
 {
     static const enum report_kind kinds[] = {REPORT_READ_ONLY,          REPORT_COMMITTED,
                                              REPORT_ROLLED_BACK,        REPORT_HEURISTIC_COMMIT,
@@ -99,7 +96,6 @@ static void test_other_reports(void **state)
     for (int over = 0; over < 2; over++) {
         struct kit *k = staged();
 
-        (void)state;
         if (over)
             (void)doubted(k);
         for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
@@ -114,12 +110,11 @@ static void test_other_reports(void **state)
 }
 
 /* Silence does not count as a vote. The leader keeps asking, but only about the branch that has not voted. */
-static void test_no_answer(void **state)
+TEST(test_no_answer)
 {
     struct kit *k = staged();
     uint32_t pull = 0;
 
-    (void)state;
     (void)doubted(k);
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
     for (int i = 0; i < 240; i++) {
@@ -141,12 +136,11 @@ static void test_no_answer(void **state)
 
 /* While the session is alive, the leader waits for the transaction's timeout before it has the branches
  * resolved. */
-static void test_staged_for_too_long(void **state)
+TEST(test_staged_for_too_long)
 {
     struct kit *k = staged();
     uint32_t pull = 0;
 
-    (void)state;
     for (int i = 0; i < 118; i++)
         assert_null(kit_work(k, live(k, 500), TASK_RESOLVE_STAGED, 1));
     for (int i = 0; i < 6 && kit_work(k, pull, TASK_RESOLVE_STAGED, 1) == NULL; i++)
@@ -157,12 +151,11 @@ static void test_staged_for_too_long(void **state)
 }
 
 /* The client comes back while agents are resolving the branches. */
-static void test_the_client_is_only_late(void **state)
+TEST(test_the_client_is_only_late)
 {
     struct kit *k = staged();
     uint32_t asked;
 
-    (void)state;
     (void)doubted(k);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     asked = stage(k);
@@ -180,12 +173,11 @@ static void test_the_client_is_only_late(void **state)
 
 /* The next leader */
 
-static void test_a_new_leader(void **state)
+TEST(test_a_new_leader)
 {
     struct kit *k = staged();
     uint32_t asked;
 
-    (void)state;
     kit_fail_over(k);
     kit_agent(k);
     asked = stage(k);
@@ -202,12 +194,11 @@ static void test_a_new_leader(void **state)
 
 /* If the session has ended, a new leader has all branches resolved at once, even those reported to the old
  * leader. */
-static void test_a_new_leader_inspects(void **state)
+TEST(test_a_new_leader_inspects)
 {
     struct kit *k = staged();
     uint32_t pull;
 
-    (void)state;
     (void)doubted(k);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     kit_fail_over(k);
@@ -223,11 +214,10 @@ static void test_a_new_leader_inspects(void **state)
 }
 
 /* A new leader may receive the answer to the old leader's request. */
-static void test_a_new_leader_hears_a_no(void **state)
+TEST(test_a_new_leader_hears_a_no)
 {
     struct kit *k = staged();
 
-    (void)state;
     kit_fail_over(k);
     kit_agent(k);
     (void)kit_report(k, 1, 2, REPORT_REFUSED);
@@ -257,7 +247,7 @@ static int resolve(struct kit *k, enum verdict verdict, struct outcome *o)
     return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, o, NULL);
 }
 
-static void test_resolve(void **state)
+TEST(test_resolve)
 {
     static const enum verdict verdicts[] = {VERDICT_COMMIT, VERDICT_ABORT};
 
@@ -265,7 +255,6 @@ static void test_resolve(void **state)
         struct kit *k = staged();
         struct outcome o = {0};
 
-        (void)state;
         assert_int_equal(resolve(k, VERDICT_ABORT, &o), TX_EREFUSED); /* the client may still decide */
         (void)doubted(k);
         (void)kit_report(k, 1, 1, REPORT_PREPARED);
@@ -285,13 +274,12 @@ static void test_resolve(void **state)
 
 /* The backup has the transaction as staged. The lost log may have committed it, and a committed branch looks
  * like one that was never prepared. So the leader resolves nothing, and an operator decides. */
-static void test_a_restored_group(void **state)
+TEST(test_a_restored_group)
 {
     struct kit *k = staged();
     struct outcome o = {0};
     uint32_t pull;
 
-    (void)state;
     kit_begin_anew(k);
     pull = kit_pull_as(k, "agent-a", 1, true, NULL, 0);
     kit_pass(k, 100);
@@ -341,11 +329,10 @@ static void expect_view(struct kit *k, const char *state, const char *branch, co
     assert_int_equal(s.verdict, VERDICT_NONE);
 }
 
-static void test_views(void **state)
+TEST(test_views)
 {
     struct kit *k = staged();
 
-    (void)state;
     kit_pass(k, 2000);
     expect_view(k, "staged", "preparing",
                 "waits for the client (session 1, silent for 2 s) to say that every branch is prepared, which "
@@ -369,39 +356,15 @@ static void test_views(void **state)
     kit_free(k);
 }
 
-static void test_view_of_staging(void **state)
+TEST(test_view_of_staging)
 {
     struct kit *k = kit_new(NULL);
     struct txid id = kit_id(k, 1);
     struct seen s;
 
-    (void)state;
     (void)stage(k);
     assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
     assert_string_equal(s.state, "staging");
     assert_string_equal(s.next, "a majority of the coordinators logs that it is staged");
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_are_found),
-        cmocka_unit_test(test_found_elsewhere),
-        cmocka_unit_test(test_all_are_prepared),
-        cmocka_unit_test(test_one_never_will_be),
-        cmocka_unit_test(test_other_reports),
-        cmocka_unit_test(test_no_answer),
-        cmocka_unit_test(test_staged_for_too_long),
-        cmocka_unit_test(test_the_client_is_only_late),
-        cmocka_unit_test(test_a_new_leader),
-        cmocka_unit_test(test_a_new_leader_inspects),
-        cmocka_unit_test(test_a_new_leader_hears_a_no),
-        cmocka_unit_test(test_resolve),
-        cmocka_unit_test(test_a_restored_group),
-        cmocka_unit_test(test_views),
-        cmocka_unit_test(test_view_of_staging),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

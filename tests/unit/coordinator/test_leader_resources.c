@@ -1,5 +1,6 @@
 /* test_leader_resources: resources that operators declare: when agents receive their definitions, and which
  * changes the leader refuses. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 /* Sends a PULL from agent-r that lists the resource `r`, or none if `r` is NULL. */
@@ -46,14 +47,13 @@ static int declare(struct kit *k, const char *name, const char *kind, const char
     return rc;
 }
 
-static void test_definitions(void **state)
+TEST(test_definitions)
 {
     struct kit *k = kit_new(NULL);
     struct wire_resource r = {.name = "bank_r", .by_registry = 1};
     const struct wire_definition *d = definition_in(k, pull_registry(k, &r));
     uint32_t pull;
 
-    (void)state;
     assert_non_null(d); /* an undeclared resource gets an empty definition */
     assert_string_equal(d->name, "bank_r");
     assert_null(d->kind);
@@ -93,7 +93,7 @@ static bool on_wrong_kind(void *arg, const struct leader_resource *r)
 
 /* The agent is configured with a different kind than the registry has. It receives the definition, and the
  * leader sends no clients to it. */
-static void test_agent_of_another_kind(void **state)
+TEST(test_agent_of_another_kind)
 {
     struct kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_r"}};
@@ -101,7 +101,6 @@ static void test_agent_of_another_kind(void **state)
     const struct wire_definition *d;
     bool seen = false;
 
-    (void)state;
     assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
     d = definition_in(k, pull_registry(k, &r));
     assert_string_equal(d->kind, "postgresql");
@@ -126,11 +125,10 @@ static const char *offer(struct kit *k, const char *agent, const char *kind, boo
     return ledger_get_resource(leader_ledger(k->d), "bank_r")->kind;
 }
 
-static void test_corrected_kind(void **state)
+TEST(test_corrected_kind)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     assert_string_equal(offer(k, "one", "mariadb", false), "mariadb");
     assert_string_equal(offer(k, "two", "mysql", true), "mariadb"); /* the leader is new */
     kit_pass(k, 11000);
@@ -149,13 +147,12 @@ static bool on_undeclared(void *arg, const struct leader_resource *r)
     return true;
 }
 
-static void test_view_of_undeclared(void **state)
+TEST(test_view_of_undeclared)
 {
     struct kit *k = kit_new(NULL);
     const struct wire_resource r = {.name = "bank_r", .by_registry = 1};
     size_t n = 0;
 
-    (void)state;
     (void)pull_registry(k, &r);
     leader_each_resource(k->d, k->now, on_undeclared, &n);
     assert_int_equal(n, 1);
@@ -171,7 +168,7 @@ static void on_counted(void *arg, int rc, enum verdict stands)
 
 /* A resource that agents serve from the registry can be removed while they run, unless it has prepared
  * branches. */
-static void test_remove_served_resource(void **state)
+TEST(test_remove_served_resource)
 {
     struct kit *k = kit_new(NULL);
     struct tx_error e;
@@ -179,7 +176,6 @@ static void test_remove_served_resource(void **state)
     struct wire_resource r = {.name = "bank_r", .kind = "postgresql", .by_registry = 1, .up = 1, .in_doubt = 1};
     const struct wire_definition *d;
 
-    (void)state;
     assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
     d = definition_in(k, pull_registry(k, &r));
     r.definition = d->hash;
@@ -196,17 +192,4 @@ static void test_remove_served_resource(void **state)
     assert_non_null(d);
     assert_null(d->kind);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_definitions),
-        cmocka_unit_test(test_agent_of_another_kind),
-        cmocka_unit_test(test_corrected_kind),
-        cmocka_unit_test(test_view_of_undeclared),
-        cmocka_unit_test(test_remove_served_resource),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

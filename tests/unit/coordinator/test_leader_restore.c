@@ -1,6 +1,7 @@
 /* test_leader_restore: the leader of a group that was restored from a backup, and the decisions that it leaves
  * to an operator. */
 #include "coordinator/ledger/record.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
 /* Restores the ledger from a backup of itself, so the client's session predates the restore. */
@@ -58,13 +59,12 @@ static bool is_left(struct kit *k)
 }
 
 /* A scan reports the branch again while the operator's commit is on its way into the log. */
-static void test_seen_while_the_operator_commits(void **state)
+TEST(test_seen_while_the_operator_commits)
 {
     struct kit *k = kit_new(NULL);
     enum verdict stands = VERDICT_NONE;
     uint32_t pull;
 
-    (void)state;
     restore(k);
     pull = kit_found(k, 1, 1, 20000);
     kit_pass(k, 2000);
@@ -84,12 +84,11 @@ static void test_seen_while_the_operator_commits(void **state)
 
 /* The transaction was finished in the lost log. Forgetting it drops the record without reporting it as rolled
  * back. */
-static void test_forget_what_was_staged(void **state)
+TEST(test_forget_what_was_staged)
 {
     struct kit *k = staged();
     enum verdict stands = VERDICT_NONE;
 
-    (void)state;
     restore(k);
     assert_true(is_left(k));
     kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
@@ -102,14 +101,4 @@ static void test_forget_what_was_staged(void **state)
     kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
     assert_false(is_left(k));
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_seen_while_the_operator_commits),
-        cmocka_unit_test(test_forget_what_was_staged),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

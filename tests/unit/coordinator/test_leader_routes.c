@@ -1,4 +1,5 @@
 /* Tests which of a resource's agents get its statements and its tasks. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { A, B, C, AGENTS, NOBODY = -1 };
@@ -127,18 +128,14 @@ static void begin(const char *resource_kind)
     forget_work();
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     begin("mariadb");
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_free(k);
-    return 0;
 }
 
 static uint32_t ask_commit(uint64_t sequence, enum branch_kind branch_kind, int holder)
@@ -201,9 +198,10 @@ static void expect_located(const char *expected)
     assert_string_equal(m.located.address, m.located.agents[0].address);
 }
 
-static void test_clients_learn_the_weights_of_serving_agents(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_clients_learn_the_weights_of_serving_agents)
 {
-    (void)state;
     agents[B].availability.weight = 3;
     pull_all();
     expect_located("A1B3C1");
@@ -220,16 +218,15 @@ static void test_clients_learn_the_weights_of_serving_agents(void **state)
 }
 
 /* A client trusts one key for an address, and that must not be the dead agent's. */
-static void test_a_replaced_agent_is_not_listed(void **state)
+TEST(test_a_replaced_agent_is_not_listed)
 {
-    (void)state;
     agents[A].is_silent = true;
     agents[C].address = addresses[A];
     pass(SILENT_MS);
     expect_located("B1A1");
 }
 
-static void test_a_service_gets_no_statements_at_a_second_process(void **state)
+TEST(test_a_service_gets_no_statements_at_a_second_process)
 {
     tear_down(state);
     begin("service");
@@ -242,9 +239,8 @@ static void test_a_service_gets_no_statements_at_a_second_process(void **state)
     expect_located("B1");
 }
 
-static void test_weight_0_takes_no_statements_but_recovers(void **state)
+TEST(test_weight_0_takes_no_statements_but_recovers)
 {
-    (void)state;
     for (int agent = A; agent < AGENTS; agent++)
         agents[agent].availability.weight = 0;
     pull_all();
@@ -253,9 +249,8 @@ static void test_weight_0_takes_no_statements_but_recovers(void **state)
     assert_int_equal(work_of_all(TASK_COMMIT), 30);
 }
 
-static void test_a_stalled_leader_blames_no_agent(void **state)
+TEST(test_a_stalled_leader_blames_no_agent)
 {
-    (void)state;
     k->now += 1500;
     leader_tick(k->d, k->now, KIT_WALL + k->now);
     pull(C, NULL);
@@ -268,11 +263,10 @@ static void ignore_answer(void *arg, const char *json)
     (void)json;
 }
 
-static void test_an_inspection_moves_on(void **state)
+TEST(test_an_inspection_moves_on)
 {
     const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank"}};
 
-    (void)state;
     assert_int_equal(leader_inspect(k->d, k->now, &q, ignore_answer, NULL, NULL), 0);
     turn();
     assert_int_equal(agents[A].n_work[TASK_INSPECT], 1);
@@ -283,9 +277,8 @@ static void test_an_inspection_moves_on(void **state)
 
 /* Held branches */
 
-static void test_the_holder_votes_and_commits(void **state)
+TEST(test_the_holder_votes_and_commits)
 {
-    (void)state;
     agents[B].availability.stopping = 1;
     agents[C].availability.weight = 0;
     pull_all();
@@ -295,20 +288,18 @@ static void test_the_holder_votes_and_commits(void **state)
     }
 }
 
-static void test_another_agent_commits_for_a_silent_holder(void **state)
+TEST(test_another_agent_commits_for_a_silent_holder)
 {
-    (void)state;
     commit_remote(1, C);
     agents[C].is_silent = true;
     pass(SILENT_MS + RENEW_MS);
     assert_in_range(got_it[1], A, B);
 }
 
-static void test_a_dead_holder_aborts_the_transaction(void **state)
+TEST(test_a_dead_holder_aborts_the_transaction)
 {
     const struct decision *decision;
 
-    (void)state;
     agents[C].is_silent = true;
     (void)ask_commit(1, BRANCH_REMOTE, C);
     pass(2000);
@@ -321,9 +312,8 @@ static void test_a_dead_holder_aborts_the_transaction(void **state)
     assert_non_null(strstr(decision->reason, "its agent at tcp://127.0.0.1:7503 did not vote"));
 }
 
-static void test_a_new_leader_learns_the_holder(void **state)
+TEST(test_a_new_leader_learns_the_holder)
 {
-    (void)state;
     commit_remote(1, C);
     commit_remote(2, C);
     kit_fail_over(k);
@@ -338,9 +328,8 @@ static void test_a_new_leader_learns_the_holder(void **state)
     assert_int_equal(got_it[2], C);
 }
 
-static void test_an_unknown_holder_gets_its_turn(void **state)
+TEST(test_an_unknown_holder_gets_its_turn)
 {
-    (void)state;
     commit_remote(1, C);
     kit_fail_over(k);
     forget_work();
@@ -351,7 +340,7 @@ static void test_an_unknown_holder_gets_its_turn(void **state)
 }
 
 /* The leader does not know which process of a service holds a branch, so it must not spread the work. */
-static void test_a_service_keeps_its_oldest_process(void **state)
+TEST(test_a_service_keeps_its_oldest_process)
 {
     tear_down(state);
     begin("service");
@@ -370,9 +359,8 @@ static void test_a_service_keeps_its_oldest_process(void **state)
 
 /* Work that any agent can do */
 
-static void test_work_goes_by_weight(void **state)
+TEST(test_work_goes_by_weight)
 {
-    (void)state;
     agents[B].availability.weight = 2;
     agents[C].availability.weight = 3;
     pull_all();
@@ -382,11 +370,10 @@ static void test_work_goes_by_weight(void **state)
     assert_in_range(agents[C].n_work[TASK_COMMIT], 400, 500);
 }
 
-static void test_only_the_share_of_a_lost_agent_moves(void **state)
+TEST(test_only_the_share_of_a_lost_agent_moves)
 {
     static int before[SEQUENCES];
 
-    (void)state;
     commit_direct(300);
     memcpy(before, got_it, sizeof before);
     kit_fail_over(k);
@@ -402,11 +389,10 @@ static void test_only_the_share_of_a_lost_agent_moves(void **state)
 }
 
 /* A reports nothing, and is soon at its limit. Then it falls silent. */
-static void test_a_frozen_agent_holds_up_no_other(void **state)
+TEST(test_a_frozen_agent_holds_up_no_other)
 {
     size_t finished = 0;
 
-    (void)state;
     commit_direct(SEQUENCES - 1);
     agents[A].is_silent = true;
     for (int round = 0; round < 12; round++) {
@@ -452,7 +438,7 @@ static void commit_and_acknowledge(uint64_t sequence, int holder)
 }
 
 /* Leaves transaction 1 committed and forgotten, and the server of A checked. */
-static int set_up_checks(void **state)
+FIXTURE(set_up_checks)
 {
     set_up(state);
     for (int agent = A; agent < AGENTS; agent++)
@@ -461,12 +447,10 @@ static int set_up_checks(void **state)
     commit_and_acknowledge(1, A);
     answer_check(A);
     assert_false(has_record(1));
-    return 0;
 }
 
-static void test_the_end_waits_for_the_server_that_committed(void **state)
+TEST(test_the_end_waits_for_the_server_that_committed, .set_up = set_up_checks)
 {
-    (void)state;
     commit_and_acknowledge(2, B);
     commit_and_acknowledge(3, C);
     assert_true(has_record(2));
@@ -477,9 +461,8 @@ static void test_the_end_waits_for_the_server_that_committed(void **state)
     assert_false(has_record(3));
 }
 
-static void test_only_the_checked_agent_rolls_back_a_forgotten_branch(void **state)
+TEST(test_only_the_checked_agent_rolls_back_a_forgotten_branch, .set_up = set_up_checks)
 {
-    (void)state;
     for (int scan = 0; scan < 5; scan++) {
         report(B, 1, REPORT_FOUND);
         pass(RENEW_MS);
@@ -498,39 +481,9 @@ static void test_only_the_checked_agent_rolls_back_a_forgotten_branch(void **sta
     assert_int_equal(got_it[1], B);
 }
 
-static void test_an_agent_that_is_down_causes_no_checks(void **state)
+TEST(test_an_agent_that_is_down_causes_no_checks, .set_up = set_up_checks)
 {
-    (void)state;
     agents[B].is_down = true;
     pass(3000);
     assert_int_equal(work_of_all(TASK_INSPECT), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-#define CHECKS_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_checks, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_clients_learn_the_weights_of_serving_agents),
-        TEST(test_a_replaced_agent_is_not_listed),
-        TEST(test_a_service_gets_no_statements_at_a_second_process),
-        TEST(test_weight_0_takes_no_statements_but_recovers),
-        TEST(test_a_stalled_leader_blames_no_agent),
-        TEST(test_an_inspection_moves_on),
-        TEST(test_the_holder_votes_and_commits),
-        TEST(test_another_agent_commits_for_a_silent_holder),
-        TEST(test_a_dead_holder_aborts_the_transaction),
-        TEST(test_a_new_leader_learns_the_holder),
-        TEST(test_an_unknown_holder_gets_its_turn),
-        TEST(test_a_service_keeps_its_oldest_process),
-        TEST(test_work_goes_by_weight),
-        TEST(test_only_the_share_of_a_lost_agent_moves),
-        TEST(test_a_frozen_agent_holds_up_no_other),
-        CHECKS_TEST(test_the_end_waits_for_the_server_that_committed),
-        CHECKS_TEST(test_only_the_checked_agent_rolls_back_a_forgotten_branch),
-        CHECKS_TEST(test_an_agent_that_is_down_causes_no_checks),
-    };
-
-    return cmocka_run_group_tests_name("leader_routing", tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* test_leader_sessions: opening, heartbeats, expiry, closing and retention of sessions, and the leader's
  * limits. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 static const struct session *session_of(const struct kit *k, uint64_t id)
@@ -9,14 +10,13 @@ static const struct session *session_of(const struct kit *k, uint64_t id)
 
 /* Opening and closing */
 
-static void test_duplicate_opens(void **state)
+TEST(test_duplicate_opens)
 {
     struct kit *k = kit_new(NULL);
     uint32_t a = kit_open(k, 5), b = kit_open(k, 5), c;
     struct wire_message m;
     uint64_t session;
 
-    (void)state;
     kit_turn(k);
     kit_expect_silence(k, a); /* the newest request is answered */
     assert_true(kit_answer(k, b, &m));
@@ -30,14 +30,13 @@ static void test_duplicate_opens(void **state)
     kit_free(k);
 }
 
-static void test_open_refused(void **state)
+TEST(test_open_refused)
 {
     const struct leader_options options = {.max_sessions = 2};
     struct kit *k = kit_new(&options);
     struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {.nonce = 9, .name = "app"}};
     uint32_t full;
 
-    (void)state;
     kit_expect_error(k, kit_ask(k, &m), TX_EINVAL);
     (void)kit_open(k, 5);
     full = kit_open(k, 6);
@@ -47,14 +46,13 @@ static void test_open_refused(void **state)
     kit_free(k);
 }
 
-static void test_close(void **state)
+TEST(test_close)
 {
     struct kit *k = kit_new(NULL);
     uint32_t a = kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL), b = kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     struct wire_message m;
     uint64_t nonce = k->nonce;
 
-    (void)state;
     kit_expect_silence(k, a);
     kit_turn(k);
     assert_true(kit_answer(k, b, &m));
@@ -69,12 +67,11 @@ static void test_close(void **state)
 }
 
 /* The session is closed while a commit waits for votes. */
-static void test_close_in_flight(void **state)
+TEST(test_close_in_flight)
 {
     struct kit *k = kit_new(NULL);
     uint32_t ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
 
-    (void)state;
     kit_turn(k);
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
@@ -85,12 +82,11 @@ static void test_close_in_flight(void **state)
 
 /* Heartbeats and expiry */
 
-static void test_heartbeats(void **state)
+TEST(test_heartbeats)
 {
     struct kit *k = kit_new(NULL);
     struct wire_message m;
 
-    (void)state;
     for (int i = 0; i < 5; i++) {
         kit_pass(k, 20000);
         assert_true(kit_answer(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), &m));
@@ -109,14 +105,13 @@ static void test_heartbeats(void **state)
 }
 
 /* A heartbeat with new acknowledgements is answered once they are logged. Duplicates are not logged again. */
-static void test_acks(void **state)
+TEST(test_acks)
 {
     struct kit *k = kit_new(NULL);
     const struct range first = {1, 10}, second = {5, 12};
     uint32_t a = kit_beat(k, WIRE_HEARTBEAT, &first, NULL), b;
     struct leader_counters before, after;
 
-    (void)state;
     kit_flush(k);
     assert_int_equal(k->n_entries, 0); /* acknowledgements are not urgent */
     kit_pass(k, 150);
@@ -135,12 +130,11 @@ static void test_acks(void **state)
     kit_free(k);
 }
 
-static void test_expiry_fence(void **state)
+TEST(test_expiry_fence)
 {
     struct kit *k = kit_new(NULL);
     uint32_t late, known;
 
-    (void)state;
     known = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     kit_pass(k, 29900);
@@ -160,13 +154,12 @@ static void test_expiry_fence(void **state)
 }
 
 /* When a session expires, agents take over its direct branches without a grace period. */
-static void test_expiry_hands_over(void **state)
+TEST(test_expiry_hands_over)
 {
     const struct leader_options options = {.grace_ms = 3600000};
     struct kit *k = kit_new(&options);
     uint32_t pull = 0;
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     for (int i = 0; i < 31; i++) {
@@ -183,13 +176,12 @@ static void test_expiry_hands_over(void **state)
 }
 
 /* An unacknowledged outcome is kept for the retention time, and then reported as forgotten. */
-static void test_retention(void **state)
+TEST(test_retention)
 {
     const struct leader_options options = {.retention_ms = 60000};
     struct kit *k = kit_new(&options);
     uint32_t ask;
 
-    (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
     kit_pass(k, 31000);
@@ -205,13 +197,12 @@ static void test_retention(void **state)
 }
 
 /* The sessions of clients that keep dying do not pile up. */
-static void test_ended_sessions_are_bounded(void **state)
+TEST(test_ended_sessions_are_bounded)
 {
     const struct leader_options options = {.max_sessions = 4};
     struct kit *k = kit_new(&options);
     struct ledger_counts c;
 
-    (void)state;
     for (uint64_t round = 0; round < 5; round++) {
         for (uint64_t i = 1; i <= 3; i++)
             (void)kit_session(k, 100 * round + 100 + i);
@@ -224,11 +215,10 @@ static void test_ended_sessions_are_bounded(void **state)
 }
 
 /* A leader that was stopped for a while has not heard its clients, and must not take them for dead. */
-static void test_standstill(void **state)
+TEST(test_standstill)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     k->now += 300000;
     leader_tick(k->d, k->now, KIT_WALL + k->now);
     kit_turn(k);
@@ -238,14 +228,13 @@ static void test_standstill(void **state)
 
 /* Requests that cannot be served */
 
-static void test_bad_requests(void **state)
+TEST(test_bad_requests)
 {
     static const struct branch_ref duplicate[] = {{.number = 1, .resource = "bank_a"},
                                                   {.number = 1, .resource = "bank_b"}};
     struct kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_CLOSED};
 
-    (void)state;
     kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, duplicate), TX_EINVAL);
     kit_expect_error(k, kit_decide(k, 0, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_EINVAL);
     kit_expect_error(k, kit_ask(k, &m), TX_EPROTO);
@@ -257,14 +246,13 @@ static void test_bad_requests(void **state)
     kit_free(k);
 }
 
-static void test_too_many_transactions(void **state)
+TEST(test_too_many_transactions)
 {
     const struct leader_options options = {.max_transactions = 2};
     struct kit *k = kit_new(&options);
     uint32_t a = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), b;
     const struct range one = {1, 1};
 
-    (void)state;
     (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_error(k, kit_decide(k, 3, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_EBUSY);
     kit_turn(k);
@@ -279,12 +267,11 @@ static void test_too_many_transactions(void **state)
 }
 
 /* If too many requests wait for one transaction, only the newest are answered. */
-static void test_waiters_are_bounded(void **state)
+TEST(test_waiters_are_bounded)
 {
     struct kit *k = kit_new(NULL);
     uint32_t asks[6];
 
-    (void)state;
     for (int i = 0; i < 6; i++)
         asks[i] = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
@@ -295,12 +282,11 @@ static void test_waiters_are_bounded(void **state)
 }
 
 /* All decisions of one turn of the loop share one log entry. */
-static void test_one_entry_a_turn(void **state)
+TEST(test_one_entry_a_turn)
 {
     struct kit *k = kit_new(NULL);
     struct leader_counters before, after;
 
-    (void)state;
     leader_count(k->d, &before);
     for (uint64_t i = 1; i <= 100; i++)
         (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -315,12 +301,11 @@ static void test_one_entry_a_turn(void **state)
 }
 
 /* Decisions that do not fit into one entry are proposed in several, in order. */
-static void test_large_entries(void **state)
+TEST(test_large_entries)
 {
     struct kit *k = kit_new(NULL);
     struct leader_counters n;
 
-    (void)state;
     for (uint64_t i = 1; i <= 3500; i++)
         (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_flush(k);
@@ -330,28 +315,4 @@ static void test_large_entries(void **state)
     assert_int_equal(n.committed, 3500);
     kit_expect_decided(k, k->asked, VERDICT_COMMIT);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_duplicate_opens),
-        cmocka_unit_test(test_open_refused),
-        cmocka_unit_test(test_close),
-        cmocka_unit_test(test_close_in_flight),
-        cmocka_unit_test(test_heartbeats),
-        cmocka_unit_test(test_acks),
-        cmocka_unit_test(test_expiry_fence),
-        cmocka_unit_test(test_expiry_hands_over),
-        cmocka_unit_test(test_retention),
-        cmocka_unit_test(test_ended_sessions_are_bounded),
-        cmocka_unit_test(test_standstill),
-        cmocka_unit_test(test_bad_requests),
-        cmocka_unit_test(test_too_many_transactions),
-        cmocka_unit_test(test_waiters_are_bounded),
-        cmocka_unit_test(test_one_entry_a_turn),
-        cmocka_unit_test(test_large_entries),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* test_leader_trust: how far the leader trusts an agent: which keys it sends to it, which names and tasks the
  * agent may take, and that the agent's reports affect only its own resources. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { SHOP = 1, WEB, AGENT, AGENT_TOO, NODE, NODE_TOO };
@@ -36,13 +37,12 @@ static struct wire_work work_in(struct kit *k, uint32_t pull)
 
 /* Distributing keys */
 
-static void test_clients_keys(void **state)
+TEST(test_clients_keys)
 {
     struct kit *k = kit_bare(NULL);
     struct wire_work work;
     uint32_t pull;
 
-    (void)state;
     work = work_in(k, pull_with(k, 1, 0));
     assert_int_equal(work.keys_version, version(k)); /* even an empty list is sent */
     assert_int_equal(work.n_clients, 0);
@@ -73,12 +73,11 @@ static void test_clients_keys(void **state)
 }
 
 /* An answer may be lost, so the leader resends the keys, but only when the PULL times out. */
-static void test_clients_keys_lost(void **state)
+TEST(test_clients_keys_lost)
 {
     struct kit *k = kit_bare(NULL);
     uint32_t pull;
 
-    (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_int_equal(work_in(k, pull_with(k, 1, 0)).n_clients, 1);
     pull = pull_with(k, 1, 0);
@@ -97,13 +96,12 @@ static void assert_nodes_keys(const struct wire_nodes *nodes, size_t n, uint8_t 
         assert_int_equal(nodes->keys[0], first);
 }
 
-static void test_nodes_keys(void **state)
+TEST(test_nodes_keys)
 {
     struct kit *k = kit_bare(NULL);
     struct wire_message m;
     uint32_t number;
 
-    (void)state;
     k->session = kit_session(k, 71);
     k->nonce = 71;
     assert_true(kit_answer(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), &m));
@@ -139,11 +137,10 @@ static size_t stale_peers(struct kit *k)
     return n;
 }
 
-static void test_who_has_not_heard_of_a_node(void **state)
+TEST(test_who_has_not_heard_of_a_node)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     assert_int_equal(stale_peers(k), 0);
     kit_set_key(k, NODE, "node1", ROLE_COORDINATOR);
     assert_int_equal(stale_peers(k), 1); /* only the client: the agent's open PULL was answered at once */
@@ -163,11 +160,10 @@ static uint8_t located_key(struct kit *k)
     return m.located.key != NULL ? m.located.key[0] : 0;
 }
 
-static void test_located(void **state)
+TEST(test_located)
 {
     struct kit *k = kit_bare(NULL);
 
-    (void)state;
     kit_agent(k);
     assert_int_equal(located_key(k), 0);
     kit_free(k);
@@ -183,12 +179,11 @@ static void test_located(void **state)
 
 /* Names and work of other agents */
 
-static void test_name_of_another(void **state)
+TEST(test_name_of_another)
 {
     struct kit *k = kit_bare(NULL);
     uint32_t theirs;
 
-    (void)state;
     kit_as(k, AGENT, "bank");
     kit_agent(k);
     kit_as(k, AGENT_TOO, "thief");
@@ -205,12 +200,11 @@ static void test_name_of_another(void **state)
     kit_free(k);
 }
 
-static void test_name_of_another_gets_no_work(void **state)
+TEST(test_name_of_another_gets_no_work)
 {
     struct kit *k = kit_bare(NULL);
     uint32_t theirs, ours;
 
-    (void)state;
     kit_as(k, AGENT, "bank");
     kit_agent(k);
     kit_as(k, SHOP, "shop");
@@ -230,12 +224,11 @@ static void test_name_of_another_gets_no_work(void **state)
 }
 
 /* A revoked agent is cut off at once, and its work goes to the next agent. */
-static void test_revoked_agent(void **state)
+TEST(test_revoked_agent)
 {
     struct kit *k = kit_bare(NULL);
     uint32_t theirs, other;
 
-    (void)state;
     kit_set_key(k, AGENT, "bank", ROLE_AGENT);
     kit_set_key(k, AGENT_TOO, "bank", ROLE_AGENT);
     kit_as(k, AGENT, "bank");
@@ -299,7 +292,7 @@ static struct kit *two_agents(const struct leader_options *options)
     return k;
 }
 
-static void test_answers_of_others(void **state)
+TEST(test_answers_of_others)
 {
     const struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_c"}};
     const struct leader_inspection named = {.question = {.kind = QUESTION_DIAGNOSE, .resource = "bank_a"},
@@ -308,7 +301,6 @@ static void test_answers_of_others(void **state)
     uint32_t pull = kit_pull_as(k, "agent-c", 7, false, NULL, 0);
     uint64_t number;
 
-    (void)state;
     assert_int_equal(leader_inspect(k->d, k->now, &q, on_answer, NULL, NULL), 0);
     number = inspection_in(k, pull)->id.sequence;
     answer_as(k, "agent-a", 1, number, "bank_c", "\"I am another\"");
@@ -374,12 +366,11 @@ static struct seen show(struct kit *k, uint64_t sequence)
     return s;
 }
 
-static void test_found_of_others(void **state)
+TEST(test_found_of_others)
 {
     struct kit *k = two_agents(NULL);
     uint32_t pull;
 
-    (void)state;
     report_as_c(k, 1, REPORT_FOUND, 10); /* the wrong agent reports first */
     (void)kit_found(k, 1, 1, 10);
     kit_turn(k);
@@ -400,12 +391,11 @@ static void test_found_of_others(void **state)
     kit_free(k);
 }
 
-static void test_votes_of_others(void **state)
+TEST(test_votes_of_others)
 {
     struct kit *k = two_agents(NULL);
     uint32_t commit = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
 
-    (void)state;
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
     report_as_c(k, 1, REPORT_PREPARED, 0);
     report_as_c(k, 1, REPORT_REFUSED, 0);
@@ -418,13 +408,12 @@ static void test_votes_of_others(void **state)
 }
 
 /* An agent can report any number of heuristic outcomes for ended sessions, so the ledger must limit them. */
-static void test_heuristic_outcomes_have_a_bound(void **state)
+TEST(test_heuristic_outcomes_have_a_bound)
 {
     const struct leader_options options = {.max_transactions = 3};
     struct kit *k = kit_new(&options);
     struct ledger_counts c;
 
-    (void)state;
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
     for (uint64_t sequence = 1; sequence <= 9; sequence++) {
@@ -438,13 +427,12 @@ static void test_heuristic_outcomes_have_a_bound(void **state)
 
 /* The limit on heuristic outcomes also holds if a client commits branches that it never prepared. A branch
  * whose hazard does not fit stays unfinished until there is room. */
-static void test_hazards_of_a_client_have_a_bound(void **state)
+TEST(test_hazards_of_a_client_have_a_bound)
 {
     const struct leader_options options = {.max_transactions = 3};
     struct kit *k = kit_new(&options);
     struct ledger_counts c;
 
-    (void)state;
     for (uint64_t sequence = 1; sequence <= 9; sequence++) {
         (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
         kit_turn(k);
@@ -462,13 +450,12 @@ static void test_hazards_of_a_client_have_a_bound(void **state)
 }
 
 /* One agent that floods the leader with prepared branches does not block the recovery of another agent's. */
-static void test_found_branches_have_a_bound(void **state)
+TEST(test_found_branches_have_a_bound)
 {
     const struct leader_options options = {.max_transactions = 8};
     struct kit *k = two_agents(&options);
     uint32_t pull;
 
-    (void)state;
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
     for (uint64_t sequence = 1; sequence <= 50; sequence++)
@@ -481,13 +468,12 @@ static void test_found_branches_have_a_bound(void **state)
 
 /* An agent can make recovery abort many transactions of an open session, and never finish their branches.
  * Clients must still have room for their own transactions. */
-static void test_what_recovery_aborts_has_a_bound(void **state)
+TEST(test_what_recovery_aborts_has_a_bound)
 {
     const struct leader_options options = {.max_transactions = 8};
     struct kit *k = two_agents(&options);
     uint32_t commit;
 
-    (void)state;
     for (uint64_t sequence = 1; sequence <= 20; sequence++) {
         report_as_c(k, sequence, REPORT_FOUND, 3600000);
         kit_pass(k, 20000);
@@ -497,27 +483,4 @@ static void test_what_recovery_aborts_has_a_bound(void **state)
     kit_turn(k);
     kit_expect_decided(k, commit, VERDICT_COMMIT);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_clients_keys),
-        cmocka_unit_test(test_clients_keys_lost),
-        cmocka_unit_test(test_nodes_keys),
-        cmocka_unit_test(test_who_has_not_heard_of_a_node),
-        cmocka_unit_test(test_located),
-        cmocka_unit_test(test_name_of_another),
-        cmocka_unit_test(test_name_of_another_gets_no_work),
-        cmocka_unit_test(test_revoked_agent),
-        cmocka_unit_test(test_answers_of_others),
-        cmocka_unit_test(test_found_of_others),
-        cmocka_unit_test(test_votes_of_others),
-        cmocka_unit_test(test_heuristic_outcomes_have_a_bound),
-        cmocka_unit_test(test_hazards_of_a_client_have_a_bound),
-        cmocka_unit_test(test_found_branches_have_a_bound),
-        cmocka_unit_test(test_what_recovery_aborts_has_a_bound),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

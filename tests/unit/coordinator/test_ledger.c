@@ -2,6 +2,7 @@
  * records. */
 #include <stdio.h>
 
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_situation.h"
 
 /* What each record does in each situation; ledger_situation.h explains the letters. "x=…" gives the situation
@@ -80,27 +81,24 @@ static const struct row rows[] = {
     {"okxr", "x:Aekr:af", "d=X:Aekr:af C>N A>N a>N P>N p>N f=x:-:af"},
 };
 
-static void test_every_record_in_every_situation(void **state)
+TEST(test_every_record_in_every_situation)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         assert_row(&rows[i]);
 }
 
-static void test_every_record_twice(void **state)
+TEST(test_every_record_twice)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         assert_twice(&rows[i]);
 }
 
 /* Sessions */
 
-static void test_open_session(void **state)
+TEST(test_open_session)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     assert_int_equal(kit_open(&k, 11), 1);
     assert_int_equal(kit_open(&k, 12), 2);
@@ -118,14 +116,13 @@ static void test_open_session(void **state)
     kit_release(&k);
 }
 
-static void test_foreign(void **state)
+TEST(test_foreign)
 {
     const struct txid right = {GROUP, 1, 1, NONCE}, group = {GROUP + 1, 1, 1, NONCE},
                       later = {GROUP, 2, 1, NONCE}, none = {GROUP, 0, 1, NONCE},
                       nonce = {GROUP, 1, 1, NONCE + 1};
     struct kit k;
 
-    (void)state;
     situation(&k, "oC");
     assert_int_equal(ledger_branch_status(k.l, &right), STATUS_COMMIT);
     assert_int_equal(ledger_branch_status(k.l, &group), STATUS_FOREIGN);
@@ -138,12 +135,11 @@ static void test_foreign(void **state)
 }
 
 /* The ledger does not know the nonce of a dropped session, even after it has made a placeholder for it. */
-static void test_gone_session_takes_any_nonce(void **state)
+TEST(test_gone_session_takes_any_nonce)
 {
     const struct txid other = {GROUP, 1, 2, NONCE + 1};
     struct kit k;
 
-    (void)state;
     situation(&k, "oxd");
     assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
     event(&k, 'r');
@@ -164,11 +160,10 @@ static void test_gone_session_takes_any_nonce(void **state)
 }
 
 /* A heuristic outcome for a session number that is not assigned yet must not use up that number. */
-static void test_session_never_opened(void **state)
+TEST(test_session_never_opened)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     for (const char *letter = events + 1; *letter != '\0'; letter++)
         event(&k, *letter);
@@ -180,12 +175,11 @@ static void test_session_never_opened(void **state)
 }
 
 /* DROP_SESSION removes the ended decisions. The others stay, and so does their session. */
-static void test_drop_session(void **state)
+TEST(test_drop_session)
 {
     const struct txid dropped = {GROUP, 1, 1, NONCE};
     struct kit k;
 
-    (void)state;
     situation(&k, "oCe");
     kit_decide(&k, 1, 2, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     kit_do(&k, RECORD_EXPIRE_SESSION, 1, 0);
@@ -205,13 +199,12 @@ static void test_drop_session(void **state)
 
 /* Decisions */
 
-static void test_decision_content(void **state)
+TEST(test_decision_content)
 {
     const struct decision *d;
     struct txid expected = {GROUP, 1, 1, NONCE};
     struct kit k;
 
-    (void)state;
     situation(&k, "oC");
     kit_restore(&k);
     d = ledger_decision(k.l, 1, 1);
@@ -235,12 +228,11 @@ static void test_decision_content(void **state)
 }
 
 /* The ledger looks up the records of wide and narrow ranges differently. This covers both. */
-static void test_acknowledge_ranges(void **state)
+TEST(test_acknowledge_ranges)
 {
     const struct range wide[] = {{1, UINT64_MAX}}, few[] = {{2, 3}, {9, 9}};
     struct kit k;
 
-    (void)state;
     for (int way = 0; way < 2; way++) {
         kit_init(&k);
         kit_open(&k, NONCE);
@@ -262,12 +254,11 @@ static void test_acknowledge_ranges(void **state)
 
 /* Heuristic outcomes */
 
-static void test_heuristic_texts(void **state)
+TEST(test_heuristic_texts)
 {
     const struct decision *d;
     struct kit k;
 
-    (void)state;
     situation(&k, "oCzm");
     kit_heuristic(&k, 1, 1, 9, HEURISTIC_HAZARD);
     kit_apply(&k, (struct record){.type = RECORD_HEURISTIC,
@@ -297,12 +288,11 @@ static void test_heuristic_texts(void **state)
 
 /* ◆ A record survives the operator's forget while another branch may still be prepared. Otherwise recovery
  * would roll that branch back. */
-static void test_forget_keeps_what_others_need(void **state)
+TEST(test_forget_keeps_what_others_need)
 {
     const struct txid id = {GROUP, 1, 1, NONCE};
     struct kit k;
 
-    (void)state;
     situation(&k, "oCrkf");
     assert_int_equal(ledger_branch_status(k.l, &id), STATUS_COMMIT);
     event(&k, 'e');
@@ -310,11 +300,10 @@ static void test_forget_keeps_what_others_need(void **state)
     kit_release(&k);
 }
 
-static void test_heuristic_when_full(void **state)
+TEST(test_heuristic_when_full)
 {
     struct kit k;
 
-    (void)state;
     situation(&k, "oC");
     for (uint16_t branch = 1; branch <= BRANCH_LIMIT + 5; branch++)
         kit_heuristic(&k, 1, 1, branch, HEURISTIC_HAZARD);
@@ -326,11 +315,10 @@ static void test_heuristic_when_full(void **state)
 
 /* Resources and iteration */
 
-static void test_resources(void **state)
+TEST(test_resources)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "postgresql");
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_b", "postgresql");
@@ -380,11 +368,10 @@ static void assert_walk(const struct walk *w, const char *expected)
         assert_int_equal(w->seen[i], expected[i]);
 }
 
-static void test_walks(void **state)
+TEST(test_walks)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     for (uint64_t nonce = 1; nonce <= 3; nonce++)
         kit_open(&k, nonce);
@@ -406,26 +393,4 @@ static void test_walks(void **state)
     assert_int_equal(ledger_group(k.l), GROUP);
     kit_release(&k);
     ledger_free(NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_record_in_every_situation),
-        cmocka_unit_test(test_every_record_twice),
-        cmocka_unit_test(test_open_session),
-        cmocka_unit_test(test_foreign),
-        cmocka_unit_test(test_gone_session_takes_any_nonce),
-        cmocka_unit_test(test_session_never_opened),
-        cmocka_unit_test(test_drop_session),
-        cmocka_unit_test(test_decision_content),
-        cmocka_unit_test(test_acknowledge_ranges),
-        cmocka_unit_test(test_heuristic_texts),
-        cmocka_unit_test(test_forget_keeps_what_others_need),
-        cmocka_unit_test(test_heuristic_when_full),
-        cmocka_unit_test(test_resources),
-        cmocka_unit_test(test_walks),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 enum { TEXT = 8192 };
@@ -162,11 +163,10 @@ static void decide_and_end(struct kit *k)
     kit_key(k, 6, "agent", 0, NULL);
 }
 
-static void test_all_fields(void **state)
+TEST(test_all_fields)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     register_parties(&k);
     decide_and_end(&k);
@@ -174,11 +174,4 @@ static void test_all_fields(void **state)
     kit_restore(&k);
     assert_content(&k, all_fields);
     kit_release(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_fields)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

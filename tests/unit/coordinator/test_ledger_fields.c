@@ -1,4 +1,5 @@
 /* Tests of the ledger's snapshot format: invalid values for each field. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 /* These structs follow the format that ledger_snapshot.c describes. */
@@ -160,12 +161,11 @@ static int restore_made(const struct session_bytes *s, const struct decision_byt
         .sessions = s, .decisions = d, .resources = resources, .keys_version = 1, .version = 4, .flag = 1});
 }
 
-static void test_resources_and_versions_refused(void **state)
+TEST(test_resources_and_versions_refused)
 {
     static const struct session_bytes open[] = {{1, 7, SESSION_OPEN, 0, 0, 0, 0, 0, 0, 0, 0}, {0}};
     struct made m = {.sessions = open, .version = 4, .resources = 1, .keys_version = 1};
 
-    (void)state;
     assert_int_equal(restore_version(&m), 0);
     m.resources = 2; /* a duplicate resource */
     assert_int_equal(restore_version(&m), TX_ECORRUPT);
@@ -179,7 +179,7 @@ static void test_resources_and_versions_refused(void **state)
     assert_int_equal(restore_version(&m), TX_EPROTO);
 }
 
-static void test_keys_refused(void **state)
+TEST(test_keys_refused)
 {
     static const struct key_bytes good[] = {{1, ROLE_CLIENT, 0, "shop", ""}, {2, 0, 1, "gone", ""}};
     static const struct key_bytes bad[][2] = {
@@ -195,7 +195,6 @@ static void test_keys_refused(void **state)
     static const struct session_bytes open[] = {{1, 7, SESSION_OPEN, 0, 0, 0, 0, 0, 0, 0, 9}, {0}};
     struct made m = {.sessions = open, .keys = good, .version = 4, .keys_version = 1};
 
-    (void)state;
     assert_int_equal(restore_version(&m), 0);
     m.keys_version = 0;
     assert_int_equal(restore_version(&m), TX_ECORRUPT);
@@ -206,7 +205,7 @@ static void test_keys_refused(void **state)
     }
 }
 
-static void test_sessions_refused(void **state)
+TEST(test_sessions_refused)
 {
     static const struct session_bytes good[] = {
         {1, 7, SESSION_OPEN, 0, 0, 2, 1, 2, 4, 4, 0},
@@ -232,14 +231,13 @@ static void test_sessions_refused(void **state)
     };
     static const struct decision_bytes none[2];
 
-    (void)state;
     assert_int_equal(restore_made(good, none, 1), 0);
     assert_int_equal(restore_made(good, none, 2), TX_ECORRUPT);
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert_int_equal(restore_made(bad[i], none, 0), TX_ECORRUPT);
 }
 
-static void test_decisions_refused(void **state)
+TEST(test_decisions_refused)
 {
     static const struct session_bytes sessions[] = {
         {1, 7, SESSION_OPEN, 0, 0, 1, 9, 9, 0, 0, 0},
@@ -277,21 +275,8 @@ static void test_decisions_refused(void **state)
         {{1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", NULL}, {1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", NULL}}, /* duplicate */
     };
 
-    (void)state;
     assert_int_equal(restore_made(sessions, good, 0), 0);
     assert_int_equal(restore_made(sessions, staged, 0), 0); /* valid even if acknowledged or expired */
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert_int_equal(restore_made(sessions, bad[i], 0), TX_ECORRUPT);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_resources_and_versions_refused),
-        cmocka_unit_test(test_keys_refused),
-        cmocka_unit_test(test_sessions_refused),
-        cmocka_unit_test(test_decisions_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,11 @@
 /* test_ledger_keys: the group's keys in the ledger, and what revoking a key does to its sessions. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
-static void test_added(void **state)
+TEST(test_added)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     assert_null(kit_known(&k, 1));
     kit_key(&k, 1, "bank_a", ROLE_AGENT, "bank_a,bank_b");
@@ -23,11 +23,10 @@ static void test_added(void **state)
 }
 
 /* All active keys of one name must have the same roles and grant. */
-static void test_names(void **state)
+TEST(test_names)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "bank_a", ROLE_AGENT, "bank_a");
     kit_key(&k, 2, "bank_a", ROLE_AGENT, "bank_a,bank_b");
@@ -47,11 +46,10 @@ static void test_names(void **state)
     kit_release(&k);
 }
 
-static void test_revoked_for_good(void **state)
+TEST(test_revoked_for_good)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
     kit_key(&k, 1, "else", 0, NULL);
@@ -68,11 +66,10 @@ static void test_revoked_for_good(void **state)
 }
 
 /* A key can be revoked even if it is only in a keys file and not in the ledger. */
-static void test_revoked_unheard(void **state)
+TEST(test_revoked_unheard)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "shop", 0, NULL);
     assert_true(kit_known(&k, 1)->revoked);
@@ -87,12 +84,11 @@ static void test_revoked_unheard(void **state)
 
 /* Revoking a key expires only its own sessions. Their decisions stay, and their undecided transactions
  * abort. */
-static void test_revoking_is_a_fence(void **state)
+TEST(test_revoking_is_a_fence)
 {
     struct kit k;
     struct txid id = {GROUP, 1, 2, 101};
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
     kit_key(&k, 2, "shop", ROLE_CLIENT, "");
@@ -126,11 +122,10 @@ static void test_revoking_is_a_fence(void **state)
 }
 
 /* A session may be proposed before its key is revoked, but applied afterwards. */
-static void test_revoked_opens_nothing(void **state)
+TEST(test_revoked_opens_nothing)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "shop", 0, NULL);
     assert_int_equal(kit_open_as(&k, 101, 1), 0);
@@ -140,11 +135,10 @@ static void test_revoked_opens_nothing(void **state)
 }
 
 /* Knowing the nonce gives no access to another key's session. Any key may use a session that has no owner. */
-static void test_nonce_of_another(void **state)
+TEST(test_nonce_of_another)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     assert_int_equal(kit_open_as(&k, 101, 1), 1);
     assert_int_equal(kit_open_as(&k, 101, 1), 1);
@@ -159,12 +153,11 @@ static void test_nonce_of_another(void **state)
     kit_release(&k);
 }
 
-static void test_version(void **state)
+TEST(test_version)
 {
     uint64_t last = 0;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     assert_int_not_equal(ledger_keys_version(k.l), 0);
     last = ledger_keys_version(k.l);
@@ -198,12 +191,11 @@ static void grant(struct kit *k, uint8_t number, const char *name, const char *r
 }
 
 /* A grant applies to all keys of the name. */
-static void test_granted(void **state)
+TEST(test_granted)
 {
     struct kit k;
     uint64_t version;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "bank", ROLE_AGENT, "a,b");
     kit_key(&k, 2, "bank", ROLE_AGENT, "a,b");
@@ -225,12 +217,11 @@ static void test_granted(void **state)
     kit_release(&k);
 }
 
-static void test_granted_in_vain(void **state)
+TEST(test_granted_in_vain)
 {
     char most[KEY_GRANT_LIMIT + 1] = "";
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     while (strlen(most) < KEY_GRANT_LIMIT)
         strcat(most, strlen(most) % 2 == 0 ? "a" : ",");
@@ -250,12 +241,11 @@ static void test_granted_in_vain(void **state)
 }
 
 /* Revoked keys stay in the ledger and count against the limit. */
-static void test_bound(void **state)
+TEST(test_bound)
 {
     struct record r = {.type = RECORD_ADD_KEY, .key = {.name = "shop", .roles = ROLE_CLIENT, .grant = ""}};
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     for (unsigned i = 1; i <= KEY_LIMIT + 1; i++) {
         r.key.key[0] = (uint8_t)i;
@@ -275,12 +265,11 @@ static void test_bound(void **state)
 }
 
 /* A heuristic outcome in one resource does not affect the branch with the same number in another resource. */
-static void test_heuristic_of_anothers_number(void **state)
+TEST(test_heuristic_of_anothers_number)
 {
     const struct decision *d;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_open(&k, 7);
     kit_decide(&k, 1, 1, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
@@ -304,12 +293,11 @@ static bool take_name(void *arg, const struct ledger_key *key)
     return strlen(names) < 3;
 }
 
-static void test_walk(void **state)
+TEST(test_walk)
 {
     char names[8] = "";
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 9, "c", ROLE_CLIENT, "");
     kit_key(&k, 3, "a", ROLE_CLIENT, "");
@@ -319,25 +307,4 @@ static void test_walk(void **state)
     ledger_each_key(k.l, take_name, names);
     assert_string_equal(names, "cab"); /* in insertion order, until the callback stops */
     kit_release(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_added),
-        cmocka_unit_test(test_names),
-        cmocka_unit_test(test_revoked_for_good),
-        cmocka_unit_test(test_revoked_unheard),
-        cmocka_unit_test(test_revoking_is_a_fence),
-        cmocka_unit_test(test_revoked_opens_nothing),
-        cmocka_unit_test(test_nonce_of_another),
-        cmocka_unit_test(test_version),
-        cmocka_unit_test(test_granted),
-        cmocka_unit_test(test_granted_in_vain),
-        cmocka_unit_test(test_bound),
-        cmocka_unit_test(test_heuristic_of_anothers_number),
-        cmocka_unit_test(test_walk),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,25 +1,22 @@
 /* test_ledger_locks: named locks in the ledger. Sessions 1 to 4 are open, and each has a transaction 1. */
 #include "coordinator/ledger/ledger_locks.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 enum { EXCLUSIVE, SHARED, HANDLE = 9 /* the sequence number of a lock handle */ };
 
 static struct kit k;
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     kit_init(&k);
     for (uint64_t s = 1; s <= 4; s++)
         kit_open_as(&k, s, (uint8_t)s);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_release(&k);
-    return 0;
 }
 
 /* Reloads the ledger from a snapshot before the look-up, so that each check also covers snapshots. */
@@ -59,9 +56,10 @@ static void break_a(uint64_t token)
     kit_apply(&k, (struct record){.type = RECORD_BREAK_LOCK, .break_lock = {"a", token}});
 }
 
-static void test_a_reader_does_not_pass_a_writer(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_a_reader_does_not_pass_a_writer)
 {
-    (void)state;
     assert_int_equal(take(1, "a", SHARED), LOCK_GRANTED);
     assert_int_equal(take(2, "a", EXCLUSIVE), LOCK_QUEUED);
     assert_int_equal(take(3, "a", SHARED), LOCK_QUEUED);
@@ -73,9 +71,8 @@ static void test_a_reader_does_not_pass_a_writer(void **state)
     assert_int_equal(locker(4, 1)->claims->token, 4);
 }
 
-static void test_upgrade(void **state)
+TEST(test_upgrade)
 {
-    (void)state;
     take(1, "a", SHARED);
     take(2, "a", SHARED);
     take(3, "a", EXCLUSIVE);
@@ -87,9 +84,8 @@ static void test_upgrade(void **state)
     assert_int_equal(state_of(3, 1), LOCK_QUEUED);
 }
 
-static void test_deadlock_through_a_queue(void **state)
+TEST(test_deadlock_through_a_queue)
 {
-    (void)state;
     take(1, "a", SHARED);
     take(3, "b", EXCLUSIVE);
     assert_int_equal(take(2, "a", EXCLUSIVE), LOCK_QUEUED);
@@ -98,9 +94,8 @@ static void test_deadlock_through_a_queue(void **state)
     assert_int_equal(take(1, "b", SHARED), LOCK_DEADLOCK);
 }
 
-static void test_a_handle_counts_for_its_thread(void **state)
+TEST(test_a_handle_counts_for_its_thread)
 {
-    (void)state;
     take(1, "a", EXCLUSIVE);
     assert_int_equal(ask_a(1, HANDLE, LOCK_ACQUIRE, 1), LOCK_DEADLOCK);
     assert_int_equal(ask_a(1, 2, LOCK_ACQUIRE, 1), LOCK_QUEUED);
@@ -108,9 +103,8 @@ static void test_a_handle_counts_for_its_thread(void **state)
     assert_int_equal(ask_a(1, HANDLE, LOCK_ACQUIRE, 2), LOCK_QUEUED);
 }
 
-static void test_duplicate_and_late_requests(void **state)
+TEST(test_duplicate_and_late_requests)
 {
-    (void)state;
     ask_a(1, 1, LOCK_ACQUIRE, 1);
     assert_int_equal(ask_a(1, 1, LOCK_ACQUIRE, 1), LOCK_GRANTED);
     assert_int_equal(ask_a(2, 1, LOCK_TRY, 1), LOCK_TAKEN);
@@ -125,9 +119,8 @@ static void test_duplicate_and_late_requests(void **state)
     assert_null(ledger_locks(k.l)->locks);
 }
 
-static void test_a_broken_lock_aborts_whoever_asks(void **state)
+TEST(test_a_broken_lock_aborts_whoever_asks)
 {
-    (void)state;
     for (uint64_t s = 1; s <= 4; s++)
         take(s, "a", s < 4 ? SHARED : EXCLUSIVE);
     break_a(3);
@@ -144,9 +137,8 @@ static void test_a_broken_lock_aborts_whoever_asks(void **state)
 }
 
 /* Breaking the first reader grants the second one's upgrade, with a token that the operator has not seen. */
-static void test_a_break_takes_the_upgrade_too(void **state)
+TEST(test_a_break_takes_the_upgrade_too)
 {
-    (void)state;
     take(1, "a", SHARED);
     take(2, "a", SHARED);
     take(2, "a", EXCLUSIVE);
@@ -156,9 +148,8 @@ static void test_a_break_takes_the_upgrade_too(void **state)
     assert_int_equal(state_of(3, 1), LOCK_GRANTED);
 }
 
-static void test_unfinished_branches_keep_the_lock(void **state)
+TEST(test_unfinished_branches_keep_the_lock)
 {
-    (void)state;
     ask_a(1, HANDLE, LOCK_ACQUIRE, 1);
     take(2, "a", SHARED);
     assert_int_equal(ask_a(1, 1, LOCK_REQUIRE, 1), LOCK_GRANTED);
@@ -186,12 +177,11 @@ static struct buf snapshot_in(unsigned version)
 }
 
 /* Both backups are restored twice. The first is older than the group's first lock. */
-static void test_tokens_grow_across_restores(void **state)
+TEST(test_tokens_grow_across_restores)
 {
     struct buf backups[2] = {snapshot_in(4)};
     uint64_t last = 1000000, s;
 
-    (void)state;
     take(1, "a", EXCLUSIVE);
     backups[1] = snapshot_in(7);
     ledger_snapshot_rewind(backups[1].data, 5);
@@ -211,12 +201,11 @@ static void test_tokens_grow_across_restores(void **state)
 }
 
 /* A damaged snapshot is either refused or yields a ledger whose locks can be released. */
-static void test_damaged_snapshots(void **state)
+TEST(test_damaged_snapshots)
 {
     struct buf b = snapshot_in(4);
     size_t first = b.len + 1;
 
-    (void)state;
     buf_release(&b);
     test_deadlock_through_a_queue(NULL);
     b = snapshot_in(7);
@@ -243,7 +232,7 @@ static void apply_bytes(const uint8_t *entry, size_t len)
 }
 
 /* These bytes are on users' disks. */
-static void test_format(void **state)
+TEST(test_format)
 {
 #define U64(n) n, 0, 0, 0, 0, 0, 0, 0
 #define NAME_A 2, 0, 0, 0, 'a', 0
@@ -253,30 +242,10 @@ static void test_format(void **state)
                                     0,      U64(1), NAME_A, U64(2), U64(3), U64(5), U64(1), U64(4), 1};
     struct buf b;
 
-    (void)state;
     apply_bytes(entry, sizeof entry);
     b = snapshot_in(7);
     assert_memory_equal(b.data + b.len - sizeof locks, locks, sizeof locks);
     buf_release(&b);
     apply_bytes(broken, sizeof broken);
     assert_int_equal(state_of(2, 3), LOCK_BROKEN);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_reader_does_not_pass_a_writer, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_upgrade, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_deadlock_through_a_queue, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_handle_counts_for_its_thread, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_duplicate_and_late_requests, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_broken_lock_aborts_whoever_asks, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_break_takes_the_upgrade_too, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_unfinished_branches_keep_the_lock, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_tokens_grow_across_restores, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_damaged_snapshots, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_format, set_up, tear_down),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* test_ledger_memory: fails each of the ledger's allocations in turn. A failed record returns an error and
  * leaves the ledger consistent. A failed restore of a snapshot or backup changes nothing and can be retried. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -55,7 +56,7 @@ static void assert_apply_survives(void (*before)(struct kit *k), struct record r
     assert_true(n > 2); /* at least one allocation failed */
 }
 
-static void test_apply(void **state)
+TEST(test_apply)
 {
     static const struct range ranges[] = {{100, 100}, {200, 200}, {300, 300}, {400, 400}, {500, 500}};
     const struct record records[] = {
@@ -84,15 +85,13 @@ static void test_apply(void **state)
         {.type = RECORD_REVOKE_KEY, .key = {.key = {9}, .name = "web"}},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof records / sizeof *records; i++)
         assert_apply_survives(fill, records[i]);
 }
 
 /* The first record of each kind also allocates its table. */
-static void test_tables(void **state)
+TEST(test_tables)
 {
-    (void)state;
     assert_apply_survives(kit_init,
                           (struct record){.type = RECORD_OPEN_SESSION, .open_session = {1, 1, 1, "a", {0}}});
     assert_apply_survives(kit_init, (struct record){.type = RECORD_ADD_RESOURCE,
@@ -103,12 +102,11 @@ static void test_tables(void **state)
                           (struct record){.type = RECORD_ADD_KEY, .key = {{9}, "web", ROLE_CLIENT, ""}});
 }
 
-static void test_snapshot(void **state)
+TEST(test_snapshot)
 {
     struct buf whole, b;
     struct kit k;
 
-    (void)state;
     fill(&k);
     snapshot_of(&k, &whole);
     for (long n = 1;; n++) {
@@ -129,13 +127,12 @@ static void test_snapshot(void **state)
 }
 
 /* The ledger stays unchanged until the whole snapshot has been read. */
-static void test_restore(void **state)
+TEST(test_restore)
 {
     struct kit full, k, untouched;
     struct buf snapshot;
     int rc = TX_ENOMEM;
 
-    (void)state;
     fill(&full);
     snapshot_of(&full, &snapshot);
     kit_init(&k);
@@ -197,9 +194,8 @@ static void assert_backup_survives(void (*before)(struct kit *k), size_t session
     kit_release(&k);
 }
 
-static void test_backup(void **state)
+TEST(test_backup)
 {
-    (void)state;
     assert_backup_survives(fill, 3);
     assert_backup_survives(kit_init, 0);
 }
@@ -216,9 +212,8 @@ static void lost(struct kit *k)
     buf_release(&backup);
 }
 
-static void test_decided_without_session(void **state)
+TEST(test_decided_without_session)
 {
-    (void)state;
     assert_apply_survives(lost, (struct record){.type = RECORD_DECIDE,
                                                 .session = 2,
                                                 .sequence = 1,
@@ -226,15 +221,4 @@ static void test_decided_without_session(void **state)
                                                            .origin = ORIGIN_OPERATOR,
                                                            .n_branches = 1,
                                                            .branches = &branch}});
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_apply),    cmocka_unit_test(test_tables),
-        cmocka_unit_test(test_snapshot), cmocka_unit_test(test_restore),
-        cmocka_unit_test(test_backup),   cmocka_unit_test(test_decided_without_session),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
  *
  * The model uses plain arrays, and drops obsolete state in one place, model_settle(), instead of at each
  * record. A failure prints the seed and the step. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 enum { SESSIONS = 6, SEQUENCES = 4, BRANCHES = 3, KEYS = 3, STEPS = 400, SEEDS = 300 };
@@ -400,9 +401,16 @@ static void run_history(struct model *m, struct kit *k, struct kit *other)
     }
 }
 
-static void test_random_histories(void **state)
+FIXTURE(print_where)
 {
-    (void)state;
+    if (at.seed <= SEEDS)
+        print_message("failed at seed %d, step %d\n", (int)at.seed, at.step);
+}
+
+SUITE(.tear_down = print_where);
+
+TEST(test_random_histories)
+{
     for (at.seed = 1; at.seed <= SEEDS; at.seed++) {
         struct model m = {.next = 1};
         struct kit k, other;
@@ -414,14 +422,6 @@ static void test_random_histories(void **state)
         kit_release(&k);
         kit_release(&other);
     }
-}
-
-static int print_where(void **state)
-{
-    (void)state;
-    if (at.seed <= SEEDS)
-        print_message("failed at seed %d, step %d\n", (int)at.seed, at.step);
-    return 0;
 }
 
 /* Size */
@@ -465,13 +465,12 @@ static void run_window(struct kit *k, uint64_t first, uint64_t n)
     }
 }
 
-static void test_a_million_transactions(void **state)
+TEST(test_a_million_transactions, .tear_down = no_fixture)
 {
     enum { WINDOW = 100, WINDOWS = 10000 };
     struct kit k;
     size_t size = 0;
 
-    (void)state;
     random_state = 1;
     kit_init(&k);
     kit_open(&k, 1);
@@ -487,14 +486,4 @@ static void test_a_million_transactions(void **state)
     kit_do(&k, RECORD_CLOSE_SESSION, 1, 0);
     assert_int_equal(kit_counts(&k).sessions, 0);
     kit_release(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_random_histories, print_where),
-        cmocka_unit_test(test_a_million_transactions),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

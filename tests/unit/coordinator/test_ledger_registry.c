@@ -1,4 +1,5 @@
 /* test_ledger_registry: how the ledger stores resources that operators declare or agents announce. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 static void assert_resource(const struct kit *k, const char *kind, const char *settings, uint64_t added_ms,
@@ -13,11 +14,10 @@ static void assert_resource(const struct kit *k, const char *kind, const char *s
     assert_int_equal(r->altered_ms, altered_ms);
 }
 
-static void test_declared_resources(void **state)
+TEST(test_declared_resources)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_declare(&k, "bank_a", NULL, "host=x"); /* alters a resource that does not exist */
     assert_null(ledger_get_resource(k.l, "bank_a"));
@@ -37,11 +37,10 @@ static void test_declared_resources(void **state)
 }
 
 /* A resource that an agent announced counts as declared once an operator alters it. */
-static void test_brought_resource_altered(void **state)
+TEST(test_brought_resource_altered)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "postgresql");
     assert_false(ledger_get_resource(k.l, "bank_a")->declared);
@@ -53,12 +52,11 @@ static void test_brought_resource_altered(void **state)
 }
 
 /* A trial branch that an agent leaves behind is rolled back, whatever session it names. */
-static void test_trial(void **state)
+TEST(test_trial)
 {
     struct txid id = {.group = GROUP, .session = 1, .sequence = TXID_TRIAL, .nonce = 77};
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     assert_int_equal(ledger_branch_status(k.l, &id), STATUS_ABORT);
     (void)kit_open(&k, 5);
@@ -77,12 +75,11 @@ static bool note_node(void *arg, const struct ledger_node *n)
 }
 
 /* Nodes are visited in insertion order, until the callback stops. */
-static void test_nodes_walked(void **state)
+TEST(test_nodes_walked)
 {
     char seen[4] = "";
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     for (uint64_t id = 'c'; id >= 'a'; id--)
         kit_node(&k, RECORD_ADD_NODE, id, "tcp://10.0.0.1:7401");
@@ -94,16 +91,4 @@ static void test_nodes_walked(void **state)
     ledger_each_node(k.l, note_node, seen);
     assert_string_equal(seen, "c");
     kit_release(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nodes_walked),
-        cmocka_unit_test(test_declared_resources),
-        cmocka_unit_test(test_brought_resource_altered),
-        cmocka_unit_test(test_trial),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

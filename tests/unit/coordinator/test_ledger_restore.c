@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "coordinator/ledger/backup.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 enum { PIECE = 100 };
@@ -67,12 +68,11 @@ static void restore(struct kit *k)
     restore_at(k, NOW);
 }
 
-static void test_what_the_backup_knows_stands(void **state)
+TEST(test_what_the_backup_knows_stands)
 {
     struct txid decided = id_of(1, 1, 101), acknowledged = id_of(1, 2, 101), closed = id_of(2, 1, 102);
     struct kit k;
 
-    (void)state;
     restore(&k);
     assert_int_equal(ledger_branch_status(k.l, &decided), STATUS_COMMIT);
     assert_int_equal(ledger_outcome(k.l, &decided), STATUS_COMMIT);
@@ -85,11 +85,10 @@ static void test_what_the_backup_knows_stands(void **state)
 }
 
 /* The backup's keys replace those that the new group had. */
-static void test_keys_go_along(void **state)
+TEST(test_keys_go_along)
 {
     struct kit k, before;
 
-    (void)state;
     fill(&before);
     restore(&k);
     assert_int_equal(kit_known(&k, 1)->roles, ROLE_OPERATOR);
@@ -111,12 +110,11 @@ static void assert_lost(struct kit *k, struct txid id)
 
 /* An inspection may abort a transaction that it knows began after the restore. As always, the first decision
  * wins. */
-static void test_what_began_later_is_aborted(void **state)
+TEST(test_what_began_later_is_aborted)
 {
     struct txid later = id_of(3, 1, 103);
     struct kit k;
 
-    (void)state;
     restore(&k);
     kit_decide(&k, 3, 1, VERDICT_ABORT, ORIGIN_INSPECTION, 2);
     assert_true(k.result.first && k.result.verdict == VERDICT_ABORT);
@@ -127,11 +125,10 @@ static void test_what_began_later_is_aborted(void **state)
 }
 
 /* Neither a client nor recovery gets a verdict that the lost log may contradict. */
-static void test_what_came_later_is_lost(void **state)
+TEST(test_what_came_later_is_lost)
 {
     struct kit k;
 
-    (void)state;
     restore(&k);
     assert_lost(&k, id_of(1, 3, 101));
     assert_lost(&k, id_of(3, 1, 103));
@@ -154,12 +151,11 @@ static void test_what_came_later_is_lost(void **state)
     kit_release(&k);
 }
 
-static void test_an_operator_decides_what_is_lost(void **state)
+TEST(test_an_operator_decides_what_is_lost)
 {
     struct txid early = id_of(1, 3, 101), late = id_of(3, 1, 103);
     struct kit k;
 
-    (void)state;
     restore(&k);
     kit_decide(&k, 1, 3, VERDICT_COMMIT, ORIGIN_OPERATOR, 2);
     assert_int_equal(k.result.verdict, VERDICT_COMMIT);
@@ -174,13 +170,12 @@ static void test_an_operator_decides_what_is_lost(void **state)
 
 /* A transaction that is staged in the backup may have been committed and partly finished in the lost log,
  * whatever the state of its session. Inspecting its branches now would wrongly abort it. */
-static void test_what_was_staged_is_lost(void **state)
+TEST(test_what_was_staged_is_lost)
 {
     struct txid ids[] = {id_of(1, 1, 101), id_of(2, 1, 102), id_of(1, 2, 101)};
     struct kit before, k;
     struct buf b;
 
-    (void)state;
     kit_init(&before);
     kit_open(&before, 101);
     kit_open(&before, 102);
@@ -212,12 +207,11 @@ static void test_what_was_staged_is_lost(void **state)
 
 /* The restore ends all sessions, which makes their finished aborts obsolete. It must drop those, or the next
  * snapshot would be unreadable. */
-static void test_what_the_restore_settles_goes(void **state)
+TEST(test_what_the_restore_settles_goes)
 {
     struct kit before, k;
     struct buf b;
 
-    (void)state;
     kit_init(&before);
     kit_open(&before, 101);
     kit_decide(&before, 1, 1, VERDICT_ABORT, ORIGIN_CLIENT, 1);
@@ -235,12 +229,11 @@ static void test_what_the_restore_settles_goes(void **state)
 }
 
 /* No session number that the lost log may have assigned is reused. */
-static void test_new_sessions_are_far_off(void **state)
+TEST(test_new_sessions_are_far_off)
 {
     struct kit k;
     struct txid id;
 
-    (void)state;
     restore(&k);
     kit_open(&k, 201);
     assert_true(k.result.session > 1ULL << 32);
@@ -253,12 +246,11 @@ static void test_new_sessions_are_far_off(void **state)
 
 /* The log after the first restore is lost too. After the second restore, a transaction committed in that log
  * must not be attributed to a new session, or be presumed aborted. */
-static void test_the_same_backup_twice(void **state)
+TEST(test_the_same_backup_twice)
 {
     struct kit first, second;
     struct txid id;
 
-    (void)state;
     restore_at(&first, NOW);
     kit_open(&first, 201);
     id = id_of(first.result.session, 1, 201);
@@ -276,13 +268,12 @@ static void test_the_same_backup_twice(void **state)
 }
 
 /* Includes a clock near zero and impossibly large times. */
-static void test_numbers_grow_whatever_the_clock_says(void **state)
+TEST(test_numbers_grow_whatever_the_clock_says)
 {
     static const uint64_t times[] = {1, NOW, UINT64_MAX >> 12, UINT64_MAX};
     struct txid id = id_of(3, 1, 103);
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
         restore_at(&k, times[i]);
         assert_lost(&k, id);
@@ -292,12 +283,11 @@ static void test_numbers_grow_whatever_the_clock_says(void **state)
     }
 }
 
-static void test_pieces_out_of_order(void **state)
+TEST(test_pieces_out_of_order)
 {
     struct kit k, before;
     struct buf b;
 
-    (void)state;
     fill(&before);
     buf_init(&b);
     ledger_snapshot(before.l, &b);
@@ -322,7 +312,7 @@ static void write_file(const char *path, const uint8_t *data, size_t len)
     fclose(f);
 }
 
-static void test_the_file(void **state)
+TEST(test_the_file)
 {
     char path[] = "/tmp/assent-backup-XXXXXX";
     struct backup loaded;
@@ -330,7 +320,6 @@ static void test_the_file(void **state)
     struct kit k;
     struct buf b;
 
-    (void)state;
     close(mkstemp(path));
     fill(&k);
     buf_init(&b);
@@ -358,7 +347,7 @@ static void test_the_file(void **state)
 }
 
 /* Session 3 opened during the hold, session 4 after it. */
-static void test_a_rewound_ledger_lacks_no_decision(void **state)
+TEST(test_a_rewound_ledger_lacks_no_decision)
 {
     static const struct {
         struct txid id;
@@ -371,7 +360,6 @@ static void test_a_rewound_ledger_lacks_no_decision(void **state)
     struct kit k;
     struct buf b;
 
-    (void)state;
     fill(&k);
     kit_decide(&k, 1, 3, VERDICT_STAGED, ORIGIN_CLIENT, 1);
     buf_init(&b);
@@ -390,13 +378,12 @@ static void test_a_rewound_ledger_lacks_no_decision(void **state)
 }
 
 /* Even a node's own snapshot is refused if it leaves no number for the next session or the next key change. */
-static void test_the_last_numbers(void **state)
+TEST(test_the_last_numbers)
 {
     enum { AT_NEXT_SESSION = 16, BEHIND_KEYS_VERSION = 16 };
     struct kit k;
     struct buf b;
 
-    (void)state;
     kit_init(&k);
     buf_init(&b);
     ledger_snapshot(k.l, &b);
@@ -412,7 +399,7 @@ static void test_the_last_numbers(void **state)
 
 /* A backup with a valid checksum is refused if its session counter is so large that too few numbers would
  * remain. */
-static void test_numbers_without_an_end(void **state)
+TEST(test_numbers_without_an_end)
 {
     enum { AT_NEXT_SESSION = 16 };
     char path[] = "/tmp/assent-backup-XXXXXX";
@@ -421,7 +408,6 @@ static void test_numbers_without_an_end(void **state)
     struct kit k;
     struct buf b;
 
-    (void)state;
     kit_init(&k);
     buf_init(&b);
     ledger_snapshot(k.l, &b);
@@ -439,27 +425,4 @@ static void test_numbers_without_an_end(void **state)
     backup_release(&loaded);
     buf_release(&b);
     kit_release(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_the_backup_knows_stands),
-        cmocka_unit_test(test_keys_go_along),
-        cmocka_unit_test(test_what_came_later_is_lost),
-        cmocka_unit_test(test_what_began_later_is_aborted),
-        cmocka_unit_test(test_an_operator_decides_what_is_lost),
-        cmocka_unit_test(test_what_was_staged_is_lost),
-        cmocka_unit_test(test_what_the_restore_settles_goes),
-        cmocka_unit_test(test_new_sessions_are_far_off),
-        cmocka_unit_test(test_the_same_backup_twice),
-        cmocka_unit_test(test_numbers_grow_whatever_the_clock_says),
-        cmocka_unit_test(test_pieces_out_of_order),
-        cmocka_unit_test(test_the_file),
-        cmocka_unit_test(test_a_rewound_ledger_lacks_no_decision),
-        cmocka_unit_test(test_the_last_numbers),
-        cmocka_unit_test(test_numbers_without_an_end),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Tests that the ledger safely handles every kind of damage to a snapshot. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 /* Snapshots */
@@ -42,12 +43,11 @@ static void take(const struct ledger *l, struct buf *out)
     assert_false(out->failed);
 }
 
-static void test_restore_replaces(void **state)
+TEST(test_restore_replaces)
 {
     struct kit full, k;
     struct buf snapshot;
 
-    (void)state;
     fill(&full);
     take(full.l, &snapshot);
     kit_init(&k);
@@ -95,12 +95,11 @@ static void assert_survives(const void *data, size_t len)
     kit_release(&empty);
 }
 
-static void test_every_truncation(void **state)
+TEST(test_every_truncation)
 {
     struct kit k, other;
     struct buf snapshot;
 
-    (void)state;
     fill(&k);
     take(k.l, &snapshot);
     kit_init(&other);
@@ -115,13 +114,12 @@ static void test_every_truncation(void **state)
     kit_release(&other);
 }
 
-static void test_every_byte_flipped(void **state)
+TEST(test_every_byte_flipped)
 {
     static const uint8_t flips[] = {0x01, 0x02, 0x04, 0x80, 0xff};
     struct kit k;
     struct buf snapshot;
 
-    (void)state;
     fill(&k);
     take(k.l, &snapshot);
     for (size_t at = 0; at < snapshot.len; at++) {
@@ -135,14 +133,13 @@ static void test_every_byte_flipped(void **state)
     kit_release(&k);
 }
 
-static void test_header(void **state)
+TEST(test_header)
 {
     struct ledger *other = ledger_new(GROUP + 1);
     struct tx_error e;
     struct buf snapshot;
     struct kit k;
 
-    (void)state;
     fill(&k);
     take(k.l, &snapshot);
     assert_int_equal(ledger_restore(other, snapshot.data, snapshot.len, &e), TX_ECORRUPT);
@@ -157,12 +154,11 @@ static void test_header(void **state)
     ledger_free(other);
 }
 
-static void test_positions(void **state)
+TEST(test_positions)
 {
     struct kit k, other;
     struct buf plain, backup, whole;
 
-    (void)state;
     fill(&k);
     take(k.l, &plain);
     kit_apply(&k, (struct record){.type = RECORD_POSITION, .position = {"unknown", "7 1", ""}});
@@ -235,23 +231,11 @@ static int restore_with_another_node(size_t nodes, uint64_t id)
     return rc;
 }
 
-static void test_nodes_refused(void **state)
+TEST(test_nodes_refused)
 {
-    (void)state;
     assert_int_equal(restore_with_another_node(1, 2), 0);
     assert_int_equal(restore_with_another_node(1, 1), TX_ECORRUPT); /* duplicate id */
     assert_int_equal(restore_with_another_node(1, 0), TX_ECORRUPT);
     assert_int_equal(restore_with_another_node(NODE_LIMIT - 1, 1000), 0);
     assert_int_equal(restore_with_another_node(NODE_LIMIT, 1000), TX_ECORRUPT);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_restore_replaces),   cmocka_unit_test(test_every_truncation),
-        cmocka_unit_test(test_every_byte_flipped), cmocka_unit_test(test_header),
-        cmocka_unit_test(test_positions),          cmocka_unit_test(test_nodes_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* test_ledger_staged: staged records (docs/architecture.md, "Parallel commit"). The application may already
  * have got TX_OK, so only the client, an operator or an inspection can abort a staged transaction. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_situation.h"
 
 static const struct row rows[] = {
@@ -29,27 +30,24 @@ static const struct row rows[] = {
      "x=x:-:af c=-:-:af C>N A>N a>N P>N p>N S>N I>N i>N t>N r=o:Aekr:af m=o:Aekm:af z=o:Aekz:af R=o:Aekr:af"},
 };
 
-static void test_every_record_in_every_situation(void **state)
+TEST(test_every_record_in_every_situation)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         assert_row(&rows[i]);
 }
 
-static void test_every_record_twice(void **state)
+TEST(test_every_record_twice)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         assert_twice(&rows[i]);
 }
 
 /* A staged record keeps its exact content, also through a snapshot. */
-static void test_content(void **state)
+TEST(test_content)
 {
     const struct decision *d;
     struct kit k;
 
-    (void)state;
     situation(&k, "oS");
     kit_restore(&k);
     d = ledger_decision(k.l, 1, 1);
@@ -62,13 +60,12 @@ static void test_content(void **state)
 }
 
 /* The decision replaces the staged record's branches, their evidence, and who finishes them. */
-static void test_the_decision_replaces_all(void **state)
+TEST(test_the_decision_replaces_all)
 {
     static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL, NULL, RANK_WRITER};
     const struct decision *d;
     struct kit k;
 
-    (void)state;
     situation(&k, "oS");
     kit_apply(&k, (struct record){.type = RECORD_DECIDE,
                                   .session = 1,
@@ -90,11 +87,10 @@ static void test_the_decision_replaces_all(void **state)
 }
 
 /* Even an ABORT that lists no branches must replace the staged record. */
-static void test_an_abort_without_branches(void **state)
+TEST(test_an_abort_without_branches)
 {
     struct kit k;
 
-    (void)state;
     for (int over = 0; over < 2; over++) {
         situation(&k, over ? "oSx" : "oS");
         kit_decide(&k, 1, 1, VERDICT_ABORT, ORIGIN_CLIENT, 0);
@@ -108,11 +104,10 @@ static void test_an_abort_without_branches(void **state)
 }
 
 /* Revoking a key ends its sessions, but keeps their staged records. */
-static void test_a_revoked_key(void **state)
+TEST(test_a_revoked_key)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
     kit_open_as(&k, NONCE, 1);
@@ -127,12 +122,11 @@ static void test_a_revoked_key(void **state)
 }
 
 /* A session stays in the ledger while a staged transaction needs its nonce and timeouts. */
-static void test_the_session_stays(void **state)
+TEST(test_the_session_stays)
 {
     const struct txid other = {GROUP, 1, 1, NONCE + 1};
     struct kit k;
 
-    (void)state;
     situation(&k, "oSckd");
     assert_int_equal(ledger_session(k.l, 1)->transaction_timeout_ms, 60000);
     assert_int_equal(ledger_branch_status(k.l, &other), STATUS_FOREIGN);
@@ -140,19 +134,4 @@ static void test_the_session_stays(void **state)
     event(&k, 'e');
     assert_null(ledger_session(k.l, 1));
     kit_release(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_record_in_every_situation),
-        cmocka_unit_test(test_every_record_twice),
-        cmocka_unit_test(test_content),
-        cmocka_unit_test(test_the_decision_replaces_all),
-        cmocka_unit_test(test_an_abort_without_branches),
-        cmocka_unit_test(test_a_revoked_key),
-        cmocka_unit_test(test_the_session_stays),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
  * Tests of membership changes while some nodes don't answer. No node may leave if the rest would lack a
  * majority.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_kit.h"
 
 #include "coordinator/raft/replog_internal.h"
@@ -16,12 +17,11 @@ static void start_three(struct net *net)
  * One of three nodes has just died unnoticed. Removing the live follower would leave the leader without a
  * majority.
  */
-static void stays_able_to_go_on(void **state)
+TEST(stays_able_to_go_on)
 {
     static struct net net;
     uint64_t leader, dead, alive;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 10);
     leader = net_wait_leader(&net);
@@ -43,12 +43,11 @@ static void stays_able_to_go_on(void **state)
 /*
  * The leader is deposed while it checks who would remain. It reports a definite failure, and nothing changes.
  */
-static void asks_and_is_deposed(void **state)
+TEST(asks_and_is_deposed)
 {
     static struct net net;
     uint64_t leader;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 10);
     leader = net_wait_leader(&net);
@@ -67,12 +66,11 @@ static void asks_and_is_deposed(void **state)
  * A lone voter leads without starting a new term. If that were the removed leader's term, the two could write
  * different entries with the same index and term.
  */
-static void leader_of_two_hands_over_first(void **state)
+TEST(leader_of_two_hands_over_first)
 {
     static struct net net;
     uint64_t leader, other, term;
 
-    (void)state;
     net_open(&net);
     net_group(&net, 2);
     net_commit(&net, 10);
@@ -91,11 +89,10 @@ static void leader_of_two_hands_over_first(void **state)
 }
 
 /* A node that was being added may have entries of the old term that the crash took from the lone voter. */
-static void lone_voter_restarts_in_a_new_term(void **state)
+TEST(lone_voter_restarts_in_a_new_term)
 {
     static struct net net;
 
-    (void)state;
     net_open(&net);
     net_group(&net, 1);
     for (int i = 0; i < 2; i++) {
@@ -123,11 +120,10 @@ static void lose_promotion(struct net *net, uint64_t from, uint64_t to, const vo
  * Once the first node has logged the second one's promotion, it needs that node's vote, even if the entry never
  * reached it.
  */
-static void newcomer_votes_before_it_knows(void **state)
+TEST(newcomer_votes_before_it_knows)
 {
     static struct net net;
 
-    (void)state;
     net_open(&net);
     net_found(&net, 1);
     net_start(&net, 2);
@@ -145,12 +141,11 @@ static void newcomer_votes_before_it_knows(void **state)
 }
 
 /* The old node leaves only after the newcomer has joined. */
-static void one_takes_anothers_place(void **state)
+TEST(one_takes_anothers_place)
 {
     static struct net net;
     uint64_t leader, old, other;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 500);
     leader = net_wait_leader(&net);
@@ -174,11 +169,10 @@ static void one_takes_anothers_place(void **state)
     net_close(&net);
 }
 
-static void one_of_four_is_replaced(void **state)
+TEST(one_of_four_is_replaced)
 {
     static struct net net;
 
-    (void)state;
     net_open(&net);
     net_group(&net, 4);
     net_start(&net, 5);
@@ -206,11 +200,10 @@ static bool knows(const struct net *net, uint64_t who, uint64_t id)
  * Each node in turn restarts at a new address. All logs record that, so the nodes find each other after a full
  * stop, when the test's network starts to check addresses.
  */
-static void all_move(void **state)
+TEST(all_move)
 {
     static struct net net;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 10);
     net.any_address = true;
@@ -234,19 +227,7 @@ static void all_move(void **state)
     net_close(&net);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(stays_able_to_go_on),
-        cmocka_unit_test(asks_and_is_deposed),
-        cmocka_unit_test(leader_of_two_hands_over_first),
-        cmocka_unit_test(lone_voter_restarts_in_a_new_term),
-        cmocka_unit_test(newcomer_votes_before_it_knows),
-        cmocka_unit_test(one_takes_anothers_place),
-        cmocka_unit_test(one_of_four_is_replaced),
-        cmocka_unit_test(all_move),
-    };
-
     log_init("test_membership", LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Tests of changes of a group, step by step: what the leader refuses, and exactly how long it waits. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_play_kit.h"
 
 enum { UNDER_WAY = 1 };
@@ -30,11 +31,10 @@ static void assert_refused(int rc, const char *why)
     assert_non_null(strstr(net.change_why, why));
 }
 
-static void refusals_name_their_reason(void **state)
+TEST(refusals_name_their_reason)
 {
     char address[REPLOG_MESSAGE_ADDRESS + 2] = "";
 
-    (void)state;
     lead();
     memset(address, 'a', sizeof address - 1);
     assert_refused(add(0, "a", 0), "not a node number");
@@ -51,9 +51,8 @@ static void refusals_name_their_reason(void **state)
     net_close(&net);
 }
 
-static void only_a_leader_changes_one_thing_at_a_time(void **state)
+TEST(only_a_leader_changes_one_thing_at_a_time)
 {
-    (void)state;
     begin();
     assert_int_equal(request(replog_remove, 2), TX_ENOTLEADER);
     net_close(&net);
@@ -65,9 +64,8 @@ static void only_a_leader_changes_one_thing_at_a_time(void **state)
     net_close(&net);
 }
 
-static void remaining_nodes_have_two_seconds_to_answer(void **state)
+TEST(remaining_nodes_have_two_seconds_to_answer)
 {
-    (void)state;
     lead();
     request(replog_remove, 3);
     store_all(3);
@@ -118,18 +116,16 @@ static void assert_allowed_silence(unsigned election_ms, uint64_t ms)
     net_close(&net);
 }
 
-static void newcomer_may_be_silent_for_a_while(void **state)
+TEST(newcomer_may_be_silent_for_a_while)
 {
-    (void)state;
     assert_allowed_silence(1000, 20000);
     assert_allowed_silence(10, 2000);
 }
 
-static void newcomer_with_another_log_is_refused_at_once(void **state)
+TEST(newcomer_with_another_log_is_refused_at_once)
 {
     struct replog_message m;
 
-    (void)state;
     begin_catching_up(0);
     m = make(4, REPLOG_MESSAGE_OTHER_LOG);
     m.log++;
@@ -147,9 +143,8 @@ static void reject(uint64_t rejected, uint64_t last)
     say(&m);
 }
 
-static void emptied_newcomer_begins_again(void **state)
+TEST(emptied_newcomer_begins_again)
 {
-    (void)state;
     begin_catching_up(0);
     acknowledge(4, 3, 2);
     reject(1, 0); /* late messages */
@@ -164,9 +159,8 @@ static void emptied_newcomer_begins_again(void **state)
     net_close(&net);
 }
 
-static void replacement_asks_after_catching_up(void **state)
+TEST(replacement_asks_after_catching_up)
 {
-    (void)state;
     begin_catching_up(3);
     store_all(4);
     assert_int_equal(node()->change.stage, MEMBERSHIP_PROBING);
@@ -184,11 +178,10 @@ static void lead_ahead_of_node_2(void)
     store_all(3);
 }
 
-static void transfer_waits_for_the_whole_log(void **state)
+TEST(transfer_waits_for_the_whole_log)
 {
     struct replog_member members[3];
 
-    (void)state;
     lead_ahead_of_node_2();
     assert_int_equal(replog_members(node(), members, 2), 2);
     assert_int_equal(members[1].match_index, 3);
@@ -205,9 +198,8 @@ static void transfer_waits_for_the_whole_log(void **state)
     net_close(&net);
 }
 
-static void transfer_chooses_the_longest_log(void **state)
+TEST(transfer_chooses_the_longest_log)
 {
-    (void)state;
     lead_ahead_of_node_2();
     request(replog_transfer, 0);
     assert_int_equal(said[3][RAFT_TIMEOUT_NOW].n, 1);
@@ -229,9 +221,8 @@ static const char *move_to(const char *address)
     return replog_find_server(node(), 3)->address;
 }
 
-static void address_changes_once_in_five_seconds(void **state)
+TEST(address_changes_once_in_five_seconds)
 {
-    (void)state;
     begin_leading();
     net.any_address = true;
     assert_string_equal(move_to("another spelling"), "tcp://10.0.0.3:1");
@@ -249,9 +240,8 @@ static void address_changes_once_in_five_seconds(void **state)
     net_close(&net);
 }
 
-static void last_node_stays_and_leads(void **state)
+TEST(last_node_stays_and_leads)
 {
-    (void)state;
     net_open(&net);
     net_found(&net, 1);
     net_wait_leader(&net);
@@ -260,9 +250,8 @@ static void last_node_stays_and_leads(void **state)
     net_close(&net);
 }
 
-static void interrupted_addition_begins_again(void **state)
+TEST(interrupted_addition_begins_again)
 {
-    (void)state;
     begin_catching_up(0);
     ask_vote(3, 4, 9, 3);
     assert_int_equal(net.change_rc, TX_EUNKNOWN);
@@ -275,24 +264,8 @@ static void interrupted_addition_begins_again(void **state)
     net_close(&net);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(refusals_name_their_reason),
-        cmocka_unit_test(only_a_leader_changes_one_thing_at_a_time),
-        cmocka_unit_test(remaining_nodes_have_two_seconds_to_answer),
-        cmocka_unit_test(newcomer_may_be_silent_for_a_while),
-        cmocka_unit_test(newcomer_with_another_log_is_refused_at_once),
-        cmocka_unit_test(emptied_newcomer_begins_again),
-        cmocka_unit_test(replacement_asks_after_catching_up),
-        cmocka_unit_test(transfer_waits_for_the_whole_log),
-        cmocka_unit_test(transfer_chooses_the_longest_log),
-        cmocka_unit_test(address_changes_once_in_five_seconds),
-        cmocka_unit_test(last_node_stays_and_leads),
-        cmocka_unit_test(interrupted_addition_begins_again),
-    };
-
     log_init("test_membership_steps", LOG_WARN);
     log_divert(on_logged, NULL);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* test_open_branches: what the leader does with the open branches that agents report. */
 #include "coordinator/leader/open_branches.h"
 #include "libtx/shared/protocol/wire_list.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 /* Reports branch 2 of the first `n` transactions as open in the resource. Returns the request's number. */
@@ -70,11 +71,10 @@ static int resolve_first(struct kit *k, enum verdict verdict)
     return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, ignore_result, NULL, NULL);
 }
 
-static void test_an_open_branch_allows_only_an_abort(void **state)
+TEST(test_an_open_branch_allows_only_an_abort)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     assert_false(is_abandoned(k));
     expect_shown(k, "open, incomplete; bank_b open");
     (void)kit_found(k, 1, 1, 1500);
@@ -87,11 +87,10 @@ static void test_an_open_branch_allows_only_an_abort(void **state)
     kit_free(k);
 }
 
-static void test_a_scan_overrules_an_older_report(void **state)
+TEST(test_a_scan_overrules_an_older_report)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     (void)report_open(k, "bank_b", 1);
     (void)kit_found(k, 1, 2, 1500);
     expect_shown(k, "in doubt, incomplete; bank_b prepared");
@@ -101,22 +100,20 @@ static void test_a_scan_overrules_an_older_report(void **state)
 }
 
 /* The branch may have committed in one phase since the report, so the leader must not call it aborted. */
-static void test_an_ended_session_abandons_its_branches(void **state)
+TEST(test_an_ended_session_abandons_its_branches)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     kit_pass(k, 46000);
     assert_true(is_abandoned(k));
     expect_shown(k, "nothing");
     kit_free(k);
 }
 
-static void test_each_list_replaces_the_last(void **state)
+TEST(test_each_list_replaces_the_last)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     (void)report_open(k, "bank_b", 1);
     (void)kit_pull(k, NULL, 0);
     expect_shown(k, "open, incomplete; bank_b open");
@@ -127,12 +124,11 @@ static void test_each_list_replaces_the_last(void **state)
     kit_free(k);
 }
 
-static void test_unseen_resources_are_named(void **state)
+TEST(test_unseen_resources_are_named)
 {
     struct kit *k = kit_new(NULL);
     char why[TEXT_LIMIT + 1];
 
-    (void)state;
     assert_true(open_branches_find_unseen(k->d, why));
     assert_non_null(strstr(why, "older than 0.3.0"));
     (void)report_open(k, "bank_b", 5000);
@@ -144,17 +140,4 @@ static void test_unseen_resources_are_named(void **state)
     assert_true(open_branches_find_unseen(k->d, why));
     assert_non_null(strstr(why, "no agent of resource bank_a"));
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_open_branch_allows_only_an_abort),
-        cmocka_unit_test(test_a_scan_overrules_an_older_report),
-        cmocka_unit_test(test_an_ended_session_abandons_its_branches),
-        cmocka_unit_test(test_each_list_replaces_the_last),
-        cmocka_unit_test(test_unseen_resources_are_named),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

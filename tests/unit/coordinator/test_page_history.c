@@ -1,6 +1,6 @@
 /* test_page_history: the figures behind the status page's plots. */
 #include "coordinator/http/history.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static void assert_printed(const struct history *h, uint64_t now_ms, const char *wanted)
 {
@@ -14,12 +14,11 @@ static void assert_printed(const struct history *h, uint64_t now_ms, const char 
     buf_release(&json);
 }
 
-static void a_step_has_only_what_happened_in_it(void **state)
+TEST(a_step_has_only_what_happened_in_it)
 {
     struct history h = {0};
     struct history_reading r = {.at_ms = 1000, .commits = 50, .is_current = true};
 
-    (void)state;
     for (int i = 0; i < 50; i++)
         histogram_add(&r.appends, 900000);
     history_add(&h, &r);
@@ -32,33 +31,20 @@ static void a_step_has_only_what_happened_in_it(void **state)
     assert_printed(&h, 3500, "{\"ok\":true,\"steps\":[[500,2000,7,2,1900,1000]]}");
 }
 
-static void catching_up_is_no_throughput(void **state)
+TEST(catching_up_is_no_throughput)
 {
     struct history h = {0};
 
-    (void)state;
     history_add(&h, &(struct history_reading){.at_ms = 2000});
     history_add(&h, &(struct history_reading){.at_ms = 4000, .commits = 99999, .is_current = true});
     assert_printed(&h, 4000, "{\"ok\":true,\"steps\":[]}");
 }
 
-static void steps_expire_after_ten_minutes(void **state)
+TEST(steps_expire_after_ten_minutes)
 {
     struct history h = {0};
 
-    (void)state;
     for (uint64_t i = 0; i <= 1000; i++)
         history_add(&h, &(struct history_reading){.at_ms = i * 2000, .commits = i * i, .is_current = true});
     assert_printed(&h, 2598000, "{\"ok\":true,\"steps\":[[600000,2000,1997,0,0,0],[598000,2000,1999,0,0,0]]}");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_step_has_only_what_happened_in_it),
-        cmocka_unit_test(catching_up_is_no_throughput),
-        cmocka_unit_test(steps_expire_after_ten_minutes),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

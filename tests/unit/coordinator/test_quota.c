@@ -1,4 +1,5 @@
 /* test_quota: a resource whose branches nobody finishes leaves room for the others. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { LIMIT = 256, SHOP = 1, WEB = 2, THIRD = 3, OLD_MS = 3600000 };
@@ -71,12 +72,11 @@ static unsigned fill(struct kit *k, uint64_t *sequence, const char *resource)
     return n;
 }
 
-static void test_a_client_goes_on_in_other_resources(void **state)
+TEST(test_a_client_goes_on_in_other_resources)
 {
     struct kit *k = shares_kit();
     uint64_t sequence = 0;
 
-    (void)state;
     speak_for(k, SHOP, "shop");
     assert_int_equal(fill(k, &sequence, "bank_a"), LIMIT / 2);
     assert_int_equal(commit_in(k, ++sequence, "bank_b", "bank_c"), TX_OK);
@@ -91,13 +91,12 @@ static void test_a_client_goes_on_in_other_resources(void **state)
 }
 
 /* All clients together can fill only three quarters of the table with one resource. */
-static void test_all_clients_go_on_in_other_resources(void **state)
+TEST(test_all_clients_go_on_in_other_resources)
 {
     struct kit *k = shares_kit();
     uint64_t sequence = 0;
     unsigned n = 0;
 
-    (void)state;
     speak_for(k, SHOP, "shop");
     n += fill(k, &sequence, "bank_a");
     speak_for(k, WEB, "web");
@@ -111,13 +110,12 @@ static void test_all_clients_go_on_in_other_resources(void **state)
 }
 
 /* A finished branch stops counting even while its transaction has unfinished ones. */
-static void test_finished_branches_do_not_count(void **state)
+TEST(test_finished_branches_do_not_count)
 {
     struct kit *k = shares_kit();
     struct wire_report r = {.kind = REPORT_COMMITTED, .branch = 2, .resource = "bank_b"};
     uint64_t sequence = 0;
 
-    (void)state;
     speak_for(k, SHOP, "shop");
     while (commit_in(k, ++sequence, "bank_a", "bank_b") == TX_OK) {
         r.id = kit_id(k, sequence);
@@ -133,13 +131,12 @@ static void test_finished_branches_do_not_count(void **state)
 }
 
 /* Two branches of one transaction in a resource count once, and until both are finished. */
-static void test_branches_in_one_resource(void **state)
+TEST(test_branches_in_one_resource)
 {
     struct kit *k = shares_kit();
     struct wire_report r = {.kind = REPORT_COMMITTED, .branch = 1, .resource = "bank_a"};
     uint64_t sequence = 0;
 
-    (void)state;
     speak_for(k, SHOP, "shop");
     while (commit_in(k, ++sequence, "bank_a", "bank_a") == TX_OK)
         kit_forget_replies(k);
@@ -157,12 +154,11 @@ static void test_branches_in_one_resource(void **state)
 }
 
 /* Abandoned branches in bank_b are rolled back, although those in bank_a never finish. */
-static void test_recovery_goes_on_in_other_resources(void **state)
+TEST(test_recovery_goes_on_in_other_resources)
 {
     struct kit *k = shares_kit();
     struct ledger_counts before, after;
 
-    (void)state;
     speak_for(k, 0, NULL);
     do {
         ledger_count(leader_ledger(k->d), &before);
@@ -205,12 +201,11 @@ static void lose_branches(struct kit *k, uint64_t *sequence, uint16_t branch)
 }
 
 /* bank_a was restored to an old state. Its heuristic outcomes must leave room for those of other resources. */
-static void test_heuristic_outcomes_in_other_resources(void **state)
+TEST(test_heuristic_outcomes_in_other_resources)
 {
     struct kit *k = shares_kit();
     uint64_t sequence = 0;
 
-    (void)state;
     speak_for(k, 0, NULL);
     lose_branches(k, &sequence, 1);
     assert_int_equal(kept(k), LIMIT * 3 / 4);
@@ -219,18 +214,4 @@ static void test_heuristic_outcomes_in_other_resources(void **state)
     lose_branches(k, &sequence, 2);
     assert_in_range(kept(k), LIMIT * 3 / 4 + 1, LIMIT);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_client_goes_on_in_other_resources),
-        cmocka_unit_test(test_all_clients_go_on_in_other_resources),
-        cmocka_unit_test(test_finished_branches_do_not_count),
-        cmocka_unit_test(test_branches_in_one_resource),
-        cmocka_unit_test(test_heuristic_outcomes_in_other_resources),
-        cmocka_unit_test(test_recovery_goes_on_in_other_resources),
-    };
-
-    return cmocka_run_group_tests_name("shares", tests, NULL, NULL);
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "coordinator/ledger/record.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 static const char name63[] = "123456789012345678901234567890123456789012345678901234567890123";
@@ -22,9 +22,8 @@ enum { MOST_SAMPLES = 32 };
     }
 static char settings1023[SETTINGS_LIMIT + 1], settings1024[SETTINGS_LIMIT + 2];
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(text255, 't', sizeof text255 - 1);
     memset(text256, 't', sizeof text256 - 1);
     memset(settings1023, 's', sizeof settings1023 - 1);
@@ -38,7 +37,6 @@ static int set_up(void **state)
             (uint16_t)(i + 1), i % 2, name63, i % 3 == 0 ? NULL : proof127, NULL, NULL, RANK_WRITER};
     for (uint64_t i = 0; i < RANGE_LIMIT; i++)
         ranges[i] = (struct range){i * 10, i * 10 + i};
-    return 0;
 }
 
 /* Fills in records of every type, with fields at their limits. Returns their number. */
@@ -216,14 +214,15 @@ static int read_all(const void *data, size_t len, size_t *n, struct tx_error *e)
     return rc;
 }
 
-static void test_there_and_back(void **state)
+SUITE(.open = set_up);
+
+TEST(test_there_and_back)
 {
     struct record_reader reader;
     struct record sample[MOST_SAMPLES], read;
     size_t n = samples(sample);
     struct buf entry;
 
-    (void)state;
     entry_of(&entry, sample, n);
     assert_int_equal(record_open(&reader, entry.data, entry.len, NULL), 0);
     for (size_t i = 0; i < n; i++) {
@@ -235,13 +234,12 @@ static void test_there_and_back(void **state)
     buf_release(&entry);
 }
 
-static void test_empty_and_version(void **state)
+TEST(test_empty_and_version)
 {
     const uint8_t empty[] = {RECORD_VERSION}, newer[] = {RECORD_VERSION + 1}, none[] = {RECORD_OLDEST - 1};
     struct tx_error e;
     size_t n;
 
-    (void)state;
     assert_int_equal(read_all(empty, 1, &n, &e), 0);
     assert_int_equal(n, 0);
     assert_int_equal(read_all(empty, 0, &n, &e), TX_ECORRUPT);
@@ -251,7 +249,7 @@ static void test_empty_and_version(void **state)
 }
 
 /* An entry gets the lowest version that can hold its records, so that the previous release can read it. */
-static void test_lowest_version(void **state)
+TEST(test_lowest_version)
 {
     static const uint8_t backup[] = {'A', 'X', 'A', 'L', RECORD_LOCKS, 0, 0, 0, 1};
     struct record records[] = {
@@ -262,7 +260,6 @@ static void test_lowest_version(void **state)
     };
     struct buf entry;
 
-    (void)state;
     entry_of(&entry, records, 1);
     assert_int_equal(entry.data[0], RECORD_COMMON);
     buf_release(&entry);
@@ -275,12 +272,11 @@ static void test_lowest_version(void **state)
 }
 
 /* An entry that ends inside a record is corrupt. */
-static void test_every_truncation(void **state)
+TEST(test_every_truncation)
 {
     struct record sample[MOST_SAMPLES];
     size_t n = samples(sample), read;
 
-    (void)state;
     for (size_t i = 0; i < n; i++) {
         struct buf entry;
 
@@ -297,14 +293,13 @@ static void test_every_truncation(void **state)
 }
 
 /* A flipped byte causes an error at worst, never a crash. */
-static void test_every_byte_flipped(void **state)
+TEST(test_every_byte_flipped)
 {
     static const uint8_t flips[] = {0x01, 0x08, 0x80, 0xff};
     struct record sample[MOST_SAMPLES];
     size_t n = samples(sample), read;
     struct buf entry;
 
-    (void)state;
     entry_of(&entry, sample, n);
     for (size_t at = 0; at < entry.len; at++) {
         for (size_t i = 0; i < sizeof flips; i++) {
@@ -383,9 +378,8 @@ static const struct record bad_records[] = {
 };
 
 /* The writer refuses any record that the reader would reject. */
-static void test_append_refuses(void **state)
+TEST(test_append_refuses)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof bad_records / sizeof bad_records[0]; i++) {
         struct buf entry;
 
@@ -399,12 +393,11 @@ static void test_append_refuses(void **state)
 }
 
 /* A failed allocation invalidates the whole entry, including earlier records. */
-static void test_append_without_memory(void **state)
+TEST(test_append_without_memory)
 {
     const struct record r = {.type = RECORD_ACKNOWLEDGE, .session = 1, .acknowledge = {RANGE_LIMIT, ranges}};
     struct buf whole, entry;
 
-    (void)state;
     entry_of(&whole, &r, 1);
     for (long n = 1;; n++) {
         assert_true(n < 20);
@@ -445,7 +438,7 @@ static int read_patched(const struct record *r, size_t at, const void *bytes, si
 }
 
 /* Patches invalid values into encoded records, since our own writer refuses them. */
-static void test_malformed(void **state)
+TEST(test_malformed)
 {
     static const struct branch_ref branch = {1, BRANCH_DIRECT, "abc", NULL, NULL, NULL, RANK_WRITER};
     static const struct range range = {1, 1};
@@ -490,20 +483,18 @@ static void test_malformed(void **state)
         {&add, 41, "\377\377\377\377", 4},   /* a grant beyond the end */
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         assert_int_equal(read_patched(cases[i].r, cases[i].at, cases[i].bytes, cases[i].n), TX_ECORRUPT);
     assert_int_equal(read_patched(&decide, 0, "\2", 1), 0);
 }
 
-static void test_unknown_type(void **state)
+TEST(test_unknown_type)
 {
     const struct record r = {.type = RECORD_END, .session = 1, .sequence = 1};
     const uint8_t types[] = {0, RECORD_REVOKE_KEY + 1, 255};
     struct buf entry;
     size_t n;
 
-    (void)state;
     entry_of(&entry, &r, 1);
     for (size_t i = 0; i < sizeof types; i++) {
         entry.data[1] = types[i];
@@ -513,13 +504,12 @@ static void test_unknown_type(void **state)
 }
 
 /* After damage nothing more is read: what follows could be anything. */
-static void test_damage_sticks(void **state)
+TEST(test_damage_sticks)
 {
     struct record r[] = {{.type = RECORD_END, .session = 1}, {.type = RECORD_END, .session = 2}};
     struct record_reader reader;
     struct buf entry;
 
-    (void)state;
     entry_of(&entry, r, 2);
     entry.data[1] = 0;
     assert_int_equal(record_open(&reader, entry.data, entry.len, NULL), 0);
@@ -528,31 +518,11 @@ static void test_damage_sticks(void **state)
     buf_release(&entry);
 }
 
-static void test_type_names(void **state)
+TEST(test_type_names)
 {
-    (void)state;
     for (int t = RECORD_OPEN_SESSION; t <= RECORD_REVOKE_KEY; t++)
         assert_string_not_equal(record_type_name((enum record_type)t), "unknown");
     assert_string_equal(record_type_name((enum record_type)0), "unknown");
     assert_string_equal(record_type_name((enum record_type)(RECORD_POSITION + 1)), "unknown");
     assert_string_equal(record_type_name((enum record_type)200), "unknown");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_there_and_back),
-        cmocka_unit_test(test_empty_and_version),
-        cmocka_unit_test(test_lowest_version),
-        cmocka_unit_test(test_every_truncation),
-        cmocka_unit_test(test_every_byte_flipped),
-        cmocka_unit_test(test_append_refuses),
-        cmocka_unit_test(test_append_without_memory),
-        cmocka_unit_test(test_malformed),
-        cmocka_unit_test(test_unknown_type),
-        cmocka_unit_test(test_damage_sticks),
-        cmocka_unit_test(test_type_names),
-    };
-
-    return cmocka_run_group_tests(tests, set_up, NULL);
 }

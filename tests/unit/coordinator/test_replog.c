@@ -1,4 +1,5 @@
 /* Tests of replog with a group of one: committed entries are replayed in order after any stop or crash. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/wal_kit.h"
 
 #include <sys/resource.h>
@@ -190,14 +191,13 @@ static void commit(struct machine *m, size_t n)
 
 /* The tests */
 
-static void leads_alone(void **state)
+TEST(leads_alone)
 {
     struct replog_member member = {.id = 0};
     struct replog_status s;
     struct machine m;
     uint64_t group;
 
-    (void)state;
     machine_init(&m);
     assert_int_equal(machine_open(&m), 0);
     replog_get_status(m.r, &s);
@@ -226,11 +226,10 @@ static void leads_alone(void **state)
     machine_release(&m);
 }
 
-static void applied_again(void **state)
+TEST(applied_again)
 {
     struct machine m;
 
-    (void)state;
     machine_init(&m);
     m.options.snapshot_bytes = (size_t)1 << 30;
     machine_start(&m);
@@ -249,12 +248,11 @@ static void applied_again(void **state)
 }
 
 /* Proposals from one turn of the loop share a write, as do those that arrive during a write. */
-static void shares_writes(void **state)
+TEST(shares_writes)
 {
     struct replog_status before, after;
     struct machine m;
 
-    (void)state;
     machine_init(&m);
     machine_start(&m);
     replog_get_status(m.r, &before);
@@ -266,12 +264,11 @@ static void shares_writes(void **state)
     machine_release(&m);
 }
 
-static void snapshot_and_rest(void **state)
+TEST(snapshot_and_rest)
 {
     struct replog_status s;
     struct machine m;
 
-    (void)state;
     machine_init(&m);
     machine_start(&m);
     for (int i = 0; i < 200; i++)
@@ -291,12 +288,11 @@ static void snapshot_and_rest(void **state)
     machine_release(&m);
 }
 
-static void disk_is_bounded(void **state)
+TEST(disk_is_bounded)
 {
     struct replog_status s;
     struct machine m;
 
-    (void)state;
     machine_init(&m);
     machine_start(&m);
     for (int i = 0; i < 300; i++) {
@@ -323,11 +319,10 @@ static void on_chain(void *arg, enum replog_result result, uint64_t index)
         propose_one(chained, on_chain);
 }
 
-static void proposes_from_callback(void **state)
+TEST(proposes_from_callback)
 {
     struct machine m;
 
-    (void)state;
     machine_init(&m);
     machine_start(&m);
     chained = &m;
@@ -341,12 +336,11 @@ static void proposes_from_callback(void **state)
 }
 
 /* Closing the log ends every pending proposal, and those reported as committed survive. */
-static void every_proposal_ends(void **state)
+TEST(every_proposal_ends)
 {
     struct machine m;
     unsigned reported;
 
-    (void)state;
     machine_init(&m);
     for (int turns = 0; turns < 6; turns++) {
         machine_start(&m);
@@ -372,12 +366,11 @@ static void close_in_callback_cb(void *arg, enum replog_result result, uint64_t 
     replog_close(m->r, on_closed, m);
 }
 
-static void close_in_callback(void **state)
+TEST(close_in_callback)
 {
     struct machine m;
     uint8_t *data;
 
-    (void)state;
     machine_init(&m);
     machine_start(&m);
     data = calloc(1, ENTRY);
@@ -390,11 +383,10 @@ static void close_in_callback(void **state)
     machine_release(&m);
 }
 
-static void machine_refuses_entry(void **state)
+TEST(machine_refuses_entry)
 {
     struct machine m;
 
-    (void)state;
     machine_init(&m);
     machine_start(&m);
     commit(&m, 3);
@@ -409,12 +401,11 @@ static void machine_refuses_entry(void **state)
     machine_release(&m);
 }
 
-static void disk_full(void **state)
+TEST(disk_full)
 {
     struct rlimit limit;
     struct machine m;
 
-    (void)state;
     signal(SIGXFSZ, SIG_IGN);
     machine_init(&m);
     machine_start(&m);
@@ -511,14 +502,13 @@ static uint64_t read_acks(int fd, uint64_t last, uint64_t enough)
     return last;
 }
 
-static void killed(void **state)
+TEST(killed)
 {
     uint64_t acked = 0;
     struct machine m;
     int acks, status;
     pid_t pid;
 
-    (void)state;
     machine_init(&m);
     for (uint64_t round = 0; round < 8; round++) {
         pid = start_child(m.dir, NULL, &acks);
@@ -538,7 +528,7 @@ static void killed(void **state)
 }
 
 /* Kills the node at each step of a write, a snapshot and a segment's recycling, both early and late. */
-static void killed_at_crash_points(void **state)
+TEST(killed_at_crash_points)
 {
     static const char *const points[] = {
         "coord.before_write=kill",
@@ -561,7 +551,6 @@ static void killed_at_crash_points(void **state)
     int acks, status;
     pid_t pid;
 
-    (void)state;
     machine_init(&m);
     for (size_t i = 0; i < sizeof points / sizeof points[0]; i++) {
         pid = start_child(m.dir, points[i], &acks);
@@ -590,13 +579,12 @@ static void note_ahead(void *arg, uint64_t index, const void *data, size_t len)
 /*
  * While a leader's snapshot is being installed, there is a gap between the applied index and the log's start.
  */
-static void looks_ahead_while_a_snapshot_is_installed(void **state)
+TEST(looks_ahead_while_a_snapshot_is_installed)
 {
     struct replog_entry entry = {.term = 2, .type = RAFT_COMMAND};
     static struct replog r;
     uint64_t seen = 0;
 
-    (void)state;
     log_cache_init(&r.log);
     r.applied = 3;
     assert_int_equal(log_cache_restart(&r.log, 20), 0);
@@ -609,26 +597,9 @@ static void looks_ahead_while_a_snapshot_is_installed(void **state)
     log_cache_release(&r.log);
 }
 
-int main(int argc, char **argv)
+ON_START(start_program)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(leads_alone),
-        cmocka_unit_test(looks_ahead_while_a_snapshot_is_installed),
-        cmocka_unit_test(applied_again),
-        cmocka_unit_test(shares_writes),
-        cmocka_unit_test(snapshot_and_rest),
-        cmocka_unit_test(disk_is_bounded),
-        cmocka_unit_test(proposes_from_callback),
-        cmocka_unit_test(every_proposal_ends),
-        cmocka_unit_test(close_in_callback),
-        cmocka_unit_test(machine_refuses_entry),
-        cmocka_unit_test(disk_full),
-        cmocka_unit_test(killed),
-        cmocka_unit_test(killed_at_crash_points),
-    };
-
     log_init("test_replog", LOG_ERROR);
     if (argc == 4 && strcmp(argv[1], "--propose") == 0)
-        return propose_until_killed(argv[2], atoi(argv[3]));
-    return cmocka_run_group_tests(tests, NULL, NULL);
+        exit(propose_until_killed(argv[2], atoi(argv[3])));
 }

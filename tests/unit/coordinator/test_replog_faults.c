@@ -6,6 +6,7 @@
  * The seed determines a run, apart from timing, and is printed at its start. ASSENT_TEST_SEED and
  * ASSENT_TEST_ROUNDS override the defaults.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_kit.h"
 
 enum { ROUNDS = 40, STEP_MS = 60 };
@@ -152,12 +153,11 @@ static void run(uint64_t seed, unsigned rounds)
     net_close(&net);
 }
 
-static void random_faults(void **state)
+TEST(random_faults)
 {
     const char *seed = getenv("ASSENT_TEST_SEED"), *rounds = getenv("ASSENT_TEST_ROUNDS");
     unsigned n = rounds != NULL ? (unsigned)atoi(rounds) : ROUNDS;
 
-    (void)state;
     if (seed != NULL) {
         run(strtoull(seed, NULL, 10), n);
         return;
@@ -166,12 +166,7 @@ static void random_faults(void **state)
         run((uint64_t)time(NULL) * 10 + i, n);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_faults),
-    };
-
     log_init("test_replog_faults", getenv("ASSENT_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,16 @@
 /*
  * Tests of replog with groups: elections, replication, catching up, membership changes and emptied directories.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_kit.h"
 
 #include <signal.h>
 #include <sys/resource.h>
 
-static void group_of_five(void **state)
+TEST(group_of_five)
 {
     static struct net net;
 
-    (void)state;
     net_open(&net);
     net_group(&net, 5);
     net_commit(&net, 100);
@@ -29,12 +29,11 @@ static void start_three(struct net *net)
     net_group(net, 3);
 }
 
-static void leader_dies_and_returns(void **state)
+TEST(leader_dies_and_returns)
 {
     static struct net net;
     uint64_t leader;
 
-    (void)state;
     start_three(&net);
     for (int round = 0; round < 6; round++) {
         net_commit(&net, 50);
@@ -52,13 +51,12 @@ static void leader_dies_and_returns(void **state)
 }
 
 /* Proposals to an isolated leader end as unknown. The majority's entries later replace them on its disk. */
-static void tail_is_replaced(void **state)
+TEST(tail_is_replaced)
 {
     static struct net net;
     struct replog_status s;
     uint64_t old;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 20);
     NET_WAIT(&net, net_all_applied(&net));
@@ -102,12 +100,11 @@ static void cut_one_way(struct net *net, uint64_t from, uint64_t to, bool cut)
 }
 
 /* A leader that cannot send, or cannot receive, steps down by itself and ends its pending proposals. */
-static void leader_without_contact(void **state)
+TEST(leader_without_contact)
 {
     static struct net net;
     uint64_t leader;
 
-    (void)state;
     start_three(&net);
     for (int i = 0; i < 4; i++) {
         net_commit(&net, 10);
@@ -126,13 +123,12 @@ static void leader_without_contact(void **state)
     net_close(&net);
 }
 
-static void catches_up_by_snapshot(void **state)
+TEST(catches_up_by_snapshot)
 {
     static struct net net;
     struct replog_status s;
     uint64_t away;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 20);
     away = net_wait_leader(&net) % 3 + 1;
@@ -157,13 +153,12 @@ static void catches_up_by_snapshot(void **state)
 }
 
 /* Sends a snapshot of 3 MB over a network that loses and reorders messages. */
-static void large_snapshot(void **state)
+TEST(large_snapshot)
 {
     static struct net net;
     struct replog_status s;
     uint64_t away;
 
-    (void)state;
     start_three(&net);
     net.padding = 3 << 20;
     away = net_wait_leader(&net) % 3 + 1;
@@ -184,12 +179,11 @@ static void large_snapshot(void **state)
 }
 
 /* A node that is killed while it receives a snapshot restarts with either its old state or the snapshot. */
-static void killed_while_installing(void **state)
+TEST(killed_while_installing)
 {
     static struct net net;
     uint64_t away;
 
-    (void)state;
     start_three(&net);
     net.padding = 1 << 20;
     away = net_wait_leader(&net) % 3 + 1;
@@ -207,11 +201,10 @@ static void killed_while_installing(void **state)
     net_close(&net);
 }
 
-static void entries_of_all_sizes(void **state)
+TEST(entries_of_all_sizes)
 {
     static struct net net;
 
-    (void)state;
     net_open(&net);
     for (uint64_t i = 1; i <= 3; i++) {
         net.nodes[i].options.segment_bytes = 2 << 20;
@@ -244,12 +237,11 @@ static void on_load(uv_timer_t *timer)
     keep_loading(timer->data);
 }
 
-static void one_three_one(void **state)
+TEST(one_three_one)
 {
     static struct net net;
     uv_timer_t load;
 
-    (void)state;
     net_open(&net);
     net.group = 0;
     net_found(&net, 1);
@@ -286,12 +278,11 @@ static void one_three_one(void **state)
 }
 
 /* A node with an empty directory waits to be bootstrapped. That works once, and survives an immediate kill. */
-static void begun_by_hand(void **state)
+TEST(begun_by_hand)
 {
     static struct net net;
     struct tx_error e;
 
-    (void)state;
     for (int killed = 0; killed < 2; killed++) {
         net_open(&net);
         net_start(&net, 1);
@@ -315,11 +306,10 @@ static void begun_by_hand(void **state)
     }
 }
 
-static void rolling_transfer(void **state)
+TEST(rolling_transfer)
 {
     static struct net net;
 
-    (void)state;
     start_three(&net);
     for (int i = 0; i < 6; i++) {
         uint64_t leader = net_wait_leader(&net);
@@ -337,12 +327,11 @@ static void rolling_transfer(void **state)
     net_close(&net);
 }
 
-static void removed_node_is_notified(void **state)
+TEST(removed_node_is_notified)
 {
     static struct net net;
     uint64_t leader, term;
 
-    (void)state;
     net_open(&net);
     net_group(&net, 4);
     net_commit(&net, 10);
@@ -361,11 +350,10 @@ static void removed_node_is_notified(void **state)
     net_close(&net);
 }
 
-static void silent_newcomer(void **state)
+TEST(silent_newcomer)
 {
     static struct net net;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 10);
     assert_int_equal(net_add(&net, 4), TX_ETIMEOUT);
@@ -381,12 +369,11 @@ static void silent_newcomer(void **state)
     net_close(&net);
 }
 
-static void refuses_changes(void **state)
+TEST(refuses_changes)
 {
     static struct net net;
     uint64_t leader, follower;
 
-    (void)state;
     start_three(&net);
     leader = net_wait_leader(&net);
     follower = leader % 3 + 1;
@@ -416,12 +403,11 @@ static void refuses_changes(void **state)
 
 /* Nodes with an emptied directory, or from another group */
 
-static void emptied_node_stops(void **state)
+TEST(emptied_node_stops)
 {
     static struct net net;
     uint64_t emptied;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 30);
     for (int i = 0; i < 3; i++) {
@@ -450,13 +436,12 @@ static void emptied_node_stops(void **state)
  * The slow node lacks entries that were committed with the emptied node's help, so it must not get that node's
  * vote.
  */
-static void emptied_node_grants_nothing(void **state)
+TEST(emptied_node_grants_nothing)
 {
     static struct net net;
     uint64_t leader, slow, emptied;
     struct tx_error e;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 5);
     leader = net_wait_leader(&net);
@@ -483,11 +468,10 @@ static void emptied_node_grants_nothing(void **state)
     net_close(&net);
 }
 
-static void another_group_is_not_heard(void **state)
+TEST(another_group_is_not_heard)
 {
     static struct net net;
 
-    (void)state;
     start_three(&net);
     net_commit(&net, 10);
     net_stop(&net, 3);
@@ -551,42 +535,17 @@ static void disk_full_on(bool leads)
     net_close(&net);
 }
 
-static void disk_full_on_leader(void **state)
+TEST(disk_full_on_leader)
 {
-    (void)state;
     disk_full_on(true);
 }
 
-static void disk_full_on_follower(void **state)
+TEST(disk_full_on_follower)
 {
-    (void)state;
     disk_full_on(false);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(group_of_five),
-        cmocka_unit_test(leader_dies_and_returns),
-        cmocka_unit_test(tail_is_replaced),
-        cmocka_unit_test(leader_without_contact),
-        cmocka_unit_test(catches_up_by_snapshot),
-        cmocka_unit_test(large_snapshot),
-        cmocka_unit_test(killed_while_installing),
-        cmocka_unit_test(entries_of_all_sizes),
-        cmocka_unit_test(one_three_one),
-        cmocka_unit_test(begun_by_hand),
-        cmocka_unit_test(rolling_transfer),
-        cmocka_unit_test(removed_node_is_notified),
-        cmocka_unit_test(silent_newcomer),
-        cmocka_unit_test(refuses_changes),
-        cmocka_unit_test(emptied_node_stops),
-        cmocka_unit_test(emptied_node_grants_nothing),
-        cmocka_unit_test(another_group_is_not_heard),
-        cmocka_unit_test(disk_full_on_leader),
-        cmocka_unit_test(disk_full_on_follower),
-    };
-
     log_init("test_replog_group", getenv("ASSENT_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
  * Tests of a log's identity. A restored group and a node with the log from before the restore refuse each
  * other, and neither is harmed. Both groups have the same id and share a network.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_kit.h"
 
 static struct net old, restored;
@@ -64,9 +65,8 @@ static uint64_t strangers(const struct net *net, uint64_t id)
 }
 
 /* The survivor has the longer log, so it could win an election if the new nodes took it for a member. */
-static void survivor_is_refused(void **state)
+TEST(survivor_is_refused)
 {
-    (void)state;
     begin();
     assert_int_equal(replog_group(old.nodes[3].r), replog_group(restored.nodes[1].r));
     run_both(10 * NET_ELECTION);
@@ -89,11 +89,10 @@ static void survivor_is_refused(void **state)
 }
 
 /* An operator adds a node that still has its data directory from before the restore. */
-static void old_directory_is_refused(void **state)
+TEST(old_directory_is_refused)
 {
     struct kit_image image;
 
-    (void)state;
     begin();
     net_stop(&old, 3);
     kit_load_stable(&image, old.nodes[3].dir);
@@ -114,11 +113,10 @@ static void old_directory_is_refused(void **state)
     end();
 }
 
-static void identity_lasts(void **state)
+TEST(identity_lasts)
 {
     uint64_t log;
 
-    (void)state;
     begin();
     log = replog_log_id(restored.nodes[1].r);
     assert_int_not_equal(log, 0);
@@ -131,14 +129,7 @@ static void identity_lasts(void **state)
     end();
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(survivor_is_refused),
-        cmocka_unit_test(old_directory_is_refused),
-        cmocka_unit_test(identity_lasts),
-    };
-
     log_init("test_replog_identity", getenv("ASSENT_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
  * Tests of a node's limits and counters: refused messages and how often they are logged, message sizes,
  * defaults and shutdown.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_play_kit.h"
 
 #include "coordinator/raft/send.h"
@@ -13,11 +14,10 @@ static bool complains(const struct replog_message *m, const char *text)
     return was_logged(text);
 }
 
-static void complains_once_a_minute_about_each_sender(void **state)
+TEST(complains_once_a_minute_about_each_sender)
 {
     struct replog_message m;
 
-    (void)state;
     begin();
     m = make(2, REPLOG_MESSAGE_OTHER_LOG);
     assert_true(say(&m));
@@ -65,9 +65,8 @@ static void append_configuration(void)
     assert_int_equal(status().last_index, 4);
 }
 
-static void removal_must_be_newer_than_the_configuration(void **state)
+TEST(removal_must_be_newer_than_the_configuration)
 {
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 0);
     assert_false(is_removed_by(1));
@@ -82,11 +81,10 @@ static void removal_must_be_newer_than_the_configuration(void **state)
     net_close(&net);
 }
 
-static void older_leader_learns_the_term(void **state)
+TEST(older_leader_learns_the_term)
 {
     struct raft_append_entries_result a;
 
-    (void)state;
     begin();
     append_configuration();
     append(3, 1, 1, 1, 1, 1, 1);
@@ -97,11 +95,10 @@ static void older_leader_learns_the_term(void **state)
     net_close(&net);
 }
 
-static void claim_on_an_empty_node_expires(void **state)
+TEST(claim_on_an_empty_node_expires)
 {
     struct tx_error e;
 
-    (void)state;
     net_open(&net);
     net_start(&net, 1);
     ask_vote(2, 5, 1, 1);
@@ -114,11 +111,10 @@ static void claim_on_an_empty_node_expires(void **state)
     net_close(&net);
 }
 
-static void defaults(void **state)
+TEST(defaults)
 {
     struct replog_options *o = &net.nodes[1].options;
 
-    (void)state;
     net_open(&net);
     o->election_ms = o->heartbeat_ms = 0;
     o->segment_bytes = 1 << 20;
@@ -154,11 +150,10 @@ static unsigned send_entries(uint64_t prev, unsigned n)
     return said[2][RAFT_APPEND_ENTRIES].n;
 }
 
-static void entries_are_split_into_messages(void **state)
+TEST(entries_are_split_into_messages)
 {
     const struct raft_append_entries *last = &said[2][RAFT_APPEND_ENTRIES].m.raft.append_entries;
 
-    (void)state;
     begin();
     for (uint64_t i = 2; i <= 6; i++)
         add_entry(&node()->log, i, i < 6 ? 256 << 10 : REPLOG_ENTRY_BYTES);
@@ -171,11 +166,10 @@ static void entries_are_split_into_messages(void **state)
     net_close(&net);
 }
 
-static void four_megabytes_are_in_flight(void **state)
+TEST(four_megabytes_are_in_flight)
 {
     static const unsigned cases[][2] = {{100, 4096}, {4095, 1024}, {4096, 1023}, {700000, 8}};
 
-    (void)state;
     begin();
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         node()->log.bytes = cases[i][0];
@@ -185,11 +179,10 @@ static void four_megabytes_are_in_flight(void **state)
     net_close(&net);
 }
 
-static void log_counts_its_bytes(void **state)
+TEST(log_counts_its_bytes)
 {
     struct log_cache log;
 
-    (void)state;
     log_cache_init(&log);
     for (uint32_t i = 1; i <= 5; i++)
         add_entry(&log, i, 1u << i);
@@ -203,9 +196,8 @@ static void log_counts_its_bytes(void **state)
     assert_int_equal(log_cache_last(&log), 0);
 }
 
-static void replaced_entries_are_freed(void **state)
+TEST(replaced_entries_are_freed)
 {
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 3);
     wait_for_disk();
@@ -218,9 +210,8 @@ static void replaced_entries_are_freed(void **state)
     net_close(&net);
 }
 
-static void members_and_leader_are_reported_once(void **state)
+TEST(members_and_leader_are_reported_once)
 {
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 0);
     append_configuration();
@@ -233,9 +224,8 @@ static void members_and_leader_are_reported_once(void **state)
     net_close(&net);
 }
 
-static void nothing_happens_after_a_fatal_error(void **state)
+TEST(nothing_happens_after_a_fatal_error)
 {
-    (void)state;
     lead();
     net_propose(&net, 1, 1);
     replog_die_raft(node(), RAFT_NOMEM, "first");
@@ -251,12 +241,11 @@ static void nothing_happens_after_a_fatal_error(void **state)
 }
 
 /* Whichever allocation fails, the node either does its work or says why it cannot. */
-static void lack_of_memory_is_reported(void **state)
+TEST(lack_of_memory_is_reported)
 {
     struct net_node *n = &net.nodes[1];
     bool reached = true;
 
-    (void)state;
     net_open(&net);
     n->options.bootstrap = true;
     n->options.snapshot_bytes = 1000;
@@ -278,12 +267,11 @@ static void lack_of_memory_is_reported(void **state)
     net_close(&net);
 }
 
-static void error_of_libraft_is_fatal(void **state)
+TEST(error_of_libraft_is_fatal)
 {
     struct raft_event unknown = {.type = (enum raft_event_type)0},
                       transfer = {.type = RAFT_TRANSFER, .transfer = {9}};
 
-    (void)state;
     lead();
     assert_false(uv_is_active((uv_handle_t *)&node()->turn)); /* an idle node sleeps */
     assert_int_equal(step_event(node(), &transfer), RAFT_BADID);
@@ -297,11 +285,10 @@ static void error_of_libraft_is_fatal(void **state)
 }
 
 /* The node joined a group but was stopped before it received an entry. */
-static void guest_never_begins_a_log(void **state)
+TEST(guest_never_begins_a_log)
 {
     struct replog_message m;
 
-    (void)state;
     net_open(&net);
     m = make(2, RAFT_APPEND_ENTRIES);
     m.raft.append_entries.term = 1;
@@ -320,26 +307,8 @@ static void guest_never_begins_a_log(void **state)
     net_close(&net);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(complains_once_a_minute_about_each_sender),
-        cmocka_unit_test(removal_must_be_newer_than_the_configuration),
-        cmocka_unit_test(older_leader_learns_the_term),
-        cmocka_unit_test(claim_on_an_empty_node_expires),
-        cmocka_unit_test(defaults),
-        cmocka_unit_test(entries_are_split_into_messages),
-        cmocka_unit_test(four_megabytes_are_in_flight),
-        cmocka_unit_test(log_counts_its_bytes),
-        cmocka_unit_test(replaced_entries_are_freed),
-        cmocka_unit_test(members_and_leader_are_reported_once),
-        cmocka_unit_test(nothing_happens_after_a_fatal_error),
-        cmocka_unit_test(lack_of_memory_is_reported),
-        cmocka_unit_test(error_of_libraft_is_fatal),
-        cmocka_unit_test(guest_never_begins_a_log),
-    };
-
     log_init("test_replog_limits", LOG_WARN);
     log_divert(on_logged, NULL);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,7 @@
 
 #include "coordinator/raft/message.h"
 #include "coordinator/raft/replog_internal.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 struct member {
     uint64_t id;
@@ -42,24 +42,14 @@ static bool is_good(const struct member *members, size_t n)
     return good;
 }
 
-static void test_members(void **state)
+TEST(test_members)
 {
     static const struct member good[] = {{1, "tcp://a:1", RAFT_VOTER}, {2, "tcp://a:2", RAFT_STANDBY}},
                                same_id[] = {{1, "tcp://a:1", RAFT_VOTER}, {1, "tcp://a:2", RAFT_VOTER}},
                                same_address[] = {{1, "tcp://a:1", RAFT_VOTER}, {2, "tcp://a:1", RAFT_VOTER}};
 
-    (void)state;
     assert_true(is_good(good, 2));
     assert_true(is_good(good, 1));
     assert_false(is_good(same_id, 2));
     assert_false(is_good(same_address, 2));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_members),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 /* Tests of single rules of Raft: one real node, and two that the test plays, message by message. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/replog_play_kit.h"
 
-static void one_vote_a_term(void **state)
+TEST(one_vote_a_term)
 {
-    (void)state;
     begin();
     ask_vote(2, 5, 1, 1);
     assert_true(granted(2));
@@ -25,9 +25,8 @@ static void one_vote_a_term(void **state)
     net_close(&net);
 }
 
-static void no_vote_for_a_shorter_log(void **state)
+TEST(no_vote_for_a_shorter_log)
 {
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 5);
     assert_int_equal(answer(2).last_log_index, 6);
@@ -46,9 +45,8 @@ static void no_vote_for_a_shorter_log(void **state)
 }
 
 /* A follower doesn't acknowledge a former leader's entries to a new leader that has not matched them. */
-static void unchecked_tail(void **state)
+TEST(unchecked_tail)
 {
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 3);
     assert_int_equal(answer(2).last_log_index, 4);
@@ -68,12 +66,11 @@ static void unchecked_tail(void **state)
 }
 
 /* Shorter tails replace the log's tail twice in a row, without waiting for the disk. */
-static void tail_replaced_in_flight(void **state)
+TEST(tail_replaced_in_flight)
 {
     struct raft_append_entries_result a;
     uint64_t writes;
 
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 10);
     append(3, 3, 4, 2, 1, 3, 5);
@@ -100,9 +97,8 @@ static void tail_replaced_in_flight(void **state)
 }
 
 /* Figure 8 of the Raft paper: reaching a majority does not commit an entry of an older term. */
-static void figure_8(void **state)
+TEST(figure_8)
 {
-    (void)state;
     begin_leading();
     NET_WAIT(&net, status().forced_writes >= 2);
     net_run(&net, 20);
@@ -122,9 +118,8 @@ static void figure_8(void **state)
 }
 
 /* Once a majority has an entry of the leader's term, all earlier entries are committed too. */
-static void own_term_commits(void **state)
+TEST(own_term_commits)
 {
-    (void)state;
     begin_leading();
     acknowledge(3, 3, 3);
     NET_WAIT(&net, status().commit_index == 3); /* the leader's own write may finish later */
@@ -142,9 +137,8 @@ static void own_term_commits(void **state)
 }
 
 /* One message both deposes the leader and overwrites its last proposals. Their callbacks must still run. */
-static void deposed_and_replaced(void **state)
+TEST(deposed_and_replaced)
 {
-    (void)state;
     begin_leading();
     acknowledge(3, 3, 3);
     NET_WAIT(&net, net.nodes[1].role == REPLOG_LEADER);
@@ -164,12 +158,11 @@ static void deposed_and_replaced(void **state)
  * A late duplicate of the very first entries arrives after they were compacted away. It names no previous entry
  * that the follower could check.
  */
-static void late_first_entries(void **state)
+TEST(late_first_entries)
 {
     struct raft_append_entries_result a;
     uint64_t last = 1;
 
-    (void)state;
     begin();
     NET_WAIT(&net, status().forced_writes > 0);
     for (int i = 0; i < 40; i++, last += 10) {
@@ -192,11 +185,10 @@ static void late_first_entries(void **state)
  * Entries of an older term arrive late, when their sender leads again. The follower's answer must neither
  * acknowledge them nor report a shorter log than it has already acknowledged.
  */
-static void entries_of_an_older_term(void **state)
+TEST(entries_of_an_older_term)
 {
     struct raft_append_entries_result a;
 
-    (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 9);
     NET_WAIT(&net, answer(2).last_log_index == 10);
@@ -216,9 +208,8 @@ static void entries_of_an_older_term(void **state)
 }
 
 /* The target of a transfer deposes this node but loses the election, and this node leads again. */
-static void transfer_comes_back(void **state)
+TEST(transfer_comes_back)
 {
-    (void)state;
     begin_leading();
     acknowledge(2, 3, 3);
     acknowledge(3, 3, 3);
@@ -240,11 +231,10 @@ static void transfer_comes_back(void **state)
     net_close(&net);
 }
 
-static void impossible_messages(void **state)
+TEST(impossible_messages)
 {
     struct replog_message m;
 
-    (void)state;
     begin_leading();
     acknowledge(2, 3, 3);
     NET_WAIT(&net, net.nodes[1].role == REPLOG_LEADER);
@@ -269,12 +259,11 @@ static void impossible_messages(void **state)
 }
 
 /* Messages are truncated or have bits flipped. The node ignores each one, or obeys it if it is still valid. */
-static void damaged_messages(void **state)
+TEST(damaged_messages)
 {
     struct replog_message m;
     struct buf b;
 
-    (void)state;
     begin();
     net.any_address = true;
     append(2, 2, 1, 1, 1, 2, 5);
@@ -301,23 +290,7 @@ static void damaged_messages(void **state)
     net_close(&net);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_vote_a_term),
-        cmocka_unit_test(no_vote_for_a_shorter_log),
-        cmocka_unit_test(unchecked_tail),
-        cmocka_unit_test(tail_replaced_in_flight),
-        cmocka_unit_test(figure_8),
-        cmocka_unit_test(own_term_commits),
-        cmocka_unit_test(deposed_and_replaced),
-        cmocka_unit_test(late_first_entries),
-        cmocka_unit_test(entries_of_an_older_term),
-        cmocka_unit_test(transfer_comes_back),
-        cmocka_unit_test(impossible_messages),
-        cmocka_unit_test(damaged_messages),
-    };
-
     log_init("test_replog_raft", getenv("ASSENT_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,7 @@
 #include "coordinator/auth/authorize.h"
 #include "libtx/client/rpc.h"
 #include "tests/lib/senders.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { OWNER = 1, OTHER, SESSION = 1 /* the first that a group opens */ };
@@ -87,11 +88,10 @@ static void expect_trait(const struct request_case *c, enum trait trait, bool is
                  is_seen ? "has" : "lacks", trait);
 }
 
-static void test_every_request_has_a_case(void **state)
+TEST(test_every_request_has_a_case)
 {
     bool has_case[WIRE_LAST + 1] = {false};
 
-    (void)state;
     EACH_CASE(c)
     {
         has_case[c->message.type] = true;
@@ -101,13 +101,12 @@ static void test_every_request_has_a_case(void **state)
                          (senders[i].to_coordinator | senders[i].to_agent) != 0);
 }
 
-static void test_owners_and_denials(void **state)
+TEST(test_owners_and_denials)
 {
     struct kit *k = kit_bare(&(struct leader_options){0});
     struct sender owner, other;
     struct tx_error e;
 
-    (void)state;
     kit_set_key(k, OWNER, "owner", ROLE_CLIENT);
     kit_as(k, OWNER, "owner");
     assert_int_equal(kit_session(k, 1), SESSION);
@@ -130,13 +129,12 @@ static void test_owners_and_denials(void **state)
     kit_free(k);
 }
 
-static void test_counters_of_a_node_without_a_group(void **state)
+TEST(test_counters_of_a_node_without_a_group)
 {
     struct kit *k = calloc(1, sizeof *k);
     const struct leader_ops ops = {.ctx = k, .reply = kit_on_reply, .propose = kit_on_propose};
     struct leader_counters before, after;
 
-    (void)state;
     assert_non_null(k);
     assert_int_equal(leader_new(&k->d, 0, &k->options, &ops, NULL), TX_OK);
     EACH_CASE(c)
@@ -150,12 +148,11 @@ static void test_counters_of_a_node_without_a_group(void **state)
     kit_free(k);
 }
 
-static void test_slots_and_waiting_times(void **state)
+TEST(test_slots_and_waiting_times)
 {
     struct waiter *w;
     struct rpcs *cs;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, "ipc:///tmp/assent-kit-nobody-listens-here", NULL, NULL), TX_OK);
     w = rpcs_waiter_take(cs);
     assert_non_null(w);
@@ -211,11 +208,10 @@ static unsigned documented_roles(enum wire_type type, bool *is_owned)
     return found;
 }
 
-static void test_the_manual_has_every_request(void **state)
+TEST(test_the_manual_has_every_request)
 {
     bool is_owned;
 
-    (void)state;
     for (size_t i = 0; i < SENDERS; i++) {
         enum wire_type type = senders[i].message.type;
 
@@ -227,17 +223,4 @@ static void test_the_manual_has_every_request(void **state)
         (void)documented_roles(c->message.type, &is_owned);
         assert_true(is_owned || (c->traits & OWNED) == 0);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_request_has_a_case),
-        cmocka_unit_test(test_owners_and_denials),
-        cmocka_unit_test(test_counters_of_a_node_without_a_group),
-        cmocka_unit_test(test_slots_and_waiting_times),
-        cmocka_unit_test(test_the_manual_has_every_request),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* test_restore_xid: a group was restored from a backup, and an agent reports branches of a session from before
  * that. The leader rolls back what began after the restore, and leaves the rest to an operator.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { AGENTS_MS = 10000 /* the time that agents get to report all branches of a transaction */ };
@@ -100,16 +101,16 @@ static void test_rows(void **state)
     kit_expect_outcome(k, 1, r->aborted ? TX_OUTCOME_ABORTED : TX_OUTCOME_FORGOTTEN);
     kit_free(k);
 }
+TEST_ROWS(rows, test_rows);
 
 /*
  * The second branch's database was down. When it returns, the record is gone because its branches are finished.
  */
-static void test_another_branch_turns_up(void **state)
+TEST(test_another_branch_turns_up)
 {
     static const char *const first[2] = {"xid=1001 sys=7 tli=1", NULL}, *const second[2] = {NULL, ""};
     struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
 
-    (void)state;
     kit_expect_work(k, find(k, first, AGENTS_MS), TASK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_pass(k, 500);
@@ -119,14 +120,13 @@ static void test_another_branch_turns_up(void **state)
 }
 
 /* The leader has no room to roll the transaction back now, so an operator may still commit it. */
-static void test_no_room(void **state)
+TEST(test_no_room)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
     const struct leader_options options = {.max_transactions = 1};
     struct kit *k = restored_with(&options, "{\"moment\":\"xid=1000 sys=7 tli=1\"}");
     uint64_t lost = k->session;
 
-    (void)state;
     (void)find(k, later, AGENTS_MS - 500);
     k->session = kit_session(k, KIT_NONCE + 1);
     k->nonce = KIT_NONCE + 1;
@@ -139,14 +139,13 @@ static void test_no_room(void **state)
 }
 
 /* Until the abort is logged, a new leader might not know of it. */
-static void test_abort_is_sent_after_it_is_logged(void **state)
+TEST(test_abort_is_sent_after_it_is_logged)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
     struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
     struct wire_report r = {
         .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 1, .resource = "bank_a", .evidence = later[0]};
 
-    (void)state;
     (void)find(k, later, AGENTS_MS - 500);
     k->now += 500;
     (void)kit_pull(k, &r, 1);
@@ -158,23 +157,21 @@ static void test_abort_is_sent_after_it_is_logged(void **state)
     kit_free(k);
 }
 
-static void test_an_older_agent(void **state)
+TEST(test_an_older_agent)
 {
     struct kit *k = restored("{\"error\":\"the agent does not understand the question\"}");
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
 
-    (void)state;
     assert_null(kit_work(k, find(k, later, AGENTS_MS), TASK_ROLLBACK, 1));
     kit_free(k);
 }
 
 /* The first answer to an old session says that the group was restored. */
-static void test_the_client_is_refused(void **state)
+TEST(test_the_client_is_refused)
 {
     struct kit *k = restored("{}");
     struct wire_error e;
 
-    (void)state;
     e = kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_ESESSION);
     assert_non_null(strstr(e.text, "restored from a backup"));
     kit_expect_error(k, kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct), TX_ESESSION);
@@ -182,21 +179,4 @@ static void test_the_client_is_refused(void **state)
     k->session++; /* opened after the backup, so unknown to this group */
     kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_ESESSION);
     kit_free(k);
-}
-
-int main(void)
-{
-    enum { ROWS = sizeof rows / sizeof *rows, OTHERS = 5 };
-    struct CMUnitTest tests[ROWS + OTHERS] = {
-        cmocka_unit_test(test_another_branch_turns_up),
-        cmocka_unit_test(test_no_room),
-        cmocka_unit_test(test_abort_is_sent_after_it_is_logged),
-        cmocka_unit_test(test_an_older_agent),
-        cmocka_unit_test(test_the_client_is_refused),
-    };
-
-    for (size_t i = 0; i < ROWS; i++)
-        tests[OTHERS + i] =
-            (struct CMUnitTest){rows[i].name, test_rows, NULL, NULL, (void *)(uintptr_t)&rows[i]};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

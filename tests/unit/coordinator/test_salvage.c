@@ -2,6 +2,7 @@
 #include "coordinator/ledger/backup.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "coordinator/ledger/salvage.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
 enum { NONCE = 7, OWNER = 9 };
@@ -22,22 +23,18 @@ static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", "proof", NU
 static struct kit applied;
 static struct salvage salvaged;
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     salvaged = (struct salvage){0};
     kit_init(&applied);
     kit_key(&applied, OWNER, "app", ROLE_CLIENT, "");
     assert_int_equal(kit_open_as(&applied, NONCE, OWNER), 1);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     salvage_release(&salvaged);
     kit_release(&applied);
-    return 0;
 }
 
 static void each_record(const void *log, salvage_entry_cb f, void *arg)
@@ -78,9 +75,10 @@ static enum ledger_status status_of(uint64_t sequence)
     return ledger_branch_status(salvaged.safe, &(struct txid){GROUP, 1, sequence, NONCE});
 }
 
-static void an_end_confirms_the_log_up_to_its_commit(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(an_end_confirms_the_log_up_to_its_commit)
 {
-    (void)state;
     salvage_and_restore(LOG(DECIDE(1, VERDICT_COMMIT), DECIDE(2, VERDICT_COMMIT), DECIDE(3, VERDICT_COMMIT),
                             DECIDE(4, VERDICT_ABORT), END(2)));
     assert_int_equal(salvaged.confirmed_index, applied.index + 2);
@@ -90,27 +88,24 @@ static void an_end_confirms_the_log_up_to_its_commit(void **state)
     }
 }
 
-static void an_unconfirmed_expiry_aborts_nothing(void **state)
+TEST(an_unconfirmed_expiry_aborts_nothing)
 {
-    (void)state;
     salvage_and_restore(LOG({.type = RECORD_EXPIRE_SESSION, .session = 1}));
     assert_int_equal(status_of(1), STATUS_LOST);
 }
 
-static void an_unconfirmed_revocation_holds_and_aborts_nothing(void **state)
+TEST(an_unconfirmed_revocation_holds_and_aborts_nothing)
 {
-    (void)state;
     salvage_and_restore(LOG({.type = RECORD_REVOKE_KEY, .key = {{OWNER}, "app", 0, ""}}));
     assert_true(ledger_get_key(salvaged.safe, (const uint8_t[KEY_SIZE]){OWNER})->revoked);
     assert_int_equal(status_of(1), STATUS_LOST);
 }
 
 /* The log begins with a restore, whose backup has a decision at index 3 of the earlier log. */
-static void an_index_of_an_earlier_log_confirms_nothing(void **state)
+TEST(an_index_of_an_earlier_log_confirms_nothing)
 {
     struct buf b;
 
-    (void)state;
     kit_decide(&applied, 1, 1, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     buf_init(&b);
     ledger_snapshot(applied.l, &b);
@@ -127,24 +122,22 @@ static void each_damaged(const void *log, salvage_entry_cb f, void *arg)
     f(arg, 3, log, 0);
 }
 
-static void a_damaged_entry_is_an_error(void **state)
+TEST(a_damaged_entry_is_an_error)
 {
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(salvage_run(&salvaged, &(struct salvage_source){applied.l, 2, each_damaged, ""}, &e),
                      TX_ECORRUPT);
     assert_non_null(strstr(e.msg, "log entry 3"));
 }
 
-static void backups_are_ordered_by_restore_and_then_by_index(void **state)
+TEST(backups_are_ordered_by_restore_and_then_by_index)
 {
     static const uint64_t indexes[] = {5, 6287, 4, 9, 3};
     enum { N = sizeof indexes / sizeof *indexes };
     struct backup b[N];
     bool is_new_log;
 
-    (void)state;
     for (size_t i = 0; i < N; i++) {
         struct buf file;
 
@@ -162,20 +155,4 @@ static void backups_are_ordered_by_restore_and_then_by_index(void **state)
     }
     for (size_t i = 0; i < N; i++)
         backup_release(&b[i]);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(an_end_confirms_the_log_up_to_its_commit),
-        TEST(an_unconfirmed_expiry_aborts_nothing),
-        TEST(an_unconfirmed_revocation_holds_and_aborts_nothing),
-        TEST(an_index_of_an_earlier_log_confirms_nothing),
-        TEST(a_damaged_entry_is_an_error),
-        TEST(backups_are_ordered_by_restore_and_then_by_index),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

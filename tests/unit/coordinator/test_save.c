@@ -3,7 +3,7 @@
  * scripted. */
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 static atomic_uint n_begun, n_dropped;
@@ -72,40 +72,24 @@ static const char *save_with(enum exit_status (*command)(const struct arguments 
     return saved;
 }
 
-static void a_backup_starts_again(void **state)
+TEST(a_backup_starts_again)
 {
-    (void)state;
     assert_string_equal(save_with(cmd_backup, 1, 60000), "2!");
 }
 
-static void a_restore_point_starts_again(void **state)
+TEST(a_restore_point_starts_again)
 {
-    (void)state;
     assert_string_equal(save_with(cmd_restore_point, 1, 60000), "2!");
 }
 
-static void the_timeout_ends_the_attempts(void **state)
+TEST(the_timeout_ends_the_attempts)
 {
-    (void)state;
     assert_string_equal(save_with(cmd_backup, UINT32_MAX, 1500), "");
 }
 
-static void a_warning_of_an_old_node_is_a_refusal(void **state)
+TEST(a_warning_of_an_old_node_is_a_refusal)
 {
-    (void)state;
     is_behind = true;
     assert_string_equal(save_with(cmd_backup, 0, 60000), "");
     is_behind = false;
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_backup_starts_again),
-        cmocka_unit_test(a_restore_point_starts_again),
-        cmocka_unit_test(the_timeout_ends_the_attempts),
-        cmocka_unit_test(a_warning_of_an_old_node_is_a_refusal),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* test_tasks: how many tasks agents are given, and in which order. */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 #include "libtx/shared/protocol/protocol.h"
@@ -104,13 +105,12 @@ static struct given begin_recovery(struct kit *k)
     return g;
 }
 
-static void test_more_than_a_message_carries(void **state)
+TEST(test_more_than_a_message_carries)
 {
     struct kit *k = kit_new(NULL);
     uint32_t pull = kit_pull(k, NULL, 0);
     struct given g = {0};
 
-    (void)state;
     for (uint64_t i = 1; i <= 200; i++)
         (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_turn(k);
@@ -120,12 +120,11 @@ static void test_more_than_a_message_carries(void **state)
 }
 
 /* However long the backlog, an agent gets just enough work to stay busy. */
-static void test_under_way_is_bounded(void **state)
+TEST(test_under_way_is_bounded)
 {
     struct kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
 
-    (void)state;
     assert_in_range(g.n_commits[1], REPORT_LIMIT, ENOUGH);
     assert_int_equal(g.n_commits[2], g.n_commits[1]);
     g = pull_work(k, NULL, 0);
@@ -134,14 +133,13 @@ static void test_under_way_is_bounded(void **state)
 }
 
 /* An agent with a slow database gets the same work again, in case an answer was lost, but no new work. */
-static void test_a_slow_resource_is_not_given_more(void **state)
+TEST(test_a_slow_resource_is_not_given_more)
 {
     struct kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
     size_t times = g.n_commits[1];
     uint64_t last = 0;
 
-    (void)state;
     for (unsigned i = 0; i < 5; i++) {
         uint32_t pull = kit_pull(k, NULL, 0);
 
@@ -158,26 +156,24 @@ static void test_a_slow_resource_is_not_given_more(void **state)
 }
 
 /* The agent never reports on bank_a. */
-static void test_a_silent_resource_holds_up_no_other(void **state)
+TEST(test_a_silent_resource_holds_up_no_other)
 {
     struct kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
     size_t finished = 0;
 
-    (void)state;
     for (; g.n_commits[2] > 0; g = report_all(k, REPORT_COMMITTED, 2, &g))
         finished += g.n_commits[2];
     assert_int_equal(finished, MANY);
     kit_free(k);
 }
 
-static void test_what_an_application_waits_for_goes_first(void **state)
+TEST(test_what_an_application_waits_for_goes_first)
 {
     struct kit *k = kit_new(NULL);
     struct given g = begin_recovery(k);
     uint32_t pull = kit_pull(k, NULL, 0);
 
-    (void)state;
     (void)kit_decide(k, MANY + 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
     kit_turn(k);
     kit_expect_work(k, pull, TASK_PREPARE, 1);
@@ -215,12 +211,11 @@ static size_t given_again(struct kit *k, uint64_t instance)
 }
 
 /* The agent retries stuck branches by itself, so the leader seldom resends them. */
-static void test_stuck_branches_make_room(void **state)
+TEST(test_stuck_branches_make_room)
 {
     struct kit *k = kit_new(NULL);
     size_t n = 0;
 
-    (void)state;
     get_stuck(k);
     assert_int_equal(given_again(k, 1), 0);
     for (int ms = 0; ms < STUCK_MS && n == 0; ms += AGAIN_MS)
@@ -230,28 +225,12 @@ static void test_stuck_branches_make_room(void **state)
 }
 
 /* A restarted agent has forgotten its stuck branches. */
-static void test_stuck_branches_are_given_to_another_agent_at_once(void **state)
+TEST(test_stuck_branches_are_given_to_another_agent_at_once)
 {
     struct kit *k = kit_new(NULL);
 
-    (void)state;
     get_stuck(k);
     assert_int_equal(given_again(k, 1), 0);
     assert_int_not_equal(given_again(k, 2), 0);
     kit_free(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_more_than_a_message_carries),
-        cmocka_unit_test(test_under_way_is_bounded),
-        cmocka_unit_test(test_a_slow_resource_is_not_given_more),
-        cmocka_unit_test(test_a_silent_resource_holds_up_no_other),
-        cmocka_unit_test(test_what_an_application_waits_for_goes_first),
-        cmocka_unit_test(test_stuck_branches_make_room),
-        cmocka_unit_test(test_stuck_branches_are_given_to_another_agent_at_once),
-    };
-
-    return cmocka_run_group_tests_name("queues", tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 
 #include "coordinator/raft/transport.h"
 #include "libtx/shared/util/buf.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { PATIENCE_MS = 5000 };
 
@@ -122,9 +122,8 @@ static void node_end(struct node *n)
     unlink(n->address + strlen("ipc://"));
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&a, 0, sizeof a);
     memset(&b, 0, sizeof b);
     memset(&c, 0, sizeof c);
@@ -136,25 +135,23 @@ static int set_up(void **state)
     uv_loop_init(&loop);
     node_listen(&a, 1);
     node_listen(&b, 2);
-    return 0;
 }
 
-static int set_up_secured(void **state)
+FIXTURE(set_up_secured)
 {
     secured = true;
-    return set_up(state);
+    set_up(state);
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     node_end(&a);
     node_end(&b);
     if (c.peers != NULL)
         node_end(&c);
     uv_run(&loop, UV_RUN_DEFAULT);
     secured = false;
-    return uv_loop_close(&loop);
+    assert_int_equal(uv_loop_close(&loop), 0);
 }
 
 static void turn(void)
@@ -176,22 +173,30 @@ static void send_until_heard(struct node *from, struct node *to, const char *add
     assert_int_equal(to->from, from->id);
 }
 
-static void test_messages(void **state)
+FIXTURE(start_sodium)
 {
-    (void)state;
+    assert_true(sodium_init() >= 0);
+}
+
+#define TEST_SECURED(f) TEST_AS("secured_" #f, f, .set_up = set_up_secured)
+
+SUITE(.open = start_sodium, .set_up = set_up, .tear_down = tear_down);
+
+TEST(test_messages)
+{
     send_until_heard(&a, &b, b.address, "hello");
     send_until_heard(&b, &a, a.address, "hello yourself");
     assert_int_equal(a.greeted + b.greeted, 0);
 }
+TEST_SECURED(test_messages);
 
 /* A burst that overflows the socket but fits into the peer's send buffer loses nothing. */
-static void test_burst(void **state)
+TEST(test_burst)
 {
     static uint8_t data[512 << 10];
     const unsigned n = 24;
     unsigned arrived = 0;
 
-    (void)state;
     send_until_heard(&a, &b, b.address, "hello");
     /* A busy machine can delay a burst until the transport drops its end as stale. One must arrive whole. */
     for (int burst = 0; arrived < n; burst++) {
@@ -211,13 +216,13 @@ static void test_burst(void **state)
     assert_true(transport_traffic(a.peers).sent >= n * sizeof data);
     assert_true(transport_traffic(b.peers).received >= n * sizeof data);
 }
+TEST_SECURED(test_burst);
 
-static void test_greetings(void **state)
+TEST(test_greetings)
 {
     const struct peer_greeting g = {
         .group = 0x1234, .log = 0x5678, .last_index = 99, .clients = "tcp://a:7401"};
 
-    (void)state;
     for (int i = 0; b.greeted == 0; i++) {
         assert_true(i < PATIENCE_MS);
         transport_greet(a.peers, 2, b.address, &g);
@@ -229,6 +234,7 @@ static void test_greetings(void **state)
     assert_int_equal(b.last_index, 99);
     assert_string_equal(b.clients, "tcp://a:7401");
 }
+TEST_SECURED(test_greetings);
 
 /* Opens a listener for a peer that goes silent after nanomsg's greeting, as if its network were cut. */
 static int mute_listener(char address[64])
@@ -260,26 +266,25 @@ static int mute_accept(int listener, const char *address)
 }
 
 /* The connection to a silent peer may be dead, and TCP would take minutes to notice. */
-static void test_silent_peer_is_dialled_anew(void **state)
+TEST(test_silent_peer_is_dialled_anew)
 {
     char address[64];
     int listener = mute_listener(address), first, second;
 
-    (void)state;
     first = mute_accept(listener, address);
     second = mute_accept(listener, address);
     close(first);
     close(second);
     close(listener);
 }
+TEST_SECURED(test_silent_peer_is_dialled_anew);
 
 /* 0.0.0.0 reaches this machine but is no loopback address, so it is dialled only with encryption. */
-static void test_clear_text_stays_here(void **state)
+TEST(test_clear_text_stays_here)
 {
     char address[64], port[16];
     int listener = mute_listener(address), s;
 
-    (void)state;
     snprintf(port, sizeof port, "%s", strrchr(address, ':'));
     snprintf(address, sizeof address, "tcp://0.0.0.0%s", port);
     if (secured) {
@@ -294,13 +299,13 @@ static void test_clear_text_stays_here(void **state)
     }
     close(listener);
 }
+TEST_SECURED(test_clear_text_stays_here);
 
 /*
  * Sending to an absent peer neither blocks nor fails. The address that a peer announced overrides a wrong one.
  */
-static void test_nobody_there(void **state)
+TEST(test_nobody_there)
 {
-    (void)state;
     for (int i = 0; i < 1000; i++)
         transport_send(a.peers, 3, "ipc:///tmp/assent-peer-nobody", "x", 1);
     transport_send(a.peers, 4, "no address", "x", 1);
@@ -308,10 +313,10 @@ static void test_nobody_there(void **state)
     send_until_heard(&a, &b, b.address, "first");
     send_until_heard(&b, &a, "ipc:///tmp/assent-peer-nobody", "still found");
 }
+TEST_SECURED(test_nobody_there);
 
-static void test_a_peer_that_moved_is_found(void **state)
+TEST(test_a_peer_that_moved_is_found)
 {
-    (void)state;
     send_until_heard(&a, &b, b.address, "here");
     send_until_heard(&b, &a, a.address, "there");
     node_end(&b);
@@ -319,11 +324,11 @@ static void test_a_peer_that_moved_is_found(void **state)
     send_until_heard(&b, &a, a.address, "moved");
     send_until_heard(&a, &b, "ipc:///tmp/assent-peer-nobody", "seen");
 }
+TEST_SECURED(test_a_peer_that_moved_is_found);
 
 /* Node c uses a member's id without being that member. */
-static void test_a_stranger_takes_nobodys_place(void **state)
+TEST(test_a_stranger_takes_nobodys_place)
 {
-    (void)state;
     node_listen(&c, b.id);
     send_until_heard(&b, &a, a.address, "here");
     a.refuses = true;
@@ -333,22 +338,21 @@ static void test_a_stranger_takes_nobodys_place(void **state)
     node_end(&c);
 }
 
-static void test_those_not_kept_are_forgotten(void **state)
+TEST(test_those_not_kept_are_forgotten)
 {
     const uint64_t others[] = {1, 3};
 
-    (void)state;
     send_until_heard(&b, &a, a.address, "here");
     transport_keep(a.peers, others, 2);
     transport_send(a.peers, 2, NULL, "x", 1); /* node 2's address is forgotten */
     send_until_heard(&a, &b, b.address, "again");
 }
+TEST_SECURED(test_those_not_kept_are_forgotten);
 
-static void test_large_messages(void **state)
+TEST(test_large_messages)
 {
     static char large[1 << 20];
 
-    (void)state;
     send_until_heard(&a, &b, b.address, "small");
     for (int i = 0; b.last_len != sizeof large; i++) {
         assert_true(i < PATIENCE_MS);
@@ -356,14 +360,14 @@ static void test_large_messages(void **state)
         turn();
     }
 }
+TEST_SECURED(test_large_messages);
 
-static void test_garbage(void **state)
+TEST(test_garbage)
 {
     static const char *const garbage[] = {"", "R", "X\1\1", "R\3\1"};
     static const uint8_t whole[] = {'R', 3, 1, 0, 7, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 'a', ':', 0, 'z'};
     struct channel s;
 
-    (void)state;
     assert_int_equal(channel_dial(&s, a.address, 1 << 20, NULL, NULL), TX_OK);
     while (!channel_ready(&s))
         turn();
@@ -383,6 +387,7 @@ static void test_garbage(void **state)
         assert_string_equal(a.last, "z");
     channel_close(&s);
 }
+TEST_SECURED(test_garbage);
 
 /* A program of another version */
 
@@ -454,9 +459,8 @@ static void assert_refused(uint8_t version, const char *why)
 }
 
 /* The released program speaks version 3 and announces no newest version. Version 5 doesn't exist yet. */
-static void test_other_versions(void **state)
+TEST(test_other_versions)
 {
-    (void)state;
     snprintf(c.address, sizeof c.address, "ipc:///tmp/assent-peer-%d-%u", (int)getpid(), ++ports);
     assert_int_equal(channel_listen(&other_in, c.address, 1 << 20, NULL, NULL), TX_OK);
     assert_int_equal(channel_dial(&other_out, a.address, 1 << 20, NULL, NULL), TX_OK);
@@ -487,30 +491,29 @@ static unsigned say(struct node *from, struct node *to, int ms)
     return to->received - before;
 }
 
-static void test_an_untrusted_key(void **state)
+static void test_an_untrusted_key(TEST_STATE)
 {
-    (void)state;
     revoked = a.identity.public_key;
     assert_int_equal(say(&a, &b, 400), 0);
     revoked = NULL;
     send_until_heard(&a, &b, b.address, "now");
 }
+TEST_SECURED(test_an_untrusted_key);
 
 /* Revocation takes effect at once, also in open sessions. */
-static void test_a_key_is_revoked(void **state)
+static void test_a_key_is_revoked(TEST_STATE)
 {
-    (void)state;
     send_until_heard(&a, &b, b.address, "hello");
     revoked = a.identity.public_key;
     assert_int_equal(say(&a, &b, 100), 0);
     transport_drop(b.peers, a.identity.public_key);
     assert_int_equal(say(&a, &b, 400), 0);
 }
+TEST_SECURED(test_a_key_is_revoked);
 
 /* While a node is known by one key, another coordinator's key cannot claim its id. */
-static void test_a_number_belongs_to_a_key(void **state)
+static void test_a_number_belongs_to_a_key(TEST_STATE)
 {
-    (void)state;
     send_until_heard(&b, &a, a.address, "here");
     node_listen(&c, b.id);
     assert_int_equal(say(&c, &a, 400), 0);
@@ -519,11 +522,11 @@ static void test_a_number_belongs_to_a_key(void **state)
     send_until_heard(&c, &a, a.address, "here I am");
     node_end(&c);
 }
+TEST_SECURED(test_a_number_belongs_to_a_key);
 
 /* The sender notices by the key that its connection leads to the wrong member. */
-static void test_a_member_takes_over_an_address(void **state)
+static void test_a_member_takes_over_an_address(TEST_STATE)
 {
-    (void)state;
     send_until_heard(&b, &a, a.address, "here");
     node_end(&b);
     turn();
@@ -539,11 +542,11 @@ static void test_a_member_takes_over_an_address(void **state)
     send_until_heard(&a, &c, c.address, "for you");
     node_end(&c);
 }
+TEST_SECURED(test_a_member_takes_over_an_address);
 
 /* The old key may be revoked much later. */
-static void test_a_node_has_a_new_key(void **state)
+static void test_a_node_has_a_new_key(TEST_STATE)
 {
-    (void)state;
     send_until_heard(&b, &a, a.address, "here");
     node_listen(&c, b.id);
     renewed = true;
@@ -553,10 +556,10 @@ static void test_a_node_has_a_new_key(void **state)
     assert_int_equal(say(&b, &a, 400), 0);
     node_end(&c);
 }
+TEST_SECURED(test_a_node_has_a_new_key);
 
-static void test_the_other_end_is_restarted(void **state)
+TEST(test_the_other_end_is_restarted)
 {
-    (void)state;
     send_until_heard(&a, &b, b.address, "hello");
     node_end(&b);
     turn();
@@ -565,14 +568,14 @@ static void test_the_other_end_is_restarted(void **state)
     send_until_heard(&b, &a, a.address, "I am back");
     send_until_heard(&a, &b, b.address, "so you are");
 }
+TEST_SECURED(test_the_other_end_is_restarted);
 
-static void test_no_line(void **state)
+TEST(test_no_line)
 {
     struct transport_options options = {.node_id = 9};
     struct transport *p;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(transport_open(&p, &loop, &options, &e), TX_OK);
     transport_send(p, 1, a.address, "x", 1);
     transport_stop(p);
@@ -581,40 +584,4 @@ static void test_no_line(void **state)
     assert_int_equal(transport_open(&p, &loop, &options, &e), TX_EINVAL);
     options.listen = "tcp://192.0.2.1:7402";
     assert_int_not_equal(transport_open(&p, &loop, &options, &e), TX_OK);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-#define SECURED(f)                                        \
-    {                                                     \
-        "secured_" #f, f, set_up_secured, tear_down, NULL \
-    }
-#define BOTH(f) TEST(f), SECURED(f)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        BOTH(test_messages),
-        BOTH(test_burst),
-        BOTH(test_greetings),
-        BOTH(test_silent_peer_is_dialled_anew),
-        BOTH(test_clear_text_stays_here),
-        BOTH(test_nobody_there),
-        BOTH(test_a_peer_that_moved_is_found),
-        TEST(test_a_stranger_takes_nobodys_place),
-        BOTH(test_those_not_kept_are_forgotten),
-        BOTH(test_large_messages),
-        BOTH(test_garbage),
-        TEST(test_other_versions),
-        TEST(test_no_line),
-        SECURED(test_an_untrusted_key),
-        SECURED(test_a_key_is_revoked),
-        SECURED(test_a_number_belongs_to_a_key),
-        SECURED(test_a_member_takes_over_an_address),
-        SECURED(test_a_node_has_a_new_key),
-        BOTH(test_the_other_end_is_restarted),
-    };
-
-    if (sodium_init() < 0)
-        return 1;
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,7 +8,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/rpc_internal.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */
@@ -160,13 +160,4 @@ static void run_case(void **state)
     assert_non_null(strstr(complaint(), c->complaint));
     assert_in_range(nodes[1].questions, 1, c->may_repeat ? 100 : 1);
 }
-
-int main(void)
-{
-    struct CMUnitTest tests[sizeof cases / sizeof *cases];
-
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-        tests[i] = (struct CMUnitTest){
-            .name = cases[i].name, .test_func = run_case, .initial_state = (void *)&cases[i]};
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_ROWS(cases, run_case);

@@ -6,7 +6,7 @@
 #include "coordinator/leader/txn_name.h"
 #include "libtx/client/open_txns.h"
 #include "libtx/client/stats.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static struct wire_scratch scratch;
 
@@ -26,11 +26,10 @@ static int send_label(uint8_t version, const struct wire_label *label, size_t *n
     return rc;
 }
 
-static void version_8_carries_one_line_of_text(void **state)
+TEST(version_8_carries_one_line_of_text)
 {
     size_t n;
 
-    (void)state;
     assert_int_equal(send_label(8, &(struct wire_label){5, "Käse 1"}, &n), TX_OK);
     assert_int_equal(n, 1);
     assert_int_equal(scratch.labels[0].sequence, 5);
@@ -42,7 +41,7 @@ static void version_8_carries_one_line_of_text(void **state)
 }
 
 /* A name that the coordinator rejected would fail the commit. */
-static void any_bytes_make_a_valid_label(void **state)
+TEST(any_bytes_make_a_valid_label)
 {
     struct wire_label out[LABEL_LIMIT];
     struct open_txns all = {0};
@@ -50,7 +49,6 @@ static void any_bytes_make_a_valid_label(void **state)
     char text[80] = "";
     size_t n;
 
-    (void)state;
     open_txns_init(&all);
     open_txns_add(&all, &t, &(struct txid){.session = 1}, 0);
     for (int byte = 1; byte < 256; byte++) {
@@ -63,13 +61,12 @@ static void any_bytes_make_a_valid_label(void **state)
     open_txns_release(&all);
 }
 
-static void a_heartbeat_has_the_oldest_labels_of_its_session(void **state)
+TEST(a_heartbeat_has_the_oldest_labels_of_its_session)
 {
     struct wire_label out[LABEL_LIMIT];
     struct open_txn_entry t[LABEL_LIMIT + 5] = {0};
     struct open_txns all = {0};
 
-    (void)state;
     open_txns_init(&all);
     for (uint64_t i = 0; i < LABEL_LIMIT + 5; i++) {
         open_txns_add(&all, &t[i], &(struct txid){.session = i == 0 ? 1 : 2, .sequence = i}, 0);
@@ -83,11 +80,10 @@ static void a_heartbeat_has_the_oldest_labels_of_its_session(void **state)
     open_txns_release(&all);
 }
 
-static void a_label_does_not_become_the_reason(void **state)
+TEST(a_label_does_not_become_the_reason)
 {
     char text[TEXT_LIMIT + 1];
 
-    (void)state;
     assert_null(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", NULL, text)}));
     assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", "a\nb", text)}),
                         "a\nb");
@@ -95,12 +91,11 @@ static void a_label_does_not_become_the_reason(void **state)
                         "a\nb");
 }
 
-static void counters_fit_shorter_and_longer_structs(void **state)
+TEST(counters_fit_shorter_and_longer_structs)
 {
     static const int codes[] = {TX_OK, TX_ETIMEOUT, TX_EROLLBACK, TX_EINDOUBT, TX_EHEURISTIC, TX_EHAZARD};
     struct tx_stats counts = {0}, out[2] = {{.unfinished = 99}, {.begun = 99}};
 
-    (void)state;
     for (uint64_t i = 0; i < 6; i++)
         for (uint64_t k = 0; k <= i; k++)
             stats_commit(&counts, codes[i], 100 + i);
@@ -114,17 +109,4 @@ static void counters_fit_shorter_and_longer_structs(void **state)
     assert_true(out->latency[0].up_to_us == 100 && out->latency[0].commits == 1 &&
                 out->latency[1].commits == 21);
     assert_true(out->latency[TX_BUCKETS - 1].up_to_us == UINT64_MAX);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(version_8_carries_one_line_of_text),
-        cmocka_unit_test(any_bytes_make_a_valid_label),
-        cmocka_unit_test(a_heartbeat_has_the_oldest_labels_of_its_session),
-        cmocka_unit_test(a_label_does_not_become_the_reason),
-        cmocka_unit_test(counters_fit_shorter_and_longer_structs),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* test_view_agents: how the leader shows operators the agents of a resource. */
 #include "coordinator/leader/view_agents.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
 
 enum { RENEW_MS = 250, DEAD_MS = 10001 };
@@ -10,18 +11,14 @@ static const struct wire_resource unreached = {.name = "bank_a", .kind = "postgr
 static struct kit *k;
 static struct agent_view agents[VIEW_AGENT_LIMIT];
 
-static int open_leader(void **state)
+FIXTURE(open_leader)
 {
-    (void)state;
     k = kit_bare(NULL);
-    return 0;
 }
 
-static int close_leader(void **state)
+FIXTURE(close_leader)
 {
-    (void)state;
     kit_free(k);
-    return 0;
 }
 
 static void report(const char *name, const struct wire_resource *r, uint16_t weight, bool stopping)
@@ -52,9 +49,10 @@ static const char *listed(void)
     return text;
 }
 
-static void test_states_weights_and_shares(void **state)
+SUITE(.set_up = open_leader, .tear_down = close_leader);
+
+TEST(test_states_weights_and_shares)
 {
-    (void)state;
     assert_string_equal(listed(), "");
     report("e", &unreached, 5, false);
     report("d", &reached, 2, true);
@@ -66,11 +64,10 @@ static void test_states_weights_and_shares(void **state)
     assert_string_equal(agents[4].error, "refused");
 }
 
-static void test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves(void **state)
+TEST(test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves)
 {
     const uint64_t steps_ms[] = {4ULL * RENEW_MS, DEAD_MS};
 
-    (void)state;
     report("dead", &reached, 1, false);
     report("stopped", &reached, 1, true);
     report("live", &reached, 1, false);
@@ -85,9 +82,8 @@ static void test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves(void **
 }
 
 /* The pods of a Deployment come back under new names. */
-static void test_each_new_agent_replaces_one_dead_agent(void **state)
+TEST(test_each_new_agent_replaces_one_dead_agent)
 {
-    (void)state;
     report("a", &reached, 1, false);
     report("b", &reached, 1, false);
     kit_pass(k, DEAD_MS);
@@ -102,9 +98,8 @@ static void test_each_new_agent_replaces_one_dead_agent(void **state)
     assert_string_equal(listed(), "a serving 1 100;c silent 1 0;d silent 1 0;");
 }
 
-static void test_the_successor_of_a_stopped_agent_hides_no_dead_one(void **state)
+TEST(test_the_successor_of_a_stopped_agent_hides_no_dead_one)
 {
-    (void)state;
     report("dead", &reached, 1, false);
     report("old", &reached, 1, false);
     kit_pass(k, DEAD_MS);
@@ -114,11 +109,10 @@ static void test_the_successor_of_a_stopped_agent_hides_no_dead_one(void **state
     assert_string_equal(listed(), "dead silent 1 0;new serving 1 100;");
 }
 
-static void test_dead_agents_do_not_displace_a_live_one(void **state)
+TEST(test_dead_agents_do_not_displace_a_live_one)
 {
     char name[16];
 
-    (void)state;
     for (int i = 0; i < VIEW_AGENT_LIMIT + 5; i++) {
         snprintf(name, sizeof name, "dead-%d", i);
         report(name, &reached, 1, false);
@@ -135,11 +129,10 @@ static bool note_up(void *is_up, const struct leader_resource *r)
     return true;
 }
 
-static void test_one_healthy_agent_keeps_a_resource_up(void **state)
+TEST(test_one_healthy_agent_keeps_a_resource_up)
 {
     bool is_up = false;
 
-    (void)state;
     report("first", &unreached, 1, false);
     report("second", &reached, 1, false);
     leader_each_resource(k->d, k->now, note_up, &is_up);
@@ -152,11 +145,10 @@ static bool note_count(void *count, const struct leader_resource *r)
     return true;
 }
 
-static void test_a_stopped_agent_is_not_counted(void **state)
+TEST(test_a_stopped_agent_is_not_counted)
 {
     uint32_t count = 0;
 
-    (void)state;
     report("stopped", &reached, 1, true);
     report("live", &reached, 1, false);
     leader_each_resource(k->d, k->now, note_count, &count);
@@ -165,21 +157,4 @@ static void test_a_stopped_agent_is_not_counted(void **state)
     report("live", &reached, 1, false);
     leader_each_resource(k->d, k->now, note_count, &count);
     assert_int_equal(count, 1);
-}
-
-#define WITH_LEADER(test) cmocka_unit_test_setup_teardown(test, open_leader, close_leader)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_LEADER(test_states_weights_and_shares),
-        WITH_LEADER(test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves),
-        WITH_LEADER(test_each_new_agent_replaces_one_dead_agent),
-        WITH_LEADER(test_the_successor_of_a_stopped_agent_hides_no_dead_one),
-        WITH_LEADER(test_dead_agents_do_not_displace_a_live_one),
-        WITH_LEADER(test_one_healthy_agent_keeps_a_resource_up),
-        WITH_LEADER(test_a_stopped_agent_is_not_counted),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
  * Tests of wal and its file format: persisted entries are recovered, and disk use stays bounded. For damaged
  * files, see test_wal_damage.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/wal_kit.h"
 
 #include <sys/resource.h>
@@ -27,14 +28,15 @@ static size_t put_three(uint8_t segment[SIZE])
     return wal_format_put_frame(segment + AT, entries, 3, 42, SALT, AT);
 }
 
-static void frame_round_trip(void **state)
+SUITE();
+
+TEST(frame_round_trip)
 {
     static uint8_t segment[SIZE];
     size_t size = put_three(segment);
     struct wal_entry e;
     struct wal_frame f;
 
-    (void)state;
     assert_int_equal(size, WAL_FORMAT_FRAME + 24 + 16 + 24);
     assert_int_equal(wal_format_get_frame(segment, SIZE, AT, SALT, &f), WAL_FRAME_ENTRIES);
     assert_int_equal(f.size, size);
@@ -54,13 +56,12 @@ static void frame_round_trip(void **state)
 }
 
 /* A frame is rejected if a bit is flipped, if it is truncated, or if its salt or offset differs. */
-static void frame_refused(void **state)
+TEST(frame_refused)
 {
     static uint8_t segment[SIZE];
     size_t size = put_three(segment);
     struct wal_frame f;
 
-    (void)state;
     for (size_t bit = 0; bit < size * 8; bit++) {
         segment[AT + bit / 8] ^= (uint8_t)(1 << bit % 8);
         assert_int_equal(wal_format_get_frame(segment, SIZE, AT, SALT, &f), WAL_FRAME_BAD);
@@ -75,13 +76,12 @@ static void frame_refused(void **state)
     assert_int_equal(wal_format_find(segment, SIZE, 0, SALT), 0);
 }
 
-static void header_refused(void **state)
+TEST(header_refused)
 {
     const struct wal_segment_header h = {.group = 1, .sequence = 2, .salt = 3, .size = SIZE};
     struct wal_segment_header read;
     uint8_t start[WAL_FORMAT_START];
 
-    (void)state;
     wal_format_put_header(start, &h);
     assert_true(wal_format_get_header(start, sizeof start, &read));
     assert_memory_equal(&read, &h, sizeof h);
@@ -95,11 +95,10 @@ static void header_refused(void **state)
 
 /* Round trips */
 
-static void empty_directory(void **state)
+TEST(empty_directory)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     assert_int_not_equal(k.state.identity.group, 0);
@@ -112,13 +111,12 @@ static void empty_directory(void **state)
 }
 
 /* Writes frames of many entries across many segments, and reopens the log in between. */
-static void many_segments(void **state)
+TEST(many_segments)
 {
     struct wal_counters c;
     uint64_t group;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     group = k.state.identity.group;
@@ -141,12 +139,11 @@ static void many_segments(void **state)
     kit_release(&k);
 }
 
-static void killed(void **state)
+TEST(killed)
 {
     struct kit_image image;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     for (size_t n = 1; n < 30; n++) {
         kit_empty(k.dir);
@@ -165,12 +162,11 @@ static void killed(void **state)
 }
 
 /* A crash before the first entry leaves the metadata, and perhaps half-written temporary files. */
-static void killed_at_birth(void **state)
+TEST(killed_at_birth)
 {
     struct kit_image image;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_load(&image, k.dir);
@@ -194,12 +190,11 @@ static void killed_at_birth(void **state)
     kit_release(&k);
 }
 
-static void vote_is_stored(void **state)
+TEST(vote_is_stored)
 {
     struct kit_image image;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -215,14 +210,13 @@ static void vote_is_stored(void **state)
     kit_release(&k);
 }
 
-static void largest_entry(void **state)
+TEST(largest_entry)
 {
     static uint8_t data[KIT_SEGMENT];
     struct wal_entry e = {.term = 1, .type = 1, .data = data};
     struct tx_error error;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -238,12 +232,11 @@ static void largest_entry(void **state)
     kit_release(&k);
 }
 
-static void other_segment_size(void **state)
+TEST(other_segment_size)
 {
     static const size_t sizes[] = {16384, 8192, 65536, 12288};
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -264,13 +257,12 @@ static void other_segment_size(void **state)
 /* Snapshots and recycling */
 
 /* Segment files are reused many times. No crash may bring back entries from an earlier use. */
-static void recycling(void **state)
+TEST(recycling)
 {
     struct kit_image image;
     struct wal_counters c;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -301,13 +293,12 @@ static void recycling(void **state)
  * A crash between two steps can leave a retired segment with its old name, an unrecorded spare, or an older
  * snapshot.
  */
-static void leftovers(void **state)
+TEST(leftovers)
 {
     struct kit_image before, after;
     struct kit k;
     size_t i;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -337,12 +328,11 @@ static void leftovers(void **state)
 
 /* Failures of the environment */
 
-static void locked(void **state)
+TEST(locked)
 {
     struct kit k, other;
     char pid[32];
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     other = k;
@@ -356,11 +346,10 @@ static void locked(void **state)
     kit_release(&k);
 }
 
-static void no_directory(void **state)
+TEST(no_directory)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_rmdir(k.dir);
     assert_int_equal(kit_open(&k), TX_EIO);
@@ -370,13 +359,12 @@ static void no_directory(void **state)
     kit_release(&k);
 }
 
-static void other_node(void **state)
+TEST(other_node)
 {
     struct wal_store store;
     struct tx_error e;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_close(&k);
@@ -398,13 +386,12 @@ static void limit_files(rlim_t bytes)
  * A full disk fails the log once, and nothing is reported as persisted afterwards. Earlier entries survive a
  * restart.
  */
-static void disk_full(void **state)
+TEST(disk_full)
 {
     static const rlim_t limits[] = {4200, 5000, 6000, 8000};
     uint64_t persisted;
     struct kit k;
 
-    (void)state;
     signal(SIGXFSZ, SIG_IGN);
     for (size_t i = 0; i < 4; i++) {
         kit_init(&k);
@@ -429,21 +416,10 @@ static void disk_full(void **state)
     }
 }
 
-int main(void)
+FIXTURE(write_in_the_loop)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(frame_round_trip), cmocka_unit_test(frame_refused),
-        cmocka_unit_test(header_refused),   cmocka_unit_test(empty_directory),
-        cmocka_unit_test(many_segments),    cmocka_unit_test(killed),
-        cmocka_unit_test(killed_at_birth),  cmocka_unit_test(vote_is_stored),
-        cmocka_unit_test(largest_entry),    cmocka_unit_test(other_segment_size),
-        cmocka_unit_test(recycling),        cmocka_unit_test(leftovers),
-        cmocka_unit_test(locked),           cmocka_unit_test(no_directory),
-        cmocka_unit_test(other_node),       cmocka_unit_test(disk_full),
-    };
-    int failed;
-
-    failed = cmocka_run_group_tests(tests, NULL, NULL);
-    kit_in_loop_us = 1000000; /* run again, with the event loop doing the writes */
-    return failed + cmocka_run_group_tests(tests, NULL, NULL);
+    kit_in_loop_us = 1000000;
 }
+
+/* All tests run again, with the event loop doing the writes. */
+SUITE(.repeats = true, .open = write_in_the_loop);

@@ -2,6 +2,7 @@
  * test_wal_calls: the log with system calls that are short, are interrupted, or fail, each call in turn. Every
  * entry reported as persisted must survive a restart.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/wal_kit.h"
 
 #include <stdatomic.h>
@@ -89,11 +90,10 @@ static void work(struct kit *k)
         kit_append(k, n);
 }
 
-static void short_calls(void **state)
+TEST(short_calls)
 {
     struct kit k;
 
-    (void)state;
     short_io = true;
     kit_init(&k);
     kit_must_open(&k);
@@ -152,32 +152,17 @@ static void fail_each(int error)
     assert_in_range(failed, 30, CALLS - 2);
 }
 
-static void device_fails(void **state)
+TEST(device_fails)
 {
-    (void)state;
     fail_each(EIO);
 }
 
-static void disk_is_full(void **state)
+TEST(disk_is_full)
 {
-    (void)state;
     fail_each(ENOSPC);
 }
 
-static void no_descriptor_is_left(void **state)
+TEST(no_descriptor_is_left)
 {
-    (void)state;
     fail_each(EMFILE);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(short_calls),
-        cmocka_unit_test(device_fails),
-        cmocka_unit_test(disk_is_full),
-        cmocka_unit_test(no_descriptor_is_left),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

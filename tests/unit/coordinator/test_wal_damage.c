@@ -2,6 +2,7 @@
  * Tests of opening a damaged log, whose files are truncated, flipped, zeroed or swapped. The log must either
  * refuse to open and name the remedy, or lose at most its last frame, which may be an unacknowledged write.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/wal_kit.h"
 
 #include "coordinator/wal/recover.h"
@@ -116,11 +117,10 @@ static void check_flip(struct fixture *fx, size_t file, uint64_t offset, uint8_t
         assert_int_equal(found, -1);
 }
 
-static void flips_in_frames(void **state)
+TEST(flips_in_frames)
 {
     static struct fixture fx;
 
-    (void)state;
     setup(&fx, false);
     assert_int_equal(try_open(&fx), 80);
     for (size_t i = 0; i < fx.n; i++) {
@@ -142,11 +142,10 @@ static void flips_in_frames(void **state)
     teardown(&fx);
 }
 
-static void flips_in_headers(void **state)
+TEST(flips_in_headers)
 {
     static struct fixture fx;
 
-    (void)state;
     setup(&fx, false);
     for (size_t file = 0; file < fx.image.n; file++) {
         if (strncmp(fx.image.files[file].name, "log-", 4) != 0)
@@ -161,12 +160,11 @@ static void flips_in_headers(void **state)
 }
 
 /* After a clean close, even the last frame must be intact. */
-static void flips_after_seal(void **state)
+TEST(flips_after_seal)
 {
     static struct fixture fx;
     const struct place *last;
 
-    (void)state;
     setup(&fx, true);
     assert_int_equal(try_open(&fx), 80);
     last = &fx.frames[fx.n - 1];
@@ -179,12 +177,11 @@ static void flips_after_seal(void **state)
 }
 
 /* Zeroes each frame in turn, as a lost write would. Only the last frame may be lost. */
-static void zeroed(void **state)
+TEST(zeroed)
 {
     static struct fixture fx;
     uint8_t saved[KIT_SEGMENT];
 
-    (void)state;
     setup(&fx, false);
     for (size_t i = 0; i < fx.n; i++) {
         const struct place *p = &fx.frames[i];
@@ -198,11 +195,10 @@ static void zeroed(void **state)
 }
 
 /* A power failure cannot shorten a preallocated file. */
-static void truncated(void **state)
+TEST(truncated)
 {
     static struct fixture fx;
 
-    (void)state;
     setup(&fx, false);
     for (size_t i = 0; i < fx.n; i++) {
         const struct place *p = &fx.frames[i];
@@ -230,13 +226,12 @@ static void truncated(void **state)
 }
 
 /* The log needs each segment, including the preallocated next one, and the snapshot and the metadata. */
-static void missing(void **state)
+TEST(missing)
 {
     static struct fixture fx;
     struct kit_image all;
     unsigned checked = 0;
 
-    (void)state;
     setup(&fx, false);
     all = fx.image;
     for (size_t file = 0; file < all.n; file++) {
@@ -254,12 +249,11 @@ static void missing(void **state)
     teardown(&fx);
 }
 
-static void flips_in_small_files(void **state)
+TEST(flips_in_small_files)
 {
     static const char *const names[] = {"meta", "snapshot-00000050"};
     static struct fixture fx;
 
-    (void)state;
     setup(&fx, false);
     for (int i = 0; i < 2; i++) {
         size_t file = kit_find(&fx.image, names[i]);
@@ -275,13 +269,12 @@ static void flips_in_small_files(void **state)
 }
 
 /* Replaces a file by another one of this log, or by one of another group. */
-static void mixed_up(void **state)
+TEST(mixed_up)
 {
     static struct fixture fx, other;
     uint8_t *mine;
     size_t file;
 
-    (void)state;
     setup(&fx, false);
     setup(&other, false);
     for (size_t i = 1; i < fx.n; i++) {
@@ -309,7 +302,7 @@ static void mixed_up(void **state)
  * A crash can leave a blank segment that the metadata don't name yet. If such a segment has entries, the
  * metadata don't belong to this log.
  */
-static void unknown_segment(void **state)
+TEST(unknown_segment)
 {
     static struct fixture fx;
     static uint8_t segment[KIT_SEGMENT];
@@ -318,7 +311,6 @@ static void unknown_segment(void **state)
     char name[WAL_DIR_NAME_SIZE];
     size_t i;
 
-    (void)state;
     setup(&fx, false);
     for (i = fx.image.n - 1; strncmp(fx.image.files[i].name, "log-", 4) != 0; i--)
         continue;
@@ -342,13 +334,12 @@ static void unknown_segment(void **state)
 }
 
 /* After dropping a torn frame the log accepts new entries, and the dropped frame never comes back. */
-static void cut_and_go_on(void **state)
+TEST(cut_and_go_on)
 {
     static struct fixture fx;
     const struct place *last;
     struct kit *k = &fx.kit;
 
-    (void)state;
     setup(&fx, false);
     last = &fx.frames[fx.n - 1];
     for (uint64_t at = 0; at < last->size; at += 9) {
@@ -366,21 +357,7 @@ static void cut_and_go_on(void **state)
     teardown(&fx);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(flips_in_frames),
-        cmocka_unit_test(flips_in_headers),
-        cmocka_unit_test(flips_after_seal),
-        cmocka_unit_test(zeroed),
-        cmocka_unit_test(truncated),
-        cmocka_unit_test(missing),
-        cmocka_unit_test(flips_in_small_files),
-        cmocka_unit_test(mixed_up),
-        cmocka_unit_test(unknown_segment),
-        cmocka_unit_test(cut_and_go_on),
-    };
-
     log_init("test_wal_damage", LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include "tests/unit/coordinator/wal_kit.h"
 
 #include "coordinator/wal/segments.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 #define XXH_INLINE_ALL
@@ -60,12 +61,11 @@ static void write_words(const char *name, const uint64_t *words, size_t n, size_
     buf_release(&b);
 }
 
-static void lock_names_its_holder(void **state)
+TEST(lock_names_its_holder)
 {
     struct wal_dir other;
     char text[40];
 
-    (void)state;
     begin();
     snprintf(text, sizeof text, "process %ld (", (long)getpid());
     assert_int_equal(wal_dir_open(&other, path, &error), TX_EBUSY);
@@ -76,13 +76,12 @@ static void lock_names_its_holder(void **state)
     end();
 }
 
-static void files_are_listed_in_order(void **state)
+TEST(files_are_listed_in_order)
 {
     char name[WAL_DIR_NAME_SIZE];
     uint64_t *numbers;
     size_t n;
 
-    (void)state;
     begin();
     for (uint64_t i = 0; i < 100; i++) {
         wal_dir_name(name, "log-", i * 37 % 100 * 1000000);
@@ -102,12 +101,11 @@ static void files_are_listed_in_order(void **state)
     end();
 }
 
-static void missing_file(void **state)
+TEST(missing_file)
 {
     uint8_t byte = 0, *data = &byte;
     size_t len = 1;
 
-    (void)state;
     begin();
     assert_int_equal(wal_dir_read(&dir, "a", &data, &len, &error), 0);
     assert_null(data);
@@ -120,7 +118,7 @@ static void missing_file(void **state)
     end();
 }
 
-static void metadata_keep_their_format(void **state)
+TEST(metadata_keep_their_format)
 {
     static const uint64_t words[] = {
         0x4154454d544e5341, 3 | 1ULL << 32, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1, 14};
@@ -128,7 +126,6 @@ static void metadata_keep_their_format(void **state)
     static const size_t damage[][2] = {{0, 1}, {1, 1}, {1, 7}, {2, 2}, {4, 4}, {6, 6}, {14, 14}, {15, 1}};
     struct wal_meta m;
 
-    (void)state;
     begin();
     memset(&m, GARBAGE, sizeof m);
     assert_int_equal(wal_meta_read(&dir, &m, &error), 0);
@@ -148,11 +145,10 @@ static void metadata_keep_their_format(void **state)
 #define SNAPSHOT_7 SNAPSHOT_PREFIX "00000007"
 static const uint64_t snapshot_words[] = {0x50414e53544e5341, 1, GROUP, 7, 2, 3, 8, 111, 8, 222};
 
-static void snapshot_keeps_its_format(void **state)
+TEST(snapshot_keeps_its_format)
 {
     struct snapshot s;
 
-    (void)state;
     begin();
     write_words(SNAPSHOT_INCOMING_PREFIX "00000007", snapshot_words, 10, 0, 0);
     touch(SNAPSHOT_INCOMING_PREFIX "00000009");
@@ -178,12 +174,11 @@ static void assert_snapshot_refused(const char *text)
     assert_int_equal(s.index, 0);
 }
 
-static void wrong_snapshot_is_refused(void **state)
+TEST(wrong_snapshot_is_refused)
 {
     static const size_t damage[] = {0, 1, 2, 3, 6, 8, 10}; /* magic, version, group, index, lengths, checksum */
     struct snapshot s;
 
-    (void)state;
     begin();
     assert_snapshot_refused(SNAPSHOT_7 ": this snapshot is missing");
     for (size_t i = 0; i < sizeof damage / sizeof *damage; i++) {
@@ -196,14 +191,13 @@ static void wrong_snapshot_is_refused(void **state)
     end();
 }
 
-static void only_segments_of_the_right_size_become_spares(void **state)
+TEST(only_segments_of_the_right_size_become_spares)
 {
     const struct wal_segment_header h = {.group = GROUP, .sequence = 1, .size = 600 << 10};
     struct wal_spares spares = {.n = 3};
     struct wal_segment s;
     uint64_t freed = 1;
 
-    (void)state;
     begin();
     touch("spare-00000009");
     touch("segment.tmp");
@@ -222,7 +216,7 @@ static void only_segments_of_the_right_size_become_spares(void **state)
     end();
 }
 
-static void header_keeps_its_format(void **state)
+TEST(header_keeps_its_format)
 {
     static const uint8_t expected[WAL_FORMAT_START - 8] = {
         'A', 'S', 'S', 'N', 'T', 'L', 'O', 'G', 1, [16] = GROUP, [24] = 6, [32] = 7, [43] = 0x40};
@@ -230,7 +224,6 @@ static void header_keeps_its_format(void **state)
     uint8_t out[WAL_FORMAT_START];
     struct cur c;
 
-    (void)state;
     memset(out, GARBAGE, sizeof out);
     wal_format_put_header(out, &h);
     assert_memory_equal(out + 8, expected, sizeof expected);
@@ -259,20 +252,19 @@ static void assert_frame(const struct wal_entry *entry, const uint8_t *expected,
     assert_in_range(wal_format_frame_end(out, AT + size - 1, AT), AT, AT + size - 1);
 }
 
-static void frames_keep_their_format(void **state)
+TEST(frames_keep_their_format)
 {
     static const uint8_t last[40] = {'F', 'R', 'A', 'M', [8] = 9, [20] = 2};
     static const uint8_t empty[56] = {'F', 'R', 'A', 'M', 16, [8] = 9, [16] = 1, [20] = 1, [24] = 3, [32] = 4};
     static const uint8_t one[64] = {
         'F', 'R', 'A', 'M', 24, [8] = 9, [16] = 1, [20] = 1, [24] = 3, [32] = 4, [36] = 1, [40] = 'x'};
 
-    (void)state;
     assert_frame(NULL, last, 32);
     assert_frame(&(struct wal_entry){3, 4, 0, NULL}, empty, 48);
     assert_frame(&(struct wal_entry){3, 4, 1, (const uint8_t *)"x"}, one, 56);
 }
 
-static void tail_is_cleared_to_the_end(void **state)
+TEST(tail_is_cleared_to_the_end)
 {
     enum { SIZE = 600 << 10, FROM = 5000 };
     static uint8_t expected[SIZE];
@@ -280,7 +272,6 @@ static void tail_is_cleared_to_the_end(void **state)
     uint8_t *data;
     size_t len;
 
-    (void)state;
     begin();
     memset(expected, GARBAGE, SIZE);
     kit_write_file(path, "log-00000001", expected, SIZE);
@@ -294,22 +285,4 @@ static void tail_is_cleared_to_the_end(void **state)
     assert_int_equal(memcmp(data, expected, SIZE), 0);
     free(data);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lock_names_its_holder),
-        cmocka_unit_test(files_are_listed_in_order),
-        cmocka_unit_test(missing_file),
-        cmocka_unit_test(metadata_keep_their_format),
-        cmocka_unit_test(snapshot_keeps_its_format),
-        cmocka_unit_test(wrong_snapshot_is_refused),
-        cmocka_unit_test(only_segments_of_the_right_size_become_spares),
-        cmocka_unit_test(header_keeps_its_format),
-        cmocka_unit_test(frames_keep_their_format),
-        cmocka_unit_test(tail_is_cleared_to_the_end),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

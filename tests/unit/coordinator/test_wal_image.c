@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "coordinator/wal/recover.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { SIZE = 1 << 30, FEW = 1 << 20, SEQUENCE = 1, SALT = 77 };
 
@@ -17,7 +17,7 @@ struct fixture {
 };
 
 /* Creates a sparse segment, which takes almost no disk space. */
-static int make_segment(void **state)
+FIXTURE(make_segment)
 {
     struct wal_segment_header h = {.group = 1, .sequence = SEQUENCE, .salt = SALT, .size = SIZE};
     struct fixture *f = calloc(1, sizeof *f);
@@ -33,10 +33,9 @@ static int make_segment(void **state)
     assert_int_equal(ftruncate(f->fd, SIZE), 0);
     wal_format_put_header(start, &h);
     assert_int_equal(pwrite(f->fd, start, sizeof start, 0), sizeof start);
-    return 0;
 }
 
-static int remove_segment(void **state)
+FIXTURE(remove_segment)
 {
     struct fixture *f = *state;
     char name[WAL_DIR_NAME_SIZE];
@@ -49,7 +48,6 @@ static int remove_segment(void **state)
     wal_dir_close(&f->d);
     assert_int_equal(rmdir(f->path), 0);
     free(f);
-    return 0;
 }
 
 /* Returns the offset after the frame. */
@@ -70,7 +68,9 @@ static void open_image(struct fixture *f)
     assert_true(wal_format_get_header(f->i.data, f->i.size, &f->i.header));
 }
 
-static void test_few_entries_are_read_quickly(void **state)
+SUITE(.set_up = make_segment, .tear_down = remove_segment);
+
+TEST(test_few_entries_are_read_quickly)
 {
     struct fixture *f = *state;
     enum wal_frame_kind kind;
@@ -86,7 +86,7 @@ static void test_few_entries_are_read_quickly(void **state)
     assert_in_range(f->i.read, end, FEW);
 }
 
-static void test_frames_behind_a_gap_are_found(void **state)
+TEST(test_frames_behind_a_gap_are_found)
 {
     static const uint64_t gaps[] = {8, 4096, 15 << 20, 100 << 20, 900 << 20};
     enum { LOG = 9 << 20 }; /* bytes of frames after the gap */
@@ -107,14 +107,4 @@ static void test_frames_behind_a_gap_are_found(void **state)
         assert_int_equal(ftruncate(f->fd, (off_t)from), 0);
         assert_int_equal(ftruncate(f->fd, SIZE), 0);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_few_entries_are_read_quickly, make_segment, remove_segment),
-        cmocka_unit_test_setup_teardown(test_frames_behind_a_gap_are_found, make_segment, remove_segment),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

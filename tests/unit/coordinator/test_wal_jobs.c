@@ -6,6 +6,7 @@
 #include <sys/syscall.h>
 
 #include "coordinator/wal/wal_internal.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 static struct kit k;
@@ -172,9 +173,8 @@ static bool writes_in_loop(uint64_t takes_ns)
     return in_loop;
 }
 
-static void loop_writes_while_the_disk_is_quick(void **state)
+TEST(loop_writes_while_the_disk_is_quick)
 {
-    (void)state;
     begin(8);
     assert_true(writes_in_loop(8000));
     assert_true(writes_in_loop(24000));
@@ -194,9 +194,8 @@ static void assert_counters(void)
     assert_int_equal(c.disk_bytes, (kit_count(k.dir, "log-") + kit_count(k.dir, "spare-")) * KIT_SEGMENT);
 }
 
-static void counters_agree_with_the_disk(void **state)
+TEST(counters_agree_with_the_disk)
 {
-    (void)state;
     begin(0);
     for (int i = 0; i < 2; i++) {
         append(100);
@@ -216,11 +215,10 @@ static void counters_agree_with_the_disk(void **state)
     end();
 }
 
-static void snapshot_keeps_the_segment_with_the_entry_to_keep(void **state)
+TEST(snapshot_keeps_the_segment_with_the_entry_to_keep)
 {
     uint64_t last;
 
-    (void)state;
     begin(0);
     append(30);
     run_all();
@@ -236,9 +234,8 @@ static void snapshot_keeps_the_segment_with_the_entry_to_keep(void **state)
     end();
 }
 
-static void install_waits_for_other_work(void **state)
+TEST(install_waits_for_other_work)
 {
-    (void)state;
     begin(0);
     assert_true(start_snapshot(1));
     append(3);
@@ -264,9 +261,8 @@ static void install_waits_for_other_work(void **state)
     end();
 }
 
-static void close_waits_for_each_kind_of_work(void **state)
+TEST(close_waits_for_each_kind_of_work)
 {
-    (void)state;
     for (int kind = 0; kind < 4; kind++) {
         begin(0);
         assert_false(wal_read_snapshot(k.w));
@@ -294,9 +290,8 @@ static void close_when_persisted(void *ctx, uint64_t index)
     start_close();
 }
 
-static void close_from_a_write_in_the_loop_seals_once(void **state)
+TEST(close_from_a_write_in_the_loop_seals_once)
 {
-    (void)state;
     begin(8);
     k.w->callbacks.persisted = close_when_persisted;
     x.directory_syncs = 0;
@@ -306,9 +301,8 @@ static void close_from_a_write_in_the_loop_seals_once(void **state)
     end();
 }
 
-static void failed_vote_ends_the_log(void **state)
+TEST(failed_vote_ends_the_log)
 {
-    (void)state;
     begin(0);
     x.failing = 1;
     assert_int_equal(wal_set_vote(k.w, 2, 1, &k.error), TX_EIO);
@@ -330,11 +324,10 @@ static void do_everything(void)
 }
 
 /* Fails each call from crash recovery to a clean close. The log must report it and leak no descriptor. */
-static void each_failed_call_is_reported(void **state)
+TEST(each_failed_call_is_reported)
 {
     struct kit_image crashed;
 
-    (void)state;
     begin(0);
     append(12);
     assert_true(start_snapshot(1));
@@ -354,11 +347,10 @@ static void each_failed_call_is_reported(void **state)
     end();
 }
 
-static void recovery_syncs_the_last_three_segments(void **state)
+TEST(recovery_syncs_the_last_three_segments)
 {
     struct kit_image crashed;
 
-    (void)state;
     begin(0);
     append(60);
     run_all();
@@ -374,11 +366,10 @@ static void recovery_syncs_the_last_three_segments(void **state)
 }
 
 /* A process without standard input gets descriptor 0 for one of the log's files. */
-static void descriptor_0_is_like_any_other(void **state)
+TEST(descriptor_0_is_like_any_other)
 {
     int input = dup(0);
 
-    (void)state;
     for (int at = 0; at < 60; at++) {
         begin(0);
         start_close();
@@ -395,9 +386,8 @@ static void descriptor_0_is_like_any_other(void **state)
     close(input);
 }
 
-static void entry_replaced_in_flight_is_not_reported(void **state)
+TEST(entry_replaced_in_flight_is_not_reported)
 {
-    (void)state;
     begin(0);
     append(1);
     k.appended--;
@@ -410,12 +400,11 @@ static void entry_replaced_in_flight_is_not_reported(void **state)
 }
 
 /* Fails each allocation in turn. */
-static void lack_of_memory_is_reported(void **state)
+TEST(lack_of_memory_is_reported)
 {
     struct kit_image image;
     bool reached = true;
 
-    (void)state;
     begin(0);
     assert_true(start_snapshot(1));
     run_all();
@@ -442,9 +431,8 @@ static void assert_task_fails(const char *text)
     end();
 }
 
-static void failure_names_the_work_and_the_file(void **state)
+TEST(failure_names_the_work_and_the_file)
 {
-    (void)state;
     begin(0);
     append(1);
     assert_task_fails("log-00000001: ");
@@ -462,11 +450,10 @@ static void failure_names_the_work_and_the_file(void **state)
     assert_task_fails("prepare a log file: segment.tmp: ");
 }
 
-static void entry_waits_for_a_new_segment(void **state)
+TEST(entry_waits_for_a_new_segment)
 {
     static const uint8_t data[KIT_MAX_ENTRY];
 
-    (void)state;
     begin(0);
     start_close();
     kit_empty(k.dir);
@@ -480,11 +467,10 @@ static void entry_waits_for_a_new_segment(void **state)
 }
 
 /* The metadata exist, but no segment does. */
-static void interrupted_creation_is_finished(void **state)
+TEST(interrupted_creation_is_finished)
 {
     struct wal_store store;
 
-    (void)state;
     begin(0);
     start_close();
     kit_remove(k.dir, "meta");
@@ -501,9 +487,8 @@ static void interrupted_creation_is_finished(void **state)
     end();
 }
 
-static void write_of_no_bytes_means_a_full_disk(void **state)
+TEST(write_of_no_bytes_means_a_full_disk)
 {
-    (void)state;
     begin(0);
     x.takes_nothing = true;
     append(1);
@@ -513,9 +498,8 @@ static void write_of_no_bytes_means_a_full_disk(void **state)
     end();
 }
 
-static void next_segment_of_another_size_is_dropped(void **state)
+TEST(next_segment_of_another_size_is_dropped)
 {
-    (void)state;
     begin(0);
     k.segment_bytes = 2 * KIT_SEGMENT;
     for (int i = 0; i < 2; i++) {
@@ -527,11 +511,10 @@ static void next_segment_of_another_size_is_dropped(void **state)
     end();
 }
 
-static void no_memory_for_the_list_of_segments(void **state)
+TEST(no_memory_for_the_list_of_segments)
 {
     static const uint8_t data[KIT_MAX_ENTRY];
 
-    (void)state;
     begin(0);
     k.w->log.cap = k.w->log.n;
     countdown_set(1);
@@ -540,9 +523,8 @@ static void no_memory_for_the_list_of_segments(void **state)
     end();
 }
 
-static void log_must_reach_its_snapshot(void **state)
+TEST(log_must_reach_its_snapshot)
 {
-    (void)state;
     begin(0);
     k.persisted++;
     assert_true(start_snapshot(1));
@@ -551,31 +533,4 @@ static void log_must_reach_its_snapshot(void **state)
     assert_int_equal(kit_open(&k), TX_ECORRUPT);
     assert_non_null(strstr(k.error.msg, "log-00000001: the log ends before its snapshot"));
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(loop_writes_while_the_disk_is_quick),
-        cmocka_unit_test(counters_agree_with_the_disk),
-        cmocka_unit_test(snapshot_keeps_the_segment_with_the_entry_to_keep),
-        cmocka_unit_test(install_waits_for_other_work),
-        cmocka_unit_test(close_waits_for_each_kind_of_work),
-        cmocka_unit_test(close_from_a_write_in_the_loop_seals_once),
-        cmocka_unit_test(failed_vote_ends_the_log),
-        cmocka_unit_test(each_failed_call_is_reported),
-        cmocka_unit_test(recovery_syncs_the_last_three_segments),
-        cmocka_unit_test(descriptor_0_is_like_any_other),
-        cmocka_unit_test(entry_replaced_in_flight_is_not_reported),
-        cmocka_unit_test(lack_of_memory_is_reported),
-        cmocka_unit_test(failure_names_the_work_and_the_file),
-        cmocka_unit_test(entry_waits_for_a_new_segment),
-        cmocka_unit_test(interrupted_creation_is_finished),
-        cmocka_unit_test(write_of_no_bytes_means_a_full_disk),
-        cmocka_unit_test(next_segment_of_another_size_is_dropped),
-        cmocka_unit_test(no_memory_for_the_list_of_segments),
-        cmocka_unit_test(log_must_reach_its_snapshot),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

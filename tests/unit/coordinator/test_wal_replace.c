@@ -2,6 +2,7 @@
  * Tests of what happens only to a follower's log: entries are overwritten, or a snapshot replaces the whole
  * log. A crash may interrupt either at any moment.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator/wal_kit.h"
 
 #include "libtx/shared/util/log.h"
@@ -27,11 +28,17 @@ static void replace(struct kit *k, uint64_t index, size_t n)
     free(entries);
 }
 
-static void shorter_tail(void **state)
+ON_START(start_log)
+{
+    log_init("test_wal_replace", LOG_ERROR);
+}
+
+SUITE();
+
+TEST(shorter_tail)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -49,11 +56,10 @@ static void shorter_tail(void **state)
 }
 
 /* Replaces the tail many times across several segments, starting before and after earlier replacements. */
-static void many_tails(void **state)
+TEST(many_tails)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -81,12 +87,11 @@ static void many_tails(void **state)
  * Replaces entries twice during a write. The log still borrows those in flight, and never writes the replaced
  * queued ones.
  */
-static void replaced_in_flight(void **state)
+TEST(replaced_in_flight)
 {
     struct wal_entry e[12];
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -149,11 +154,10 @@ static void install(struct kit *k, uint64_t index)
     assert_int_equal(k->installed, index);
 }
 
-static void installed_log_goes_on(void **state)
+TEST(installed_log_goes_on)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -192,14 +196,13 @@ static void installed_log_goes_on(void **state)
 }
 
 /* The install waits for a running write of entries, and for the log's own snapshot. */
-static void install_in_between(void **state)
+TEST(install_in_between)
 {
     struct wal_entry e = kit_make(2);
     struct snapshot s;
     struct buf file;
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -234,13 +237,12 @@ static void put_file(struct kit *k, const struct kit_image *image, const char *f
  * Tries each state that a crash can leave. The old log counts until the metadata are replaced, and then the new
  * one.
  */
-static void install_cut_off(void **state)
+TEST(install_cut_off)
 {
     struct kit_image before, after;
     struct kit k;
     size_t old;
 
-    (void)state;
     kit_init(&k);
     kit_build(&k, 40, false, &before);
     kit_store(&before, k.dir);
@@ -277,11 +279,10 @@ static void install_cut_off(void **state)
     kit_release(&k);
 }
 
-static void empty_log_without_its_snapshot(void **state)
+TEST(empty_log_without_its_snapshot)
 {
     struct kit k;
 
-    (void)state;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -292,21 +293,10 @@ static void empty_log_without_its_snapshot(void **state)
     kit_release(&k);
 }
 
-int main(void)
+FIXTURE(write_in_the_loop)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(shorter_tail),
-        cmocka_unit_test(many_tails),
-        cmocka_unit_test(replaced_in_flight),
-        cmocka_unit_test(installed_log_goes_on),
-        cmocka_unit_test(install_in_between),
-        cmocka_unit_test(install_cut_off),
-        cmocka_unit_test(empty_log_without_its_snapshot),
-    };
-    int failed;
-
-    log_init("test_wal_replace", LOG_ERROR);
-    failed = cmocka_run_group_tests(tests, NULL, NULL);
-    kit_in_loop_us = 1000000; /* run again, with the event loop doing the writes */
-    return failed + cmocka_run_group_tests(tests, NULL, NULL);
+    kit_in_loop_us = 1000000;
 }
+
+/* All tests run again, with the event loop doing the writes. */
+SUITE(.repeats = true, .open = write_in_the_loop);

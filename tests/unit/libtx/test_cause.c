@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "libtx/txn/cause.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
@@ -16,26 +16,24 @@ static void assert_cause(struct tx_cause cause, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static void test_sqlstates(void **state)
+TEST(test_sqlstates)
 {
     static const char *const temporary[] = {"40001", "40P01", "55P03", "08006", "57P01", "57P03", "53300"};
     static const char *const lasting[] = {"23505", "42601", "42501",  "25P02", "57014",
                                           "55000", "0A000", "57P04",  "08007", "40003",
                                           "40002", "40",    "400011", "",      NULL};
 
-    (void)state;
     for (size_t i = 0; i < COUNT(temporary); i++)
         assert_int_equal(tx_is_temporary(temporary[i], 0), 1);
     for (size_t i = 0; i < COUNT(lasting); i++)
         assert_int_equal(tx_is_temporary(lasting[i], 0), 0);
 }
 
-static void test_numbers(void **state)
+TEST(test_numbers)
 {
     static const unsigned temporary[] = {1213, 1205, 1020, 1614, 1053, 1927, 2006, 2013};
     static const unsigned lasting[] = {1062, 1064, 1142, 1045, 1317, 1969, 1290, 2014, 40001};
 
-    (void)state;
     for (size_t i = 0; i < COUNT(temporary); i++)
         assert_int_equal(tx_is_temporary(NULL, temporary[i]), 1);
     for (size_t i = 0; i < COUNT(lasting); i++)
@@ -44,9 +42,8 @@ static void test_numbers(void **state)
     assert_int_equal(tx_is_temporary("40001", 1644), 0);
 }
 
-static void test_codes(void **state)
+TEST(test_codes)
 {
-    (void)state;
     for (int code = TX_OK; code >= TX_ELOCKLOST; code--)
         assert_int_equal(cause_of_code(code).is_temporary, code == TX_EBUSY || code == TX_ETIMEOUT ||
                                                                code == TX_EUNREACHABLE ||
@@ -54,9 +51,8 @@ static void test_codes(void **state)
                                                                code == TX_EDEADLOCK || code == TX_ELOCKED);
 }
 
-static void test_texts_of_agents(void **state)
+TEST(test_texts_of_agents)
 {
-    (void)state;
     assert_cause(cause_of_agent(TX_ESTATEMENT, "40P01: deadlock detected"), ",40P01,0,1");
     assert_cause(cause_of_agent(TX_ESTATEMENT, "1062: Duplicate entry '40001: x'"), ",,1062,0");
     assert_cause(cause_of_agent(TX_ESTATEMENT, "P0001: connection lost"), ",P0001,0,0");
@@ -70,9 +66,8 @@ static void test_texts_of_agents(void **state)
                  "b,,40001,0");
 }
 
-static void test_reasons_of_coordinators(void **state)
+TEST(test_reasons_of_coordinators)
 {
-    (void)state;
     assert_cause(cause_of_abort("branch 2 on a.b-c voted no: 23505: duplicate key"), "a.b-c,23505,0,0");
     assert_cause(cause_of_abort("branch 12 on a voted no: 40001: could not serialize"), "a,40001,0,1");
     assert_cause(cause_of_abort("branch 1 on a voted no: resource b did not vote"), "a,,0,0");
@@ -87,9 +82,8 @@ static void test_reasons_of_coordinators(void **state)
     assert_cause(cause_of_abort(""), ",,0,0");
 }
 
-static void test_results(void **state)
+TEST(test_results)
 {
-    (void)state;
     for (int code = 1; code >= TX_ELOCKLOST - 1; code--) {
         assert_int_equal(tx_result_of(code) == TX_RESULT_COMMITTED, code == TX_OK || code == TX_ETIMEOUT);
         assert_int_equal(tx_result_of(code) == TX_RESULT_ROLLED_BACK,
@@ -119,7 +113,7 @@ static struct tx_cause cause_in_version(uint8_t version, const struct wire_messa
     return cause;
 }
 
-static void test_text_counts_only_in_older_messages(void **state)
+TEST(test_text_counts_only_in_older_messages)
 {
     static const struct {
         struct wire_message message;
@@ -150,24 +144,8 @@ static void test_text_counts_only_in_older_messages(void **state)
          "a,,1213,1"},
     };
 
-    (void)state;
     for (size_t i = 0; i < COUNT(cases); i++) {
         assert_cause(cause_in_version(9, &cases[i].message), cases[i].old);
         assert_cause(cause_in_version(10, &cases[i].message), cases[i].new);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sqlstates),
-        cmocka_unit_test(test_numbers),
-        cmocka_unit_test(test_codes),
-        cmocka_unit_test(test_texts_of_agents),
-        cmocka_unit_test(test_reasons_of_coordinators),
-        cmocka_unit_test(test_results),
-        cmocka_unit_test(test_text_counts_only_in_older_messages),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
  * random scripts against a fake coordinator and a fake driver, and checks the invariants after each. A failure
  * prints the seed; set TEST_SEED in the environment to repeat it. */
 #include "libtx/txn/txn.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { SCRIPTS = 2500, STAGED_LEAST = 300, BRANCHES = 3, OPS = OP_ROLLBACK_PREPARED + 1 };
@@ -463,15 +463,13 @@ static void play_many(int parallel_commit, unsigned least)
     assert_true(parallel ? staged >= least : staged == 0);
 }
 
-static void holds_whatever_is_answered(void **state)
+TEST(holds_whatever_is_answered)
 {
-    (void)state;
     play_many(-1, 0);
 }
 
-static void holds_in_parallel_commit(void **state)
+TEST(holds_in_parallel_commit)
 {
-    (void)state;
     play_many(1, STAGED_LEAST);
 }
 
@@ -497,14 +495,13 @@ static int roll_back(struct tx_client *client, enum branch_answer answer, enum h
 
 /* A prepared branch that is missing may have been committed by hand, so the client waits for the agents to
  * check. Agents also take over a branch whose server is unreachable, but then the client does not wait. */
-static void not_found_is_not_rolled_back(void **state)
+TEST(not_found_is_not_rolled_back)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
     struct kit *k = kit_start(decide);
     struct tx_client *client;
     struct tx_error e;
 
-    (void)state;
     o.coordinators = k->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     assert_int_equal(roll_back(client, ANSWER_NO, HEURISTIC_NONE), TX_EROLLBACK);
@@ -519,7 +516,7 @@ static void not_found_is_not_rolled_back(void **state)
 
 /* An operator forgets the heuristic outcome between the coordinator's two answers. The client still reports
  * it. */
-static void a_heuristic_outcome_is_not_taken_back(void **state)
+TEST(a_heuristic_outcome_is_not_taken_back)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
     struct kit *k = kit_start(decide);
@@ -527,7 +524,6 @@ static void a_heuristic_outcome_is_not_taken_back(void **state)
     struct tx_error e;
     struct txn *t;
 
-    (void)state;
     o.coordinators = k->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     clear_play();
@@ -561,14 +557,13 @@ static int end_elsewhere(struct tx_client *client, int ended, enum branch_op op)
     return rc;
 }
 
-static void what_somebody_else_ended_is_reported(void **state)
+TEST(what_somebody_else_ended_is_reported)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
     struct kit *k = kit_start(decide);
     struct tx_client *client;
     struct tx_error e;
 
-    (void)state;
     o.coordinators = k->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     assert_int_equal(end_elsewhere(client, TX_EHEURISTIC, OP_PREPARE), TX_EHEURISTIC);
@@ -580,7 +575,7 @@ static void what_somebody_else_ended_is_reported(void **state)
 }
 
 /* The unanswered request may have reached no coordinator, so only a resend can get it decided. */
-static void who_is_in_doubt_is_asked_for_until_answered(void **state)
+TEST(who_is_in_doubt_is_asked_for_until_answered)
 {
     struct tx_client_options o = {.commit_timeout_ms = 300, .application_name = "test", .insecure = 1};
     struct kit *k = kit_start(decide);
@@ -588,7 +583,6 @@ static void who_is_in_doubt_is_asked_for_until_answered(void **state)
     struct tx_error e;
     struct txn *t;
 
-    (void)state;
     o.coordinators = k->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     clear_play();
@@ -609,7 +603,7 @@ static void who_is_in_doubt_is_asked_for_until_answered(void **state)
 }
 
 /* Waiting would not help, so the error must not suggest a retry. */
-static void one_branch_more_than_possible_is_refused(void **state)
+TEST(one_branch_more_than_possible_is_refused)
 {
     struct tx_client_options o = {.application_name = "test", .insecure = 1};
     struct kit *k = kit_start(decide);
@@ -619,7 +613,6 @@ static void one_branch_more_than_possible_is_refused(void **state)
     struct tx_error e;
     struct txn *t;
 
-    (void)state;
     o.coordinators = k->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     clear_play();
@@ -635,19 +628,4 @@ static void one_branch_more_than_possible_is_refused(void **state)
     txn_free(t);
     tx_client_close(client);
     kit_stop(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(not_found_is_not_rolled_back),
-        cmocka_unit_test(a_heuristic_outcome_is_not_taken_back),
-        cmocka_unit_test(what_somebody_else_ended_is_reported),
-        cmocka_unit_test(who_is_in_doubt_is_asked_for_until_answered),
-        cmocka_unit_test(one_branch_more_than_possible_is_refused),
-        cmocka_unit_test(holds_whatever_is_answered),
-        cmocka_unit_test(holds_in_parallel_commit),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
  * coordinator and the branches are scripted. */
 #include "libtx/client/servers_internal.h"
 #include "libtx/txn/txn.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { COMMITS = 3, SHORT_MS = 400, LONG_MS = 2200 };
@@ -167,29 +167,26 @@ static void assert_asked(const char *expected)
     assert_string_equal(asked, expected);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&play, 0, sizeof play);
     kit = kit_start(decide);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     kit_stop(kit);
-    return 0;
 }
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
 
 /* A coordinator keeps a decision until it is acknowledged, so the client must acknowledge each, but only
  * once. */
-static void test_each_transaction_is_acknowledged_once(void **state)
+TEST(test_each_transaction_is_acknowledged_once)
 {
     struct tx_client *client = open_client(SHORT_MS);
     struct tx_error e;
 
-    (void)state;
     for (int i = 0; i < COMMITS; i++)
         assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
     pthread_mutex_lock(&kit->mutex);
@@ -201,12 +198,11 @@ static void test_each_transaction_is_acknowledged_once(void **state)
 }
 
 /* The client falls back to asking only for the decision while it still has time. */
-static void test_completion_takes_too_long(void **state)
+TEST(test_completion_takes_too_long)
 {
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
 
-    (void)state;
     play.silent_once = true;
     assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_OK);
     assert_asked("cd");
@@ -214,12 +210,11 @@ static void test_completion_takes_too_long(void **state)
 }
 
 /* If the coordinator answers look-ups but does not decide, it must be waiting for an agent. */
-static void test_an_agent_is_silent(void **state)
+TEST(test_an_agent_is_silent)
 {
     struct tx_client *client = open_client(SHORT_MS);
     struct tx_error e;
 
-    (void)state;
     play.silent = true;
     play.reports_outcomes = true;
     assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_EINDOUBT);
@@ -231,36 +226,33 @@ static void test_an_agent_is_silent(void **state)
 }
 
 /* The group does not know the session: it was restored from a backup, and presumes no abort. */
-static void test_nobody_can_roll_back(void **state)
+TEST(test_nobody_can_roll_back)
 {
     struct tx_client *client = open_client(SHORT_MS);
     struct tx_error e;
 
-    (void)state;
     play.abort_code = TX_ESESSION;
     assert_int_equal(commit(client, BRANCH_DIRECT, "lost_a", "lost_b", &e), TX_EINDOUBT);
     assert_non_null(strstr(e.msg, "no branch of"));
     tx_client_close(client);
 }
 
-static void test_one_branch_is_rolled_back(void **state)
+TEST(test_one_branch_is_rolled_back)
 {
     struct tx_client *client = open_client(SHORT_MS);
     struct tx_error e;
 
-    (void)state;
     play.abort_code = TX_ESESSION;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "lost_b", &e), TX_EROLLBACK);
     tx_client_close(client);
 }
 
-static void test_branches_are_reported_at_once_only_on_request(void **state)
+TEST(test_branches_are_reported_at_once_only_on_request)
 {
     struct tx_client *client = open_client(0);
     struct tx_error e;
     unsigned reports;
 
-    (void)state;
     pthread_mutex_lock(&kit->mutex);
     play.hurried = 2;
     pthread_mutex_unlock(&kit->mutex);
@@ -273,12 +265,11 @@ static void test_branches_are_reported_at_once_only_on_request(void **state)
     assert_int_equal(reports, 1);
 }
 
-static void test_the_unfinished_branch_is_named(void **state)
+TEST(test_the_unfinished_branch_is_named)
 {
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
 
-    (void)state;
     play.silent_once = true;
     assert_int_equal(commit(client, BRANCH_DIRECT, "dies", "b", &e), TX_ETIMEOUT);
     assert_string_equal(e.msg, "committed; the branch on dies is not finished yet, its agent will finish it");
@@ -306,35 +297,31 @@ static void commit_before_jobs(const char *database, bool is_committed)
     assert_int_equal(reports, 0);
 }
 
-static void test_the_request_for_completion_reports_committed_branches(void **state)
+TEST(test_the_request_for_completion_reports_committed_branches)
 {
-    (void)state;
     commit_before_jobs("a", true);
 }
 
-static void test_a_branch_that_is_left_to_agents_is_not_reported(void **state)
+TEST(test_a_branch_that_is_left_to_agents_is_not_reported)
 {
-    (void)state;
     commit_before_jobs("dies", false);
 }
 
-static void test_a_branch_that_may_be_prepared_is_handed_over(void **state)
+TEST(test_a_branch_that_may_be_prepared_is_handed_over)
 {
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "untold", &e), TX_EROLLBACK);
     assert_asked("d");
     tx_client_close(client);
 }
 
-static void test_a_transaction_is_a_committer_while_it_prepares(void **state)
+TEST(test_a_transaction_is_a_committer_while_it_prepares)
 {
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
 
-    (void)state;
     rpcs_set_commit_delay(client->rpcs, COMMIT_DELAY_ON);
     client_note_write(client, "a", true);
     client_note_write(client, "b", true);
@@ -348,13 +335,12 @@ static void test_a_transaction_is_a_committer_while_it_prepares(void **state)
     tx_client_close(client);
 }
 
-static void test_only_a_commit_of_remote_branches_goes_in_a_slow_batch(void **state)
+TEST(test_only_a_commit_of_remote_branches_goes_in_a_slow_batch)
 {
     struct tx_client *client = open_client(LONG_MS);
     const struct rpc_batch *slow = &client->rpcs->leader->slow;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
     assert_int_equal(slow->sent_ms, 0);
     assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_OK);
@@ -362,12 +348,11 @@ static void test_only_a_commit_of_remote_branches_goes_in_a_slow_batch(void **st
     tx_client_close(client);
 }
 
-static void test_agents_get_a_pooled_branch_at_once(void **state)
+TEST(test_agents_get_a_pooled_branch_at_once)
 {
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
 
-    (void)state;
     play.is_last_waiting = true;
     play.silent_once = true; /* no agent runs, so the client commits in the end */
     assert_int_equal(commit(client, BRANCH_DIRECT, "a", "pooled", &e), TX_OK);
@@ -375,27 +360,4 @@ static void test_agents_get_a_pooled_branch_at_once(void **state)
     assert_true(play.was_handed_over);
     pthread_mutex_unlock(&kit->mutex);
     tx_client_close(client);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_each_transaction_is_acknowledged_once),
-        TEST(test_completion_takes_too_long),
-        TEST(test_agents_get_a_pooled_branch_at_once),
-        TEST(test_an_agent_is_silent),
-        TEST(test_the_unfinished_branch_is_named),
-        TEST(test_a_branch_that_may_be_prepared_is_handed_over),
-        TEST(test_the_request_for_completion_reports_committed_branches),
-        TEST(test_a_branch_that_is_left_to_agents_is_not_reported),
-        TEST(test_nobody_can_roll_back),
-        TEST(test_one_branch_is_rolled_back),
-        TEST(test_branches_are_reported_at_once_only_on_request),
-        TEST(test_a_transaction_is_a_committer_while_it_prepares),
-        TEST(test_only_a_commit_of_remote_branches_goes_in_a_slow_batch),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

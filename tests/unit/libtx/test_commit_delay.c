@@ -3,8 +3,8 @@
 
 #include "libtx/client/client.h"
 #include "libtx/client/rpc.h"
-#include "tests/lib/assertions.h"
 #include "tests/lib/stopped_clock.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -85,9 +85,8 @@ static void end(void)
     kit_stop(x.coordinator);
 }
 
-static void test_the_last_committer_sends_for_all(void **state)
+TEST(test_the_last_committer_sends_for_all)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(1));
     assert_false(ask(2));
@@ -96,9 +95,8 @@ static void test_the_last_committer_sends_for_all(void **state)
     end();
 }
 
-static void test_a_full_batch_leaves(void **state)
+TEST(test_a_full_batch_leaves)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, THREADS);
     for (unsigned i = 1; i < COMMIT_DELAY_ENOUGH; i++)
         assert_false(ask(i));
@@ -106,9 +104,8 @@ static void test_a_full_batch_leaves(void **state)
     end();
 }
 
-static void test_the_wait_is_limited(void **state)
+TEST(test_the_wait_is_limited)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
     assert_int_equal(rpc_due_ms(&x.rpcs[0]), clock_now_ms() + COMMIT_DELAY_WAIT_MS);
@@ -128,9 +125,8 @@ static void expect_to_leave_at_the_limit(unsigned i)
     assert_true(rpc_has_left(&x.rpcs[i]));
 }
 
-static void test_the_limit_holds_if_the_first_call_ends(void **state)
+TEST(test_the_limit_holds_if_the_first_call_ends)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
     assert_false(ask(1));
@@ -139,9 +135,8 @@ static void test_the_limit_holds_if_the_first_call_ends(void **state)
     end();
 }
 
-static void test_the_limit_holds_behind_a_batch_in_flight(void **state)
+TEST(test_the_limit_holds_behind_a_batch_in_flight)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 2);
     assert_true(ask(2));
     assert_false(ask(3));
@@ -152,9 +147,8 @@ static void test_the_limit_holds_behind_a_batch_in_flight(void **state)
     end();
 }
 
-static void test_the_limit_holds_for_a_request_that_waits_for_no_committer(void **state)
+TEST(test_the_limit_holds_for_a_request_that_waits_for_no_committer)
 {
-    (void)state;
     for (enum commit_delay delay = COMMIT_DELAY_OFF; delay <= COMMIT_DELAY_ON; delay++) {
         begin(delay, 0);
         assert_true(ask(0));
@@ -164,9 +158,8 @@ static void test_the_limit_holds_for_a_request_that_waits_for_no_committer(void 
     }
 }
 
-static void test_nobody_waits_for_a_stuck_or_ended_committer(void **state)
+TEST(test_nobody_waits_for_a_stuck_or_ended_committer)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 2);
     stopped_clock_move(COMMIT_DELAY_STUCK_MS);
     assert_true(ask(0));
@@ -178,9 +171,8 @@ static void test_nobody_waits_for_a_stuck_or_ended_committer(void **state)
     end();
 }
 
-static void test_requests_that_never_wait(void **state)
+TEST(test_requests_that_never_wait)
 {
-    (void)state;
     begin(COMMIT_DELAY_OFF, 2);
     assert_true(ask(0));
     end();
@@ -189,9 +181,8 @@ static void test_requests_that_never_wait(void **state)
     end();
 }
 
-static void test_the_last_committer_to_abort_releases_the_batch(void **state)
+TEST(test_the_last_committer_to_abort_releases_the_batch)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
     rpcs_expect_no_decision(x.client, x.waiters[1]);
@@ -201,9 +192,8 @@ static void test_the_last_committer_to_abort_releases_the_batch(void **state)
     end();
 }
 
-static void test_remote_commits_gather_behind_the_previous_one(void **state)
+TEST(test_remote_commits_gather_behind_the_previous_one)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 0);
     assert_true(ask_remote(0));
     assert_false(ask_remote(1));
@@ -213,9 +203,8 @@ static void test_remote_commits_gather_behind_the_previous_one(void **state)
     end();
 }
 
-static void test_the_limit_holds_behind_a_remote_commit(void **state)
+TEST(test_the_limit_holds_behind_a_remote_commit)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 0);
     assert_true(ask_remote(0));
     assert_false(ask_remote(1));
@@ -223,9 +212,8 @@ static void test_the_limit_holds_behind_a_remote_commit(void **state)
     end();
 }
 
-static void test_direct_and_remote_commits_do_not_wait_for_each_other(void **state)
+TEST(test_direct_and_remote_commits_do_not_wait_for_each_other)
 {
-    (void)state;
     begin(COMMIT_DELAY_ON, 1);
     assert_true(ask_remote(1)); /* although thread 0 is preparing */
     assert_true(ask(0));
@@ -236,9 +224,8 @@ static void test_direct_and_remote_commits_do_not_wait_for_each_other(void **sta
     end();
 }
 
-static void test_remote_commits_that_never_wait(void **state)
+TEST(test_remote_commits_that_never_wait)
 {
-    (void)state;
     begin(COMMIT_DELAY_AUTO, 0); /* one sample of the load does not make the machine busy */
     assert_true(ask_remote(0));
     assert_true(ask_remote(1));
@@ -249,7 +236,7 @@ static void test_remote_commits_that_never_wait(void **state)
     end();
 }
 
-static void test_auto_follows_the_load(void **state)
+TEST(test_auto_follows_the_load)
 {
     static const struct {
         unsigned ms, busy, idle;
@@ -264,7 +251,6 @@ static void test_auto_follows_the_load(void **state)
     struct processor_ticks ticks = {0, 0};
     uint64_t now = 1000;
 
-    (void)state;
     assert_false(commit_delay_add(&s, &other, now));
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         now += steps[i].ms;
@@ -278,12 +264,11 @@ static void test_auto_follows_the_load(void **state)
     assert_true(commit_delay_read_ticks().busy > 0);
 }
 
-static void test_the_setting(void **state)
+TEST(test_the_setting)
 {
     enum commit_delay delay;
     struct tx_error e;
 
-    (void)state;
     setenv("ASSENT_COMMIT_DELAY", "5ms", 1);
     assert_int_equal(settings_commit_delay(&delay, &e), TX_EINVAL);
     assert_string_equal(e.msg, "ASSENT_COMMIT_DELAY is \"5ms\"; write auto, on or off");
@@ -293,27 +278,4 @@ static void test_the_setting(void **state)
     assert_true(settings_commit_delay(&delay, &e) == TX_OK && delay == COMMIT_DELAY_OFF);
     unsetenv("ASSENT_COMMIT_DELAY");
     assert_true(settings_commit_delay(&delay, &e) == TX_OK && delay == COMMIT_DELAY_AUTO);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_last_committer_sends_for_all),
-        cmocka_unit_test(test_a_full_batch_leaves),
-        cmocka_unit_test(test_the_wait_is_limited),
-        cmocka_unit_test(test_the_limit_holds_if_the_first_call_ends),
-        cmocka_unit_test(test_the_limit_holds_behind_a_batch_in_flight),
-        cmocka_unit_test(test_the_limit_holds_for_a_request_that_waits_for_no_committer),
-        cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_committer),
-        cmocka_unit_test(test_requests_that_never_wait),
-        cmocka_unit_test(test_the_last_committer_to_abort_releases_the_batch),
-        cmocka_unit_test(test_remote_commits_gather_behind_the_previous_one),
-        cmocka_unit_test(test_the_limit_holds_behind_a_remote_commit),
-        cmocka_unit_test(test_direct_and_remote_commits_do_not_wait_for_each_other),
-        cmocka_unit_test(test_remote_commits_that_never_wait),
-        cmocka_unit_test(test_auto_follows_the_load),
-        cmocka_unit_test(test_the_setting),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

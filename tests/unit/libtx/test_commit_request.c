@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "libtx/txn/commit_internal.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* In the order of enum branch_state. */
 static const char *const states[] = {"active",  "writer",    "prepared",    "unknown", "refused", "read only",
@@ -45,7 +45,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
     assert_string_equal(named, expected);
 }
 
-static void test_named(void **state)
+TEST(test_named)
 {
     static const char all[] =
         "active pid=1, writer pid=1, prepared pid=1, unknown pid=1, refused pid=1, read "
@@ -56,18 +56,10 @@ static void test_named(void **state)
         "active xid=7, writer xid=7, prepared xid=7, unknown -, refused xid=7, read "
         "only xid=7, holding xid=7, committed xid=7, rolled back xid=7, left xid=7, in doubt xid=7, ";
 
-    (void)state;
     assert_named(VERDICT_STAGED, BRANCH_DIRECT, false, all);
     assert_named(VERDICT_COMMIT, BRANCH_DIRECT, false, prepared);
     assert_named(VERDICT_ABORT, BRANCH_DIRECT, false, prepared);
     assert_named(VERDICT_COMMIT, BRANCH_REMOTE, false, remote);
     assert_named(VERDICT_ABORT, BRANCH_REMOTE, false, "");
     assert_named(VERDICT_ABORT, BRANCH_REMOTE, true, remote); /* the agent has not heard of the rollback */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_named)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "libtx/txn/commit_internal.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { LOG = 4096, BEGAN_MS = 1000000 };
 
@@ -172,21 +172,19 @@ static const struct situation situations[] = {
      "state 10: no answer within 8000 ms, see the commit timeout: nobody knows"},
 };
 
-static void test_patience(void **state)
+TEST(test_patience)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         play(&situations[i]);
 }
 
 /* The client waits only briefly for the answer to STAGED, because it can ask for the decision instead. */
-static void test_patience_with_staging(void **state)
+TEST(test_patience_with_staging)
 {
     static struct tx_client client;
     struct txn t = {.client = &client};
     const struct commit f = {.txn = &t};
 
-    (void)state;
     client.commit_timeout_ms = 8000;
     assert_int_equal(commit_phase_timeout_ms(&f, PHASE_CONFIRM), 250);
     client.commit_timeout_ms = 100;
@@ -194,7 +192,7 @@ static void test_patience_with_staging(void **state)
 }
 
 /* Only the answers of agents and coordinators come through the client's own connections. */
-static void test_who_waits_for_connections(void **state)
+TEST(test_who_waits_for_connections)
 {
     struct txn_branch branch = {.kind = BRANCH_REMOTE, .op = OP_PREPARE, .driver = &driver};
     struct txn t = {.n_branches = 1, .branches = {&branch}};
@@ -203,19 +201,9 @@ static void test_who_waits_for_connections(void **state)
     uint64_t until_ms;
     bool calling;
 
-    (void)state;
     (void)commit_wants(&f, fds, &until_ms, &calling);
     assert_true(calling);
     branch.kind = BRANCH_DIRECT;
     (void)commit_wants(&f, fds, &until_ms, &calling);
     assert_false(calling);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_patience),
-                                       cmocka_unit_test(test_patience_with_staging),
-                                       cmocka_unit_test(test_who_waits_for_connections)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

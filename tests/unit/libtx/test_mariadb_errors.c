@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/mariadb/reply.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static const enum branch_op ops[] = {OP_ASK,      OP_COMMIT_READ_ONLY, OP_PREPARE,          OP_COMMIT,
                                      OP_ROLLBACK, OP_COMMIT_PREPARED,  OP_ROLLBACK_PREPARED};
@@ -20,18 +20,16 @@ static enum branch_answer judge(enum branch_op op, unsigned error)
 }
 
 /* XAER_NOTA can mean that the branch is finished, never existed, or is held by another session. */
-static void not_found_is_never_success(void **state)
+TEST(not_found_is_never_success)
 {
-    (void)state;
     for (size_t i = 0; i < OPS; i++)
         assert_int_equal(judge(ops[i], MARIADB_NOTA), ANSWER_NO);
 }
 
-static void no_answer_is_not_a_refusal(void **state)
+TEST(no_answer_is_not_a_refusal)
 {
     static const unsigned lost[] = {2006, 2013, 2055, 1053, 1152, 1927, 4031, MARIADB_LATE};
 
-    (void)state;
     for (size_t i = 0; i < OPS; i++) {
         for (size_t k = 0; k < sizeof lost / sizeof lost[0]; k++)
             assert_int_equal(judge(ops[i], lost[k]), ANSWER_LOST);
@@ -39,9 +37,8 @@ static void no_answer_is_not_a_refusal(void **state)
     assert_int_equal(branch_next(OP_PREPARE, judge(OP_PREPARE, 1927)), BRANCH_UNKNOWN);
 }
 
-static void a_deadlock_is_rolled_back(void **state)
+TEST(a_deadlock_is_rolled_back)
 {
-    (void)state;
     assert_int_equal(branch_next(OP_PREPARE, judge(OP_PREPARE, 1213)), BRANCH_REFUSED);
     assert_int_equal(judge(OP_ROLLBACK, MARIADB_RB_DEADLOCK), ANSWER_YES);
     assert_int_equal(judge(OP_COMMIT_PREPARED, MARIADB_RB_DEADLOCK), ANSWER_NO);
@@ -49,9 +46,8 @@ static void a_deadlock_is_rolled_back(void **state)
 }
 
 /* A prepared branch that its session cannot finish is left to the agents. */
-static void leaves_what_it_cannot_finish(void **state)
+TEST(leaves_what_it_cannot_finish)
 {
-    (void)state;
     assert_int_equal(branch_next(OP_COMMIT_PREPARED, judge(OP_COMMIT_PREPARED, 0)), BRANCH_COMMITTED);
     assert_int_equal(branch_next(OP_COMMIT_PREPARED, judge(OP_COMMIT_PREPARED, MARIADB_NOTA)), BRANCH_LEFT);
     assert_int_equal(branch_next(OP_ROLLBACK_PREPARED, judge(OP_ROLLBACK_PREPARED, MARIADB_NOTA)), BRANCH_LEFT);
@@ -69,9 +65,8 @@ static void assert_reported(unsigned error, const char *text, const char *messag
     assert_string_equal(e.msg, message);
 }
 
-static void names_the_remedy(void **state)
+TEST(names_the_remedy)
 {
-    (void)state;
     assert_reported(1142, "INSERT command denied",
                     "bank_b: prepare: 1142 INSERT command denied; run sql/setup-mariadb.sql or setup-mysql.sql "
                     "with the connection's user "
@@ -86,15 +81,4 @@ static void names_the_remedy(void **state)
                     "bank_b: the server had rolled the branch back, as it does for a deadlock: 1213 Deadlock "
                     "found");
     assert_reported(MARIADB_LATE, "no answer within 4 s", "bank_b: prepare: no answer within 4 s");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(not_found_is_never_success), cmocka_unit_test(no_answer_is_not_a_refusal),
-        cmocka_unit_test(a_deadlock_is_rolled_back),  cmocka_unit_test(leaves_what_it_cannot_finish),
-        cmocka_unit_test(names_the_remedy),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,6 +20,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/client/options.h"
+#include "tests/lib/test.h"
 
 typedef int create_function(tx_client **out, const void *options, struct tx_error *error);
 create_function tx_client_open, tx_client_open_2, tx_client_new;
@@ -61,14 +62,13 @@ static void assert_has_released_options(const tx_client *client)
     assert_true(client->parallel);
 }
 
-static void test_a_released_struct_is_read_to_its_end_and_no_further(void **state)
+TEST(test_a_released_struct_is_read_to_its_end_and_no_further)
 {
     create_function *const symbols[] = {tx_client_open, tx_client_open_2, tx_client_new};
     struct released_options *options = place_before_unreadable_page();
     tx_client *client;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(sizeof released, OPTIONS_FIRST_SIZE);
     assert_int_equal(tx_client_new(&client, options, &e), TX_OK);
     assert_has_released_options(client);
@@ -84,13 +84,12 @@ static void test_a_released_struct_is_read_to_its_end_and_no_further(void **stat
     }
 }
 
-static void test_a_later_struct_must_leave_its_own_options_unset(void **state)
+TEST(test_a_later_struct_must_leave_its_own_options_unset)
 {
     struct later_options options = {0};
     tx_client *client;
     struct tx_error e;
 
-    (void)state;
     memcpy(&options, &released, sizeof released);
     assert_int_equal(tx_client_create(&client, &options.known, sizeof options, 2, 0, &e), TX_OK);
     assert_has_released_options(client);
@@ -104,23 +103,21 @@ static void test_a_later_struct_must_leave_its_own_options_unset(void **state)
     }
 }
 
-static void test_no_struct_was_ever_smaller(void **state)
+TEST(test_no_struct_was_ever_smaller)
 {
     struct tx_client_options filled;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(options_read(&filled, &released, sizeof released - 1, &e), TX_EINVAL);
     assert_non_null(strstr(e.msg, "pass the size of struct tx_client_options"));
 }
 
-static void test_the_defaults_and_the_environment(void **state)
+TEST(test_the_defaults_and_the_environment)
 {
     const struct tx_client_options given = {.coordinators = "", .parallel_commit = -1};
     struct tx_client_options o;
     struct tx_error e;
 
-    (void)state;
     setenv("ASSENT_COORDINATORS", "", 1);
     unsetenv("ASSENT_PARALLEL_COMMIT");
     assert_int_equal(options_read(&o, NULL, 0, &e), TX_OK);
@@ -145,7 +142,7 @@ static void test_the_defaults_and_the_environment(void **state)
     unsetenv("ASSENT_PARALLEL_COMMIT");
 }
 
-static void test_milliseconds_stay_in_their_range(void **state)
+TEST(test_milliseconds_stay_in_their_range)
 {
     const struct client_option option = {.name = "nap_ms",
                                          .type = OPTION_MILLISECONDS,
@@ -160,7 +157,6 @@ static void test_milliseconds_stay_in_their_range(void **state)
     } cases[] = {{0, "", 50}, {10, "x", 10}, {99, "", 99},  {9, "", 0},    {100, "", 0},  {0, "10", 10},
                  {0, "9", 0}, {0, "100", 0}, {0, "20s", 0}, {0, "-20", 0}, {0, " 20", 0}, {0, "4294967316", 0}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         unsigned field = cases[i].given;
         struct tx_error e;
@@ -174,17 +170,4 @@ static void test_milliseconds_stay_in_their_range(void **state)
             assert_non_null(strstr(e.msg, "from 10 to 99"));
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_released_struct_is_read_to_its_end_and_no_further),
-        cmocka_unit_test(test_a_later_struct_must_leave_its_own_options_unset),
-        cmocka_unit_test(test_no_struct_was_ever_smaller),
-        cmocka_unit_test(test_the_defaults_and_the_environment),
-        cmocka_unit_test(test_milliseconds_stay_in_their_range),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
  * gives the votes, the coordinator's answers and their order, and the expected result, requests and branch
  * states. */
 #include "libtx/txn/txn.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { BRANCHES = 2, OPS = OP_ROLLBACK_PREPARED + 1, SOON_MS = 2000 };
@@ -346,6 +346,7 @@ static void plays_a_row(void **state)
     txn_free(t);
     tx_client_close(client);
 }
+TEST_ROWS(rows, plays_a_row);
 
 /* Fallback to an ordinary commit */
 
@@ -372,34 +373,42 @@ static void goes(struct tx_client *client, enum branch_kind kind, const struct b
     tx_client_close(client);
 }
 
-static void goes_the_classic_way_where_it_is_off(void **state)
+FIXTURE(open_kit)
 {
-    (void)state;
+    kit = kit_start(decide);
+}
+
+FIXTURE(close_kit)
+{
+    kit_stop(kit);
+}
+
+SUITE(.open = open_kit, .close = close_kit);
+
+TEST(goes_the_classic_way_where_it_is_off)
+{
     begin(NULL);
     goes(open_client(-1), BRANCH_DIRECT, &named, "C");
 }
 
 /* MariaDB's sessions must finish their branches themselves. */
-static void goes_the_classic_way_with_another_kind(void **state)
+TEST(goes_the_classic_way_with_another_kind)
 {
-    (void)state;
     begin(NULL);
     goes(open_client(1), BRANCH_DIRECT, &nameless, "C");
 }
 
-static void goes_the_classic_way_with_a_remote_branch(void **state)
+TEST(goes_the_classic_way_with_a_remote_branch)
 {
-    (void)state;
     begin(NULL);
     goes(open_client(1), BRANCH_REMOTE, &nameless, "C");
 }
 
 /* With TXN_COMPLETED, the caller must be able to read its own writes. */
-static void goes_the_classic_way_to_completion(void **state)
+TEST(goes_the_classic_way_to_completion)
 {
     struct tx_client *client;
 
-    (void)state;
     begin(NULL);
     client = open_client(1);
     commit(client, TXN_COMPLETED, BRANCH_DIRECT, &named);
@@ -407,49 +416,44 @@ static void goes_the_classic_way_to_completion(void **state)
     tx_client_close(client);
 }
 
-static void goes_the_classic_way_alone(void **state)
+TEST(goes_the_classic_way_alone)
 {
-    (void)state;
     begin(NULL);
     goes(open_client(1), BRANCH_DIRECT, NULL, "C");
 }
 
 /* The backend is unknown in a connection's first transaction, and behind a pooler. */
-static void goes_the_classic_way_without_a_backend(void **state)
+TEST(goes_the_classic_way_without_a_backend)
 {
-    (void)state;
     begin(NULL);
     links[1].session = "";
     goes(open_client(1), BRANCH_DIRECT, &named, "C");
 }
 
 /* A read-only branch is never prepared, so recovery would find it missing and abort. */
-static void goes_the_classic_way_where_a_branch_may_only_read(void **state)
+TEST(goes_the_classic_way_where_a_branch_may_only_read)
 {
     struct tx_client *client;
 
-    (void)state;
     begin(NULL);
     client = open_client(1);
     client_note_write(client, "b1", false);
     goes(client, BRANCH_DIRECT, &named, "C");
 }
 
-static void is_off_by_default(void **state)
+TEST(is_off_by_default)
 {
-    (void)state;
     begin(NULL);
     goes(open_client(0), BRANCH_DIRECT, &named, "C");
 }
 
-static void is_switched_on_by_the_environment(void **state)
+TEST(is_switched_on_by_the_environment)
 {
     const struct tx_client_options o = {.coordinators = kit->address, .insecure = 1};
     struct tx_client_options wrong = o;
     struct tx_client *client;
     struct tx_error e;
 
-    (void)state;
     begin(NULL);
     setenv("ASSENT_PARALLEL_COMMIT", "on", 1);
     goes(open_client(0), BRANCH_DIRECT, &named, "SC");
@@ -467,14 +471,13 @@ static void is_switched_on_by_the_environment(void **state)
 }
 
 /* A request that was never sent cannot have been staged, so a rollback is safe. */
-static void rolls_back_what_nobody_was_asked(void **state)
+TEST(rolls_back_what_nobody_was_asked)
 {
     static const struct row cases[] = {{.votes = "yy", .says = "--a"}, {.votes = "yl", .says = "--a"}};
     struct tx_client *client;
     struct tx_error e;
     struct txn *t;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         begin(&cases[i]);
         client = open_client(1);
@@ -493,9 +496,8 @@ static void rolls_back_what_nobody_was_asked(void **state)
 }
 
 /* A client that is closed right after a commit sends the final COMMIT first. */
-static void sends_commit_before_the_session_is_closed(void **state)
+TEST(sends_commit_before_the_session_is_closed)
 {
-    (void)state;
     for (int i = 0; i < 50; i++) {
         struct tx_client *client;
 
@@ -525,7 +527,7 @@ static void *goes_away(void *arg)
 
 /* Once the request is sent, the transaction may be staged and agents may commit it. So the client must not roll
  * back, even if the coordinator then becomes unreachable. */
-static void what_may_be_staged_is_in_doubt(void **state)
+TEST(what_may_be_staged_is_in_doubt)
 {
     static const struct row unanswered = {.votes = "yy", .says = "---"};
     struct tx_client *client;
@@ -533,7 +535,6 @@ static void what_may_be_staged_is_in_doubt(void **state)
     pthread_t thread;
     struct txn *t;
 
-    (void)state;
     begin(&unanswered);
     client = open_client(1);
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
@@ -649,43 +650,41 @@ static void resends_until_answered(void **state)
     assert_int_equal(decides_asked(), asked);
     tx_client_close(client);
 }
+TEST_ROWS(resend_rows, resends_until_answered);
 
 /* An answered request leaves the list of resends, even though nobody waited for the answer. */
-static void does_not_resend_an_answered_request(void **state)
+TEST(does_not_resend_an_answered_request)
 {
     static const struct row well = {.votes = "yy", .says = "sc-", .rc = TX_OK};
     unsigned asked = decides_asked();
     struct txid id;
     struct tx_client *client = ends(&well, &id);
 
-    (void)state;
     assert_true(stops_resending(client, &id));
     usleep(400000);
     assert_int_equal(decides_asked(), asked + 2);
     tx_client_close(client);
 }
 
-static void asks_once_more_when_it_is_closed(void **state)
+TEST(asks_once_more_when_it_is_closed)
 {
     const struct resend_row *r = &resend_rows[0];
     struct txid id;
     struct tx_client *client = ends(&r->unanswered, &id);
     unsigned asked = decides_asked();
 
-    (void)state;
     now_plays(&r->answered);
     tx_client_close(client);
     assert_true(decides_asked() > asked);
 }
 
 /* Closing a client waits in resends_drain(). Without a deadline, only the answer can end the wait. */
-static void settling_ends_with_the_answer(void **state)
+TEST(settling_ends_with_the_answer)
 {
     const struct resend_row *r = &resend_rows[0];
     struct txid id;
     struct tx_client *client = ends(&r->unanswered, &id);
 
-    (void)state;
     now_plays(&r->answered);
     resends_drain(&client->session.resends, UINT64_MAX);
     assert_int_equal(resends_verdict(&client->session.resends, &id), VERDICT_NONE);
@@ -693,7 +692,7 @@ static void settling_ends_with_the_answer(void **state)
 }
 
 /* The list of unanswered requests is bounded and keeps the newest. */
-static void limits_the_list_of_resends(void **state)
+TEST(limits_the_list_of_resends)
 {
     static const struct row mute = {.votes = "yy", .says = "---"};
     struct wire_message m = {.type = WIRE_DECIDE,
@@ -701,7 +700,6 @@ static void limits_the_list_of_resends(void **state)
     struct resends *pending;
     struct tx_client *client;
 
-    (void)state;
     begin(&mute);
     client = open_client(1);
     pending = &client->session.resends;
@@ -718,54 +716,4 @@ static void limits_the_list_of_resends(void **state)
     m.decide.id.sequence = 50;
     assert_int_equal(resends_verdict(pending, &m.decide.id), VERDICT_NONE);
     tx_client_close(client);
-}
-
-static int open_kit(void **state)
-{
-    (void)state;
-    kit = kit_start(decide);
-    return 0;
-}
-
-static int close_kit(void **state)
-{
-    (void)state;
-    kit_stop(kit);
-    return 0;
-}
-
-int main(void)
-{
-    const struct CMUnitTest others[] = {
-        cmocka_unit_test(goes_the_classic_way_where_it_is_off),
-        cmocka_unit_test(goes_the_classic_way_with_another_kind),
-        cmocka_unit_test(goes_the_classic_way_with_a_remote_branch),
-        cmocka_unit_test(goes_the_classic_way_to_completion),
-        cmocka_unit_test(goes_the_classic_way_alone),
-        cmocka_unit_test(goes_the_classic_way_without_a_backend),
-        cmocka_unit_test(goes_the_classic_way_where_a_branch_may_only_read),
-        cmocka_unit_test(is_off_by_default),
-        cmocka_unit_test(is_switched_on_by_the_environment),
-        cmocka_unit_test(rolls_back_what_nobody_was_asked),
-        cmocka_unit_test(sends_commit_before_the_session_is_closed),
-        cmocka_unit_test(what_may_be_staged_is_in_doubt),
-        cmocka_unit_test(does_not_resend_an_answered_request),
-        cmocka_unit_test(asks_once_more_when_it_is_closed),
-        cmocka_unit_test(settling_ends_with_the_answer),
-        cmocka_unit_test(limits_the_list_of_resends),
-    };
-    enum {
-        ROWS = sizeof rows / sizeof *rows,
-        RESEND_ROWS = sizeof resend_rows / sizeof *resend_rows,
-        OTHERS = sizeof others / sizeof *others,
-    };
-    struct CMUnitTest tests[ROWS + RESEND_ROWS + OTHERS];
-
-    for (size_t i = 0; i < ROWS; i++)
-        tests[i] = (struct CMUnitTest){rows[i].name, plays_a_row, NULL, NULL, (void *)&rows[i]};
-    for (size_t i = 0; i < RESEND_ROWS; i++)
-        tests[ROWS + i] = (struct CMUnitTest){resend_rows[i].name, resends_until_answered, NULL, NULL,
-                                              (void *)&resend_rows[i]};
-    memcpy(tests + ROWS + RESEND_ROWS, others, sizeof others);
-    return cmocka_run_group_tests(tests, open_kit, close_kit);
 }

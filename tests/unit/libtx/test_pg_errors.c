@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/query.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static struct pg_response tag(const char *text)
 {
@@ -29,9 +29,8 @@ static enum branch_answer judge(enum branch_op op, struct pg_response r)
     return pg_judge(op, &r);
 }
 
-static void votes_yes_on_the_exact_tag_alone(void **state)
+TEST(votes_yes_on_the_exact_tag_alone)
 {
-    (void)state;
     assert_int_equal(judge(OP_PREPARE, tag("PREPARE TRANSACTION")), ANSWER_YES);
     assert_int_equal(judge(OP_PREPARE, tag("ROLLBACK")), ANSWER_NO);
     assert_int_equal(judge(OP_PREPARE, tag("PREPARE")), ANSWER_NO);
@@ -44,13 +43,12 @@ static void votes_yes_on_the_exact_tag_alone(void **state)
 }
 
 /* A command tag counts even if the connection breaks afterwards. Without a tag the outcome is unknown. */
-static void loses_no_answer_that_came(void **state)
+TEST(loses_no_answer_that_came)
 {
     static const enum branch_op ops[] = {OP_PREPARE, OP_COMMIT, OP_COMMIT_PREPARED, OP_ROLLBACK_PREPARED,
                                          OP_ASK};
     struct pg_response r = tag("PREPARE TRANSACTION");
 
-    (void)state;
     r.lost = true;
     assert_int_equal(pg_judge(OP_PREPARE, &r), ANSWER_YES);
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
@@ -60,11 +58,10 @@ static void loses_no_answer_that_came(void **state)
     }
 }
 
-static void distinguishes_writers_from_readers(void **state)
+TEST(distinguishes_writers_from_readers)
 {
     struct pg_response r = tag("SELECT 1");
 
-    (void)state;
     r.rows = true;
     assert_int_equal(pg_judge(OP_ASK, &r), ANSWER_READ_ONLY);
     strcpy(r.column[0], "4711");
@@ -76,7 +73,7 @@ static void distinguishes_writers_from_readers(void **state)
  * If the server stopped waiting for its standby, a failover may lose the prepare or commit, so it doesn't
  * count.
  */
-static void waits_for_a_synchronous_standby(void **state)
+TEST(waits_for_a_synchronous_standby)
 {
     static const struct {
         enum branch_op op;
@@ -89,7 +86,6 @@ static void waits_for_a_synchronous_standby(void **state)
     };
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct pg_response r = tag(rows[i].tag);
 
@@ -100,9 +96,8 @@ static void waits_for_a_synchronous_standby(void **state)
     }
 }
 
-static void finishes_prepared_branches(void **state)
+TEST(finishes_prepared_branches)
 {
-    (void)state;
     assert_int_equal(judge(OP_COMMIT_PREPARED, tag("COMMIT PREPARED")), ANSWER_YES);
     assert_int_equal(judge(OP_ROLLBACK_PREPARED, tag("ROLLBACK PREPARED")), ANSWER_YES);
     assert_int_equal(judge(OP_COMMIT_PREPARED, failure("55000", "is busy")), ANSWER_BUSY);
@@ -115,9 +110,8 @@ static void finishes_prepared_branches(void **state)
     assert_int_equal(judge(OP_PREPARE, failure("55000", "prepared transactions are disabled")), ANSWER_NO);
 }
 
-static void names_a_remedy(void **state)
+TEST(names_a_remedy)
 {
-    (void)state;
     assert_non_null(strstr(pg_remedy(OP_PREPARE, "55000"), "max_prepared_transactions"));
     assert_non_null(strstr(pg_remedy(OP_PREPARE, "53200"), "max_prepared_transactions"));
     assert_non_null(strstr(pg_remedy(OP_PREPARE, "0A000"), "temporary"));
@@ -129,23 +123,21 @@ static void names_a_remedy(void **state)
     assert_null(pg_remedy(OP_PREPARE, "22012"));
 }
 
-static void sends_writers_to_the_foreign_server(void **state)
+TEST(sends_writers_to_the_foreign_server)
 {
     struct pg_response r =
         failure("0A000", "cannot PREPARE a transaction that has operated on postgres_fdw foreign tables");
     struct tx_error e;
 
-    (void)state;
     pg_explain(&e, "bank_a", OP_PREPARE, &r);
     assert_non_null(strstr(e.msg, "the foreign table's own server"));
 }
 
-static void explains_cause_and_remedy(void **state)
+TEST(explains_cause_and_remedy)
 {
     struct pg_response r = failure("40001", "could not serialize access due to concurrent update");
     struct tx_error e;
 
-    (void)state;
     pg_explain(&e, "bank_a", OP_PREPARE, &r);
     assert_int_equal(e.code, TX_EROLLBACK);
     assert_string_equal(e.msg,
@@ -164,9 +156,8 @@ static void explains_cause_and_remedy(void **state)
 }
 
 /* An unknown outcome must become neither success nor failure. */
-static void keeps_the_unknown_unknown(void **state)
+TEST(keeps_the_unknown_unknown)
 {
-    (void)state;
     assert_int_equal(branch_next(OP_PREPARE, ANSWER_LOST), BRANCH_UNKNOWN);
     assert_int_equal(branch_next(OP_COMMIT, ANSWER_LOST), BRANCH_IN_DOUBT);
     assert_int_equal(branch_next(OP_STATUS, ANSWER_LOST), BRANCH_IN_DOUBT);
@@ -176,9 +167,8 @@ static void keeps_the_unknown_unknown(void **state)
     assert_int_equal(branch_next(OP_COMMIT_PREPARED, ANSWER_BUSY), BRANCH_PREPARED);
 }
 
-static void moves_on_known_answers(void **state)
+TEST(moves_on_known_answers)
 {
-    (void)state;
     assert_int_equal(branch_next(OP_ASK, ANSWER_YES), BRANCH_WRITER);
     assert_int_equal(branch_next(OP_ASK, ANSWER_READ_ONLY), BRANCH_ACTIVE);
     assert_int_equal(branch_next(OP_ASK, ANSWER_LOST), BRANCH_ROLLED_BACK);
@@ -192,22 +182,4 @@ static void moves_on_known_answers(void **state)
     assert_int_equal(branch_next(OP_ROLLBACK, ANSWER_LOST), BRANCH_ROLLED_BACK);
     assert_int_equal(branch_next(OP_COMMIT_PREPARED, ANSWER_YES), BRANCH_COMMITTED);
     assert_int_equal(branch_next(OP_ROLLBACK_PREPARED, ANSWER_YES), BRANCH_ROLLED_BACK);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(votes_yes_on_the_exact_tag_alone),
-        cmocka_unit_test(loses_no_answer_that_came),
-        cmocka_unit_test(distinguishes_writers_from_readers),
-        cmocka_unit_test(waits_for_a_synchronous_standby),
-        cmocka_unit_test(finishes_prepared_branches),
-        cmocka_unit_test(names_a_remedy),
-        cmocka_unit_test(sends_writers_to_the_foreign_server),
-        cmocka_unit_test(explains_cause_and_remedy),
-        cmocka_unit_test(keeps_the_unknown_unknown),
-        cmocka_unit_test(moves_on_known_answers),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,25 +2,23 @@
 #include <string.h>
 
 #include "libtx/postgresql/guard.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
-static void test_row_with_nulls_and_quotes(void **state)
+TEST(test_row_with_nulls_and_quotes)
 {
     static const char *const expected[] = {"742", "", "ANY 1 (a, \"b\")", "", "c:\\", "t"};
     struct pg_response r = {.rows = false};
 
-    (void)state;
     assert_true(guard_read_row("(742,,\"ANY 1 (a, \"\"b\"\")\",\"\",\"c:\\\\\",t)", &r));
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++)
         assert_string_equal(r.column[i], expected[i]);
 }
 
-static void test_long_field_is_cut(void **state)
+TEST(test_long_field_is_cut)
 {
     struct pg_response r = {.rows = false};
     char value[200] = "(";
 
-    (void)state;
     memset(value + 1, 'x', 150);
     strcat(value, ",next)");
     assert_true(guard_read_row(value, &r));
@@ -28,12 +26,11 @@ static void test_long_field_is_cut(void **state)
     assert_string_equal(r.column[1], "next");
 }
 
-static void test_other_values_are_no_row(void **state)
+TEST(test_other_values_are_no_row)
 {
     static const char *const values[] = {
         "", "1", "(", "()", "(1)", "(1,2", "(1,\"2)", "(1,2) ", "(,,,,,,,,,,,,,,,,,,,,)"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         struct pg_response r = {.rows = false};
 
@@ -42,9 +39,8 @@ static void test_other_values_are_no_row(void **state)
     }
 }
 
-static void test_fate_needs_this_branch(void **state)
+TEST(test_fate_needs_this_branch)
 {
-    (void)state;
     assert_int_equal(guard_read_fate("g.1", "g.1 committed"), PG_COMMITTED);
     assert_int_equal(guard_read_fate("g.1", "g.1 rolled back"), PG_OVERRUN);
     assert_int_equal(guard_read_fate("g.1", "g.12 rolled back"), PG_UNKNOWN);
@@ -53,23 +49,11 @@ static void test_fate_needs_this_branch(void **state)
 }
 
 /* A cancel request can hit the guard itself, so the rollback must check again. */
-static void test_cancelled_guard_has_not_passed(void **state)
+TEST(test_cancelled_guard_has_not_passed)
 {
     char sql[CONN_SQL_SIZE];
 
-    (void)state;
     assert_int_equal(guard_read_error("57014"), FOUND_NOTHING);
     assert_false(guard_rollback_sql("g.1", false, guard_read_error("57014"), sql));
     assert_true(guard_rollback_sql("g.1", false, guard_read_error("23505"), sql));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_row_with_nulls_and_quotes),      cmocka_unit_test(test_long_field_is_cut),
-        cmocka_unit_test(test_other_values_are_no_row),        cmocka_unit_test(test_fate_needs_this_branch),
-        cmocka_unit_test(test_cancelled_guard_has_not_passed),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/track.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* Tracks these results. Each is a command tag, or "!" and the SQLSTATE of an error. */
 static struct pg_track after(const char *const *results, bool in_block)
@@ -29,17 +29,15 @@ static void assert_fate(struct pg_track t, enum pg_block status, enum pg_fate wa
     assert_int_equal(pg_track_fate(&t, status), want);
 }
 
-static void holds_what_was_not_ended(void **state)
+TEST(holds_what_was_not_ended)
 {
-    (void)state;
     assert_fate(AFTER("BEGIN", "UPDATE 1", "", "SAVEPOINT", "RELEASE"), BLOCK_OPEN, PG_HELD);
     assert_fate(AFTER("!22012"), BLOCK_FAILED, PG_HELD);
     assert_fate(AFTER("!22012", "ROLLBACK"), BLOCK_NONE, PG_ROLLED_BACK);
 }
 
-static void knows_a_rollback_from_one_to_a_savepoint(void **state)
+TEST(knows_a_rollback_from_one_to_a_savepoint)
 {
-    (void)state;
     assert_fate(AFTER("ROLLBACK", "BEGIN"), BLOCK_OPEN, PG_ROLLED_BACK);
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), BLOCK_NONE, PG_ROLLED_BACK);
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), BLOCK_OPEN, PG_DOUBTFUL);
@@ -49,12 +47,11 @@ static void knows_a_rollback_from_one_to_a_savepoint(void **state)
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "BEGIN", "!22012"), BLOCK_FAILED, PG_ROLLED_BACK);
 }
 
-static void trusts_the_marker_unless_it_can_be_gone(void **state)
+TEST(trusts_the_marker_unless_it_can_be_gone)
 {
     struct pg_track plain = AFTER("SAVEPOINT", "ROLLBACK"), reset = AFTER("SAVEPOINT", "RESET", "ROLLBACK"),
                     both = AFTER("SAVEPOINT", "RESET", "ROLLBACK", "BEGIN"), block = IN_BLOCK_AFTER("ROLLBACK");
 
-    (void)state;
     assert_int_equal(pg_track_marked(&plain, true), PG_HELD);
     assert_int_equal(pg_track_marked(&plain, false), PG_ROLLED_BACK);
     assert_int_equal(pg_track_marked(&reset, false), PG_HELD);
@@ -64,9 +61,8 @@ static void trusts_the_marker_unless_it_can_be_gone(void **state)
 }
 
 /* The first end of the transaction counts, whatever follows. */
-static void remembers_how_it_ended(void **state)
+TEST(remembers_how_it_ended)
 {
-    (void)state;
     assert_fate(AFTER("COMMIT"), BLOCK_NONE, PG_COMMITTED);
     assert_fate(AFTER("COMMIT", "BEGIN", "ROLLBACK", "BEGIN"), BLOCK_OPEN, PG_COMMITTED);
     assert_fate(AFTER("ROLLBACK", "BEGIN", "COMMIT"), BLOCK_NONE, PG_ROLLED_BACK);
@@ -75,48 +71,44 @@ static void remembers_how_it_ended(void **state)
     assert_fate(AFTER("UPDATE 1"), BLOCK_NONE, PG_UNKNOWN); /* its end was not seen */
 }
 
-static void knows_a_commit_that_failed(void **state)
+TEST(knows_a_commit_that_failed)
 {
-    (void)state;
     assert_fate(AFTER("!23505"), BLOCK_NONE, PG_ROLLED_BACK);
     assert_fate(AFTER("!23505", "BEGIN", "INSERT 0 1"), BLOCK_OPEN, PG_ROLLED_BACK);
     assert_fate(AFTER("!23505", "BEGIN", "COMMIT"), BLOCK_NONE, PG_ROLLED_BACK);
 }
 
-static void knows_a_lost_session(void **state)
+TEST(knows_a_lost_session)
 {
     struct pg_track held = AFTER("UPDATE 1"), committed = AFTER("COMMIT");
 
-    (void)state;
     pg_track_lost(&held);
     pg_track_lost(&committed);
     assert_fate(held, BLOCK_OPEN, PG_ROLLED_BACK);
     assert_fate(committed, BLOCK_OPEN, PG_COMMITTED);
 }
 
-static void knows_writers(void **state)
+TEST(knows_writers)
 {
     static const char *const wrote[] = {"INSERT 0 1", "UPDATE 20", "DELETE 3", "MERGE 10"};
     static const char *const read[] = {"INSERT 0 0", "UPDATE 0", "SELECT 5", "UPDATE", "SET", "COPY 5"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof wrote / sizeof *wrote; i++)
         assert_true(AFTER(wrote[i], "SELECT 1").wrote);
     for (size_t i = 0; i < sizeof read / sizeof *read; i++)
         assert_false(AFTER(read[i]).wrote);
 }
 
-static void keeps_the_first_error(void **state)
+TEST(keeps_the_first_error)
 {
     struct pg_track t = AFTER("!22012", "!25P02");
 
-    (void)state;
     assert_string_equal(t.sqlstate, "22012");
     assert_string_equal(t.text, "why");
 }
 
 /* Commands between BEGIN and enlisting count. Commands before BEGIN do not. */
-static void remembers_a_transaction_from_its_beginning(void **state)
+TEST(remembers_a_transaction_from_its_beginning)
 {
     static const struct {
         const char *tags[4];
@@ -129,7 +121,6 @@ static void remembers_a_transaction_from_its_beginning(void **state)
         {{"SELECT 1"}, true, false}, /* begun before the connection was watched */
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct pg_track t = {.savepoint = true};
 
@@ -144,21 +135,19 @@ static void remembers_a_transaction_from_its_beginning(void **state)
 }
 
 /* A failed COMMIT or PREPARE TRANSACTION ends the transaction, so its writes no longer count. */
-static void forgets_a_transaction_that_failed_to_commit(void **state)
+TEST(forgets_a_transaction_that_failed_to_commit)
 {
     struct pg_track t = AFTER("SAVEPOINT", "UPDATE 1", "NOTIFY", "!23505", "BEGIN");
 
-    (void)state;
     pg_track_begin(&t, true);
     assert_false(t.wrote || t.notified || t.savepoint);
 }
 
 /* A transaction without a marker that set a savepoint after it was enlisted. */
-static void does_without_a_marker(void **state)
+TEST(does_without_a_marker)
 {
     struct pg_track t = {.savepoint = false};
 
-    (void)state;
     pg_track_begin(&t, true);
     pg_track_command(&t, "SAVEPOINT");
     pg_track_command(&t, "ROLLBACK");
@@ -166,23 +155,4 @@ static void does_without_a_marker(void **state)
     assert_int_equal(pg_track_marked(&t, false), PG_HELD);
     pg_track_command(&t, "BEGIN");
     assert_int_equal(pg_track_marked(&t, false), PG_DOUBTFUL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(holds_what_was_not_ended),
-        cmocka_unit_test(knows_a_rollback_from_one_to_a_savepoint),
-        cmocka_unit_test(trusts_the_marker_unless_it_can_be_gone),
-        cmocka_unit_test(remembers_how_it_ended),
-        cmocka_unit_test(knows_a_commit_that_failed),
-        cmocka_unit_test(knows_a_lost_session),
-        cmocka_unit_test(knows_writers),
-        cmocka_unit_test(keeps_the_first_error),
-        cmocka_unit_test(remembers_a_transaction_from_its_beginning),
-        cmocka_unit_test(forgets_a_transaction_that_failed_to_commit),
-        cmocka_unit_test(does_without_a_marker),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* test_remote_exec_old_agent: an old agent rejects WIRE_EXEC_BINARY. The client falls back to WIRE_EXEC, and
  * keeps to that for the rest of the connection. */
 #include "libtx/libtx.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 static struct buf cells;
@@ -24,7 +24,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     return 1;
 }
 
-static void an_old_agent_is_asked_as_ever(void **state)
+TEST(an_old_agent_is_asked_as_ever)
 {
     struct tx_client_options o = {.application_name = "test", .insecure = 1};
     struct kit *k = kit_start(answer);
@@ -33,7 +33,6 @@ static void an_old_agent_is_asked_as_ever(void **state)
     txn_rows *rows;
     txn *t;
 
-    (void)state;
     buf_put_str(&cells, "name");
     buf_put_str(&cells, "value");
     o.coordinators = k->address;
@@ -52,11 +51,4 @@ static void an_old_agent_is_asked_as_ever(void **state)
     assert_int_equal(k->asked[WIRE_EXEC], 3);
     kit_stop(k);
     buf_release(&cells);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(an_old_agent_is_asked_as_ever)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* test_remote_exec_unanswered: a statement fails without showing whether it has ended its own branch. The table
  * has the answers of agents and coordinators of each release, and what the application must hear. */
 #include "libtx/libtx.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 #define PG_IDENTITY "7001/16384 bank"
@@ -48,12 +48,11 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     return 1;
 }
 
-static void only_a_certain_rollback_is_reported(void **state)
+TEST(only_a_certain_rollback_is_reported)
 {
     struct kit *k = kit_start(answer);
     struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
 
-    (void)state;
     for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++) {
         struct tx_client *client;
         int executed, committed;
@@ -104,7 +103,7 @@ static int locate_once(struct kit *k, const struct wire_message *in, struct wire
     return kit_error(out, TX_ENOTFOUND, NULL);
 }
 
-static void a_refused_call_whose_agent_ends_is_rolled_back(void **state)
+TEST(a_refused_call_whose_agent_ends_is_rolled_back)
 {
     const struct txn_statement statements[] = {{.resource = "bank", .text = "CALL p()"},
                                                {.resource = "other", .text = "SELECT 1"}};
@@ -113,7 +112,6 @@ static void a_refused_call_whose_agent_ends_is_rolled_back(void **state)
     struct tx_client *client;
     txn *t;
 
-    (void)state;
     old_agent = kit_start(refuse_as_unknown);
     assert_int_equal(tx_client_open(&client, &o, NULL), TX_OK);
     assert_int_equal(txn_begin(client, &t, NULL), TX_OK);
@@ -127,12 +125,4 @@ static void a_refused_call_whose_agent_ends_is_rolled_back(void **state)
     kit_stop(k);
     kit_listen(old_agent);
     kit_stop(old_agent);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(only_a_certain_rollback_is_reported),
-                                       cmocka_unit_test(a_refused_call_whose_agent_ends_is_rolled_back)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* test_remote_exec_victim: a deadlock's victim stops waiting for a statement, which then commits the branch
  * itself. */
 #include "libtx/txn/remote.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 static txn *_Atomic victim;
@@ -24,7 +24,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     return 1;
 }
 
-static void a_victim_learns_that_its_branch_committed(void **state)
+TEST(a_victim_learns_that_its_branch_committed)
 {
     struct kit *k = kit_start(answer);
     struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
@@ -32,7 +32,6 @@ static void a_victim_learns_that_its_branch_committed(void **state)
     struct tx_error e;
     txn *t;
 
-    (void)state;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     victim = t;
@@ -44,11 +43,4 @@ static void a_victim_learns_that_its_branch_committed(void **state)
     txn_free(t);
     tx_client_close(client);
     kit_stop(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_victim_learns_that_its_branch_committed)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "libtx/txn/rows.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static txn_rows *take(const struct wire_rows *w)
 {
@@ -17,12 +17,11 @@ static txn_rows *take(const struct wire_rows *w)
     return rows;
 }
 
-static void test_values(void **state)
+TEST(test_values)
 {
     struct buf cells;
     txn_rows *rows;
 
-    (void)state;
     buf_init(&cells);
     buf_put_str(&cells, "name");
     buf_put_str(&cells, "x");
@@ -42,12 +41,11 @@ static void test_values(void **state)
     buf_release(&cells);
 }
 
-static void test_lengths(void **state)
+TEST(test_lengths)
 {
     struct buf cells;
     txn_rows *rows;
 
-    (void)state;
     buf_init(&cells);
     buf_put_str(&cells, "name");
     buf_put_value(&cells, "a\0b", 3);
@@ -66,24 +64,12 @@ static void test_lengths(void **state)
 }
 
 /* Rows without columns take no room in the message, so their number can exceed INT_MAX. */
-static void test_no_count_is_negative(void **state)
+TEST(test_no_count_is_negative)
 {
     txn_rows *rows = take(&(struct wire_rows){.n_rows = UINT32_MAX, .affected = UINT64_MAX});
 
-    (void)state;
     assert_int_equal(txn_rows_count(rows), INT_MAX);
     assert_true(txn_rows_affected(rows) == LLONG_MAX);
     assert_null(txn_rows_value(rows, 0, 0));
     free(rows);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_values),
-        cmocka_unit_test(test_lengths),
-        cmocka_unit_test(test_no_count_is_negative),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

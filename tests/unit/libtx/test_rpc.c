@@ -16,7 +16,7 @@
 #include <nanomsg/reqrep.h>
 
 #include "libtx/client/rpc.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/libtx/stepped_call_kit.h"
 
@@ -132,13 +132,12 @@ static struct rpcs *start_stepped(struct rpc *rpc, const char *coordinators)
     return cs;
 }
 
-static void asks_again_when_an_answer_is_lost(void **state)
+TEST(asks_again_when_an_answer_is_lost, .tear_down = stopped_clock_end)
 {
     struct kit *k = kit_start(echo_second);
     struct rpc rpc;
     struct rpcs *cs = start_stepped(&rpc, k->address);
 
-    (void)state;
     assert_true(rpc.sent);
     stopped_clock_move(240);
     assert_false(stepped_turn(&rpc));
@@ -243,13 +242,12 @@ void freeaddrinfo(struct addrinfo *list)
 }
 
 /* A name look-up is not restarted, even if it takes longer than a coordinator may stay silent. */
-static void waits_for_a_slow_look_up(void **state)
+TEST(waits_for_a_slow_look_up)
 {
     char address[64];
     struct cut_off c = {.slow = false};
     struct tx_error e;
 
-    (void)state;
     cut_off_start(&c);
     snprintf(address, sizeof address, "tcp://coordinator.example%s", strrchr(c.address, ':'));
     assert_int_equal(ask(address, SLOW_LOOK_UP_MS + 1000, &e), TX_ETIMEOUT); /* the request was sent */
@@ -258,12 +256,11 @@ static void waits_for_a_slow_look_up(void **state)
 }
 
 /* The connection may be dead, and TCP would find out after minutes. */
-static void dials_the_silent_anew(void **state)
+TEST(dials_the_silent_anew)
 {
     struct cut_off c = {.slow = false};
     struct tx_error e;
 
-    (void)state;
     cut_off_start(&c);
     assert_int_equal(ask(c.address, 6000, &e), TX_ETIMEOUT);
     cut_off_stop(&c);
@@ -271,7 +268,7 @@ static void dials_the_silent_anew(void **state)
 }
 
 /* Sending a large statement is not restarted, even if it takes longer than an agent may stay silent. */
-static void lets_a_large_message_take_its_time(void **state)
+TEST(lets_a_large_message_take_its_time)
 {
     struct wire_message m = {.type = WIRE_EXEC, .exec = {.id = question(1).outcome.id, .branch = 1}};
     const struct wire_message *reply;
@@ -282,7 +279,6 @@ static void lets_a_large_message_take_its_time(void **state)
     struct rpc rpc;
     struct tx_error e;
 
-    (void)state;
     memset(text, 'x', LARGE);
     text[LARGE] = '\0';
     m.exec.resource = "r";
@@ -299,13 +295,12 @@ static void lets_a_large_message_take_its_time(void **state)
 }
 
 /* The client goes to the leader before a resend is due. */
-static void follows_to_the_leader(void **state)
+TEST(follows_to_the_leader, .tear_down = stopped_clock_end)
 {
     struct kit *leader = kit_start(echo), *follower = kit_start(follow);
     struct rpcs *cs;
     struct rpc rpc;
 
-    (void)state;
     follower->arg = leader->address;
     cs = start_stepped(&rpc, follower->address);
     while (!stepped_turn(&rpc) && (cs->n_servers < 2 || !channel_connected(&cs->servers[1]->channel)))
@@ -318,24 +313,22 @@ static void follows_to_the_leader(void **state)
     kit_stop(leader);
 }
 
-static void waits_for_an_election(void **state)
+TEST(waits_for_an_election)
 {
     struct kit *k = kit_start(elected_at_last);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(ask(k->address, 3000, &e), TX_OK);
     kit_stop(k);
 }
 
 /* The leader is frozen, but the other nodes still redirect to it. The client keeps asking them instead. */
-static void leaves_a_silent_leader_alone(void **state)
+TEST(leaves_a_silent_leader_alone)
 {
     struct kit *frozen = kit_start(mute), *a = kit_start(elected_in_its_place), *b = kit_start(follow);
     char list[512];
     struct tx_error e;
 
-    (void)state;
     a->arg = b->arg = frozen->address;
     snprintf(list, sizeof list, "%s,%s,%s", frozen->address, a->address, b->address);
     assert_int_equal(ask(list, 5000, &e), TX_OK);
@@ -347,7 +340,7 @@ static void leaves_a_silent_leader_alone(void **state)
 
 /* The leader is gone and the next nodes do not know the new one, so the client must try the whole list. The
  * test uses heartbeats, because outcome look-ups rotate through the nodes anyway. */
-static void asks_all_when_the_leader_is_gone(void **state)
+TEST(asks_all_when_the_leader_is_gone)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
     struct kit *old = kit_start(NULL), *k[4];
@@ -355,7 +348,6 @@ static void asks_all_when_the_leader_is_gone(void **state)
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     for (int i = 0; i < 4; i++)
         k[i] = kit_start(i < 3 ? follow : NULL);
     snprintf(list, sizeof list, "%s,%s,%s,%s,%s,%s", old->address, k[0]->address, nowhere, k[1]->address,
@@ -392,14 +384,13 @@ static void *many_asks(void *arg)
 }
 
 /* Outcome look-ups go to each coordinator in turn, because followers can answer them too. */
-static void spreads_questions_for_outcomes(void **state)
+TEST(spreads_questions_for_outcomes)
 {
     struct kit *k[3] = {kit_start(echo), kit_start(echo), kit_start(follow)};
     char list[512];
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     k[2]->arg = k[0]->address;
     snprintf(list, sizeof list, "%s,%s,%s", k[0]->address, k[1]->address, k[2]->address);
     assert_int_equal(rpcs_new(&cs, list, NULL, &e), TX_OK);
@@ -411,12 +402,11 @@ static void spreads_questions_for_outcomes(void **state)
         kit_stop(k[i]);
 }
 
-static void survives_two_who_send_it_to_each_other(void **state)
+TEST(survives_two_who_send_it_to_each_other)
 {
     struct kit *a = kit_start(follow), *b = kit_start(follow);
     struct tx_error e;
 
-    (void)state;
     a->arg = b->address;
     b->arg = a->address;
     assert_int_equal(ask(a->address, 300, &e), TX_ETIMEOUT);
@@ -426,24 +416,22 @@ static void survives_two_who_send_it_to_each_other(void **state)
     kit_stop(b);
 }
 
-static void passes_over_who_is_not_there(void **state)
+TEST(passes_over_who_is_not_there)
 {
     struct kit *k = kit_start(echo);
     char list[256];
     struct tx_error e;
 
-    (void)state;
     snprintf(list, sizeof list, "%s,%s", nowhere, k->address);
     assert_int_equal(ask(list, 3000, &e), TX_OK);
     kit_stop(k);
 }
 
-static void distinguishes_unsent_from_unanswered(void **state)
+TEST(distinguishes_unsent_from_unanswered)
 {
     struct kit *k = kit_start(mute);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(ask(nowhere, 100, &e), TX_EUNREACHABLE);
     assert_non_null(strstr(e.msg, nowhere));
     assert_non_null(strstr(e.msg, "cannot be reached"));
@@ -452,12 +440,11 @@ static void distinguishes_unsent_from_unanswered(void **state)
     kit_stop(k);
 }
 
-static void knows_passing_errors_from_final_ones(void **state)
+TEST(knows_passing_errors_from_final_ones)
 {
     struct kit *busy = kit_start(busy_at_first), *no = kit_start(refuse);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(ask(busy->address, 3000, &e), TX_OK);
     assert_int_equal(ask(no->address, 3000, &e), TX_ENOTFOUND);
     assert_int_equal(no->asked[WIRE_OUTCOME], 1);
@@ -466,12 +453,11 @@ static void knows_passing_errors_from_final_ones(void **state)
     kit_stop(no);
 }
 
-static void refuses_bad_addresses(void **state)
+TEST(refuses_bad_addresses)
 {
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, "", NULL, &e), TX_EINVAL);
     assert_int_equal(rpcs_new(&cs, " , ", NULL, &e), TX_EINVAL);
     assert_int_equal(rpcs_new(&cs, "localhost:7401", NULL, &e), TX_EINVAL);
@@ -486,14 +472,13 @@ static int unreliable(struct kit *k, const struct wire_message *in, struct wire_
     return n % 97 == 0 ? 0 : n % 4 == 0 ? 2 : 1;
 }
 
-static void gives_every_thread_its_own_answer(void **state)
+TEST(gives_every_thread_its_own_answer)
 {
     struct kit *k = kit_start(unreliable);
     pthread_t threads[THREADS];
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     for (int i = 0; i < THREADS; i++)
         pthread_create(&threads[i], NULL, many_asks, cs);
@@ -504,7 +489,7 @@ static void gives_every_thread_its_own_answer(void **state)
 }
 
 /* Calls beyond a connection's limit wait their turn, and all are answered. */
-static void keeps_within_the_limit(void **state)
+TEST(keeps_within_the_limit)
 {
     static struct rpc rpcs[MANY];
     struct kit *k = kit_start(mute);
@@ -513,7 +498,6 @@ static void keeps_within_the_limit(void **state)
     struct tx_error e;
     size_t done = 0;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (uint64_t i = 0; i < MANY; i++) {
@@ -575,7 +559,7 @@ static void await_sent(struct rpc *c, struct rpcs *cs, struct waiter *w)
 
 /* A call without a waiter does not count against OUTSTANDING_LIMIT. A call that ends unanswered frees its
  * slot. */
-static void a_call_without_a_waiter_needs_no_slot(void **state)
+TEST(a_call_without_a_waiter_needs_no_slot)
 {
     static struct rpc rpcs[OUTSTANDING_LIMIT], unawaited;
     struct kit *k = kit_start(mute);
@@ -584,7 +568,6 @@ static void a_call_without_a_waiter_needs_no_slot(void **state)
     struct waiter *w;
     struct rpcs *cs;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i < OUTSTANDING_LIMIT; i++) {
@@ -619,7 +602,7 @@ static int answer_beats(struct kit *k, const struct wire_message *in, struct wir
 }
 
 /* A heartbeat is sent at once, even when unanswered calls fill all slots and others are queued. */
-static void what_frees_others_waits_for_no_place(void **state)
+TEST(what_frees_others_waits_for_no_place)
 {
     static struct rpc rpcs[OUTSTANDING_LIMIT + 1];
     struct wire_message m = question(7), beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
@@ -628,7 +611,6 @@ static void what_frees_others_waits_for_no_place(void **state)
     struct waiter *w;
     struct rpcs *cs;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i <= OUTSTANDING_LIMIT; i++) {
@@ -648,7 +630,7 @@ static void what_frees_others_waits_for_no_place(void **state)
 
 /* A call without a waiter that starts while the coordinator is down is sent as soon as there is a
  * connection. */
-static void a_call_without_a_waiter_is_sent_on_connect(void **state)
+TEST(a_call_without_a_waiter_is_sent_on_connect)
 {
     struct kit *k = kit_start(echo);
     struct wire_message m = question(7);
@@ -657,7 +639,6 @@ static void a_call_without_a_waiter_is_sent_on_connect(void **state)
     struct waiter *w;
     struct rpcs *cs;
 
-    (void)state;
     kit_silence(k);
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
@@ -677,14 +658,13 @@ static void a_call_without_a_waiter_is_sent_on_connect(void **state)
 
 /* Nodes come and go over the years, so the client drops those that are neither configured nor listed any
  * more. */
-static void forgets_who_is_gone(void **state)
+TEST(forgets_who_is_gone)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION}, m = question(2);
     struct kit *first = kit_start(lead_many), *second = kit_start(echo);
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, first->address, NULL, &e), TX_OK);
     for (int i = 0; i < 3 * COORDINATOR_LIMIT; i++)
         assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
@@ -702,32 +682,4 @@ static void forgets_who_is_gone(void **state)
     assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
     rpcs_free(cs);
     kit_stop(first);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(asks_again_when_an_answer_is_lost, stopped_clock_end),
-        cmocka_unit_test(dials_the_silent_anew),
-        cmocka_unit_test(waits_for_a_slow_look_up),
-        cmocka_unit_test(lets_a_large_message_take_its_time),
-        cmocka_unit_test_teardown(follows_to_the_leader, stopped_clock_end),
-        cmocka_unit_test(waits_for_an_election),
-        cmocka_unit_test(spreads_questions_for_outcomes),
-        cmocka_unit_test(leaves_a_silent_leader_alone),
-        cmocka_unit_test(asks_all_when_the_leader_is_gone),
-        cmocka_unit_test(survives_two_who_send_it_to_each_other),
-        cmocka_unit_test(passes_over_who_is_not_there),
-        cmocka_unit_test(distinguishes_unsent_from_unanswered),
-        cmocka_unit_test(knows_passing_errors_from_final_ones),
-        cmocka_unit_test(refuses_bad_addresses),
-        cmocka_unit_test(gives_every_thread_its_own_answer),
-        cmocka_unit_test(keeps_within_the_limit),
-        cmocka_unit_test(a_call_without_a_waiter_needs_no_slot),
-        cmocka_unit_test(what_frees_others_waits_for_no_place),
-        cmocka_unit_test(a_call_without_a_waiter_is_sent_on_connect),
-        cmocka_unit_test(forgets_who_is_gone),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "libtx/client/rpc.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 static int mute(struct kit *k, const struct wire_message *in, struct wire_message *out)
@@ -64,7 +64,7 @@ static void end_decisions(struct rpc *rpcs, size_t n, struct rpcs *cs, struct wa
 enum { TOGETHER = 40 };
 
 /* While the first request is in flight, the others accumulate and then go in one message. */
-static void decisions_go_together(void **state)
+TEST(decisions_go_together)
 {
     static struct rpc rpcs[TOGETHER];
     struct kit *k = kit_start(mute);
@@ -72,7 +72,6 @@ static void decisions_go_together(void **state)
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     start_decisions(rpcs, TOGETHER, k, cs, w);
@@ -94,7 +93,7 @@ static int loses_the_first(struct kit *k, const struct wire_message *in, struct 
 }
 
 /* An unanswered request delays the others for a few milliseconds only, not until it is resent. */
-static void a_lost_decision_holds_up_no_other(void **state)
+TEST(a_lost_decision_holds_up_no_other)
 {
     static struct rpc rpcs[4];
     struct kit *k = kit_start(loses_the_first);
@@ -103,7 +102,6 @@ static void a_lost_decision_holds_up_no_other(void **state)
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     start_decisions(rpcs, 4, k, cs, w);
@@ -117,7 +115,7 @@ static void a_lost_decision_holds_up_no_other(void **state)
 }
 
 /* A call that is ended while it waits for its batch is never sent. */
-static void gathered_calls_can_be_ended(void **state)
+TEST(gathered_calls_can_be_ended)
 {
     static struct rpc rpcs[4];
     struct kit *k = kit_start(mute);
@@ -125,7 +123,6 @@ static void gathered_calls_can_be_ended(void **state)
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     start_decisions(rpcs, 4, k, cs, w);
@@ -136,15 +133,4 @@ static void gathered_calls_can_be_ended(void **state)
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
     kit_stop(k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(decisions_go_together),
-        cmocka_unit_test(a_lost_decision_holds_up_no_other),
-        cmocka_unit_test(gathered_calls_can_be_ended),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

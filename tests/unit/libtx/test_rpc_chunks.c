@@ -7,7 +7,7 @@
 
 #include "libtx/client/rpc.h"
 #include "participant/agent/chunks.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 enum { CALLS = 3, LARGE = 3 * CHUNK_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };
@@ -157,9 +157,8 @@ static void resend(int i)
     assert_false(rpc_step(&client.rpc[i]));
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&agent, 0, sizeof agent);
     memset(&client, 0, sizeof client);
     agent.copies = 1;
@@ -172,12 +171,10 @@ static int set_up(void **state)
     client.waiter = rpcs_waiter_take(client.rpcs);
     assert_non_null(client.waiter);
     client.deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     for (int i = 0; i < CALLS; i++)
         rpc_end(&client.rpc[i]);
     rpcs_waiter_give(client.rpcs, client.waiter);
@@ -185,12 +182,13 @@ static int tear_down(void **state)
     channel_close(&agent.channel);
     chunk_store_expire(&agent.chunk_store, UINT64_MAX);
     unlink(agent.address + strlen("ipc://"));
-    return rmdir(agent.dir);
+    assert_int_equal(rmdir(agent.dir), 0);
 }
 
-static void small_calls_pass_between_parts(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(small_calls_pass_between_parts)
 {
-    (void)state;
     start(0, LARGE);
     expect("aR aP");
     start(1, SMALL);
@@ -206,9 +204,8 @@ static void small_calls_pass_between_parts(void **state)
     assert_int_equal(agent.chunk_store.bytes, 0);
 }
 
-static void large_calls_take_turns(void **state)
+TEST(large_calls_take_turns)
 {
-    (void)state;
     start(0, LARGE);
     start(1, LARGE - 1);
     expect("aR bR");
@@ -219,9 +216,8 @@ static void large_calls_take_turns(void **state)
     assert_echoed(1, LARGE - 1);
 }
 
-static void duplicate_answers_cause_no_requests(void **state)
+TEST(duplicate_answers_cause_no_requests)
 {
-    (void)state;
     agent.copies = 2;
     start(0, LARGE);
     expect("aR aP aP aP aR aG aG aG aD");
@@ -236,9 +232,8 @@ static void lose_answer(const char *request)
     resend(0);
 }
 
-static void only_the_lost_part_is_resent(void **state)
+TEST(only_the_lost_part_is_resent)
 {
-    (void)state;
     start(0, LARGE);
     expect("aR aP");
     lose_answer("aP");
@@ -248,9 +243,8 @@ static void only_the_lost_part_is_resent(void **state)
     assert_echoed(0, LARGE);
 }
 
-static void a_forgotten_statement_is_sent_again(void **state)
+TEST(a_forgotten_statement_is_sent_again)
 {
-    (void)state;
     start(0, LARGE);
     expect("aR aP");
     chunk_store_expire(&agent.chunk_store, CHUNK_STORE_IDLE_MS);
@@ -258,18 +252,16 @@ static void a_forgotten_statement_is_sent_again(void **state)
     assert_echoed(0, LARGE);
 }
 
-static void a_full_depot_gets_the_whole_statement(void **state)
+TEST(a_full_depot_gets_the_whole_statement)
 {
-    (void)state;
     agent.chunk_store.bytes = CHUNK_STORE_BYTES - CHUNK_BYTES;
     start(0, LARGE);
     expect("aR aP aW");
     assert_echoed(0, LARGE);
 }
 
-static void an_abandoned_call_frees_its_memory_and_place(void **state)
+TEST(an_abandoned_call_frees_its_memory_and_place)
 {
-    (void)state;
     start(0, LARGE);
     expect("aR aP");
     rpc_end(&client.rpc[0]);
@@ -279,12 +271,11 @@ static void an_abandoned_call_frees_its_memory_and_place(void **state)
     expect("bR bP");
 }
 
-static void a_reply_is_kept_for_its_owner_while_it_asks(void **state)
+TEST(a_reply_is_kept_for_its_owner_while_it_asks)
 {
     struct wire_chunk get = {.kind = CHUNK_GET, .key = {.total = LARGE, .epoch = MARK}}, other = get;
     struct buf rows = {0};
 
-    (void)state;
     buf_put_bytes(&rows, text, LARGE);
     assert_false(rows.failed);
     assert_true(chunk_store_offer(&agent.chunk_store, "shop", &get.key, &rows, 0));
@@ -316,9 +307,8 @@ static bool decodes(uint8_t version, enum chunk_kind kind, uint32_t total, uint3
     return ok;
 }
 
-static void malformed_parts_are_refused(void **state)
+TEST(malformed_parts_are_refused, .set_up = no_fixture, .tear_down = no_fixture)
 {
-    (void)state;
     assert_true(decodes(WIRE_VERSION, CHUNK_PUT, ROWS_LIMIT, ROWS_LIMIT - 1, 0));
     assert_true(decodes(WIRE_VERSION, CHUNK_GET, CHUNK_BYTES + 1, 0, MARK));
     assert_false(decodes(WIRE_VERSION + 1, CHUNK_RUN, LARGE, 0, 0));
@@ -331,21 +321,8 @@ static void malformed_parts_are_refused(void **state)
     assert_false(decodes(WIRE_VERSION, CHUNK_GET, LARGE, LARGE + 1, MARK));
 }
 
-int main(void)
+ON_START(fill_text)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(small_calls_pass_between_parts, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(large_calls_take_turns, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(duplicate_answers_cause_no_requests, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(only_the_lost_part_is_resent, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_forgotten_statement_is_sent_again, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_full_depot_gets_the_whole_statement, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(an_abandoned_call_frees_its_memory_and_place, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_reply_is_kept_for_its_owner_while_it_asks, set_up, tear_down),
-        cmocka_unit_test(malformed_parts_are_refused),
-    };
-
     for (size_t i = 0; i < LARGE; i++)
         text[i] = (char)('a' + i % 23);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

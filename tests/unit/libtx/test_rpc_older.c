@@ -1,7 +1,7 @@
 /* test_rpc_older: a coordinator of the previous release stalls, and then refuses every copy of a request that
  * was too new for it. The test's own thread plays the coordinator. */
 #include "libtx/client/rpc_internal.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -27,20 +27,17 @@ static void open_client(bool knows_both)
     x.deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&x, 0, sizeof x);
     x.older = kit_start(NULL);
     x.newer = kit_start(NULL);
     kit_stall(x.older);
     kit_stall(x.newer);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     rpc_end(&x.rpcs[0]);
     rpc_end(&x.rpcs[1]);
     if (x.client != NULL)
@@ -48,7 +45,6 @@ static int tear_down(void **state)
     rpcs_free(x.client);
     kit_stop(x.older);
     kit_stop(x.newer);
-    return 0;
 }
 
 static void ask(unsigned i)
@@ -111,11 +107,12 @@ static int await_result(unsigned i)
     return rpc_result(&x.rpcs[i], &reply, NULL);
 }
 
-static void test_a_second_refusal_is_ignored(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_a_second_refusal_is_ignored)
 {
     struct reply_to first, second, older;
 
-    (void)state;
     open_client(false);
     ask(0);
     first = await_copy(x.older, 0, WIRE_VERSION);
@@ -128,11 +125,10 @@ static void test_a_second_refusal_is_ignored(void **state)
 }
 
 /* Call 1 learns the version from the refusal of call 0, and is resent before its own refusal arrives. */
-static void test_a_refusal_after_the_resend_is_ignored(void **state)
+TEST(test_a_refusal_after_the_resend_is_ignored)
 {
     struct reply_to first, second, older;
 
-    (void)state;
     open_client(false);
     ask(0);
     first = await_copy(x.older, 0, WIRE_VERSION);
@@ -145,11 +141,10 @@ static void test_a_refusal_after_the_resend_is_ignored(void **state)
     assert_int_equal(await_result(1), TX_OK);
 }
 
-static void test_a_refusal_of_the_older_request_is_final(void **state)
+TEST(test_a_refusal_of_the_older_request_is_final)
 {
     struct reply_to to;
 
-    (void)state;
     open_client(false);
     ask(0);
     to = await_copy(x.older, 0, WIRE_VERSION);
@@ -160,11 +155,10 @@ static void test_a_refusal_of_the_older_request_is_final(void **state)
 }
 
 /* The call has moved on to the newer coordinator when the older one refuses it. */
-static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
+TEST(test_a_refusal_from_elsewhere_keeps_the_answer)
 {
     struct reply_to older, newer;
 
-    (void)state;
     open_client(true);
     ask(0);
     older = await_copy(x.older, 0, WIRE_VERSION);
@@ -176,18 +170,4 @@ static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
         rpcs_wait(x.client, x.waiter, NULL, 0, clock_now_ms() + 1);
     answer(x.newer, &newer, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_second_refusal_is_ignored),
-        TEST(test_a_refusal_after_the_resend_is_ignored),
-        TEST(test_a_refusal_of_the_older_request_is_final),
-        TEST(test_a_refusal_from_elsewhere_keeps_the_answer),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

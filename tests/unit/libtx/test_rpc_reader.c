@@ -2,7 +2,7 @@
  */
 #include "libtx/client/poller.h"
 #include "libtx/client/rpc_internal.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -62,11 +62,28 @@ static void lend_for_long(void)
     }
 }
 
-static void test_it_needs_no_thread(void **state)
+FIXTURE(set_up)
+{
+    kit = kit_start(answer);
+    assert_int_equal(rpcs_new(&cs, kit->address, NULL, NULL), TX_OK);
+    ask_blocking();
+    reader = poller_take_waiter(cs);
+    assert_true(reader != NULL && reader->is_reader);
+}
+
+FIXTURE(tear_down)
+{
+    poller_give_waiter(reader);
+    rpcs_free(cs);
+    kit_stop(kit);
+}
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_it_needs_no_thread)
 {
     struct rpc c;
 
-    (void)state;
     poller_stop(cs);
     ask(reader);
     ask(reader);
@@ -76,11 +93,10 @@ static void test_it_needs_no_thread(void **state)
     rpc_end(&c);
 }
 
-static void test_other_callers_end_the_loan(void **state)
+TEST(test_other_callers_end_the_loan)
 {
     struct waiter *other;
 
-    (void)state;
     lend_for_long();
     ask_blocking();
     lend_for_long();
@@ -90,12 +106,11 @@ static void test_other_callers_end_the_loan(void **state)
     poller_give_waiter(other);
 }
 
-static void test_the_thread_takes_over_from_a_caller_that_stops(void **state)
+TEST(test_the_thread_takes_over_from_a_caller_that_stops)
 {
     uint64_t until_ms = clock_now_ms() + (uint64_t)PATIENCE_MS;
     struct rpc c;
 
-    (void)state;
     for (int i = 0; i < 2; i++)
         ask(reader);
     start(&c, reader);
@@ -104,46 +119,11 @@ static void test_the_thread_takes_over_from_a_caller_that_stops(void **state)
     rpc_end(&c);
 }
 
-static void test_it_reads_from_a_new_connection(void **state)
+TEST(test_it_reads_from_a_new_connection)
 {
-    (void)state;
     poller_stop(cs);
     ask(reader);
     cs->leader->redial = true;
     ask_blocking();
     ask(reader);
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit = kit_start(answer);
-    assert_int_equal(rpcs_new(&cs, kit->address, NULL, NULL), TX_OK);
-    ask_blocking();
-    reader = poller_take_waiter(cs);
-    assert_true(reader != NULL && reader->is_reader);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    poller_give_waiter(reader);
-    rpcs_free(cs);
-    kit_stop(kit);
-    return 0;
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_it_needs_no_thread),
-        TEST(test_other_callers_end_the_loan),
-        TEST(test_the_thread_takes_over_from_a_caller_that_stops),
-        TEST(test_it_reads_from_a_new_connection),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

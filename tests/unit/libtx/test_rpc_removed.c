@@ -1,6 +1,6 @@
 /* test_rpc_removed: a coordinator leaves the group while a request waits for its answer. */
 #include "libtx/client/rpc.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -36,7 +36,7 @@ static void assert_answered(struct rpcs *cs, uint64_t deadline_ms)
 }
 
 /* A heartbeat occupies no slot at its coordinator, but still holds a pointer to it. */
-static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
+TEST(keeps_a_removed_node_while_a_call_waits_for_it)
 {
     uint64_t deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
     struct kit *first = kit_start(follow_then_lead_alone), *removed = kit_start(lead_until_removed);
@@ -46,7 +46,6 @@ static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
     struct rpc rpc;
     struct tx_error e;
 
-    (void)state;
     first->arg = removed->address;
     assert_int_equal(rpcs_new(&cs, first->address, NULL, &e), TX_OK);
     assert_answered(cs, deadline_ms);
@@ -65,11 +64,4 @@ static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
     rpcs_free(cs);
     kit_stop(removed);
     kit_stop(first);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(keeps_a_removed_node_while_a_call_waits_for_it)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

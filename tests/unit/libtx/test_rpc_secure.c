@@ -3,7 +3,7 @@
 #include <sodium.h>
 
 #include "libtx/client/rpc.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/libtx/stepped_call_kit.h"
 
@@ -25,11 +25,10 @@ static bool accept_client(void *ctx, const uint8_t key[KEY_SIZE])
     return !atomic_load(&p->refuses) && key_equal(key, client.self.public_key);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct tx_error e;
 
-    (void)state;
     assert_true(sodium_init() >= 0);
     identity_generate(&client.self);
     for (int i = 0; i < PARTIES; i++) {
@@ -43,13 +42,12 @@ static int set_up(void **state)
         if (i != FOREIGN)
             assert_int_equal(keyring_add(&client.ring, &entry, &e), TX_OK);
     }
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     security_release(&client);
-    return stopped_clock_end(state);
+    stopped_clock_end(state);
 }
 
 static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
@@ -122,12 +120,13 @@ static void restart_with_key(struct kit *k, int party)
     kit_listen(k);
 }
 
-static void the_first_call_goes_as_soon_as_the_line_is_there(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(the_first_call_goes_as_soon_as_the_line_is_there)
 {
     struct kit *k = start(FIRST);
     struct tx_error e;
 
-    (void)state;
     stepped_stop_clock();
     for (int i = 0; i < 5; i++)
         assert_int_equal(ask_once(k->address, &e), TX_OK);
@@ -150,12 +149,11 @@ static void denied(const char *address, const struct security *as, const char *w
     rpcs_free(cs);
 }
 
-static void says_at_once_why_nobody_helps(void **state)
+TEST(says_at_once_why_nobody_helps)
 {
     const struct security insecure = {.insecure = true};
     struct kit *k = start(FIRST), *foreign = start(FOREIGN), *clear = kit_start(answer);
 
-    (void)state;
     atomic_store(&parties[FIRST].refuses, true);
     denied(k->address, &client, "an operator can add it: txadmin key add");
     denied(foreign->address, &client, "is not in the keys file");
@@ -167,22 +165,20 @@ static void says_at_once_why_nobody_helps(void **state)
 }
 
 /* An agent or another client may be listening at a coordinator's former address. */
-static void a_key_of_another_role_is_no_coordinator(void **state)
+TEST(a_key_of_another_role_is_no_coordinator)
 {
     struct kit *k = start(AGENT);
 
-    (void)state;
     denied(k->address, &client, "lacks the required role");
     kit_stop(k);
 }
 
-static void one_who_serves_is_enough(void **state)
+TEST(one_who_serves_is_enough)
 {
     struct kit *k = start(FIRST), *refusing = start(SECOND), *foreign = start(FOREIGN);
     char list[512];
     struct tx_error e;
 
-    (void)state;
     atomic_store(&parties[SECOND].refuses, true);
     snprintf(list, sizeof list, "%s,%s,%s", refusing->address, foreign->address, k->address);
     assert_int_equal(ask_once(list, &e), TX_OK);
@@ -191,13 +187,12 @@ static void one_who_serves_is_enough(void **state)
     kit_stop(foreign);
 }
 
-static void a_restarted_coordinator_costs_next_to_nothing(void **state)
+TEST(a_restarted_coordinator_costs_next_to_nothing)
 {
     struct kit *k = start(FIRST);
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     stepped_stop_clock();
     assert_int_equal(rpcs_new(&cs, k->address, &client, &e), TX_OK);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
@@ -211,14 +206,13 @@ static void a_restarted_coordinator_costs_next_to_nothing(void **state)
 
 /* A coordinator that has just started may not know all of the group's keys yet. So a client that was accepted
  * before retries for a while before it reports a refusal. */
-static void a_caller_accepted_before_doubts_a_refusal(void **state)
+TEST(a_caller_accepted_before_doubts_a_refusal)
 {
     struct kit *k = start(FIRST);
     struct rpcs *cs;
     struct rpc rpc;
     struct tx_error e;
 
-    (void)state;
     stepped_stop_clock();
     assert_int_equal(rpcs_new(&cs, k->address, &client, &e), TX_OK);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
@@ -270,7 +264,7 @@ static void beat(struct rpcs *cs)
 }
 
 /* FIRST sends its own key and FOREIGN's. SECOND is in the client's keys file, but has been revoked. */
-static void trusts_the_keys_that_the_group_sends(void **state)
+TEST(trusts_the_keys_that_the_group_sends)
 {
     struct kit *k = kit_start_secure(&parties[FIRST].security, answer_with_keys),
                *second = kit_start_secure(&parties[SECOND].security, leave_beats), *foreign = start(FOREIGN);
@@ -279,7 +273,6 @@ static void trusts_the_keys_that_the_group_sends(void **state)
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     memcpy(keys, parties[FIRST].self.public_key, KEY_SIZE);
     memcpy(keys + KEY_SIZE, parties[FOREIGN].self.public_key, KEY_SIZE);
     relayed = keys;
@@ -304,7 +297,7 @@ static void trusts_the_keys_that_the_group_sends(void **state)
 }
 
 /* The client trusts only the key that the coordinator last named for the agent. */
-static void an_agent_is_trusted_by_its_key(void **state)
+TEST(an_agent_is_trusted_by_its_key)
 {
     struct kit *k = start(AGENT), *coordinator = start(FIRST);
     struct rpc rpc;
@@ -312,7 +305,6 @@ static void an_agent_is_trusted_by_its_key(void **state)
     struct rpcs *cs;
     struct tx_error e;
 
-    (void)state;
     stepped_stop_clock();
     assert_int_equal(rpcs_new(&cs, coordinator->address, &client, &e), TX_OK);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
@@ -329,22 +321,4 @@ static void an_agent_is_trusted_by_its_key(void **state)
     rpcs_free(cs);
     kit_stop(coordinator);
     kit_stop(k);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(the_first_call_goes_as_soon_as_the_line_is_there),
-        TEST(says_at_once_why_nobody_helps),
-        TEST(a_key_of_another_role_is_no_coordinator),
-        TEST(one_who_serves_is_enough),
-        TEST(a_restarted_coordinator_costs_next_to_nothing),
-        TEST(a_caller_accepted_before_doubts_a_refusal),
-        TEST(trusts_the_keys_that_the_group_sends),
-        TEST(an_agent_is_trusted_by_its_key),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

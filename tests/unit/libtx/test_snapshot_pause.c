@@ -1,6 +1,6 @@
 /* test_snapshot_pause: if a request to pause commits fails, the leader does not stay paused. */
 #include "libtx/txn/snapshot_pause.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -30,7 +30,7 @@ static int follow(struct kit *k, const struct wire_message *in, struct wire_mess
                                   : kit_error(out, TX_ENOTLEADER, leader->address);
 }
 
-static void test_an_old_follower_refuses_the_resend(void **state)
+TEST(test_an_old_follower_refuses_the_resend)
 {
     static const char *const bank = "bank";
     struct kit *follower;
@@ -40,7 +40,6 @@ static void test_an_old_follower_refuses_the_resend(void **state)
     char list[2 * sizeof leader->address];
     const struct tx_client_options o = {.coordinators = list, .application_name = "test", .insecure = 1};
 
-    (void)state;
     leader = kit_start(lead);
     follower = kit_start(follow);
     snprintf(list, sizeof list, "%s,%s", leader->address, follower->address);
@@ -52,11 +51,4 @@ static void test_an_old_follower_refuses_the_resend(void **state)
     tx_client_close(client);
     kit_stop(follower);
     kit_stop(leader);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_old_follower_refuses_the_resend)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

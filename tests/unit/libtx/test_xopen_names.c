@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/test.h"
+
 enum { FILE_LIMIT = 1 << 17 };
 
 #define XOPEN_NAMES                                                                               \
@@ -45,23 +47,15 @@ static bool has_name(const char *text, const char *name)
     return false;
 }
 
-static void every_shared_name_is_documented(void **state)
+TEST(every_shared_name_is_documented)
 {
     static char header[FILE_LIMIT], manual[FILE_LIMIT];
     char *paragraph = read_from("libtx/libtx.h", "X/Open", header), *code = strstr(header, "#ifndef");
     const char *standards = read_from("docs/man/libtx.3", ".Sh STANDARDS", manual);
     char names[] = XOPEN_NAMES;
 
-    (void)state;
     *strstr(paragraph, "\n *\n") = '\0';
     for (const char *name = strtok(names, " "); name != NULL; name = strtok(NULL, " "))
         if (has_name(code, name) && !(has_name(paragraph, name) && has_name(standards, name)))
             fail_msg("tx.h defines %s too; say so in libtx.h and in libtx(3)", name);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(every_shared_name_is_documented)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

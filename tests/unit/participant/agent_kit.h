@@ -8,6 +8,7 @@
 
 #include "participant/agent/agent.h"
 #include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { GROUP = 7, SCAN_INTERVAL_MS = 30000 };
 
@@ -54,14 +55,12 @@ static inline void agent_kit_open(const struct rm_ops *ops)
     log_divert(note_line, NULL);
 }
 
-static inline int agent_kit_close(void **state)
+FIXTURE(agent_kit_close)
 {
-    (void)state;
     agent_server_release(&agent.server);
     decision_cache_release(&agent.decisions);
     branch_table_release(&agent.branches);
     outbox_release(&agent.outbox);
-    return 0;
 }
 
 #endif

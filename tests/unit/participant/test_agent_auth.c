@@ -4,7 +4,7 @@
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/auth.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 enum { MANY = KEY_LIMIT };
@@ -27,9 +27,8 @@ static void note_gone(void *arg, const uint8_t key[KEY_SIZE])
     assert_null(agent_auth_client_name(g->clients, key));
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&gone, 0, sizeof gone);
     for (unsigned i = 0; i < MANY; i++) {
         keys[i][0] = (uint8_t)i;
@@ -37,7 +36,6 @@ static int set_up(void **state)
         keys[i][KEY_SIZE - 1] = 1;
         list[i] = (struct wire_client_key){keys[i], i < 2 ? "shop" : "others"};
     }
-    return 0;
 }
 
 static void take(struct agent_auth *c, uint64_t version, const struct wire_client_key *clients, size_t n)
@@ -49,11 +47,12 @@ static void take(struct agent_auth *c, uint64_t version, const struct wire_clien
     assert_int_equal(agent_auth_take_keys(c, &work, note_gone, &gone, &e), TX_OK);
 }
 
-static void knows_the_listed_clients(void **state)
+SUITE(.set_up = set_up);
+
+TEST(knows_the_listed_clients)
 {
     struct agent_auth c = {0};
 
-    (void)state;
     assert_null(agent_auth_client_name(&c, keys[0]));
     take(&c, 7, list, MANY);
     assert_int_equal(c.version, 7);
@@ -66,12 +65,11 @@ static void knows_the_listed_clients(void **state)
     agent_auth_release(&c);
 }
 
-static void reports_removed_clients(void **state)
+TEST(reports_removed_clients)
 {
     const struct wire_client_key twice[] = {list[0], list[0]};
     struct agent_auth c = {0};
 
-    (void)state;
     take(&c, 1, list, 3);
     take(&c, 2, list + 1, 3);
     assert_int_equal(gone.n, 1);
@@ -86,14 +84,13 @@ static void reports_removed_clients(void **state)
 }
 
 /* When memory runs out, the old list stays, no client is reported as removed, and a retry succeeds. */
-static void keeps_whom_it_knew_without_memory(void **state)
+TEST(keeps_whom_it_knew_without_memory)
 {
     const struct wire_work work = {.keys_version = 2, .clients = list + 1, .n_clients = 3};
     struct agent_auth c = {0};
     struct tx_error e;
     int rc = TX_ENOMEM;
 
-    (void)state;
     take(&c, 1, list, 2);
     for (long n = 1; rc != TX_OK; n++) {
         assert_true(n < 20);
@@ -124,14 +121,13 @@ static void note_line(void *arg, const char *line)
     snprintf(lines.last, sizeof lines.last, "%s", line);
 }
 
-static void refusals_are_counted_where_there_are_many(void **state)
+TEST(refusals_are_counted_where_there_are_many)
 {
     const struct agent_denial what = {
         .name = "shop", .key = keys[1], .act = "exec", .resource = "bank", .why = "for a reason"};
     const struct agent_denial stranger = {.key = keys[2], .act = "handshake", .why = "no client's"};
     struct log_limiter d = {0};
 
-    (void)state;
     log_divert(note_line, NULL);
     agent_auth_log_denial(&d, 5000, &what);
     assert_int_equal(lines.n, 1);
@@ -149,18 +145,4 @@ static void refusals_are_counted_where_there_are_many(void **state)
     agent_auth_log_denial(&d, 6200, &stranger);
     assert_null(strstr(lines.last, "left_out"));
     log_divert(NULL, NULL);
-}
-
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(knows_the_listed_clients),
-        TEST(reports_removed_clients),
-        TEST(keeps_whom_it_knew_without_memory),
-        TEST(refusals_are_counted_where_there_are_many),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

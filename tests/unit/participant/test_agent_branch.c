@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "participant/agent/agent.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { GROUP = 7, LOG = 4096, STEPS = 12 };
 
@@ -507,9 +507,8 @@ static const struct situation situations[] = {
      "commit xid=8\n"},
 };
 
-static void test_every_answer(void **state)
+TEST(test_every_answer)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         assert_situation(&situations[i]);
 }
@@ -521,7 +520,7 @@ static void note_heuristic(void *arg, const char *line)
 }
 
 /* The leader gets the report in every case. */
-static void test_a_commit_is_heuristic_only_against_a_known_abort(void **state)
+TEST(test_a_commit_is_heuristic_only_against_a_known_abort)
 {
     const struct step discovered = {DIRECT, TASK_ROLLBACK, NULL, NULL};
     const struct step committed = ANSWERS(HEURISTIC_COMMIT, NULL, NULL);
@@ -540,7 +539,6 @@ static void test_a_commit_is_heuristic_only_against_a_known_abort(void **state)
           "after 100 ms: rollback -, the application's\nHEURISTIC_COMMIT, -, -, for 0 ms\n"}},
     };
 
-    (void)state;
     log_divert(note_heuristic, NULL);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_situation(&cases[i].situation);
@@ -548,14 +546,4 @@ static void test_a_commit_is_heuristic_only_against_a_known_abort(void **state)
         assert_int_equal(x.remembered, cases[i].is_aborted ? VERDICT_ABORT : VERDICT_NONE);
     }
     log_divert(NULL, NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_answer),
-        cmocka_unit_test(test_a_commit_is_heuristic_only_against_a_known_abort),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,19 +1,18 @@
 /* Tests what a stopping agent waits for before it exits. */
 #include <stdlib.h>
 
+#include "tests/lib/test.h"
 #include "tests/unit/participant/agent_kit.h"
 
 enum { TIMEOUT_MS = 10000, FIRST_PULL = 5 };
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     agent_kit_open(NULL);
     agent.coordinator.heard_ms = now_ms;
     agent.coordinator.leader->known.version = 0;
     agent_drain(&agent);
     agent.drain.first_pull = FIRST_PULL;
-    return 0;
 }
 
 /* Lets time pass while the leader answers. Returns whether the agent may exit. */
@@ -46,9 +45,10 @@ static void report(void)
     agent_report(&agent, &(struct wire_report){.kind = REPORT_COMMITTED, .resource = "bank"});
 }
 
-static void test_an_idle_agent_waits_only_for_the_acknowledgement(void **state)
+SUITE(.set_up = set_up, .tear_down = agent_kit_close);
+
+TEST(test_an_idle_agent_waits_only_for_the_acknowledgement)
 {
-    (void)state;
     drain_received(&agent, FIRST_PULL - 1);
     assert_false(may_exit_after(0));
     assert_happened("[draining state=waiting for=leader branches=0] ");
@@ -56,18 +56,16 @@ static void test_an_idle_agent_waits_only_for_the_acknowledgement(void **state)
     assert_true(may_exit_after(0));
 }
 
-static void test_an_old_leader_cannot_acknowledge(void **state)
+TEST(test_an_old_leader_cannot_acknowledge)
 {
-    (void)state;
     agent.coordinator.leader->known.version = 8;
     assert_true(may_exit_after(0));
 }
 
-static void test_a_branch_is_followed_to_its_end(void **state)
+TEST(test_a_branch_is_followed_to_its_end)
 {
     struct agent_branch *branch = add(1, AT_ACTIVE, true);
 
-    (void)state;
     drain_received(&agent, FIRST_PULL);
     assert_false(may_exit_after(1000));
     move(branch, AT_PREPARED);
@@ -80,11 +78,10 @@ static void test_a_branch_is_followed_to_its_end(void **state)
     assert_true(may_exit_after(0));
 }
 
-static void test_later_work_does_not_keep_the_agent(void **state)
+TEST(test_later_work_does_not_keep_the_agent)
 {
     struct agent_branch *earlier = add(1, AT_COMMITTING, false);
 
-    (void)state;
     drain_received(&agent, FIRST_PULL);
     add(2, AT_COMMITTING, false);
     assert_false(may_exit_after(0));
@@ -96,27 +93,24 @@ static void test_later_work_does_not_keep_the_agent(void **state)
     assert_true(may_exit_after(0));
 }
 
-static void test_stuck_and_discovered_branches_do_not_keep_the_agent(void **state)
+TEST(test_stuck_and_discovered_branches_do_not_keep_the_agent)
 {
-    (void)state;
     add(1, AT_COMMITTING, true)->retry_ms = now_ms + 100;
     add(2, AT_PREPARED, false);
     drain_received(&agent, FIRST_PULL);
     assert_true(may_exit_after(0));
 }
 
-static void test_recent_applications_get_a_moment(void **state)
+TEST(test_recent_applications_get_a_moment)
 {
-    (void)state;
     add(1, AT_COMMITTED, true);
     drain_received(&agent, FIRST_PULL);
     assert_false(may_exit_after(299));
     assert_true(may_exit_after(1));
 }
 
-static void test_a_missing_leader_is_given_time_for_an_election(void **state)
+TEST(test_a_missing_leader_is_given_time_for_an_election)
 {
-    (void)state;
     add(1, AT_PREPARED, true);
     report();
     now_ms += 2999;
@@ -125,29 +119,10 @@ static void test_a_missing_leader_is_given_time_for_an_election(void **state)
     assert_true(drain_turn(&agent, TIMEOUT_MS));
 }
 
-static void test_the_timeout_ends_the_wait(void **state)
+TEST(test_the_timeout_ends_the_wait)
 {
-    (void)state;
     add(1, AT_ACTIVE, true);
     assert_false(may_exit_after(TIMEOUT_MS - 1));
     assert_true(may_exit_after(1));
     assert_non_null(strstr(transcript, "state=timeout branches=1"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, agent_kit_close)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_an_idle_agent_waits_only_for_the_acknowledgement),
-        TEST(test_an_old_leader_cannot_acknowledge),
-        TEST(test_a_branch_is_followed_to_its_end),
-        TEST(test_later_work_does_not_keep_the_agent),
-        TEST(test_stuck_and_discovered_branches_do_not_keep_the_agent),
-        TEST(test_recent_applications_get_a_moment),
-        TEST(test_a_missing_leader_is_given_time_for_an_election),
-        TEST(test_the_timeout_ends_the_wait),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Tests of how an agent ends a branch for its application: evidence, commit in one phase, rollback and status.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/agent_kit.h"
 
 #define GONE "the branch is not known here: rolled back after its timeout, or the agent was restarted"
@@ -114,7 +115,7 @@ static void answer(enum rm_outcome outcome, const char *text, const char *eviden
 }
 
 /* Branch 1 of the client "app" has had one statement. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     static const struct rm_ops ops = {.kind = "test",
                                       .begin = begin,
@@ -127,7 +128,6 @@ static int set_up(void **state)
                                       .commit = commit};
     struct tx_error e;
 
-    (void)state;
     agent_kit_open(&ops);
     assert_int_equal(agent_server_open(s, &agent, NULL, &e), TX_OK);
     s->listening = true;
@@ -138,24 +138,23 @@ static int set_up(void **state)
         agent_exec_join(s, &(struct wire_exec){.id = id, .branch = 1, .number = 1, .resource = "bank"}, &e),
         TX_OK);
     now_ms += 500;
-    return 0;
 }
 
+SUITE(.set_up = set_up, .tear_down = agent_kit_close);
+
 /* The branch here may be a late duplicate of the one that the earlier process has prepared. */
-static void test_a_mark_of_an_earlier_process_joins_no_branch(void **state)
+TEST(test_a_mark_of_an_earlier_process_joins_no_branch)
 {
     struct wire_exec x = {.id = id, .branch = 1, .number = 1, .resource = "bank"};
     struct tx_error e;
 
-    (void)state;
     x.epoch = branch_table_epoch(&agent.branches) + 1000;
     assert_int_equal(agent_exec_join(s, &x, &e), TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "the agent was restarted meanwhile"));
 }
 
-static void test_duplicates_prove_and_commit_once(void **state)
+TEST(test_duplicates_prove_and_commit_once)
 {
-    (void)state;
     ask(FINISH_EVIDENCE, "statements=1");
     assert_int_equal(branch->touched_ms, now_ms);
     origin.version = WIRE_VERSION;
@@ -173,9 +172,8 @@ static void test_duplicates_prove_and_commit_once(void **state)
     assert_happened("one_phase ok(|x1) ok(|x1) ");
 }
 
-static void test_a_branch_that_only_read_has_no_proof(void **state)
+TEST(test_a_branch_that_only_read_has_no_proof)
 {
-    (void)state;
     ask(FINISH_EVIDENCE, NULL);
     answer(RM_DONE, NULL, NULL);
     ask(FINISH_ONE_PHASE, NULL);
@@ -183,9 +181,8 @@ static void test_a_branch_that_only_read_has_no_proof(void **state)
     assert_happened("prove ok(|) one_phase rollback(conflict|) ");
 }
 
-static void test_a_failed_proof_allows_no_commit(void **state)
+TEST(test_a_failed_proof_allows_no_commit)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         ask(FINISH_EVIDENCE, NULL);
         answer(RM_REFUSED, "aborted", NULL);
@@ -195,9 +192,8 @@ static void test_a_failed_proof_allows_no_commit(void **state)
     assert_happened("abandon doubt(the agent was restarted during the commit|) ");
 }
 
-static void test_another_branchs_proof_commits_nothing(void **state)
+TEST(test_another_branchs_proof_commits_nothing)
 {
-    (void)state;
     ask(FINISH_EVIDENCE, NULL);
     answer(RM_DONE, NULL, "x2");
     ask(FINISH_ONE_PHASE, "x1");
@@ -206,9 +202,8 @@ static void test_another_branchs_proof_commits_nothing(void **state)
     assert_happened("doubt(the agent was restarted during the commit|) ");
 }
 
-static void test_a_missing_statement_rolls_back(void **state)
+TEST(test_a_missing_statement_rolls_back)
 {
-    (void)state;
     ask(FINISH_EVIDENCE, "statements=2");
     answer(RM_DONE, NULL, NULL);
     ask(FINISH_EVIDENCE, "statements=1");
@@ -217,11 +212,10 @@ static void test_a_missing_statement_rolls_back(void **state)
     assert_happened("rollback(" GONE "|) ");
 }
 
-static void test_only_a_known_branch_is_surely_rolled_back(void **state)
+TEST(test_only_a_known_branch_is_surely_rolled_back)
 {
     const struct agent_branch *unknown;
 
-    (void)state;
     ask(FINISH_ROLLBACK, NULL);
     answer(RM_DONE, NULL, NULL);
     assert_happened("abandon ok(|) ");
@@ -234,9 +228,8 @@ static void test_only_a_known_branch_is_surely_rolled_back(void **state)
     assert_int_equal(unknown->touched_ms, now_ms);
 }
 
-static void test_only_the_owner_ends_a_branch_and_only_before_its_vote(void **state)
+TEST(test_only_the_owner_ends_a_branch_and_only_before_its_vote)
 {
-    (void)state;
     s->who = "other";
     ask(FINISH_ROLLBACK, NULL);
     assert_happened("[audit] error(the branch was begun by a client other than other) ");
@@ -249,9 +242,8 @@ static void test_only_the_owner_ends_a_branch_and_only_before_its_vote(void **st
     assert_false(branch->statements->finish_asked);
 }
 
-static void test_a_rollback_reports_a_branch_that_committed(void **state)
+TEST(test_a_rollback_reports_a_branch_that_committed)
 {
-    (void)state;
     ask(FINISH_ROLLBACK, NULL);
     answer(RM_HEURISTIC_COMMIT, "ended", NULL);
     ask(FINISH_ROLLBACK, NULL);
@@ -260,12 +252,11 @@ static void test_a_rollback_reports_a_branch_that_committed(void **state)
 }
 
 /* The statement ends before the rollback arrives, and the client no longer waits for its reply. */
-static void test_a_rollback_reports_a_statement_that_ended_the_branch(void **state)
+TEST(test_a_rollback_reports_a_statement_that_ended_the_branch)
 {
     const struct wire_exec x = {
         .id = id, .branch = 1, .number = 2, .resource = "bank", .statement = "CALL p()"};
 
-    (void)state;
     agent_exec_statement(s, &x, &origin);
     assert_non_null(executed);
     executed(branch, &(struct wire_rows){.code = TX_EHEURISTIC, .text = "ended"}, true);
@@ -276,9 +267,8 @@ static void test_a_rollback_reports_a_statement_that_ended_the_branch(void **sta
 }
 
 /* The abandoned work may be a late duplicate of the branch that this request has committed. */
-static void test_a_repeated_commit_is_no_heuristic_outcome(void **state)
+TEST(test_a_repeated_commit_is_no_heuristic_outcome)
 {
-    (void)state;
     ask(FINISH_EVIDENCE, NULL);
     answer(RM_DONE, NULL, "x1");
     agent_event(branch, ON_TIMEOUT);
@@ -287,9 +277,8 @@ static void test_a_repeated_commit_is_no_heuristic_outcome(void **state)
     assert_non_null(strstr(transcript, "doubt(duplicate|x1)"));
 }
 
-static void test_status(void **state)
+TEST(test_status)
 {
-    (void)state;
     for (int i = 0; i < 4; i++)
         ask(FINISH_STATUS, "x1");
     answer(RM_DONE, "a", NULL);
@@ -303,9 +292,8 @@ static void test_status(void **state)
     assert_happened("doubt(this agent does not serve the resource|x1) ");
 }
 
-static void test_a_silent_resource_leaves_questions_to_others(void **state)
+TEST(test_a_silent_resource_leaves_questions_to_others)
 {
-    (void)state;
     for (int i = 0; i < 512; i++) {
         ask(FINISH_STATUS, "x1");
         assert_happened("status ");
@@ -318,9 +306,8 @@ static void test_a_silent_resource_leaves_questions_to_others(void **state)
     assert_int_equal(s->asking + bank->asked + shop->asked, 0);
 }
 
-static void test_the_application_learns_why_a_branch_was_abandoned(void **state)
+TEST(test_the_application_learns_why_a_branch_was_abandoned)
 {
-    (void)state;
     agent_abandon(shop, WIRE_CAUSE_REFUSED, "another resource");
     assert_happened("");
     agent_abandon(bank, WIRE_CAUSE_REFUSED, "removed");
@@ -330,9 +317,8 @@ static void test_the_application_learns_why_a_branch_was_abandoned(void **state)
     assert_happened("abandon rollback(removed|) ");
 }
 
-static void test_the_application_learns_why_a_branch_was_lost(void **state)
+TEST(test_the_application_learns_why_a_branch_was_lost)
 {
-    (void)state;
     agent_branch_lost(branch, "no connection");
     ask(FINISH_EVIDENCE, NULL);
     assert_happened("rollback(no connection|) ");
@@ -361,9 +347,8 @@ static unsigned retries_per_tick(void)
     return quota.retried;
 }
 
-static void test_retries_slow_down_while_they_fail(void **state)
+TEST(test_retries_slow_down_while_they_fail)
 {
-    (void)state;
     assert_int_equal(retries_per_tick(), 1024);
     fail_to_commit(10);
     assert_int_equal(retries_per_tick(), 4);
@@ -378,9 +363,8 @@ static void test_retries_slow_down_while_they_fail(void **state)
     assert_true(branch->stuck == NULL && branch->backoff_ms == 0);
 }
 
-static void test_a_flood_of_log_lines_is_counted(void **state)
+TEST(test_a_flood_of_log_lines_is_counted)
 {
-    (void)state;
     for (int i = 0; i < 6; i++)
         agent_log(branch, LOG_WARN, "stuck", "a");
     *transcript = '\0';
@@ -390,31 +374,4 @@ static void test_a_flood_of_log_lines_is_counted(void **state)
     answer(RM_HAZARD, "b", NULL);
     agent_log(branch, LOG_WARN, "stuck", "c");
     assert_happened("commit [heuristic state=HAZARD left_out=1 text=\"b\"] [stuck state=HAZARD text=\"c\"] ");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, agent_kit_close)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_a_mark_of_an_earlier_process_joins_no_branch),
-        TEST(test_duplicates_prove_and_commit_once),
-        TEST(test_a_branch_that_only_read_has_no_proof),
-        TEST(test_a_failed_proof_allows_no_commit),
-        TEST(test_another_branchs_proof_commits_nothing),
-        TEST(test_a_missing_statement_rolls_back),
-        TEST(test_only_a_known_branch_is_surely_rolled_back),
-        TEST(test_only_the_owner_ends_a_branch_and_only_before_its_vote),
-        TEST(test_a_rollback_reports_a_branch_that_committed),
-        TEST(test_a_rollback_reports_a_statement_that_ended_the_branch),
-        TEST(test_a_repeated_commit_is_no_heuristic_outcome),
-        TEST(test_status),
-        TEST(test_a_silent_resource_leaves_questions_to_others),
-        TEST(test_the_application_learns_why_a_branch_was_abandoned),
-        TEST(test_the_application_learns_why_a_branch_was_lost),
-        TEST(test_retries_slow_down_while_they_fail),
-        TEST(test_a_flood_of_log_lines_is_counted),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

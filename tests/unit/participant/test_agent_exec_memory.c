@@ -3,6 +3,7 @@
 #include <malloc.h>
 
 #include "libtx/shared/util/memory.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/agent_kit.h"
 
 enum { MIB = 1 << 20, MEDIUM = 60 << 10, LARGE = 200 << 10, TOO_MANY = 140 * MIB / MEDIUM };
@@ -49,18 +50,16 @@ static void end(struct rm_branch *work)
     (void)work;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     static const struct rm_ops ops = {
         .kind = "test", .begin = begin, .exec = exec, .prepare = prepare, .end = end};
 
-    (void)state;
     agent_kit_open(&ops);
     assert_int_equal(agent_server_open(s, &agent, NULL, NULL), TX_OK);
     s->listening = s->binary = true;
     memset(text, 'x', sizeof text - 1);
     in_use = 0;
-    return 0;
 }
 
 static const char *text_of_size(size_t bytes)
@@ -117,10 +116,11 @@ static bool repeats_reply(const struct resource *r, uint64_t sequence)
     return send_first(r, sequence, 1, false) == TX_OK;
 }
 
+SUITE(.set_up = set_up, .tear_down = agent_kit_close);
+
 /* The agent remembers these branches for ten minutes after their end. */
-static void test_the_busiest_resource_loses_its_oldest_replies(void **state)
+TEST(test_the_busiest_resource_loses_its_oldest_replies)
 {
-    (void)state;
     read_rows(shop, 1, LARGE, true);
     read_rows(bank, 2, MEDIUM, false);
     read_rows(bank, 3, 100, true);
@@ -134,27 +134,24 @@ static void test_the_busiest_resource_loses_its_oldest_replies(void **state)
     assert_true(repeats_reply(bank, 3));
 }
 
-static void test_a_reply_is_kept_while_another_resource_fills_the_memory(void **state)
+TEST(test_a_reply_is_kept_while_another_resource_fills_the_memory)
 {
-    (void)state;
     in_use = MEMORY_SHARED;
     read_rows(shop, 1, LARGE, false);
     assert_true(repeats_reply(shop, 1));
 }
 
 /* Thousands of branches may stay prepared while their database is stuck. */
-static void test_a_branch_frees_its_reply_when_it_is_prepared(void **state)
+TEST(test_a_branch_frees_its_reply_when_it_is_prepared)
 {
     struct agent_branch *branch = read_rows(bank, 1, MEDIUM, false);
 
-    (void)state;
     agent_event(branch, ON_TASK_PREPARE);
     assert_null(branch->statements->reply.data);
 }
 
-static void test_statements_for_a_stuck_resource_leave_memory_to_others(void **state)
+TEST(test_statements_for_a_stuck_resource_leave_memory_to_others)
 {
-    (void)state;
     in_use = MEMORY_SHARED;
     assert_int_equal(send_first(bank, 1, 2 * MIB, false), TX_OK);
     assert_int_equal(send_first(bank, 2, 2 * MIB, false), TX_OK);
@@ -165,20 +162,4 @@ static void test_statements_for_a_stuck_resource_leave_memory_to_others(void **s
     answer(1, 1);
     answer(2, 1);
     assert_int_equal(send_first(bank, 6, 2 * MIB, false), TX_OK);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_the_busiest_resource_loses_its_oldest_replies, set_up,
-                                        agent_kit_close),
-        cmocka_unit_test_setup_teardown(test_a_reply_is_kept_while_another_resource_fills_the_memory, set_up,
-                                        agent_kit_close),
-        cmocka_unit_test_setup_teardown(test_a_branch_frees_its_reply_when_it_is_prepared, set_up,
-                                        agent_kit_close),
-        cmocka_unit_test_setup_teardown(test_statements_for_a_stuck_resource_leave_memory_to_others, set_up,
-                                        agent_kit_close),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

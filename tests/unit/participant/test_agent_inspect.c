@@ -9,7 +9,7 @@
 
 #include "participant/agent/agent.h"
 #include "participant/agent/inspect.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { GROUP = 7, MANY = 4096 };
 
@@ -55,9 +55,8 @@ static void answer_all(struct rm *rm)
     }
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&x, 0, sizeof x);
     uv_loop_init(&x.loop);
     x.agent.loop = &x.loop;
@@ -68,19 +67,17 @@ static int set_up(void **state)
     outbox_init(&x.agent.outbox);
     x.agent.resources[0] = (struct resource){.agent = &x.agent, .name = "stuck", .ops = &ops, .rm = &x.stuck};
     x.agent.resources[1] = (struct resource){.agent = &x.agent, .name = "other", .ops = &ops, .rm = &x.other};
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     answer_all(&x.stuck);
     answer_all(&x.other);
     assert_null(x.agent.inspections);
     assert_int_equal(x.agent.server.asking, 0);
     outbox_release(&x.agent.outbox);
     buf_release(&x.agent.server.out);
-    return uv_loop_close(&x.loop);
+    assert_int_equal(uv_loop_close(&x.loop), 0);
 }
 
 static void ask_as_application(const char *resource)
@@ -107,9 +104,10 @@ static void ask_as_operator(const char *resource, uint64_t number)
     inspect_take_task(&x.agent, &item);
 }
 
-static void test_of_applications(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_of_applications)
 {
-    (void)state;
     for (unsigned i = 0; i < MANY; i++)
         ask_as_application("stuck");
     assert_in_range(x.stuck.asked, 1, MANY - 1);
@@ -117,22 +115,11 @@ static void test_of_applications(void **state)
     assert_int_equal(x.other.asked, 1);
 }
 
-static void test_of_operators(void **state)
+TEST(test_of_operators)
 {
-    (void)state;
     for (unsigned i = 1; i <= MANY; i++)
         ask_as_operator("stuck", i);
     assert_in_range(x.stuck.asked, 1, MANY - 1);
     ask_as_operator("other", MANY + 1);
     assert_int_equal(x.other.asked, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_of_applications, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_of_operators, set_up, tear_down),
-    };
-
-    return cmocka_run_group_tests_name("questions", tests, NULL, NULL);
 }

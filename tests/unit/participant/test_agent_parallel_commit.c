@@ -2,7 +2,7 @@
  * ends, how it votes, and what it reports while it cannot vote. A real agent runs against a fake resource
  * manager and a fake coordinator. */
 #include "participant/agent/agent.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { WAIT_MS = 10000, RESEND_MS = 50, QUIET_MS = 1500, ANSWERS = 4, REPORTS = 16 };
@@ -215,11 +215,27 @@ static const struct rm_answer prepared = {RM_DONE, NULL, "xid=5", {0}},
                               alive = {RM_UNKNOWN, "it lives", NULL, {0}},
                               forbidden = {RM_FAILED, "GRANT this", NULL, {0}};
 
-static void votes_yes_for_what_is_prepared(void **state)
+FIXTURE(set_up)
+{
+    static const struct resource_config resource = {.name = "bank", .ops = &fake_ops};
+    struct agent_options options = {.name = "agent_a", .n_resources = 1, .resources = &resource};
+    struct tx_error e;
+
+    memset(&x, 0, sizeof x);
+    memset(&rm, 0, sizeof rm);
+    uv_loop_init(&x.loop);
+    x.kit = kit_start(coordinate);
+    options.coordinators = x.kit->address;
+    options.connections = 4;
+    options.scan_interval_ms = 1000;
+    if (agent_open(&x.agent, &x.loop, &options, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+}
+
+TEST(votes_yes_for_what_is_prepared)
 {
     struct reported t;
 
-    (void)state;
     answers(prepared, prepared);
     send_work(TASK_RESOLVE_STAGED, BACKEND);
     t = report(0);
@@ -236,11 +252,10 @@ static void votes_yes_for_what_is_prepared(void **state)
 }
 
 /* The agent must not use the name of the database session as the branch's evidence. */
-static void votes_no_when_the_session_is_gone(void **state)
+TEST(votes_no_when_the_session_is_gone)
 {
     struct reported t;
 
-    (void)state;
     answers(gone, gone);
     send_work(TASK_RESOLVE_STAGED, BACKEND);
     t = report(0);
@@ -270,11 +285,10 @@ static void ask_until(unsigned looks)
     assert_true(rm.n_looks >= looks);
 }
 
-static void no_vote_while_the_session_lives(void **state)
+TEST(no_vote_while_the_session_lives)
 {
     struct reported t;
 
-    (void)state;
     answers(alive, gone);
     rm.answers[1] = alive;
     ask_until(3);
@@ -285,11 +299,10 @@ static void no_vote_while_the_session_lives(void **state)
 
 /* The agent must not retry by itself, even after a reconnect or a scan. Another agent may have resolved the
  * branch, and a retry could end a database session that is in another transaction by now. */
-static void what_nobody_asks_for_any_more_is_not_looked_for(void **state)
+TEST(what_nobody_asks_for_any_more_is_not_looked_for)
 {
     static const struct rm_answer *const without_vote[] = {&alive, &forbidden};
 
-    (void)state;
     for (size_t i = 0; i < sizeof without_vote / sizeof *without_vote; i++) {
         unsigned looks;
 
@@ -304,11 +317,10 @@ static void what_nobody_asks_for_any_more_is_not_looked_for(void **state)
     }
 }
 
-static void reports_why_it_cannot_vote(void **state)
+TEST(reports_why_it_cannot_vote)
 {
     struct reported t;
 
-    (void)state;
     answers(forbidden, prepared);
     rm.answers[1] = forbidden; /* the same reason is reported only once */
     ask_until(3);
@@ -320,9 +332,8 @@ static void reports_why_it_cannot_vote(void **state)
     assert_string_equal(t.text, "");
 }
 
-static void what_could_not_be_settled_is_finished(void **state)
+TEST(what_could_not_be_settled_is_finished)
 {
-    (void)state;
     answers(alive, alive);
     ask_until(1);
     turn_for(QUIET_MS);
@@ -332,9 +343,8 @@ static void what_could_not_be_settled_is_finished(void **state)
 }
 
 /* The resource manager gets an empty session name, which still asks it to resolve the branch. */
-static void a_session_that_is_not_named(void **state)
+TEST(a_session_that_is_not_named)
 {
-    (void)state;
     answers(forbidden, forbidden);
     snprintf(rm.backend, sizeof rm.backend, "untouched");
     send_work(TASK_RESOLVE_STAGED, NULL);
@@ -342,9 +352,8 @@ static void a_session_that_is_not_named(void **state)
     assert_string_equal(rm.backend, "");
 }
 
-static void a_no_is_looked_for_anew(void **state)
+TEST(a_no_is_looked_for_anew)
 {
-    (void)state;
     answers(gone, prepared);
     send_work(TASK_RESOLVE_STAGED, BACKEND);
     assert_int_equal(report(0).kind, REPORT_REFUSED);
@@ -354,13 +363,12 @@ static void a_no_is_looked_for_anew(void **state)
 }
 
 /* Reports that do not fit into one PULL go with the next, as soon as the first is answered. */
-static void many_reports_at_once(void **state)
+TEST(many_reports_at_once)
 {
     const uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
     const struct wire_report r = {.kind = REPORT_COMMITTED, .id = id, .branch = 1, .resource = "bank"};
     size_t reported = 0;
 
-    (void)state;
     for (int i = 0; i < 12 * REPORT_LIMIT; i++)
         agent_report(&x.agent, &r);
     while (reported < 12 * REPORT_LIMIT && uv_hrtime() / 1000000 < end) {
@@ -372,58 +380,20 @@ static void many_reports_at_once(void **state)
     assert_int_equal(reported, 12 * REPORT_LIMIT);
 }
 
-static int set_up(void **state)
-{
-    static const struct resource_config resource = {.name = "bank", .ops = &fake_ops};
-    struct agent_options options = {.name = "agent_a", .n_resources = 1, .resources = &resource};
-    struct tx_error e;
-
-    (void)state;
-    memset(&x, 0, sizeof x);
-    memset(&rm, 0, sizeof rm);
-    uv_loop_init(&x.loop);
-    x.kit = kit_start(coordinate);
-    options.coordinators = x.kit->address;
-    options.connections = 4;
-    options.scan_interval_ms = 1000;
-    if (agent_open(&x.agent, &x.loop, &options, &e) != TX_OK)
-        fail_msg("%s", e.msg);
-    return 0;
-}
-
 static void stopped(void *arg)
 {
     (void)arg;
     x.stopped = true;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     agent_stop(&x.agent, stopped, NULL);
     uv_run(&x.loop, UV_RUN_DEFAULT);
     assert_true(x.stopped);
     agent_release(&x.agent);
     assert_int_equal(uv_loop_close(&x.loop), 0);
     kit_stop(x.kit);
-    return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(votes_yes_for_what_is_prepared),
-        TEST(votes_no_when_the_session_is_gone),
-        TEST(no_vote_while_the_session_lives),
-        TEST(reports_why_it_cannot_vote),
-        TEST(a_session_that_is_not_named),
-        TEST(a_no_is_looked_for_anew),
-        TEST(what_could_not_be_settled_is_finished),
-        TEST(what_nobody_asks_for_any_more_is_not_looked_for),
-        TEST(many_reports_at_once),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+SUITE(.set_up = set_up, .tear_down = tear_down);

@@ -9,7 +9,7 @@
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { GROUP = 7, LONG_MS = 60000 };
 
@@ -48,11 +48,10 @@ static void pass(unsigned ms)
 }
 
 /* Sets up an agent with one resource and one branch. */
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct resource *r = &x.agent.resources[0];
 
-    (void)state;
     memset(&x, 0, sizeof x);
     uv_loop_init(&x.loop);
     x.agent.loop = &x.loop;
@@ -66,15 +65,13 @@ static int set_up(void **state)
     assert_non_null(x.branch);
     x.branch->agent = &x.agent;
     x.branch->resource = r;
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     branch_table_release(&x.agent.branches);
     outbox_release(&x.agent.outbox);
-    return uv_loop_close(&x.loop);
+    assert_int_equal(uv_loop_close(&x.loop), 0);
 }
 
 static void end_branch(enum agent_branch_state how)
@@ -111,13 +108,14 @@ static size_t reported(void)
     return n;
 }
 
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
 /* The branch ended after the page was requested. */
-static void an_old_page_is_not_trusted(void **state)
+TEST(an_old_page_is_not_trusted)
 {
     static const enum agent_branch_state ends[] = {AT_COMMITTED,        AT_ROLLED_BACK,        AT_REFUSED,
                                                    AT_HEURISTIC_COMMIT, AT_HEURISTIC_ROLLBACK, AT_HAZARD};
 
-    (void)state;
     for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
         x.agent.resources[0].scan.running = false;
         ask_for_page();
@@ -131,9 +129,8 @@ static void an_old_page_is_not_trusted(void **state)
 }
 
 /* An ended branch reappears, because its PREPARE was still in flight or its server was restored. */
-static void what_turns_up_is_asked_about(void **state)
+TEST(what_turns_up_is_asked_about)
 {
-    (void)state;
     end_branch(AT_ROLLED_BACK);
     pass(2);
     ask_for_page();
@@ -144,9 +141,8 @@ static void what_turns_up_is_asked_about(void **state)
 }
 
 /* The agent doesn't know the branch, which is a direct one or predates a restart. */
-static void a_stranger_is_asked_about(void **state)
+TEST(a_stranger_is_asked_about)
 {
-    (void)state;
     branch_table_remove(&x.agent.branches, x.branch);
     ask_for_page();
     page_comes();
@@ -161,9 +157,8 @@ static void a_page_without_it_comes(void)
 }
 
 /* Another agent of the resource has finished the branch. */
-static void what_is_gone_is_forgotten(void **state)
+TEST(what_is_gone_is_forgotten)
 {
-    (void)state;
     x.branch->state = AT_PREPARED;
     x.branch->seen_ms = uv_now(&x.loop);
     pass(2);
@@ -176,9 +171,8 @@ static void what_is_gone_is_forgotten(void **state)
     assert_null(branch_table_find(&x.agent.branches, &id, 1));
 }
 
-static void what_was_prepared_meanwhile_is_kept(void **state)
+TEST(what_was_prepared_meanwhile_is_kept)
 {
-    (void)state;
     ask_for_page();
     pass(2);
     x.branch->state = AT_PREPARED;
@@ -191,7 +185,7 @@ static void what_was_prepared_meanwhile_is_kept(void **state)
  * An application is about to finish a young branch, so only a scan for all branches reports it, as after a
  * restart. Foreign branches are shown to the operator.
  */
-static void the_young_are_left_alone(void **state)
+TEST(the_young_are_left_alone)
 {
     static const struct {
         const char *gid; /* NULL: of this group, and not in the table */
@@ -209,7 +203,6 @@ static void the_young_are_left_alone(void **state)
     struct resource *r = &x.agent.resources[0];
     char gid[GID_SIZE];
 
-    (void)state;
     branch_table_remove(&x.agent.branches, x.branch);
     gid_format(&id, 1, gid);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -225,12 +218,11 @@ static void the_young_are_left_alone(void **state)
 }
 
 /* The operator who asks for a scan expects every branch in its result. */
-static void a_request_for_all_outlasts_a_running_scan(void **state)
+TEST(a_request_for_all_outlasts_a_running_scan)
 {
     struct resource *r = &x.agent.resources[0];
     char gid[GID_SIZE];
 
-    (void)state;
     gid_format(&id, 2, gid);
     recovery_continue_scan(r);
     recovery_request_scan(r, true);
@@ -240,18 +232,7 @@ static void a_request_for_all_outlasts_a_running_scan(void **state)
     assert_int_equal(x.agent.outbox.n, 1);
 }
 
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(an_old_page_is_not_trusted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_turns_up_is_asked_about, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_stranger_is_asked_about, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_is_gone_is_forgotten, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_was_prepared_meanwhile_is_kept, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(the_young_are_left_alone, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_request_for_all_outlasts_a_running_scan, set_up, tear_down),
-    };
-
     log_init("test_agent_recovery", LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Tests of when an agent scans a resource, and of the recovery progress that it derives from the scans. */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/agent_kit.h"
 
 enum { PAGE = 8 * REPORT_LIMIT, BUSY = 64 };
@@ -15,13 +16,11 @@ static void list(struct rm *rm, const char *prefix, const char *after, unsigned 
     listed = done;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     static const struct rm_ops ops = {.kind = "test", .list = list};
 
-    (void)state;
     agent_kit_open(&ops);
-    return 0;
 }
 
 static void turn_after(unsigned ms)
@@ -60,9 +59,10 @@ static void begin_recovery(void)
         "page() [recovery state=begins in_doubt=900 resolved=0 remaining=900 rate=0 oldest_ms=9000] ");
 }
 
-static void test_progress_from_begin_to_end(void **state)
+SUITE(.set_up = set_up, .tear_down = agent_kit_close);
+
+TEST(test_progress_from_begin_to_end)
 {
-    (void)state;
     begin_recovery();
     assert_true(agent.must_report_resources);
     assert_int_equal(bank->scan.in_doubt, 900);
@@ -81,9 +81,8 @@ static void test_progress_from_begin_to_end(void **state)
     assert_false(bank->recovery.running);
 }
 
-static void test_a_stuck_recovery_is_left_to_the_scans(void **state)
+TEST(test_a_stuck_recovery_is_left_to_the_scans)
 {
-    (void)state;
     begin_recovery();
     assert_looks_after(1000, "count() ");
     answer_after(0, 900);
@@ -99,9 +98,8 @@ static void test_a_stuck_recovery_is_left_to_the_scans(void **state)
     assert_happened("[recovery state=runs in_doubt=950 resolved=50 remaining=900 rate=10 oldest_ms=1] ");
 }
 
-static void test_a_failed_look_is_no_progress(void **state)
+TEST(test_a_failed_look_is_no_progress)
 {
-    (void)state;
     begin_recovery();
     assert_looks_after(1000, "count() ");
     listed(bank, &(struct rm_list){.n = -1});
@@ -111,9 +109,8 @@ static void test_a_failed_look_is_no_progress(void **state)
     assert_happened("");
 }
 
-static void test_a_failed_scan_is_repeated_soon(void **state)
+TEST(test_a_failed_scan_is_repeated_soon)
 {
-    (void)state;
     turn_after(0);
     listed(bank, &(struct rm_list){.n = -1});
     assert_happened("page() ");
@@ -127,9 +124,8 @@ static void test_a_failed_scan_is_repeated_soon(void **state)
     assert_int_equal(bank->scan.begun, 3);
 }
 
-static void test_the_next_page_waits_for_the_coordinator(void **state)
+TEST(test_the_next_page_waits_for_the_coordinator)
 {
-    (void)state;
     recovery_request_scan(bank, false);
     turn_after(0);
     agent.outbox.last = 5;
@@ -145,9 +141,8 @@ static void test_the_next_page_waits_for_the_coordinator(void **state)
     assert_looks_after(SCAN_INTERVAL_MS, "page() ");
 }
 
-static void test_a_busy_resource_gets_a_pause_between_pages(void **state)
+TEST(test_a_busy_resource_gets_a_pause_between_pages)
 {
-    (void)state;
     bank->quota.n = BUSY;
     turn_after(0);
     now_ms += 100;
@@ -165,9 +160,8 @@ static void test_a_busy_resource_gets_a_pause_between_pages(void **state)
     assert_happened("page(last) ");
 }
 
-static void test_strange_names_begin_no_recovery(void **state)
+TEST(test_strange_names_begin_no_recovery)
 {
-    (void)state;
     for (int scan = 0; scan < 2; scan++) {
         turn_after(SCAN_INTERVAL_MS);
         answer_names(2, 3000);
@@ -175,21 +169,4 @@ static void test_strange_names_begin_no_recovery(void **state)
         assert_int_equal(bank->scan.invalid.n, 2);
         assert_string_equal(bank->scan.invalid.text, "other (for 3 s), last (for 3 s)");
     }
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, agent_kit_close)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_progress_from_begin_to_end),
-        TEST(test_a_stuck_recovery_is_left_to_the_scans),
-        TEST(test_a_failed_look_is_no_progress),
-        TEST(test_a_failed_scan_is_repeated_soon),
-        TEST(test_the_next_page_waits_for_the_coordinator),
-        TEST(test_a_busy_resource_gets_a_pause_between_pages),
-        TEST(test_strange_names_begin_no_recovery),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,7 @@
 
 #include "libtx/client/rpc.h"
 #include "libtx/libtx_participant.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* shop has two keys. */
@@ -171,11 +171,10 @@ static void write_files(void)
     fclose(f);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct tx_error e;
 
-    (void)state;
     memset(&x, 0, sizeof x);
     pthread_mutex_init(&x.mutex, NULL);
     assert_true(sodium_init() >= 0);
@@ -190,14 +189,12 @@ static int set_up(void **state)
         assert_int_equal(rpcs_agent(x.rpcs[i], x.listen, x.agent.public_key, &x.peers[i], &e), TX_OK);
     }
     begin_agent();
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     char path[128];
 
-    (void)state;
     tx_participant_close(x.participant);
     for (int i = 0; i < CLIENTS; i++)
         rpcs_free(x.rpcs[i]);
@@ -208,7 +205,6 @@ static int tear_down(void **state)
     (void)unlink(path);
     (void)rmdir(x.dir);
     pthread_mutex_destroy(&x.mutex);
-    return 0;
 }
 
 /* the clients */
@@ -251,11 +247,12 @@ static int roll_back_as(int client, struct tx_error *e)
     return ask(client, &m, WIRE_FINISHED, 3000, e);
 }
 
-static void a_branch_belongs_to_the_client_that_began_it(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(a_branch_belongs_to_the_client_that_began_it)
 {
     struct tx_error e;
 
-    (void)state;
     send_client_keys(1U << SHOP | 1U << SHOP_LATER | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     assert_int_equal(exec_as(BANK, 2, 3000, &e), TX_EDENIED);
@@ -269,11 +266,10 @@ static void a_branch_belongs_to_the_client_that_began_it(void **state)
     assert_int_equal(roll_back_as(SHOP, &e), TX_OK);
 }
 
-static void a_stranger_is_refused(void **state)
+TEST(a_stranger_is_refused)
 {
     struct tx_error e;
 
-    (void)state;
     send_client_keys(1U << SHOP);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     /* A refusal must not wait for the timeout, which is longer than the test may run. */
@@ -284,11 +280,10 @@ static void a_stranger_is_refused(void **state)
 }
 
 /* A revocation takes effect as soon as the agent learns of it. */
-static void a_revoked_key_is_worth_nothing(void **state)
+TEST(a_revoked_key_is_worth_nothing)
 {
     struct tx_error e;
 
-    (void)state;
     send_client_keys(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* BANK is now connected */
@@ -304,11 +299,10 @@ static void a_revoked_key_is_worth_nothing(void **state)
 }
 
 /* The agent knows the branch only from the coordinator's rollback, so no client owns it. */
-static void a_branch_that_no_client_began(void **state)
+TEST(a_branch_that_no_client_began)
 {
     struct tx_error e;
 
-    (void)state;
     x.item = (struct wire_task){
         .kind = TASK_ROLLBACK, .id = branch, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "stock"};
     x.n_items = 1;
@@ -318,29 +312,13 @@ static void a_branch_that_no_client_began(void **state)
 }
 
 /* Otherwise an agent that has just started would deny valid clients. */
-static void nobody_is_refused_before_the_clients_are_known(void **state)
+TEST(nobody_is_refused_before_the_clients_are_known)
 {
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(exec_as(SHOP, 1, 1000, &e), TX_EUNREACHABLE);
     assert_false(is_audited("audit"));
     send_client_keys(1U << SHOP);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     assert_false(is_audited("audit"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(a_branch_belongs_to_the_client_that_began_it),
-        TEST(a_stranger_is_refused),
-        TEST(a_revoked_key_is_worth_nothing),
-        TEST(a_branch_that_no_client_began),
-        TEST(nobody_is_refused_before_the_clients_are_known),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

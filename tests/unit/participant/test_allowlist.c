@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "participant/agent/allowlist.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static char path[] = "/tmp/assent-named-XXXXXX";
 
@@ -19,20 +19,17 @@ static void write_file(const char *text)
     fclose(f);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     int fd = mkstemp(strcpy(path, "/tmp/assent-named-XXXXXX"));
 
-    (void)state;
     assert_true(fd >= 0);
     close(fd);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
-    return unlink(path);
+    assert_int_equal(unlink(path), 0);
 }
 
 static void assert_denied(const struct allowlist *t, const char *statement, const char *why)
@@ -45,25 +42,25 @@ static void assert_denied(const struct allowlist *t, const char *statement, cons
         fail_msg("\"%s\"", e.msg);
 }
 
-static void any_lets_everything_through(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(any_lets_everything_through)
 {
     const char *sql = "DELETE FROM accounts";
     struct allowlist t;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(allowlist_load(&t, "any", &e), TX_OK);
     assert_ptr_equal(allowlist_resolve(&t, sql, &e), sql);
     assert_ptr_equal(allowlist_resolve(NULL, sql, &e), sql);
     allowlist_release(&t);
 }
 
-static void none_lets_nothing_through(void **state)
+TEST(none_lets_nothing_through)
 {
     struct allowlist t;
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(allowlist_load(&t, "none", &e), TX_OK);
     assert_denied(&t, "SELECT 1", "executes no statements");
     assert_denied(&t, "@debit", "executes no statements");
@@ -71,12 +68,11 @@ static void none_lets_nothing_through(void **state)
     allowlist_release(&t);
 }
 
-static void a_file_lets_its_names_through(void **state)
+TEST(a_file_lets_its_names_through)
 {
     struct allowlist t;
     struct tx_error e;
 
-    (void)state;
     write_file("# comment = no statement\n"
                "\n"
                "debit = UPDATE accounts SET balance = balance - $2 WHERE id = $1\r\n"
@@ -111,12 +107,11 @@ static void assert_refused(const char *text, const char *why)
     assert_null(t.list);
 }
 
-static void a_bad_file_is_refused(void **state)
+TEST(a_bad_file_is_refused)
 {
     struct allowlist t;
     struct tx_error e;
 
-    (void)state;
     assert_refused("debit = SELECT 1\nSELECT 1\n", ":2: write NAME = SQL");
     assert_refused("a b = SELECT 1\n", ":1: \"a b\" is not a valid statement name");
     assert_refused("@debit = SELECT 1\n", "is not a valid statement name");
@@ -129,30 +124,16 @@ static void a_bad_file_is_refused(void **state)
     assert_int_equal(allowlist_load(&t, "/tmp", &e), TX_EIO);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
 /* Cutting the statement at the NUL could drop its WHERE clause. */
-static void a_nul_byte_ends_no_statement(void **state)
+TEST(a_nul_byte_ends_no_statement)
 {
     FILE *f = fopen(path, "w");
     struct tx_error e;
     struct allowlist t;
 
-    (void)state;
     assert_non_null(f);
     fprintf(f, "a = DELETE FROM a%c WHERE id = $1\n", '\0');
     fclose(f);
     assert_int_equal(allowlist_load(&t, path, &e), TX_EINVAL);
     assert_non_null(strstr(e.msg, ":1: a NUL byte"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(any_lets_everything_through),   TEST(none_lets_nothing_through),
-        TEST(a_file_lets_its_names_through), TEST(a_bad_file_is_refused),
-        TEST(a_nul_byte_ends_no_statement),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,7 +5,7 @@
 
 #include "libtx/shared/protocol/wire.h"
 #include "participant/agent/branch_fsm.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum {
     OPERATIONS =
@@ -23,14 +23,12 @@ static const struct branch_rule *rows, *rows_end;
                      #rule);                                                                              \
     } while (0)
 
-static int get_rows(void **state)
+FIXTURE(get_rows)
 {
     size_t n;
 
-    (void)state;
     rows = branch_rules(&n);
     rows_end = rows + n;
-    return 0;
 }
 
 static bool does(const struct branch_rule *r, unsigned actions)
@@ -74,16 +72,16 @@ static bool is_idle(enum agent_branch_state s)
     return s == AT_NONE || s == AT_ACTIVE || s == AT_PREPARED || branch_is_final(s);
 }
 
-static void test_each_row_is_found_and_has_a_reason(void **state)
+SUITE(.open = get_rows);
+
+TEST(test_each_row_is_found_and_has_a_reason)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++)
         assert_rule(r, branch_on(r->state, r->event) == r && *r->reason != '\0');
 }
 
-static void test_a_prepared_branch_waits_for_a_decision(void **state)
+TEST(test_a_prepared_branch_waits_for_a_decision)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         if (r->state == AT_PREPARED)
             assert_rule(r, r->next == AT_PREPARED || must_commit(r->next) || must_roll_back(r->next));
@@ -96,9 +94,8 @@ static void test_a_prepared_branch_waits_for_a_decision(void **state)
 }
 
 /* The agent works on a decision until it can report an outcome. */
-static void test_a_decision_is_never_forgotten(void **state)
+TEST(test_a_decision_is_never_forgotten)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool reports_outcome = does(r, DO_REPORT) && r->next >= AT_COMMITTED;
 
@@ -114,13 +111,12 @@ static void test_a_decision_is_never_forgotten(void **state)
 }
 
 /* In these states the branch may be prepared, perhaps since before a restart, and no decision has come. */
-static void test_either_decision_is_carried_out(void **state)
+TEST(test_either_decision_is_carried_out)
 {
     static const enum agent_branch_state undecided[] = {AT_NONE,     AT_ACTIVE,   AT_DROPPING_DUPLICATE,
                                                         AT_LOOKING,  AT_SETTLING, AT_UNSETTLED,
                                                         AT_PREPARED, AT_REFUSED,  AT_ROLLED_BACK};
 
-    (void)state;
     for (size_t i = 0; i < sizeof undecided / sizeof *undecided; i++) {
         const struct branch_rule *commit = branch_on(undecided[i], ON_TASK_COMMIT),
                                  *rollback = branch_on(undecided[i], ON_TASK_ROLLBACK);
@@ -130,9 +126,8 @@ static void test_either_decision_is_carried_out(void **state)
     }
 }
 
-static void test_unknown_is_neither_success_nor_failure(void **state)
+TEST(test_unknown_is_neither_success_nor_failure)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         if (r->event != ON_UNKNOWN && r->event != ON_FAILED)
             continue;
@@ -143,9 +138,8 @@ static void test_unknown_is_neither_success_nor_failure(void **state)
     }
 }
 
-static void test_only_the_resource_establishes_an_outcome(void **state)
+TEST(test_only_the_resource_establishes_an_outcome)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool has_voted_read_only = r->state == AT_READ_ONLY, done = r->event == ON_DONE;
         bool is_gone = r->event == ON_ANSWERED_REFUSED || r->event == ON_ANSWERED_NOT_FOUND;
@@ -165,9 +159,8 @@ static void test_only_the_resource_establishes_an_outcome(void **state)
 }
 
 /* A branch that turns up prepared in any other way is reported as discovered, which is no vote. */
-static void test_a_vote_is_the_resources_answer(void **state)
+TEST(test_a_vote_is_the_resources_answer)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool votes = r->state == AT_PREPARING || r->state == AT_LOOKING || r->state == AT_SETTLING;
 
@@ -184,9 +177,8 @@ static void test_a_vote_is_the_resources_answer(void **state)
 }
 
 /* Resolving ends a database session, so it needs the coordinator's request. Only it makes a no vote final. */
-static void test_a_staged_branch_is_resolved_on_request(void **state)
+TEST(test_a_staged_branch_is_resolved_on_request)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool may_be_unprepared = is_idle(r->state) && r->state != AT_PREPARED && r->state != AT_COMMITTED;
 
@@ -194,9 +186,8 @@ static void test_a_staged_branch_is_resolved_on_request(void **state)
     }
 }
 
-static void test_only_an_active_branch_uses_its_connection(void **state)
+TEST(test_only_an_active_branch_uses_its_connection)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool active = r->state == AT_ACTIVE;
 
@@ -209,9 +200,8 @@ static void test_only_an_active_branch_uses_its_connection(void **state)
     }
 }
 
-static void test_nobody_waits_in_vain(void **state)
+TEST(test_nobody_waits_in_vain)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         bool application_waits =
             r->state == AT_ONE_PHASE || r->state == AT_ABANDONING || must_roll_back(r->state);
@@ -231,9 +221,8 @@ static void test_nobody_waits_in_vain(void **state)
     }
 }
 
-static void test_the_state_says_what_the_branch_is_doing(void **state)
+TEST(test_the_state_says_what_the_branch_is_doing)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         assert_rule(r, r->next != AT_NONE);
         assert_rule(r, does(r, DO_COMMIT) ? r->next == AT_COMMITTING : !enters(r, AT_COMMITTING));
@@ -250,9 +239,8 @@ static void test_the_state_says_what_the_branch_is_doing(void **state)
     }
 }
 
-static void test_nothing_is_reported_too_early(void **state)
+TEST(test_nothing_is_reported_too_early)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         assert_rule(r, !does(r, DO_REPORT_STUCK) || r->event == ON_FAILED);
         if (does(r, DO_REPORT_FOUND))
@@ -268,9 +256,8 @@ static void assert_accepts(enum agent_branch_state s, enum branch_event e)
         fail_msg("%s on %s can happen and has no row", branch_state_name(s), branch_event_name(e));
 }
 
-static void test_late_events_are_accepted(void **state)
+TEST(test_late_events_are_accepted)
 {
-    (void)state;
     for (enum agent_branch_state s = 0; s < AT_COUNT; s++) {
         if (must_commit(s) || must_roll_back(s) || s == AT_NONE || s == AT_PREPARED || s == AT_REFUSED ||
             s == AT_COMMITTED || s == AT_ROLLED_BACK) {
@@ -291,9 +278,8 @@ static void test_late_events_are_accepted(void **state)
     }
 }
 
-static void test_any_request_may_come_twice(void **state)
+TEST(test_any_request_may_come_twice)
 {
-    (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
         const struct branch_rule *again = branch_on(r->next, r->event);
 
@@ -302,11 +288,10 @@ static void test_any_request_may_come_twice(void **state)
     }
 }
 
-static void test_every_state_can_reach_an_outcome(void **state)
+TEST(test_every_state_can_reach_an_outcome)
 {
     bool ends[AT_COUNT] = {[AT_COMMITTED] = true, [AT_ROLLED_BACK] = true};
 
-    (void)state;
     for (int round = 0; round < AT_COUNT; round++)
         for (const struct branch_rule *r = rows; r < rows_end; r++)
             ends[r->state] |= ends[r->next];
@@ -317,9 +302,8 @@ static void test_every_state_can_reach_an_outcome(void **state)
 
 /* lookups */
 
-static void test_reports(void **state)
+TEST(test_reports)
 {
-    (void)state;
     assert_int_equal(branch_report(AT_PREPARED), REPORT_PREPARED);
     assert_int_equal(branch_report(AT_READ_ONLY), REPORT_READ_ONLY);
     assert_int_equal(branch_report(AT_REFUSED), REPORT_REFUSED);
@@ -336,9 +320,8 @@ static void test_reports(void **state)
         assert_rule(r, !does(r, DO_REPORT) || branch_report(r->next) != 0);
 }
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
-    (void)state;
     assert_int_equal(branch_result(AT_COMMITTED), TX_OK);
     assert_int_equal(branch_result(AT_ROLLED_BACK), TX_EROLLBACK);
     assert_int_equal(branch_result(AT_ABANDONING), TX_EROLLBACK);
@@ -348,9 +331,8 @@ static void test_answers(void **state)
     assert_int_equal(branch_result(AT_NONE), TX_EINDOUBT);
 }
 
-static void test_names_and_origins(void **state)
+TEST(test_names_and_origins)
 {
-    (void)state;
     assert_string_equal(branch_state_name(AT_NONE), "NONE");
     assert_string_equal(branch_state_name(AT_HAZARD), "HAZARD");
     assert_string_equal(branch_event_name(ON_TASK_PREPARE), "WORK_PREPARE");
@@ -462,9 +444,8 @@ static void walk(enum agent_branch_state s, int operation, bool retry, enum deci
         step(s, -1, retry, decided, operations[operation].answers[i]);
 }
 
-static void test_walk(void **state)
+TEST(test_walk)
 {
-    (void)state;
     memset(seen, 0, sizeof seen);
     walk(AT_NONE, -1, false, DECIDED_NOT);
     for (int s = 0; s < AT_COUNT; s++) {
@@ -475,31 +456,4 @@ static void test_walk(void **state)
         if (!reached)
             fail_msg("%s is never reached", branch_state_name((enum agent_branch_state)s));
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_row_is_found_and_has_a_reason),
-        cmocka_unit_test(test_a_prepared_branch_waits_for_a_decision),
-        cmocka_unit_test(test_a_decision_is_never_forgotten),
-        cmocka_unit_test(test_either_decision_is_carried_out),
-        cmocka_unit_test(test_unknown_is_neither_success_nor_failure),
-        cmocka_unit_test(test_only_the_resource_establishes_an_outcome),
-        cmocka_unit_test(test_a_vote_is_the_resources_answer),
-        cmocka_unit_test(test_a_staged_branch_is_resolved_on_request),
-        cmocka_unit_test(test_only_an_active_branch_uses_its_connection),
-        cmocka_unit_test(test_nobody_waits_in_vain),
-        cmocka_unit_test(test_the_state_says_what_the_branch_is_doing),
-        cmocka_unit_test(test_nothing_is_reported_too_early),
-        cmocka_unit_test(test_late_events_are_accepted),
-        cmocka_unit_test(test_any_request_may_come_twice),
-        cmocka_unit_test(test_every_state_can_reach_an_outcome),
-        cmocka_unit_test(test_reports),
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_names_and_origins),
-        cmocka_unit_test(test_walk),
-    };
-
-    return cmocka_run_group_tests_name("branch", tests, get_rows, NULL);
 }

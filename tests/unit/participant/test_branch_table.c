@@ -6,7 +6,7 @@
 
 #include "participant/agent/agent.h"
 #include "participant/agent/branch_table.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { FAR_TOO_MANY = 100000, ROOM = 32768 };
 
@@ -15,19 +15,15 @@ static struct branch_quota quota;
 
 static const struct txid ids[] = {{7, 1, 1, 5}, {7, 1, 2, 5}, {7, 1, 3, 5}};
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     branch_table_init(&agent.branches, UINT64_MAX);
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     branch_table_release(&agent.branches);
     memset(&quota, 0, sizeof quota);
-    return 0;
 }
 
 static struct agent_branch *add(int i)
@@ -39,13 +35,14 @@ static struct agent_branch *add(int i)
     return h;
 }
 
-static void test_remembers_until_one_that_is_younger_goes(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_remembers_until_one_that_is_younger_goes)
 {
     struct branch_table *t = &agent.branches;
     struct agent_branch *old = add(0), *young;
     uint64_t epoch = branch_table_epoch(t), later;
 
-    (void)state;
     assert_int_not_equal(epoch, 0);
     assert_true(branch_table_complete_since(t, epoch));
     young = add(1);
@@ -57,12 +54,11 @@ static void test_remembers_until_one_that_is_younger_goes(void **state)
     assert_true(branch_table_complete_since(t, later));
 }
 
-static void test_knows_no_other_agents_marks(void **state)
+TEST(test_knows_no_other_agents_marks)
 {
     static const uint64_t begins[] = {0, 1, 2, 1ull << 40, UINT64_MAX - 1};
     struct branch_table *t = &agent.branches;
 
-    (void)state;
     for (size_t i = 0; i < sizeof begins / sizeof *begins; i++) {
         struct branch_table other;
 
@@ -77,13 +73,12 @@ static void test_knows_no_other_agents_marks(void **state)
 
 /* After a restart, a late duplicate begins the branch again while the coordinator asks for the original's
  * vote. */
-static void test_a_duplicate_is_not_the_branch_that_answered(void **state)
+TEST(test_a_duplicate_is_not_the_branch_that_answered)
 {
     struct branch_table *t = &agent.branches;
     struct agent_branch *h = add(0);
     char evidence[64];
 
-    (void)state;
     h->state = AT_ACTIVE;
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
@@ -126,12 +121,11 @@ static unsigned fill(struct branch_quota *of, unsigned from, void (*each)(struct
     return n;
 }
 
-static void test_each_resource_has_a_share(void **state)
+TEST(test_each_resource_has_a_share)
 {
     static struct branch_quota stuck, healthy; /* the table refers to these until it is released */
     unsigned n = fill(&stuck, 0, NULL), others;
 
-    (void)state;
     assert_in_range(n, 1, FAR_TOO_MANY - 1);
     assert_null(add_number(&stuck, FAR_TOO_MANY));
     others = fill(&healthy, FAR_TOO_MANY, NULL);
@@ -141,11 +135,10 @@ static void test_each_resource_has_a_share(void **state)
 }
 
 /* However much work the coordinators send, applications can still begin branches in the resource. */
-static void test_recovery_leaves_room_to_applications(void **state)
+TEST(test_recovery_leaves_room_to_applications)
 {
     unsigned n = 0;
 
-    (void)state;
     for (; branch_table_may_take_task(&agent.branches, &quota) && n < FAR_TOO_MANY; n++)
         assert_non_null(add_number(&quota, n));
     assert_in_range(n, ROOM / 8, ROOM / 2);
@@ -160,11 +153,10 @@ static void end(struct agent_branch *h)
     branch_table_moved(&agent.branches, h);
 }
 
-static void test_what_has_ended_makes_room(void **state)
+TEST(test_what_has_ended_makes_room)
 {
     const struct txid first = {7, 2, 0, 5}, last = {7, 2, FAR_TOO_MANY - 1, 5};
 
-    (void)state;
     assert_int_equal(fill(&quota, 0, end), FAR_TOO_MANY);
     assert_int_equal(quota.n, 0);
     assert_int_equal(agent.branches.n, ROOM);
@@ -173,11 +165,10 @@ static void test_what_has_ended_makes_room(void **state)
 }
 
 /* A late duplicate of a statement would begin such a branch anew. */
-static void test_what_had_statements_is_remembered_longer(void **state)
+TEST(test_what_had_statements_is_remembered_longer)
 {
     struct agent_branch *h = add(0);
 
-    (void)state;
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     end(h);
@@ -186,12 +177,11 @@ static void test_what_had_statements_is_remembered_longer(void **state)
 }
 
 /* Paused branches can be evicted, because the coordinator resends their work. */
-static void test_what_waits_for_its_next_try_makes_room(void **state)
+TEST(test_what_waits_for_its_next_try_makes_room)
 {
     const struct txid first = {7, 2, 0, 5};
     struct agent_branch *h;
 
-    (void)state;
     assert_int_equal(fill(&quota, 0, branch_table_pause), FAR_TOO_MANY);
     assert_null(branch_table_find(&agent.branches, &first, 1));
     h = quota.paused;
@@ -201,11 +191,10 @@ static void test_what_waits_for_its_next_try_makes_room(void **state)
     assert_int_equal(h->state, AT_NONE); /* the resumed branch was not evicted */
 }
 
-static void test_forgets_after_a_time(void **state)
+TEST(test_forgets_after_a_time)
 {
     struct agent_branch *early = add(0), *late = add(1);
 
-    (void)state;
     add(2);
     early->ended_ms = 10;
     late->ended_ms = 20;
@@ -215,21 +204,4 @@ static void test_forgets_after_a_time(void **state)
     assert_null(branch_table_find(&agent.branches, &ids[0], 1));
     assert_non_null(branch_table_find(&agent.branches, &ids[1], 1));
     assert_non_null(branch_table_find(&agent.branches, &ids[2], 1));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_remembers_until_one_that_is_younger_goes, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_knows_no_other_agents_marks, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_duplicate_is_not_the_branch_that_answered, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_each_resource_has_a_share, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_recovery_leaves_room_to_applications, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_what_has_ended_makes_room, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_what_had_statements_is_remembered_longer, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_what_waits_for_its_next_try_makes_room, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_forgets_after_a_time, set_up, tear_down),
-    };
-
-    return cmocka_run_group_tests_name("branches", tests, NULL, NULL);
 }

@@ -14,9 +14,9 @@
 #include "libtx/shared/util/log.h"
 #include "participant/agent/coordinator_client.h"
 #include "participant/agent/outbox.h"
-#include "tests/lib/assertions.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/lib/tcp_proxy.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 enum { REPORTS = 700, LIMIT_MS = 20000, GROUP = 7, BYTES_PER_SECOND = 20000 };
@@ -304,9 +304,8 @@ static void run(unsigned limit_ms)
     assert_int_equal(uv_loop_close(&x.loop), 0);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     memset(&x, 0, sizeof x);
     outbox_init(&x.outbox);
     for (uint64_t i = 1; i <= REPORTS; i++) {
@@ -315,14 +314,13 @@ static int set_up(void **state)
 
         assert_true(outbox_put(&x.outbox, &report));
     }
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     outbox_release(&x.outbox);
     security_release(&x.agent);
-    return stopped_clock_end(state);
+    stopped_clock_end(state);
 }
 
 /* Asserts that all reports arrived except these two. */
@@ -340,9 +338,10 @@ static void assert_taken_none(void)
         assert_false(x.taken[i]);
 }
 
-static void test_all_arrive(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_all_arrive)
 {
-    (void)state;
     run(LIMIT_MS);
     assert_int_equal(x.outbox.n, 0);
     assert_taken_but(0, 0);
@@ -350,9 +349,8 @@ static void test_all_arrive(void **state)
 }
 
 /* A malformed report must not block the others. */
-static void test_a_refused_report_is_left_out(void **state)
+TEST(test_a_refused_report_is_left_out)
 {
-    (void)state;
     x.bad[0] = 300;
     x.bad[1] = REPORTS;
     run(LIMIT_MS);
@@ -361,18 +359,16 @@ static void test_a_refused_report_is_left_out(void **state)
 }
 
 /* If a PULL is refused regardless of its reports, the agent drops none of them. */
-static void test_none_is_to_blame_for_what_is_refused_anyway(void **state)
+TEST(test_none_is_to_blame_for_what_is_refused_anyway)
 {
-    (void)state;
     x.refuses_all = true;
     run(3000);
     assert_true(x.n_refused > 0);
     assert_int_equal(x.outbox.n, REPORTS);
 }
 
-static void test_requests_that_were_too_new_are_no_refusal(void **state)
+TEST(test_requests_that_were_too_new_are_no_refusal)
 {
-    (void)state;
     x.is_downgraded = true;
     run(LIMIT_MS);
     assert_true(x.has_stalled);
@@ -381,9 +377,8 @@ static void test_requests_that_were_too_new_are_no_refusal(void **state)
 }
 
 /* The handshake causes no delay: once it has begun, the agent waits for no timer. */
-static void test_all_arrive_in_secret(void **state)
+TEST(test_all_arrive_in_secret)
 {
-    (void)state;
     secure(ROLE_COORDINATOR);
     stopped_clock_begin(countdown_patience(LIMIT_MS));
     run(LIMIT_MS);
@@ -392,9 +387,8 @@ static void test_all_arrive_in_secret(void **state)
 }
 
 /* The agent sends no report to a key that lacks the coordinator role. */
-static void test_nothing_goes_to_an_untrusted_peer(void **state)
+TEST(test_nothing_goes_to_an_untrusted_peer)
 {
-    (void)state;
     secure(ROLE_CLIENT | ROLE_OPERATOR);
     log_divert(note_refusal, NULL);
     run(1500);
@@ -404,9 +398,8 @@ static void test_nothing_goes_to_an_untrusted_peer(void **state)
     assert_non_null(strstr(x.refusal, "is not in the keys file, or lacks the required role"));
 }
 
-static void test_clear_text_is_not_spoken(void **state)
+TEST(test_clear_text_is_not_spoken)
 {
-    (void)state;
     secure(ROLE_COORDINATOR);
     x.agent.insecure = true;
     log_divert(note_refusal, NULL);
@@ -417,9 +410,8 @@ static void test_clear_text_is_not_spoken(void **state)
 }
 
 /* A coordinator does not count as silent while its large answer is still arriving. */
-static void test_a_large_answer_takes_its_time(void **state)
+TEST(test_a_large_answer_takes_its_time)
 {
-    (void)state;
     x.distant = true;
     outbox_release(&x.outbox);
     outbox_init(&x.outbox);
@@ -428,30 +420,14 @@ static void test_a_large_answer_takes_its_time(void **state)
     assert_int_equal(x.n_met, 1);
 }
 
-static void test_clear_text_stays_on_this_machine(void **state)
+TEST(test_clear_text_stays_on_this_machine)
 {
-    (void)state;
     x.agent.insecure = x.names_others = true;
     run(LIMIT_MS);
     assert_taken_but(0, 0);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
+ON_START(start_log)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_all_arrive),
-        TEST(test_a_refused_report_is_left_out),
-        TEST(test_none_is_to_blame_for_what_is_refused_anyway),
-        TEST(test_requests_that_were_too_new_are_no_refusal),
-        TEST(test_all_arrive_in_secret),
-        TEST(test_nothing_goes_to_an_untrusted_peer),
-        TEST(test_clear_text_is_not_spoken),
-        TEST(test_clear_text_stays_on_this_machine),
-        TEST(test_a_large_answer_takes_its_time),
-    };
-
     log_init("test_pull", LOG_ERROR);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* test_decision_cache: an agent keeps the newest decisions that it received, and evicts the oldest. */
 #include "participant/agent/decision_cache.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static struct txid transaction(uint64_t sequence)
 {
@@ -21,11 +21,10 @@ static enum verdict find(const struct decision_cache *v, uint64_t sequence)
     return decision_cache_find(v, &id);
 }
 
-static void test_newest_counts(void **state)
+TEST(test_newest_counts)
 {
     struct decision_cache v = {0};
 
-    (void)state;
     assert_int_equal(find(&v, 1), VERDICT_NONE);
     note(&v, 1, VERDICT_ABORT);
     note(&v, 2, VERDICT_COMMIT);
@@ -36,12 +35,11 @@ static void test_newest_counts(void **state)
     decision_cache_release(&v);
 }
 
-static void test_begun_branches(void **state)
+TEST(test_begun_branches)
 {
     struct txid one = transaction(1), other = transaction(2);
     struct decision_cache v = {0};
 
-    (void)state;
     assert_int_equal(decision_cache_begun(&v, &one), 0);
     decision_cache_note_begun(&v, &one, 1);
     decision_cache_note_begun(&v, &other, 2);
@@ -54,26 +52,14 @@ static void test_begun_branches(void **state)
     decision_cache_release(&v);
 }
 
-static void test_oldest_make_room(void **state)
+TEST(test_oldest_make_room)
 {
     struct decision_cache v = {0};
 
-    (void)state;
     for (uint64_t i = 1; i <= DECISION_CACHE_LIMIT + 1; i++)
         note(&v, i, VERDICT_COMMIT);
     assert_int_equal(find(&v, 1), VERDICT_NONE);
     assert_int_equal(find(&v, 2), VERDICT_COMMIT);
     assert_int_equal(find(&v, DECISION_CACHE_LIMIT + 1), VERDICT_COMMIT);
     decision_cache_release(&v);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_newest_counts),
-        cmocka_unit_test(test_begun_branches),
-        cmocka_unit_test(test_oldest_make_room),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

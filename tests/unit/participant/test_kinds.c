@@ -5,7 +5,7 @@
 
 #include "libtx/shared/util/conninfo.h"
 #include "participant/kinds.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static void assert_normalized(const char *kind, const char *text, const char *expected)
 {
@@ -18,7 +18,7 @@ static void assert_normalized(const char *kind, const char *text, const char *ex
     free(out);
 }
 
-static void test_new_forms_become_pairs(void **state)
+TEST(test_new_forms_become_pairs)
 {
     static const char *const cases[][3] = {
         {"MySQL", "mysql://u@db:1/bank", "host=db port=1 dbname=bank user=u"},
@@ -43,14 +43,13 @@ static void test_new_forms_become_pairs(void **state)
         {"postgresql", "sslmode=verify-full ssl=True", "sslmode=verify-full"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_normalized(cases[i][0], cases[i][1], cases[i][2]);
         assert_normalized(cases[i][0], cases[i][2], cases[i][2]);
     }
 }
 
-static void test_released_forms_stay_as_they_are(void **state)
+TEST(test_released_forms_stay_as_they_are)
 {
     static const char *const cases[][2] = {
         {"mysql", ""},
@@ -62,19 +61,17 @@ static void test_released_forms_stay_as_they_are(void **state)
         {"oracle", "anything"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_normalized(cases[i][0], cases[i][1], cases[i][1]);
         assert_false(secret_suspected(cases[i][1]));
     }
 }
 
-static void test_values_with_keywords_of_their_own(void **state)
+TEST(test_values_with_keywords_of_their_own)
 {
     static const char *const texts[] = {"options='-c search_path=a,b -c app.token=1'",
                                         "sslkey=pkcs11:pkcs11:token=bank;object=agent"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         assert_normalized("postgresql", texts[i], texts[i]);
 }
@@ -89,9 +86,8 @@ static void assert_refused(const char *kind, const char *text, const char *part)
         fail_msg("%s %s: %s", kind, text, out != NULL ? "accepted" : e.msg);
 }
 
-static void test_contradictions(void **state)
+TEST(test_contradictions)
 {
-    (void)state;
     assert_refused("mysql", "user=u host=db:1 port=2", "different ports");
     assert_refused("postgresql", "port=2 host=db:1", "different ports");
     assert_refused("mysql", "redis://u@db", "a URL is mysql://");
@@ -108,7 +104,7 @@ static void test_contradictions(void **state)
 }
 
 /* Settings that are accepted reach the server, whose errors quote them. So these must be refused. */
-static void test_mistakes_never_show_the_password(void **state)
+TEST(test_mistakes_never_show_the_password)
 {
     static const char *const kinds[] = {"postgresql", "mariadb", "mysql", "redis"};
     static const char *const before[] = {"host=h",      "port=1",      "user=u",     "dbname=d",
@@ -138,7 +134,6 @@ static void test_mistakes_never_show_the_password(void **state)
                                        "://h?password=a&hunter=b"};
     char text[256];
 
-    (void)state;
     for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++) {
         for (size_t i = 0; i < sizeof before / sizeof *before; i++) {
             for (size_t j = 0; j < sizeof after / sizeof *after; j++) {
@@ -151,17 +146,4 @@ static void test_mistakes_never_show_the_password(void **state)
             assert_refused(kinds[k], text, "");
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_new_forms_become_pairs),
-        cmocka_unit_test(test_released_forms_stay_as_they_are),
-        cmocka_unit_test(test_values_with_keywords_of_their_own),
-        cmocka_unit_test(test_contradictions),
-        cmocka_unit_test(test_mistakes_never_show_the_password),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "participant/mariadb/placeholders.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static char *cast(const char *sql, enum txn_type type, const char *value, bool has_escapes)
 {
@@ -20,9 +20,8 @@ static void assert_cast(const char *sql, enum txn_type type, const char *value, 
     free(text);
 }
 
-static void test_types(void **state)
+TEST(test_types)
 {
-    (void)state;
     assert_cast("-?", TXN_NUMBER, "-1E+3", "-CAST(? AS SIGNED)");
     assert_cast("-?", TXN_NUMBER, "18446744073709551615", "-CAST(? AS UNSIGNED)");
     assert_cast("-?", TXN_NUMBER, "18446744073709551616", "-CAST(? AS DECIMAL(20,0))");
@@ -40,7 +39,7 @@ static void test_types(void **state)
     assert_cast("f(?)", TXN_TEXT, "12", "f(?)");
 }
 
-static void test_places(void **state)
+TEST(test_places)
 {
     static const char *const unchanged[] = {"SELECT ?",
                                             "UPDATE t SET a = ?",
@@ -52,7 +51,6 @@ static void test_places(void **state)
                                             "OVER (ROWS ? PRECEDING)",
                                             ")) ?"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof unchanged / sizeof *unchanged; i++)
         assert_cast(unchanged[i], TXN_NUMBER, "1", unchanged[i]);
     assert_cast("SELECT?*2", TXN_NUMBER, "1", "SELECT CAST(? AS SIGNED)*2");
@@ -60,25 +58,13 @@ static void test_places(void **state)
     assert_cast("VALUES (1) ON f(?)", TXN_NUMBER, "1", "VALUES (1) ON f(CAST(? AS SIGNED))");
 }
 
-static void test_quotes_and_comments(void **state)
+TEST(test_quotes_and_comments)
 {
 #define INERT "'-?''\\'-?' \"-?\" `-?\\` /* -? */ # -?\n-- -?\n2*/*?*/"
-    (void)state;
     assert_cast(INERT "1--?", TXN_NUMBER, "1", INERT "1--CAST(? AS SIGNED)");
     assert_cast("/*!80000 -? */", TXN_NUMBER, "1", "/*!80000 -CAST(? AS SIGNED) */");
     assert_null(cast("'\\'' ?", TXN_NUMBER, "1", false));
     assert_null(cast("'?\\", TXN_NUMBER, "1", true));
     assert_null(cast("/* ?", TXN_NUMBER, "1", true));
     assert_null(cast("? + ?", TXN_NUMBER, "1", true));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_types),
-        cmocka_unit_test(test_places),
-        cmocka_unit_test(test_quotes_and_comments),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include <netinet/tcp.h>
 
 #include "participant/postgresql/driver.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};
@@ -85,9 +86,8 @@ static void end(void)
     close(x.deaf);
 }
 
-static void test_a_name_is_asked_for_until_it_is_known(void **state)
+TEST(test_a_name_is_asked_for_until_it_is_known)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         begin(kinds[i], "host=localhost");
         answer_look_up(0, 0);
@@ -102,9 +102,8 @@ static void test_a_name_is_asked_for_until_it_is_known(void **state)
     }
 }
 
-static void test_postgresql_tries_eight_addresses(void **state)
+TEST(test_postgresql_tries_eight_addresses)
 {
-    (void)state;
     for (unsigned good = 7; good <= 8; good++) {
         begin(&kit_pg, "host=localhost hostaddr=''");
         answer_look_up(RM_ADDRESS_LIMIT + 1, good);
@@ -116,9 +115,8 @@ static void test_postgresql_tries_eight_addresses(void **state)
     }
 }
 
-static void test_mariadb_tries_the_next_address_next_time(void **state)
+TEST(test_mariadb_tries_the_next_address_next_time)
 {
-    (void)state;
     begin(&kit_mariadb, "host=localhost");
     answer_look_up(2, 1);
     assert_false(is_up(1));
@@ -129,9 +127,8 @@ static void test_mariadb_tries_the_next_address_next_time(void **state)
     end();
 }
 
-static void test_a_late_answer_is_ignored(void **state)
+TEST(test_a_late_answer_is_ignored)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         begin(kinds[i], "host=localhost");
         kit_pass(&k, RM_CONNECT_TIMEOUT_MS);
@@ -143,9 +140,8 @@ static void test_a_late_answer_is_ignored(void **state)
     }
 }
 
-static void test_later_connections_wait_for_the_same_look_up(void **state)
+TEST(test_later_connections_wait_for_the_same_look_up)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         begin(kinds[i], "host=localhost");
         kit_pass(&k, RM_CONNECT_TIMEOUT_MS);
@@ -166,12 +162,11 @@ static int socket_option(int level, int name)
 }
 
 /* Also checks the TCP options that detect a vanished server within half a minute. */
-static void test_addresses_need_no_look_up(void **state)
+TEST(test_addresses_need_no_look_up)
 {
     static const char *const places[] = {"host=127.0.0.1", "host=127.0.0.1", "host=127.0.0.2,127.0.0.1",
                                          "host=localhost hostaddr=127.0.0.1"};
 
-    (void)state;
     for (int i = 0; i < 4; i++) {
         begin(i == 0 ? &kit_mariadb : &kit_pg, places[i]);
         assert_null(x.request);
@@ -181,18 +176,4 @@ static void test_addresses_need_no_look_up(void **state)
         assert_int_equal(socket_option(IPPROTO_TCP, TCP_USER_TIMEOUT), 30000);
         end();
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_name_is_asked_for_until_it_is_known),
-        cmocka_unit_test(test_postgresql_tries_eight_addresses),
-        cmocka_unit_test(test_mariadb_tries_the_next_address_next_time),
-        cmocka_unit_test(test_a_late_answer_is_ignored),
-        cmocka_unit_test(test_later_connections_wait_for_the_same_look_up),
-        cmocka_unit_test(test_addresses_need_no_look_up),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

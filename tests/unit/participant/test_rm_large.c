@@ -4,6 +4,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 #include "participant/rm/branch.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 enum { MIB = 1 << 20 };
@@ -44,13 +45,12 @@ static void ignore_row(struct pg_operation *op, const PGresult *row)
     (void)row;
 }
 
-static void test_postgresqls_limits(void **state)
+TEST(test_postgresqls_limits)
 {
     struct pg_operation op = {.row = ignore_row};
     struct rm_pool pool = {0};
     struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .op = &op, .in_flight = true};
 
-    (void)state;
     assert_false(is_too_large(&c, MIB) || c.has_large_buffer);
     assert_true(!is_too_large(&c, MIB + 1) && c.has_large_buffer);
     assert_false(is_too_large(&c, ROWS_LIMIT + MIB));
@@ -66,25 +66,23 @@ static void test_postgresqls_limits(void **state)
     assert_false(is_too_large(&c, ROWS_LIMIT + MIB + 1));
 }
 
-static void test_only_large_results_need_the_reserve(void **state)
+TEST(test_only_large_results_need_the_reserve)
 {
     struct pg_operation op = {.row = ignore_row};
     struct rm_pool pool = {.in_reserve = &(struct rm_conn){0}};
     struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .op = &op, .in_flight = true};
 
-    (void)state;
     assert_false(fills(&c, 4096, MEMORY_SHARED - 2 * MIB, MEMORY_SHARED));
     assert_true(fills(&c, 4096, MEMORY_SHARED, MEMORY_SHARED + 2 * MIB)); /* a large row has begun */
     assert_false(fills(&c, MIB, MEMORY_SHARED, MEMORY_SHARED + 1));
     assert_true(fills(&c, 4096, MEMORY_SHARED, MEMORY_SHARED + 1)); /* smaller rows add up */
 }
 
-static void test_a_branch_keeps_no_large_buffer(void **state)
+TEST(test_a_branch_keeps_no_large_buffer)
 {
     static const char zeros[1 << 16];
     struct rm_branch_common c = {0};
 
-    (void)state;
     rm_branch_refuse_rows(&c, "of the last statement");
     for (int i = 1; i <= 2; i++) {
         rm_branch_expect_rows(&c, NULL, NULL);
@@ -126,7 +124,7 @@ static void play(const struct kit_kind *kind, const struct large_case *c)
     kit_ops->end(w);
 }
 
-static void test_large_rows(void **state)
+TEST(test_large_rows)
 {
     static const struct large_case cases[] = {
         {"(*40000)(*40000)", 0, NULL, false, true},
@@ -135,20 +133,18 @@ static void test_large_rows(void **state)
         {"(*20000000)", 0, "a row is too large for one message", false, false},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         play(&kit_pg, &cases[i]);
         play(&kit_mariadb, &cases[i]);
     }
 }
 
-static void test_many_rows(void **state)
+TEST(test_many_rows)
 {
     static char rows[2000 * sizeof "(*10000)"];
     const struct large_case many = {rows, 0, "the rows are too large for one message", true, false};
     char *end = rows;
 
-    (void)state;
     for (int i = 0; i < 2000; i++)
         end = stpcpy(end, "(*10000)");
     play(&kit_pg, &many);
@@ -186,23 +182,8 @@ static void use_share(const struct kit_kind *kind)
         kit_ops->end(works[i]);
 }
 
-static void test_a_resource_has_its_share_when_others_fill_the_memory(void **state)
+TEST(test_a_resource_has_its_share_when_others_fill_the_memory)
 {
-    (void)state;
     use_share(&kit_pg);
     use_share(&kit_mariadb);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_postgresqls_limits),
-        cmocka_unit_test(test_a_branch_keeps_no_large_buffer),
-        cmocka_unit_test(test_large_rows),
-        cmocka_unit_test(test_many_rows),
-        cmocka_unit_test(test_only_large_results_need_the_reserve),
-        cmocka_unit_test(test_a_resource_has_its_share_when_others_fill_the_memory),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

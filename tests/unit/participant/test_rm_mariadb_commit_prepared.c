@@ -2,6 +2,7 @@
  * Tests of finishing a prepared branch in MariaDB: for each answer of the server, what the driver sends next
  * and what it reports.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 /*
@@ -98,14 +99,13 @@ static const struct kit_question situations[] = {
     {STATUS, "no proof", {KNOWS("()", "()"), "()"}, ASKS ASKS_FOR_MARK "HAZARD no proof, why\n"},
 };
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         kit_assert_question(&kit_mariadb, &situations[i]);
 }
 
-static void test_details(void **state)
+TEST(test_details)
 {
     static const struct kit_question details[] = {
 
@@ -122,17 +122,6 @@ static void test_details(void **state)
         {STATUS, "receipt=abc at=100", {KNOWS("()", "()"), "(50)"}, "have been deleted"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof details / sizeof *details; i++)
         kit_assert_detail(&kit_mariadb, &details[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_details),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

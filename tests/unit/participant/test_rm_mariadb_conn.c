@@ -1,5 +1,6 @@
 /* Tests of the agent's connections to a MariaDB server. */
 #include "participant/mariadb/driver.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_conn_kit.h"
 
 /* Answers like a server on which everything works. */
@@ -64,9 +65,8 @@ static const struct kit_pool pool = {&kit_mariadb, answer_all,
                                      "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ\n"
                                      "<delete receipts>\n"};
 
-static void test_pool(void **state)
+TEST(test_pool)
 {
-    (void)state;
     kit_pool_taken(&pool);
     kit_pool_many(&pool);
     kit_pool_breaks(&pool);
@@ -79,12 +79,11 @@ static void test_pool(void **state)
 }
 
 /* A branch waits at most ten seconds for a connection. */
-static void test_waiting_ends(void **state)
+TEST(test_waiting_ends)
 {
     struct rm_branch *w[3];
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_mariadb, 4, NULL);
     k.answer = answer_all;
     for (int i = 0; i < 3; i++) {
@@ -103,7 +102,7 @@ static void test_waiting_ends(void **state)
 }
 
 /* Servers on which a branch can't be prepared, or may be lost. */
-static void test_unfit_servers(void **state)
+TEST(test_unfit_servers)
 {
     static const struct {
         const char *facts, *reason; /* `facts` has the format of kit_mariadb_facts */
@@ -115,7 +114,6 @@ static void test_unfit_servers(void **state)
     };
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
         kit_mariadb_facts = servers[i].facts;
         kit_begin(&k, &kit_mariadb, 4, NULL);
@@ -127,7 +125,7 @@ static void test_unfit_servers(void **state)
 }
 
 /* Refusals that depend on the resource's kind. test_rm_mysql has those for which one real server is enough. */
-static void test_kinds_and_versions(void **state)
+TEST(test_kinds_and_versions)
 {
 #define FIT "agent|1000000|1|1|1|1|NULL|7|h|1|s|d|0|"
     static const struct {
@@ -146,7 +144,6 @@ static void test_kinds_and_versions(void **state)
     struct kit_kind kind = kit_mariadb;
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
         kind.name = servers[i].kind;
         kit_mariadb_facts = servers[i].facts;
@@ -184,7 +181,7 @@ static void begin_to_fail(struct kit *k, const char *behind, const char *sql, co
     rm_mariadb_of(k->rm)->prune_at_ms = UINT64_MAX;
 }
 
-static void test_missing_rights_name_their_remedy(void **state)
+TEST(test_missing_rights_name_their_remedy)
 {
     static const char *const cases[][3] = {
         {"DELETE", "!1142", "run sql/setup-mariadb.sql (1142: as the test says)"},
@@ -193,7 +190,6 @@ static void test_missing_rights_name_their_remedy(void **state)
     };
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         begin_to_fail(&k, kit_mariadb.behind, cases[i][0], cases[i][1]);
         kit_assert_has(k.error, cases[i][2]);
@@ -202,12 +198,11 @@ static void test_missing_rights_name_their_remedy(void **state)
 }
 
 /* The reset fails in three ways: the settings name no database, USE fails, or USE gets no answer. */
-static void test_a_session_that_is_not_clean_is_closed(void **state)
+TEST(test_a_session_that_is_not_clean_is_closed)
 {
     struct rm_branch *w;
     struct kit k;
 
-    (void)state;
     for (int i = 0; i < 3; i++) {
         begin_to_fail(&k, i == 0 ? "/mariadb user=agent" : kit_mariadb.behind, "USE `bank`",
                       i == 1 ? "!1049" : "silent");
@@ -226,11 +221,10 @@ static void test_a_session_that_is_not_clean_is_closed(void **state)
     }
 }
 
-static void test_the_password_file_is_read_for_each_connection(void **state)
+TEST(test_the_password_file_is_read_for_each_connection)
 {
     struct kit k;
 
-    (void)state;
     kit_serve(&k, &kit_mariadb, NULL);
     assert_int_equal(kit_open_with_passfile(&k, "secret\n"), TX_OK);
     kit_settle(&k);
@@ -246,13 +240,12 @@ static unsigned number_option(MYSQL *my, enum mysql_option option)
     return value;
 }
 
-static void test_the_librarys_options(void **state)
+TEST(test_the_librarys_options)
 {
     const struct rm_mariadb_conn *c;
     const char *charset = NULL;
     struct kit k;
 
-    (void)state;
     begin_to_fail(&k, "/mariadb user=agent password=secret dbname=bank", "nothing", NULL);
     assert_true(k.up);
     c = (const struct rm_mariadb_conn *)rm_mariadb_of(k.rm)->pool.conns;
@@ -267,13 +260,12 @@ static void test_the_librarys_options(void **state)
     kit_end(&k);
 }
 
-static void test_old_receipts_are_deleted_in_batches(void **state)
+TEST(test_old_receipts_are_deleted_in_batches)
 {
     static char full[RM_MARIADB_PRUNE_BATCH * sizeof "(AB|1)"];
     char *end = full;
     struct kit k;
 
-    (void)state;
     for (int i = 0; i < RM_MARIADB_PRUNE_BATCH; i++)
         end = stpcpy(end, "(AB|1)");
     kit_begin(&k, &kit_mariadb, 4, NULL);
@@ -296,11 +288,10 @@ static void test_old_receipts_are_deleted_in_batches(void **state)
     kit_end(&k);
 }
 
-static void test_one_search_for_old_receipts_at_a_time(void **state)
+TEST(test_one_search_for_old_receipts_at_a_time)
 {
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_mariadb, 4, NULL);
     kit_script(&k, "silent");
     kit_pass(&k, 61000);
@@ -308,11 +299,10 @@ static void test_one_search_for_old_receipts_at_a_time(void **state)
     kit_end(&k);
 }
 
-static void test_logins(void **state)
+TEST(test_logins)
 {
     struct kit k;
 
-    (void)state;
     kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.6.0-MariaDB", NULL}, "", NULL);
     kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.5.9-MariaDB", NULL}, "is 10.5.9", NULL);
     kit_assert_login(&kit_mariadb, (struct db_mock_login){NULL, "Access denied for agent"}, "Access denied",
@@ -329,13 +319,12 @@ static void test_logins(void **state)
 }
 
 /* The files are never read, because the server offers no TLS. */
-static void test_tls_settings_reach_the_library(void **state)
+TEST(test_tls_settings_reach_the_library)
 {
     char settings[256];
     struct kit k;
     MYSQL *my;
 
-    (void)state;
     for (unsigned verify = 0; verify <= 1; verify++) {
         kit_serve(&k, &kit_mariadb, NULL);
         snprintf(settings, sizeof settings,
@@ -355,14 +344,13 @@ static void test_tls_settings_reach_the_library(void **state)
     }
 }
 
-static void test_missing_results(void **state)
+TEST(test_missing_results)
 {
     struct rm_mariadb_reply reply = {.n = 1};
     struct rm_mariadb_counters counters;
     struct rm_mariadb_traces evidence;
     char text[32];
 
-    (void)state;
     memset(&reply.results[1], 0xff, sizeof *reply.results); /* left over from an earlier request */
     assert_null(rm_mariadb_value(&reply, 1, 0));
     assert_false(rm_mariadb_listed(&reply, 1, kit_mariadb.gid));
@@ -370,25 +358,4 @@ static void test_missing_results(void **state)
     assert_false(rm_mariadb_traces_read(NULL, &reply, 1, NULL, &evidence));
     rm_mariadb_error_text(rm_mariadb_failure(&reply), text, sizeof text);
     assert_string_equal(text, "unexpected answer");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pool),
-        cmocka_unit_test(test_waiting_ends),
-        cmocka_unit_test(test_unfit_servers),
-        cmocka_unit_test(test_kinds_and_versions),
-        cmocka_unit_test(test_missing_rights_name_their_remedy),
-        cmocka_unit_test(test_a_session_that_is_not_clean_is_closed),
-        cmocka_unit_test(test_the_password_file_is_read_for_each_connection),
-        cmocka_unit_test(test_the_librarys_options),
-        cmocka_unit_test(test_old_receipts_are_deleted_in_batches),
-        cmocka_unit_test(test_one_search_for_old_receipts_at_a_time),
-        cmocka_unit_test(test_logins),
-        cmocka_unit_test(test_tls_settings_reach_the_library),
-        cmocka_unit_test(test_missing_results),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,7 @@
 #include <sys/random.h>
 
 #include "participant/mariadb/driver.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_work_kit.h"
 
 /* The session's counters: ended branches, and rows deleted, updated and written. */
@@ -229,19 +230,17 @@ static const struct kit_situation situations[] = {
     {{VALUES("SELECT"), SAYS("1064: as the test says")}, {"=0"}, BEGINS "error -16, without the error\n"},
 };
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
-    (void)state;
     kit_before_steps = keep_old_receipts;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         kit_play(&kit_mariadb, &situations[i]);
 }
 
-static void test_errors_that_end_the_session(void **state)
+TEST(test_errors_that_end_the_session)
 {
     static const char *const errors[] = {"!1053", "!1152", "!1927", "!4031", "!1999", "!3000"};
 
-    (void)state;
     for (int i = 0; i < 6; i++) {
         const struct kit_situation s = {{EXEC("DELETE t"), KEPT},
                                         {"=0", errors[i]},
@@ -256,11 +255,10 @@ static void test_errors_that_end_the_session(void **state)
 #define RESTARTED_FACTS "agent|1000000|1|1|1|1|NULL|77"
 
 /* After the server restarts, the id of the work's session may belong to another session. */
-static void test_only_its_own_session_is_looked_for(void **state)
+TEST(test_only_its_own_session_is_looked_for)
 {
     const char *usual = kit_mariadb_facts;
 
-    (void)state;
     for (int restarted = 0; restarted <= 1; restarted++) {
         kit_begin(&k, &kit_mariadb, 4, NULL);
         kit_script(&k, "=0", "=3", "!1142");
@@ -279,11 +277,10 @@ static void test_only_its_own_session_is_looked_for(void **state)
     }
 }
 
-static void test_only_its_own_statement_is_cancelled(void **state)
+TEST(test_only_its_own_statement_is_cancelled)
 {
     const char *usual = kit_mariadb_facts;
 
-    (void)state;
     for (int restarted = 0; restarted <= 1; restarted++) {
         kit_begin(&k, &kit_mariadb, 4, NULL);
         kit_script(&k, "=0", "silent", "=0");
@@ -298,16 +295,4 @@ static void test_only_its_own_statement_is_cancelled(void **state)
         kit_end(&k);
         kit_ops->end(work);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_only_its_own_statement_is_cancelled),
-        cmocka_unit_test(test_errors_that_end_the_session),
-        cmocka_unit_test(test_only_its_own_session_is_looked_for),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /*
  * Tests of the MariaDB driver's diagnostics and other queries: what it reports for each answer of the server.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
 /* The XID of branch 1 of a transaction in session 2, and its row in XA RECOVER. */
@@ -264,11 +265,10 @@ static void ask(struct kit *k, const struct situation *s)
         kit_ops->committed(k->rm, &id, kit_listed, k);
 }
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
         kit_begin(&k, &kit_mariadb, 4, situations[i].answers);
         ask(&k, &situations[i]);
@@ -279,7 +279,7 @@ static void test_answers(void **state)
 }
 
 /* Here `expected` is a part of the statements in full. */
-static void test_statements_name_the_branch(void **state)
+TEST(test_statements_name_the_branch)
 {
 #define KEY "X'0000000000000001000000000000000200000000000000030000000000000004"
     static const struct situation details[] = {
@@ -295,7 +295,6 @@ static void test_statements_name_the_branch(void **state)
     };
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof details / sizeof *details; i++) {
         kit_begin(&k, &kit_mariadb, 4, details[i].answers);
         ask(&k, &details[i]);
@@ -316,11 +315,10 @@ static const char *many_rows(unsigned n)
     return rows;
 }
 
-static void test_long_lists(void **state)
+TEST(test_long_lists)
 {
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_mariadb, 4, NULL);
     kit_script(&k, many_rows(1005), "=0", "()", "()"); /* the branches that the driver looks up are gone */
     kit_ops->list(k.rm, "assent-", "assent-0000000000000001-2-3000-0000000000000004-1", 1, kit_listed, &k);
@@ -335,12 +333,11 @@ static void test_long_lists(void **state)
     kit_end(&k);
 }
 
-static void test_more_receipts_than_a_transaction_has_branches(void **state)
+TEST(test_more_receipts_than_a_transaction_has_branches)
 {
     char rows[(BRANCH_LIMIT + 1) * sizeof "(" ID("1", "3") ")"], *end = rows;
     struct kit k;
 
-    (void)state;
     for (int i = 0; i <= BRANCH_LIMIT; i++)
         end = stpcpy(end, "(" ID("1", "3") ")");
     kit_begin(&k, &kit_mariadb, 4, (const char *const[]){"=0", rows, NULL});
@@ -348,16 +345,4 @@ static void test_more_receipts_than_a_transaction_has_branches(void **state)
     kit_settle(&k);
     kit_assert_has(k.log, "\n64 of 0");
     kit_end(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_statements_name_the_branch),
-        cmocka_unit_test(test_long_lists),
-        cmocka_unit_test(test_more_receipts_than_a_transaction_has_branches),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,14 +6,14 @@
 #include <unistd.h>
 
 #include "participant/mariadb/driver.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static const char *or_dash(const char *text)
 {
     return text == NULL ? "-" : text;
 }
 
-static void test_parse(void **state)
+TEST(test_parse)
 {
     static const struct {
         const char *text;
@@ -38,7 +38,6 @@ static void test_parse(void **state)
         {"host='h user=u", NULL},
     };
 
-    (void)state;
     unsetenv("MYSQL_PWD");
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct rm_mariadb_settings s;
@@ -57,7 +56,7 @@ static void test_parse(void **state)
 }
 
 /* The password is the file's first line, and must be shorter than RM_MARIADB_USER_SIZE. */
-static void test_passfile(void **state)
+TEST(test_passfile)
 {
     static char longest[RM_MARIADB_USER_SIZE], too_long[RM_MARIADB_USER_SIZE + 1];
     const struct {
@@ -74,7 +73,6 @@ static void test_passfile(void **state)
     struct tx_error e;
     int fd = mkstemp(path), spare = dup(fd);
 
-    (void)state;
     close(spare);
     setenv("MYSQL_PWD", "the file counts", 1);
     memset(longest, 'x', sizeof longest - 1);
@@ -97,7 +95,7 @@ static void test_passfile(void **state)
     unlink(path);
 }
 
-static void test_limits_and_reasons(void **state)
+TEST(test_limits_and_reasons)
 {
     static const struct {
         const char *before;
@@ -115,7 +113,6 @@ static void test_limits_and_reasons(void **state)
         {"password=a b=c", 0, "", "the password is followed"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct rm_mariadb_settings s;
         struct tx_error e = {0};
@@ -127,15 +124,4 @@ static void test_limits_and_reasons(void **state)
         assert_non_null(strstr(e.msg, cases[i].reason));
         rm_mariadb_settings_release(&s);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_parse),
-        cmocka_unit_test(test_passfile),
-        cmocka_unit_test(test_limits_and_reasons),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,23 +2,22 @@
 #include <string.h>
 
 #include "participant/postgresql/statement_cache.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static struct pg_cache cache;
 static char name[PG_CACHE_NAME_SIZE];
 
-static int clear(void **state)
+FIXTURE(clear)
 {
-    (void)state;
     pg_cache_clear(&cache);
-    return 0;
 }
 
-static void test_text_and_parameters_make_the_name(void **state)
+SUITE(.tear_down = clear);
+
+TEST(test_text_and_parameters_make_the_name)
 {
     char first[PG_CACHE_NAME_SIZE];
 
-    (void)state;
     cache.limit = 1;
     assert_int_equal(pg_cache_find(&cache, "SELECT $1", 1, first), PG_CACHE_ADDED);
     assert_int_equal(pg_cache_find(&cache, "SELECT $1", 2, name), PG_CACHE_ADDED);
@@ -28,9 +27,8 @@ static void test_text_and_parameters_make_the_name(void **state)
     assert_string_equal(name, first);
 }
 
-static void test_a_full_cache_is_unused_until_cleared(void **state)
+TEST(test_a_full_cache_is_unused_until_cleared)
 {
-    (void)state;
     cache.limit = 2;
     for (int i = 0; i < 2 + PG_CACHE_OWN; i++)
         assert_int_equal(pg_cache_find(&cache, "SELECT $1", i, name), PG_CACHE_ADDED);
@@ -41,26 +39,14 @@ static void test_a_full_cache_is_unused_until_cleared(void **state)
     assert_int_equal(pg_cache_find(&cache, "SELECT $1", 1, name), PG_CACHE_ADDED);
 }
 
-static void test_what_is_never_cached(void **state)
+TEST(test_what_is_never_cached)
 {
     static char sql[PG_CACHE_TEXT_BYTES + 2];
 
-    (void)state;
     cache.limit = 0;
     assert_int_equal(pg_cache_find(&cache, "SELECT $1", 1, name), PG_CACHE_SKIPPED);
     cache.limit = 1;
     memset(sql, ' ', PG_CACHE_TEXT_BYTES + 1);
     assert_int_equal(pg_cache_find(&cache, sql, 1, name), PG_CACHE_SKIPPED);
     assert_int_equal(pg_cache_find(&cache, sql + 1, 1, name), PG_CACHE_ADDED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_text_and_parameters_make_the_name, clear),
-        cmocka_unit_test_teardown(test_a_full_cache_is_unused_until_cleared, clear),
-        cmocka_unit_test_teardown(test_what_is_never_cached, clear),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Tests of the checks that run when an operator tests a PostgreSQL resource. */
 #include "participant/postgresql/driver.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
 /*
@@ -98,11 +99,10 @@ static const struct situation situations[] = {
      "bad catalogs: 42883: as the test says; PostgreSQL 13 or later is needed; see th\n"},
 };
 
-static void test_trials(void **state)
+TEST(test_trials)
 {
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
         kit_begin(&k, &kit_pg, 4, situations[i].answers);
         kit_try(&k);
@@ -111,12 +111,11 @@ static void test_trials(void **state)
     }
 }
 
-static void test_no_connection(void **state)
+TEST(test_no_connection)
 {
     static const char *const nothing[] = {NULL};
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, nothing);
     db_mock_refuse(k.server, true);
     kit_try(&k);
@@ -125,23 +124,14 @@ static void test_no_connection(void **state)
     kit_end(&k);
 }
 
-static void test_one_line(void **state)
+TEST(test_one_line)
 {
     char out[8];
 
-    (void)state;
     rm_pg_one_line("\n a\n\tb \n", out, sizeof out);
     assert_string_equal(out, "a b");
     rm_pg_one_line("too long for it", out, sizeof out);
     assert_string_equal(out, "too lon");
     rm_pg_one_line(" \n", out, sizeof out);
     assert_string_equal(out, "");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_trials), cmocka_unit_test(test_no_connection),
-                                       cmocka_unit_test(test_one_line)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

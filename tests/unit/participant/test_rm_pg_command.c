@@ -1,5 +1,6 @@
 /* Tests of how the agent sends COMMIT PREPARED: in which role, together with which others, and how it makes
  * sure that the standby has the result. */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
 #define DONE "=COMMIT PREPARED"
@@ -61,9 +62,8 @@ static const char *agree(const char *sql)
     return *sql == 'C' ? DONE : *sql == 'S' ? "=SET" : "=RESET";
 }
 
-static void test_a_batch_is_a_fair_share_of_like_branches(void **state)
+TEST(test_a_batch_is_a_fair_share_of_like_branches)
 {
-    (void)state;
     begin(NULL);
     k.answer = agree;
     assert_string_equal(commit("abcde"), "abc...d.e.");
@@ -72,9 +72,8 @@ static void test_a_batch_is_a_fair_share_of_like_branches(void **state)
     kit_end(&k);
 }
 
-static void test_a_batch_that_fails_in_part(void **state)
+TEST(test_a_batch_that_fails_in_part)
 {
-    (void)state;
     begin(NULL);
     kit_script(&k, DONE, "!55000", "!55000", "!55000", DONE, DONE, DONE, DONE, DONE, "!55000");
     assert_string_equal(commit("abcdefg"), "abcd.efg...b.c.d!");
@@ -85,9 +84,8 @@ static void test_a_batch_that_fails_in_part(void **state)
     kit_end(&k);
 }
 
-static void test_a_role_is_kept_only_for_the_next_branch(void **state)
+TEST(test_a_role_is_kept_only_for_the_next_branch)
 {
-    (void)state;
     begin(NULL);
     kit_script(&k, "!42501", OWNED, "=SET", DONE);
     assert_string_equal(commit("A"), "A??+A.");
@@ -104,9 +102,8 @@ static void test_a_role_is_kept_only_for_the_next_branch(void **state)
     kit_end(&k);
 }
 
-static void test_an_idle_connection_loses_the_role_or_is_closed(void **state)
+TEST(test_an_idle_connection_loses_the_role_or_is_closed)
 {
-    (void)state;
     begin(NULL);
     kit_script(&k, "!42501", OWNED, "=SET", DONE, "=RESET", "=SET", DONE, "!57014");
     assert_string_equal(commit("A"), "A??+A.");
@@ -118,9 +115,8 @@ static void test_an_idle_connection_loses_the_role_or_is_closed(void **state)
     kit_end(&k);
 }
 
-static void test_a_remembered_owner_is_tried_once(void **state)
+TEST(test_a_remembered_owner_is_tried_once)
 {
-    (void)state;
     begin(NULL);
     kit_script(&k, "!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "!42501", "!42501", "!42501");
     assert_string_equal(commit("a"), "a??+a!");
@@ -129,9 +125,8 @@ static void test_a_remembered_owner_is_tried_once(void **state)
     kit_end(&k);
 }
 
-static void test_facts_about_the_agents_role(void **state)
+TEST(test_facts_about_the_agents_role)
 {
-    (void)state;
     begin("(1|2024|agent|t|f|71|000000010000000000000001|f|t)"); /* a superuser that waits for no standby */
     kit_script(&k, "!42501", OWNED, DONE, "(f)");
     assert_string_equal(commit("A"), "A??A?.");
@@ -144,12 +139,11 @@ static void test_facts_about_the_agents_role(void **state)
     kit_end(&k);
 }
 
-static void test_the_history_is_read_in_the_agents_role(void **state)
+TEST(test_the_history_is_read_in_the_agents_role)
 {
     const struct rm_prepared gone = {
         .gid = "B", .evidence = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
 
-    (void)state;
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)");
     kit_script(&k, "!42501", OWNED, "=SET", DONE);
     commit("A");
@@ -161,9 +155,8 @@ static void test_the_history_is_read_in_the_agents_role(void **state)
     kit_end(&k);
 }
 
-static void test_the_standby_is_asked_in_the_agents_role_or_not_at_all(void **state)
+TEST(test_the_standby_is_asked_in_the_agents_role_or_not_at_all)
 {
-    (void)state;
     begin(NULL);
     kit_script(&k, "!42501", OWNED, "=SET", "~COMMIT PREPARED", "=RESET", "(f)");
     assert_string_equal(commit("A"), "A??+A-?.");
@@ -173,7 +166,7 @@ static void test_the_standby_is_asked_in_the_agents_role_or_not_at_all(void **st
     kit_end(&k);
 }
 
-static void test_the_standby_is_waited_for(void **state)
+TEST(test_the_standby_is_waited_for)
 {
 #define TRIAL(prepare, rollback) "~COMMIT PREPARED", "(t)", "=BEGIN", "=SET", prepare, "(1)", rollback, RESETS
     static const struct {
@@ -186,7 +179,6 @@ static void test_the_standby_is_waited_for(void **state)
         {{TRIAL("!53200", "!42704"), "(1)", "!57014", RESETS}, "UNKNOWN"},
     };
 
-    (void)state;
     begin(NULL);
     kit_script(&k, "()");
     kit_ops->list(k.rm, "assent-1-", "", 1, kit_listed, &k); /* the driver learns the group from the prefix */
@@ -216,9 +208,8 @@ static void commit_at(const char *gid, const char *lsn)
     "SET synchronous_commit TO '" level "'\n" commits "SET synchronous_commit TO DEFAULT\n"
 #define COMMITS(gid) "COMMIT PREPARED '" gid "'\n"
 
-static void test_a_batch_has_one_level(void **state)
+TEST(test_a_batch_has_one_level)
 {
-    (void)state;
     begin(NULL);
     kit_pg_scripts_levels = true;
     k.answer = agree;
@@ -233,9 +224,8 @@ static void test_a_batch_has_one_level(void **state)
     kit_end(&k);
 }
 
-static void test_a_level_that_cannot_be_set_or_reset(void **state)
+TEST(test_a_level_that_cannot_be_set_or_reset)
 {
-    (void)state;
     begin(NULL);
     kit_pg_scripts_levels = true;
     kit_script(&k, "!57014", DONE, "=SET", "(t)");
@@ -248,23 +238,4 @@ static void test_a_level_that_cannot_be_set_or_reset(void **state)
     kit_pass(&k, 500);
     assert_false(db_mock_is_open(k.server, 1));
     kit_end(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_batch_is_a_fair_share_of_like_branches),
-        cmocka_unit_test(test_a_batch_that_fails_in_part),
-        cmocka_unit_test(test_a_role_is_kept_only_for_the_next_branch),
-        cmocka_unit_test(test_an_idle_connection_loses_the_role_or_is_closed),
-        cmocka_unit_test(test_a_remembered_owner_is_tried_once),
-        cmocka_unit_test(test_facts_about_the_agents_role),
-        cmocka_unit_test(test_the_history_is_read_in_the_agents_role),
-        cmocka_unit_test(test_the_standby_is_asked_in_the_agents_role_or_not_at_all),
-        cmocka_unit_test(test_the_standby_is_waited_for),
-        cmocka_unit_test(test_a_batch_has_one_level),
-        cmocka_unit_test(test_a_level_that_cannot_be_set_or_reset),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

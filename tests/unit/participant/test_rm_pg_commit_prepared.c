@@ -3,6 +3,7 @@
  * and what it reports.
  */
 #include "participant/postgresql/driver.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 #define HERE "xid=7 sys=71 tli=1 lsn=0/100"
@@ -108,9 +109,8 @@ static const struct kit_question situations[] = {
     {STATUS, "no proof", {"(NULL|1.5/00000001)\n"}, "<xid status> -- 0\nHAZARD no proof, why\n"},
 };
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         kit_assert_question(&kit_pg, &situations[i]);
 }
@@ -162,12 +162,11 @@ static void commit_many(struct kit *k, bool by_application)
     kit_settle(k);
 }
 
-static void test_each_of_a_batch_has_its_answer(void **state)
+TEST(test_each_of_a_batch_has_its_answer)
 {
     static const char *const owned[] = {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET", NULL};
     struct kit k;
 
-    (void)state;
     for (int by_application = 0; by_application <= 1; by_application++) {
         kit_begin(&k, &kit_pg, 4, owned);
         if (by_application) { /* the batch will use the role that owned this branch */
@@ -188,12 +187,11 @@ static void test_each_of_a_batch_has_its_answer(void **state)
 }
 
 /* The driver gives up on a silent server after a minute, and reports the outcome as unknown. */
-static void test_silence(void **state)
+TEST(test_silence)
 {
     static const char *const silent[] = {"silent", NULL};
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, silent);
     kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g"}, kit_answered, &k);
     kit_pass(&k, 59000);
@@ -204,7 +202,7 @@ static void test_silence(void **state)
 }
 
 /* If one role owns all prepared branches, the driver remembers that for five seconds. */
-static void test_the_only_owner_is_asked_for_once(void **state)
+TEST(test_the_only_owner_is_asked_for_once)
 {
     static const char *const answers[] = {"!42501",
                                           "(app|7|9|t|f)",
@@ -233,7 +231,6 @@ static void test_the_only_owner_is_asked_for_once(void **state)
     char expected[1024];
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 4; i++) {
         kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g"}, kit_answered, &k);
@@ -249,7 +246,7 @@ static void test_the_only_owner_is_asked_for_once(void **state)
     kit_end(&k);
 }
 
-static void test_details(void **state)
+TEST(test_details)
 {
     static const struct kit_question details[] = {
 
@@ -281,18 +278,6 @@ static void test_details(void **state)
         {LOOK, NULL, {"(0)", "()"}, "WHERE false"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof details / sizeof *details; i++)
         kit_assert_detail(&kit_pg, &details[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers), cmocka_unit_test(test_each_of_a_batch_has_its_answer),
-        cmocka_unit_test(test_silence), cmocka_unit_test(test_the_only_owner_is_asked_for_once),
-        cmocka_unit_test(test_details),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

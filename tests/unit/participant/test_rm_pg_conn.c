@@ -1,6 +1,7 @@
 /* Tests of the agent's connections to a PostgreSQL server: how many there are, who gets one, who waits, and
  * what becomes of those that break. */
 #include "participant/postgresql/driver.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_conn_kit.h"
 
 /* Answers like a server on which everything works. */
@@ -62,9 +63,8 @@ static const struct kit_pool pool = {&kit_pg, answer_all,
                                      "COMMIT PREPARED 'g'\n"
                                      "DONE\n"};
 
-static void test_pool(void **state)
+TEST(test_pool)
 {
-    (void)state;
     kit_pool_taken(&pool);
     kit_pool_many(&pool);
     kit_pool_breaks(&pool);
@@ -76,13 +76,12 @@ static void test_pool(void **state)
     kit_pool_longest_proof(&pool);
 }
 
-static void test_unfit_servers(void **state)
+TEST(test_unfit_servers)
 {
     static const char *const servers[][2] = {{"(1|2024|agent|f|t|71|NULL|f|f)", "is a standby"},
                                              {"!42501", "as the test says"}};
     struct kit k;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         kit_pg_facts = servers[i][0];
         kit_begin(&k, &kit_pg, 4, NULL);
@@ -92,11 +91,10 @@ static void test_unfit_servers(void **state)
     }
 }
 
-static void test_a_password_file_that_libpq_would_misread(void **state)
+TEST(test_a_password_file_that_libpq_would_misread)
 {
     struct kit k;
 
-    (void)state;
     kit_serve(&k, &kit_pg, NULL);
     assert_int_equal(kit_open_with_passfile(&k, "\xef\xbb\xbf*:*:*:*:secret\n"), TX_EINVAL);
     kit_assert_has(k.e.msg, "passfile: ");
@@ -105,11 +103,10 @@ static void test_a_password_file_that_libpq_would_misread(void **state)
 }
 
 /* The pool's growth depends on how long connecting took, and on how many branches were finished since. */
-static void test_it_measures_the_server(void **state)
+TEST(test_it_measures_the_server)
 {
     struct kit k;
 
-    (void)state;
     kit_serve(&k, &kit_pg, NULL);
     assert_int_equal(kit_open(&k, NULL, 4), TX_OK);
     kit_fire();
@@ -125,13 +122,12 @@ static void test_it_measures_the_server(void **state)
     kit_end(&k);
 }
 
-static void test_a_blocking_connection_has_a_deadline(void **state)
+TEST(test_a_blocking_connection_has_a_deadline)
 {
     struct pg_blocking b = rm_pg_blocking_new(20);
     char why[TEXT_LIMIT + 1];
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     rm_pg_blocking_why(&b, NULL, why, sizeof why);
     assert_string_equal(why, "out of memory");
@@ -146,9 +142,8 @@ static void test_a_blocking_connection_has_a_deadline(void **state)
     kit_end(&k);
 }
 
-static void test_logins(void **state)
+TEST(test_logins)
 {
-    (void)state;
     kit_assert_login(&kit_pg, (struct db_mock_login){"13.0", NULL}, "", NULL);
     kit_assert_login(&kit_pg, (struct db_mock_login){"12.9", NULL}, "older than PostgreSQL 13", NULL);
     kit_assert_login(&kit_pg, (struct db_mock_login){NULL, "wrong password"}, "wrong password",
@@ -157,31 +152,15 @@ static void test_logins(void **state)
                      "raise the server's");
 }
 
-static void test_missing_results(void **state)
+TEST(test_missing_results)
 {
     PGresult *r = PQmakeEmptyPGresult(NULL, PGRES_COMMAND_OK);
     const struct pg_reply reply = {1, {r, r}};
     char text[64];
 
-    (void)state;
     assert_ptr_equal(rm_pg_result(&reply, 0), r);
     assert_null(rm_pg_result(&reply, 1));
     rm_pg_error_text(rm_pg_result(&reply, -1), text, sizeof text);
     assert_string_equal(text, "unexpected answer (none)");
     PQclear(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pool),
-        cmocka_unit_test(test_unfit_servers),
-        cmocka_unit_test(test_a_password_file_that_libpq_would_misread),
-        cmocka_unit_test(test_it_measures_the_server),
-        cmocka_unit_test(test_a_blocking_connection_has_a_deadline),
-        cmocka_unit_test(test_logins),
-        cmocka_unit_test(test_missing_results),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

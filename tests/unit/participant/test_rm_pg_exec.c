@@ -1,5 +1,6 @@
 /* Tests of a branch's work in PostgreSQL: its statements, and how it is prepared, committed alone or rolled
  * back; for each answer that the server can give, what is sent next and what is reported. */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_work_kit.h"
 
 #define VOTE "(7|0/100||on|on|warning)"
@@ -198,16 +199,8 @@ static const struct kit_situation situations[] = {
      UPDATES ASKS_XID "REFUSED, why\n"},
 };
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         kit_play(&kit_pg, &situations[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
  * Tests of the PostgreSQL driver's diagnostics and other queries: what it reports for each answer of the
  * server.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
 /*
@@ -84,11 +85,10 @@ static const struct situation situations[] = {
     {"lost", "error connection: lost; start the server, or correct its setting\n"},
 };
 
-static void test_findings(void **state)
+TEST(test_findings)
 {
     struct kit k;
 
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
         const char *const answers[] = {situations[i].facts, NULL};
 
@@ -118,7 +118,7 @@ static void ask_all(struct kit *k)
  * Listed xids have 32 bits. The driver widens them using the snapshot's 64-bit xmax, which may be lower or
  * higher.
  */
-static void test_questions(void **state)
+TEST(test_questions)
 {
     static const char *const answers[] = {"({\"prepared\": true})",
                                           "(5|bank)",
@@ -135,7 +135,6 @@ static void test_questions(void **state)
                                           NULL};
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 3; i++)
         ask_all(&k);
@@ -169,11 +168,4 @@ static void test_questions(void **state)
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
                                "-1 of 0, 0 in doubt, the oldest for 0 ms\n");
     kit_end(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_findings), cmocka_unit_test(test_questions)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

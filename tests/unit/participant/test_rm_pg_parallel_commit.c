@@ -1,6 +1,7 @@
 /* Tests of resolving a branch of a staged transaction in PostgreSQL: for each answer that the server can give,
  * what is sent next and what is reported. */
 #include "libtx/shared/util/log.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 /*
@@ -58,9 +59,8 @@ static const struct kit_question situations[] = {
     {RESOLVE_STAGED, NULL, {PREPARED, "(f)"}, "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
 };
 
-static void test_answers(void **state)
+TEST(test_answers)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         kit_assert_question(&kit_pg, &situations[i]);
 }
@@ -88,12 +88,11 @@ static void count_line(void *count, const char *line)
 }
 
 /* Many wrong sessions in a row look like guessing, so the driver refuses for the rest of the minute. */
-static void test_guesses(void **state)
+TEST(test_guesses)
 {
     static unsigned warnings;
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     k.answer = answer_another;
     log_divert(count_line, &warnings);
@@ -107,7 +106,7 @@ static void test_guesses(void **state)
     kit_end(&k);
 }
 
-static void test_details(void **state)
+TEST(test_details)
 {
     static const struct kit_question details[] = {
 
@@ -122,16 +121,14 @@ static void test_details(void **state)
         {RESOLVE_STAGED, SESSION, {"(t|f|f|agent|f|t)", "()"}, "the agent's own role"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof details / sizeof *details; i++)
         kit_assert_detail(&kit_pg, &details[i]);
 }
 
-static void test_sessions_that_are_gone_are_no_guesses(void **state)
+TEST(test_sessions_that_are_gone_are_no_guesses)
 {
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     for (int i = 0; i < 22; i++) {
         kit_script(&k, "()", "()");
@@ -140,27 +137,13 @@ static void test_sessions_that_are_gone_are_no_guesses(void **state)
     kit_end(&k);
 }
 
-static void test_a_connection_that_keeps_a_role_is_closed(void **state)
+TEST(test_a_connection_that_keeps_a_role_is_closed)
 {
     struct kit k;
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     kit_script(&k, "(NULL|t|f|app|f|t)", "()", "=SET", "()", "()", "!57014");
     resolve_many(&k, 1);
     assert_false(db_mock_is_open(k.server, 1));
     kit_end(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_guesses),
-        cmocka_unit_test(test_details),
-        cmocka_unit_test(test_sessions_that_are_gone_are_no_guesses),
-        cmocka_unit_test(test_a_connection_that_keeps_a_role_is_closed),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,7 @@
  * with them.
  */
 #include "participant/postgresql/pool_size.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { TURN_MS = 10, MOST = 32 };
 
@@ -43,32 +43,28 @@ static unsigned grow(server_rate rate, uint64_t connect_ms, uint64_t for_ms)
     return have;
 }
 
-static void test_many_where_they_help(void **state)
+TEST(test_many_where_they_help)
 {
-    (void)state;
     assert_int_equal(grow(slow_disk, 5, 10000), MOST);
 }
 
-static void test_few_where_they_do_not(void **state)
+TEST(test_few_where_they_do_not)
 {
-    (void)state;
     assert_in_range(grow(few_processors, 5, 5000), 4, 6);
 }
 
 /*
  * A connection takes 100 ms to open. The pool then measures for three times as long before it opens the next.
  */
-static void test_one_by_one_where_they_start_slowly(void **state)
+TEST(test_one_by_one_where_they_start_slowly)
 {
-    (void)state;
     assert_in_range(grow(slow_disk, 100, 5000), 10, 13);
 }
 
-static void test_none_without_need(void **state)
+TEST(test_none_without_need)
 {
     struct pg_pool_size g = {0};
 
-    (void)state;
     pg_pool_size_connected(&g, 1000, 5);
     assert_int_equal(pg_pool_size_wanted(&g, 2000, 1, 0, 0), 0);
     assert_int_equal(pg_pool_size_wanted(&g, 2000, 1, 2, 0), 2);
@@ -79,11 +75,10 @@ static void test_none_without_need(void **state)
 }
 
 /* An application's branch takes the next connection that recovery frees. */
-static void test_work_beside_a_recovery(void **state)
+TEST(test_work_beside_a_recovery)
 {
     const struct pg_pool_size g = {.connect_ms = 100};
 
-    (void)state;
     assert_int_equal(pg_pool_size_wanted_for_branches(&g, 4, 3, 20), 0);
     assert_int_equal(pg_pool_size_wanted_for_branches(&g, 4, 3, 120), 1);
     assert_int_equal(pg_pool_size_wanted_for_branches(&g, 4, 30, 0), 26);
@@ -92,7 +87,7 @@ static void test_work_beside_a_recovery(void **state)
 }
 
 /* Each threshold, from both sides. */
-static void test_thresholds(void **state)
+TEST(test_thresholds)
 {
     static const struct {
         unsigned connect_ms, measured_ms, paused_ms, finished, rate, have, wait_ms, wanted;
@@ -107,7 +102,6 @@ static void test_thresholds(void **state)
     };
     const struct pg_pool_size quick = {.connect_ms = 10};
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct pg_pool_size g = {cases[i].connect_ms, 50000 - cases[i].measured_ms, 50000 - cases[i].paused_ms,
                                  cases[i].finished, cases[i].rate};
@@ -117,18 +111,4 @@ static void test_thresholds(void **state)
     assert_int_equal(pg_pool_size_wanted_for_branches(&quick, 2, 2, 11), 1);
     assert_int_equal(pg_pool_size_wanted_for_branches(&quick, 2, 2, 10), 0);
     assert_int_equal(pg_pool_size_wanted_for_branches(&quick, 2, 0, 11), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_thresholds),
-        cmocka_unit_test(test_many_where_they_help),
-        cmocka_unit_test(test_few_where_they_do_not),
-        cmocka_unit_test(test_one_by_one_where_they_start_slowly),
-        cmocka_unit_test(test_none_without_need),
-        cmocka_unit_test(test_work_beside_a_recovery),
-    };
-
-    return cmocka_run_group_tests_name("pg_growth", tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /*
  * Tests of how the agent detects whether a pooler shares sessions between clients. The test plays the pooler.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
 #define SHARES "assigns sessions per transaction"
@@ -61,9 +62,8 @@ static const struct played_pooler poolers[] = {
     {NULL, "(t)", "lost", 3, ""}, /* the pooler notices late that the session has ended */
 };
 
-static void test_the_mode_can_change(void **state)
+TEST(test_the_mode_can_change)
 {
-    (void)state;
     begin(&poolers[0]);
     kit_pass(&k, 9999);
     assert_int_equal(db_mock_connections(k.server), 3);
@@ -80,9 +80,8 @@ static void test_the_mode_can_change(void **state)
     kit_end(&k);
 }
 
-static void test_a_verdict_lasts_as_long_as_some_connection(void **state)
+TEST(test_a_verdict_lasts_as_long_as_some_connection)
 {
-    (void)state;
     begin(&poolers[0]);
     kit_script(&k, "silent", "=COMMIT PREPARED");
     for (int i = 0; i < 2; i++) {
@@ -97,9 +96,8 @@ static void test_a_verdict_lasts_as_long_as_some_connection(void **state)
     kit_end(&k);
 }
 
-static void test_the_operators_trial_names_the_pooler(void **state)
+TEST(test_the_operators_trial_names_the_pooler)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         begin(&poolers[i]);
         kit_script(&k, "(agent|on|t|NULL|NULL|9|0|t|f|bank|t|104|f)");
@@ -111,9 +109,8 @@ static void test_the_operators_trial_names_the_pooler(void **state)
     }
 }
 
-static void test_verdicts(void **state)
+TEST(test_verdicts)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof poolers / sizeof *poolers; i++) {
         begin(&poolers[i]);
         kit_assert_has(k.error, pooler.error);
@@ -123,16 +120,4 @@ static void test_verdicts(void **state)
         assert_int_equal(ended, pooler.session == NULL ? pooler.tries : 0);
         kit_end(&k);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_mode_can_change),
-        cmocka_unit_test(test_a_verdict_lasts_as_long_as_some_connection),
-        cmocka_unit_test(test_the_operators_trial_names_the_pooler),
-        cmocka_unit_test(test_verdicts),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
 /* Tests of the PostgreSQL driver's restore points and snapshots: leases, duplicates and failures. */
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_inspect_kit.h"
 
 static struct kit k;
@@ -19,9 +20,8 @@ static unsigned held(void)
     return ((struct rm_pool *)k.rm)->n_in_branch;
 }
 
-static void test_a_snapshot_ends_with_its_lease(void **state)
+TEST(test_a_snapshot_ends_with_its_lease)
 {
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     step(POINT_RESERVE, "=BEGIN");
     assert_string_equal(step(POINT_RESERVE, NULL), "{}\n");
@@ -35,9 +35,8 @@ static void test_a_snapshot_ends_with_its_lease(void **state)
     kit_end(&k);
 }
 
-static void test_a_snapshot_closes_while_the_server_is_silent(void **state)
+TEST(test_a_snapshot_closes_while_the_server_is_silent)
 {
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     step(POINT_RESERVE, "=BEGIN");
     step(POINT_EXPORT, "silent");
@@ -47,11 +46,10 @@ static void test_a_snapshot_closes_while_the_server_is_silent(void **state)
     kit_end(&k);
 }
 
-static void test_an_uncertain_mark_is_a_failure(void **state)
+TEST(test_an_uncertain_mark_is_a_failure)
 {
     static const char *const answers[] = {"!42501", "~SELECT 1", "lost"};
 
-    (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
         step(POINT_CREATE, answers[i]);
@@ -59,15 +57,4 @@ static void test_an_uncertain_mark_is_a_failure(void **state)
         kit_assert_has(k.log, "\n-");
     }
     kit_end(&k);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_snapshot_ends_with_its_lease),
-        cmocka_unit_test(test_a_snapshot_closes_while_the_server_is_silent),
-        cmocka_unit_test(test_an_uncertain_mark_is_a_failure),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,8 +12,9 @@
 #include <unistd.h>
 
 #include "participant/postgresql/driver.h"
+#include "tests/lib/test.h"
 
-static void test_splitting(void **state)
+TEST(test_splitting)
 {
     static const char *const cases[][3] = {
         {"", "", ""},
@@ -32,7 +33,6 @@ static void test_splitting(void **state)
     struct pg_settings s;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         if (rm_pg_settings_split(&s, cases[i][0], &e) != TX_OK)
             fail_msg("%s: %s", cases[i][0], e.msg);
@@ -42,7 +42,7 @@ static void test_splitting(void **state)
     }
 }
 
-static void test_refusals(void **state)
+TEST(test_refusals)
 {
     static const struct {
         const char *others, *content, *message;
@@ -58,7 +58,6 @@ static void test_refusals(void **state)
     struct tx_error e;
     struct rm *rm;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         int fd = memfd_create("password", MFD_CLOEXEC);
 
@@ -70,11 +69,4 @@ static void test_refusals(void **state)
         assert_null(strstr(e.msg, "hunter2"));
         close(fd);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_splitting), cmocka_unit_test(test_refusals)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

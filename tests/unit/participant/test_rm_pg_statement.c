@@ -1,6 +1,6 @@
 /* test_rm_pg_statement: which statements and command tags the agent treats as ending a branch's transaction. */
 #include "participant/postgresql/driver.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static void assert_all(const char *const *sql, size_t n, enum pg_statement want)
 {
@@ -10,7 +10,7 @@ static void assert_all(const char *const *sql, size_t n, enum pg_statement want)
     }
 }
 
-static void refuses_what_ends_it(void **state)
+TEST(refuses_what_ends_it)
 {
     static const char *const sql[] = {
         "COMMIT",
@@ -30,12 +30,11 @@ static void refuses_what_ends_it(void **state)
         "-- x\nCOMMIT",
     };
 
-    (void)state;
     assert_all(sql, sizeof sql / sizeof *sql, PG_STATEMENT_ENDS);
 }
 
 /* Comments nest, and CR ends a line as LF does. */
-static void reads_comments_as_the_server_does(void **state)
+TEST(reads_comments_as_the_server_does)
 {
     static const char *const ends[] = {
         "/* x */ COMMIT",
@@ -56,12 +55,11 @@ static void reads_comments_as_the_server_does(void **state)
         "/* /* */ COMMIT", "/* COMMIT */ SELECT 1", "-- COMMIT", "/*/ COMMIT", "/* COMMIT", "", "/", "-",
     };
 
-    (void)state;
     assert_all(ends, sizeof ends / sizeof *ends, PG_STATEMENT_ENDS);
     assert_all(plain, sizeof plain / sizeof *plain, PG_STATEMENT_PLAIN);
 }
 
-static void lets_savepoints_and_the_rest_pass(void **state)
+TEST(lets_savepoints_and_the_rest_pass)
 {
     static const char *const savepoint[] = {"ROLLBACK TO x", "rollback work to savepoint x",
                                             "ROLLBACK TRANSACTION /* /* */ */ TO x"};
@@ -69,20 +67,18 @@ static void lets_savepoints_and_the_rest_pass(void **state)
                                         "PREPARE p AS SELECT 1", "COMMITS",   "UPDATE t SET a = 'COMMIT'",
                                         "DO $$ BEGIN END $$"};
 
-    (void)state;
     assert_all(savepoint, sizeof savepoint / sizeof *savepoint, PG_STATEMENT_SAVEPOINT);
     assert_all(plain, sizeof plain / sizeof *plain, PG_STATEMENT_PLAIN);
 }
 
 /* ROLLBACK and ROLLBACK TO SAVEPOINT have the same command tag. */
-static void knows_an_end_by_its_tag(void **state)
+TEST(knows_an_end_by_its_tag)
 {
     static const char *const ends[] = {"BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK",
                                        "PREPARE TRANSACTION"};
     static const char *const others[] = {"SAVEPOINT", "RELEASE", "SELECT 1",     "INSERT 0 1",
                                          "PREPARE",   "DO",      "CREATE TABLE", ""};
 
-    (void)state;
     for (size_t i = 0; i < sizeof ends / sizeof *ends; i++)
         assert_true(rm_pg_tag_ends(PG_STATEMENT_PLAIN, ends[i]));
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
@@ -91,7 +87,7 @@ static void knows_an_end_by_its_tag(void **state)
     assert_true(rm_pg_tag_ends(PG_STATEMENT_SAVEPOINT, "COMMIT"));
 }
 
-static void knows_a_write_by_its_text(void **state)
+TEST(knows_a_write_by_its_text)
 {
     static const char *const writes[] = {
         "INSERT INTO t VALUES (1)",
@@ -115,7 +111,6 @@ static void knows_a_write_by_its_text(void **state)
         "",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof writes / sizeof *writes; i++) {
         if (!rm_pg_statement_writes(writes[i]))
             fail_msg("\"%s\" writes", writes[i]);
@@ -124,17 +119,4 @@ static void knows_a_write_by_its_text(void **state)
         if (rm_pg_statement_writes(others[i]))
             fail_msg("\"%s\" does not write", others[i]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(refuses_what_ends_it),
-        cmocka_unit_test(reads_comments_as_the_server_does),
-        cmocka_unit_test(lets_savepoints_and_the_rest_pass),
-        cmocka_unit_test(knows_an_end_by_its_tag),
-        cmocka_unit_test(knows_a_write_by_its_text),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 
 #include "participant/rm/pool.h"
+#include "tests/lib/test.h"
 #include "tests/unit/participant/rm_kit.h"
 
 struct noted_conn {
@@ -186,9 +187,8 @@ static void serve(int n)
     }
 }
 
-static void test_awaited_jobs_go_first_in_their_order(void **state)
+TEST(test_awaited_jobs_go_first_in_their_order)
 {
-    (void)state;
     begin(1);
     submit("rsAB");
     assert_string_equal(k.log, ""); /* no operation starts inside rm_pool_submit() */
@@ -201,9 +201,8 @@ static void test_awaited_jobs_go_first_in_their_order(void **state)
     end();
 }
 
-static void test_works_and_other_jobs_take_turns(void **state)
+TEST(test_works_and_other_jobs_take_turns)
 {
-    (void)state;
     begin(1);
     submit("abcd12");
     serve(6);
@@ -211,9 +210,8 @@ static void test_works_and_other_jobs_take_turns(void **state)
     end();
 }
 
-static void test_works_leave_two_connections_free(void **state)
+TEST(test_works_leave_two_connections_free)
 {
-    (void)state;
     begin(4);
     submit("12345");
     expect("1@1 2@2 ");
@@ -230,9 +228,8 @@ static void test_works_leave_two_connections_free(void **state)
     end();
 }
 
-static void test_it_opens_what_jobs_can_use(void **state)
+TEST(test_it_opens_what_jobs_can_use)
 {
-    (void)state;
     begin(0);
     x.grows = true;
     submit("123");
@@ -250,12 +247,11 @@ static void test_it_opens_what_jobs_can_use(void **state)
     end();
 }
 
-static void test_pauses_grow_up_to_five_seconds(void **state)
+TEST(test_pauses_grow_up_to_five_seconds)
 {
     static const unsigned pauses[] = {250, 500, 1000, 2000, 4000, 5000, 5000};
     char text[32];
 
-    (void)state;
     begin(0);
     for (unsigned i = 1; i <= 7; i++) {
         rm_conn_lost(conn(i), "off");
@@ -275,9 +271,8 @@ static void test_pauses_grow_up_to_five_seconds(void **state)
 }
 
 /* The pause after a refused connection must not delay the discovery that the server is gone. */
-static void test_the_last_connection_is_replaced_at_once(void **state)
+TEST(test_the_last_connection_is_replaced_at_once)
 {
-    (void)state;
     begin(1);
     x.grows = true;
     submit("12");
@@ -291,9 +286,8 @@ static void test_the_last_connection_is_replaced_at_once(void **state)
     end();
 }
 
-static void test_no_job_waits_for_a_server_that_is_down(void **state)
+TEST(test_no_job_waits_for_a_server_that_is_down)
 {
-    (void)state;
     begin(0);
     submit("1A");
     rm_conn_lost(conn(1), "off");
@@ -304,9 +298,8 @@ static void test_no_job_waits_for_a_server_that_is_down(void **state)
     end();
 }
 
-static void test_time_limits(void **state)
+TEST(test_time_limits)
 {
-    (void)state;
     begin(0);
     expect_after(9999, "");
     expect_after(1, "-1 down:connection lost ");
@@ -328,9 +321,8 @@ static void test_time_limits(void **state)
     end();
 }
 
-static void test_unfit_connections_get_no_job(void **state)
+TEST(test_unfit_connections_get_no_job)
 {
-    (void)state;
     begin(4);
     x.conns[1]->dirty = x.conns[2]->dirty = x.conns[4]->dirty = true;
     submit("za");
@@ -341,9 +333,8 @@ static void test_unfit_connections_get_no_job(void **state)
     end();
 }
 
-static void test_closing_answers_all_and_waits_for_threads(void **state)
+TEST(test_closing_answers_all_and_waits_for_threads)
 {
-    (void)state;
     begin(1);
     submit("a");
     expect("a@1 ");
@@ -355,9 +346,8 @@ static void test_closing_answers_all_and_waits_for_threads(void **state)
     end();
 }
 
-static void test_number_of_connections(void **state)
+TEST(test_number_of_connections)
 {
-    (void)state;
     begin(0);
     end();
     uv_loop_init(&k.loop);
@@ -383,11 +373,10 @@ static bool is_polled(void)
 }
 
 /* A client library may replace its socket while connecting, and the new one may reuse the descriptor. */
-static void test_it_follows_the_socket(void **state)
+TEST(test_it_follows_the_socket)
 {
     int a[2], b[2];
 
-    (void)state;
     begin(0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, a), 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, b), 0);
@@ -410,9 +399,8 @@ static void test_it_follows_the_socket(void **state)
 }
 
 /* A rollback can arrive between the pool's rejection of a work and the turn that answers it. */
-static void test_a_rejected_work_can_be_withdrawn(void **state)
+TEST(test_a_rejected_work_can_be_withdrawn)
 {
-    (void)state;
     begin(0);
     submit("12");
     rm_conn_lost(conn(1), "off");
@@ -423,11 +411,10 @@ static void test_a_rejected_work_can_be_withdrawn(void **state)
 }
 
 /* A full pooler answers the login, perhaps within the same millisecond, and then lets the session wait. */
-static void test_a_full_pooler_is_not_silent(void **state)
+TEST(test_a_full_pooler_is_not_silent)
 {
     struct rm_gate gate = {.generation = 1, .standing = STANDING_PRIMARY};
 
-    (void)state;
     begin(1);
     x.pool.options.gate = &gate;
     x.grows = true;
@@ -436,26 +423,4 @@ static void test_a_full_pooler_is_not_silent(void **state)
     rm_conn_heard(conn(2));
     expect_after(RM_CONNECT_TIMEOUT_MS + 2 * RM_TICK_MS, "-2 +3 ");
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_awaited_jobs_go_first_in_their_order),
-        cmocka_unit_test(test_works_and_other_jobs_take_turns),
-        cmocka_unit_test(test_works_leave_two_connections_free),
-        cmocka_unit_test(test_it_opens_what_jobs_can_use),
-        cmocka_unit_test(test_pauses_grow_up_to_five_seconds),
-        cmocka_unit_test(test_the_last_connection_is_replaced_at_once),
-        cmocka_unit_test(test_no_job_waits_for_a_server_that_is_down),
-        cmocka_unit_test(test_time_limits),
-        cmocka_unit_test(test_unfit_connections_get_no_job),
-        cmocka_unit_test(test_closing_answers_all_and_waits_for_threads),
-        cmocka_unit_test(test_number_of_connections),
-        cmocka_unit_test(test_it_follows_the_socket),
-        cmocka_unit_test(test_a_rejected_work_can_be_withdrawn),
-        cmocka_unit_test(test_a_full_pooler_is_not_silent),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

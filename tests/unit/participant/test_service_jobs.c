@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "participant/service/service.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { LISTED = 7 };
 
@@ -132,12 +132,11 @@ static void run_all(void)
     }
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     struct rm_options options = {.loop = &loop, .name = "stock", .context = &service, .status = on_status};
     struct tx_error e;
 
-    (void)state;
     uv_loop_init(&loop);
     service_init(&service);
     service.callbacks = (struct tx_participant_callbacks){.prepare = on_prepare,
@@ -150,21 +149,19 @@ static int set_up(void **state)
     n_listed = n_reported = 0;
     calls[0] = '\0';
     if (service_ops.open(&rm, &options, &e) != TX_OK)
-        return -1;
+        fail();
     run_all(); /* the first list */
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     bool closed = false;
 
-    (void)state;
     if (rm != NULL)
         service_ops.close(rm, on_closed, &closed);
     uv_run(&loop, UV_RUN_DEFAULT);
     service_close(&service);
-    return uv_loop_close(&loop);
+    assert_int_equal(uv_loop_close(&loop), 0);
 }
 
 /* Tests */
@@ -184,11 +181,12 @@ static struct rm_prepared finish_of(const char *branch)
     return (struct rm_prepared){.gid = branch};
 }
 
-static void one_of_a_branch_at_a_time(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(one_of_a_branch_at_a_time)
 {
     struct rm_prepared f = finish_of(BRANCH), g = finish_of(OTHER);
 
-    (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
     service_ops.commit(rm, &f, on_reported, NULL);
     service_ops.inspect(rm, BRANCH, NULL, NULL);
@@ -216,9 +214,8 @@ static struct wire_cause cause_of_vote(int answer, const char *text)
     return reported.cause;
 }
 
-static void a_no_vote_states_its_cause(void **state)
+TEST(a_no_vote_states_its_cause)
 {
-    (void)state;
     assert_int_equal(cause_of_vote(TX_EROLLBACK, "connection lost").reason, WIRE_REASON_UNSTATED);
     assert_int_equal(cause_of_vote(TX_EROLLBACK, "23505: why").reason, WIRE_REASON_REFUSED);
     assert_int_equal(cause_of_vote(TX_EUNREACHABLE, "why").reason, WIRE_REASON_UNAVAILABLE);
@@ -226,12 +223,11 @@ static void a_no_vote_states_its_cause(void **state)
     assert_int_equal(cause_of_vote(TX_EROLLBACK, "1213: why").number, 1213);
 }
 
-static void answered_later(void **state)
+TEST(answered_later)
 {
     struct rm_prepared f = finish_of(BRANCH);
     struct service_operation *op;
 
-    (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
     service_ops.commit(rm, &f, on_reported, NULL);
     run_all();
@@ -252,9 +248,8 @@ static void settle(void)
 }
 
 /* A service has no session to terminate, so an unprepared branch may still become prepared. */
-static void a_branch_is_settled_only_by_being_prepared(void **state)
+TEST(a_branch_is_settled_only_by_being_prepared)
 {
-    (void)state;
     settle();
     run_all();
     assert_int_equal(reported.outcome, RM_FAILED);
@@ -267,11 +262,10 @@ static void a_branch_is_settled_only_by_being_prepared(void **state)
 
 /* A list callback cannot defer its answer, and a deferred answer for another operation must not complete the
  * list. */
-static void a_list_is_not_answered_later(void **state)
+TEST(a_list_is_not_answered_later)
 {
     struct service_operation *op;
 
-    (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
     service_ops.find_prepared(rm, &(struct rm_find_request){.gid = BRANCH}, on_reported, NULL);
     run_all();
@@ -306,13 +300,12 @@ static void on_rows(void *arg, const struct wire_rows *rows, bool lost)
 }
 
 /* The callback returns an unterminated text, and then a code that is invalid for a statement. */
-static void a_statement_s_result_is_bounded(void **state)
+TEST(a_statement_s_result_is_bounded)
 {
     struct rm_statement s = {.text = "take"};
     struct tx_error e;
     struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     assert_int_equal(service_ops.exec(w, &s, on_rows, NULL, &e), TX_OK);
     run_all();
     assert_int_equal(row_code, TX_OK);
@@ -341,9 +334,8 @@ static void on_page(void *arg, const struct rm_list *list)
 }
 
 /* Pages are sorted and hold only names with the prefix. Their totals include the later pages. */
-static void lists_come_in_pages(void **state)
+TEST(lists_come_in_pages)
 {
-    (void)state;
     n_listed = LISTED;
     service_ops.list(rm, "assent-00000000000000ab-", "", 4, on_page, NULL);
     run_all();
@@ -365,11 +357,10 @@ static void lists_come_in_pages(void **state)
     assert_true(page.n < 0);
 }
 
-static void a_rollback_goes_on_until_it_is_done(void **state)
+TEST(a_rollback_goes_on_until_it_is_done)
 {
     struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     answers[n_answers++] = TX_EIO;
     answers[n_answers++] = TX_EBUSY;
     answers[n_answers++] = TX_OK; /* for the list callback */
@@ -388,11 +379,10 @@ static void a_rollback_goes_on_until_it_is_done(void **state)
 }
 
 /* A duplicate request's work has the prepared branch's name, so the program cannot tell them apart. */
-static void a_duplicate_does_not_end_a_prepared_branch(void **state)
+TEST(a_duplicate_does_not_end_a_prepared_branch)
 {
     struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     n_listed = 1;
     answers[n_answers++] = TX_EIO; /* for the list callback */
     service_ops.abandon(w, on_reported, NULL);
@@ -404,11 +394,10 @@ static void a_duplicate_does_not_end_a_prepared_branch(void **state)
 }
 
 /* The program refuses to roll back a committed branch, and the rollback is not retried. */
-static void a_duplicate_of_a_committed_branch_ends(void **state)
+TEST(a_duplicate_of_a_committed_branch_ends)
 {
     struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     answers[n_answers++] = TX_EHEURISTIC;
     answers[n_answers++] = TX_OK; /* for the list callback */
     service_ops.abandon(w, on_reported, NULL);
@@ -429,9 +418,8 @@ static int admitted(const char *branch)
 }
 
 /* No branch may begin with the name of a prepared one, or before the prepared ones have been listed. */
-static void a_name_in_doubt_is_not_taken_again(void **state)
+TEST(a_name_in_doubt_is_not_taken_again)
 {
-    (void)state;
     assert_int_equal(admitted(BRANCH), TX_OK);
     n_listed = 1;
     service_ops.list(rm, "assent-00000000000000ab-", "", 4, on_page, NULL);
@@ -447,12 +435,11 @@ static void a_name_in_doubt_is_not_taken_again(void **state)
     assert_int_equal(admitted(BRANCH), TX_OK);
 }
 
-static void nothing_is_taken_before_the_first_list(void **state)
+TEST(nothing_is_taken_before_the_first_list)
 {
     struct rm_options options = {.loop = &loop, .name = "stock", .context = &service, .status = on_status};
     struct tx_error e;
 
-    (void)state;
     close_and_run();
     n_status = 0;
     assert_int_equal(service_ops.open(&rm, &options, &e), TX_OK);
@@ -472,11 +459,10 @@ static void nothing_is_taken_before_the_first_list(void **state)
 }
 
 /* The coordinator doesn't know of a one-phase commit, so nobody else would finish it. */
-static void a_commit_in_one_phase_goes_on_until_it_is_done(void **state)
+TEST(a_commit_in_one_phase_goes_on_until_it_is_done)
 {
     struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     answers[n_answers++] = TX_EIO;
     answers[n_answers++] = TX_OK; /* for the prepare callback */
     service_ops.one_phase(w, on_reported, NULL);
@@ -487,7 +473,7 @@ static void a_commit_in_one_phase_goes_on_until_it_is_done(void **state)
     service_ops.end(w);
 }
 
-static void answers_mean(void **state)
+TEST(answers_mean)
 {
     static const struct {
         bool commit;
@@ -506,7 +492,6 @@ static void answers_mean(void **state)
     };
     struct rm_prepared f = finish_of(BRANCH);
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         answers[n_answers++] = rows[i].answer;
         (rows[i].commit ? service_ops.commit : service_ops.rollback)(rm, &f, on_reported, NULL);
@@ -516,11 +501,10 @@ static void answers_mean(void **state)
 }
 
 /* If evidence names no branch, the program is not asked to commit anything. */
-static void a_strange_proof_commits_nothing(void **state)
+TEST(a_strange_proof_commits_nothing)
 {
     static const char *const evidence_texts[] = {"", "statements=3", "branch=", "branch=strange", "pg 17"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof evidence_texts / sizeof *evidence_texts; i++) {
         service_ops.status(rm, evidence_texts[i], on_reported, NULL);
         run_all();
@@ -529,11 +513,10 @@ static void a_strange_proof_commits_nothing(void **state)
     assert_string_equal(calls, "");
 }
 
-static void a_proof_shows_the_outcome(void **state)
+TEST(a_proof_shows_the_outcome)
 {
     struct rm_branch *w;
 
-    (void)state;
     answers[n_answers++] = TX_ENOTFOUND;
     answers[n_answers++] = TX_OK; /* for the list callback */
     service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
@@ -556,12 +539,11 @@ static void a_proof_shows_the_outcome(void **state)
 }
 
 /* Only active branches are rolled back, because any other may already have a commit decision. */
-static void closing_rolls_back_what_is_at_work(void **state)
+TEST(closing_rolls_back_what_is_at_work)
 {
     struct rm_branch *idle = service_ops.begin(rm, OTHER, NULL, NULL);
     struct rm_branch *busy = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER; /* for the commit callback */
     answers[n_answers++] = TX_OK;
     service_ops.one_phase(busy, on_reported, NULL);
@@ -577,11 +559,10 @@ static void closing_rolls_back_what_is_at_work(void **state)
 }
 
 /* A duplicate request may have begun work under the name of a prepared branch. */
-static void closing_spares_what_is_prepared(void **state)
+TEST(closing_spares_what_is_prepared)
 {
     struct rm_branch *duplicate = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     n_listed = 1;
     close_and_run();
     assert_string_equal(calls, "");
@@ -589,42 +570,13 @@ static void closing_spares_what_is_prepared(void **state)
 }
 
 /* A one-phase commit has prepared the branch but not yet committed it. The branch stays in doubt. */
-static void closing_between_the_phases(void **state)
+TEST(closing_between_the_phases)
 {
     struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
-    (void)state;
     service_ops.one_phase(w, on_reported, NULL);
     assert_true(run_one(0));
     close_and_run();
     assert_string_equal(calls, "prepare1");
     service_ops.end(w);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(one_of_a_branch_at_a_time),
-        TEST(a_no_vote_states_its_cause),
-        TEST(answered_later),
-        TEST(a_branch_is_settled_only_by_being_prepared),
-        TEST(a_list_is_not_answered_later),
-        TEST(a_statement_s_result_is_bounded),
-        TEST(lists_come_in_pages),
-        TEST(a_rollback_goes_on_until_it_is_done),
-        TEST(a_duplicate_does_not_end_a_prepared_branch),
-        TEST(a_duplicate_of_a_committed_branch_ends),
-        TEST(a_name_in_doubt_is_not_taken_again),
-        TEST(nothing_is_taken_before_the_first_list),
-        TEST(a_commit_in_one_phase_goes_on_until_it_is_done),
-        TEST(answers_mean),
-        TEST(a_strange_proof_commits_nothing),
-        TEST(a_proof_shows_the_outcome),
-        TEST(closing_rolls_back_what_is_at_work),
-        TEST(closing_spares_what_is_prepared),
-        TEST(closing_between_the_phases),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,7 @@
 #include <sys/resource.h>
 
 #include "libtx/libtx_participant.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"
 
@@ -42,29 +42,10 @@ static int refused(const char *coordinators, const char *listen, const char *res
     return rc;
 }
 
-static void options_are_checked(void **state)
-{
-    struct tx_participant_callbacks without = callbacks;
-    struct tx_participant_options options = {.resource = "stock", .insecure = 1};
-    tx_participant *p;
-    struct tx_error e;
-
-    (void)state;
-    assert_int_equal(refused(NULL, NULL, NULL), TX_EINVAL);
-    assert_int_equal(refused(NULL, NULL, "a b"), TX_EINVAL);
-    assert_int_equal(refused("nonsense", NULL, "stock"), TX_EINVAL);
-    (void)refused(NULL, "nonsense", "stock");
-    without.commit = NULL;
-    assert_int_equal(tx_participant_open(&p, &options, &without, &e), TX_EINVAL);
-    assert_int_equal(tx_participant_open(&p, &options, NULL, &e), TX_EINVAL);
-    tx_participant_close(NULL);
-}
-
-static void no_descriptor_is_left(void **state)
+TEST(no_descriptor_is_left)
 {
     struct rlimit before, none;
 
-    (void)state;
     getrlimit(RLIMIT_NOFILE, &before);
     none = before;
     /* Raises the limit one by one, so that each step that needs a descriptor fails once. */
@@ -84,6 +65,23 @@ static void no_descriptor_is_left(void **state)
     }
 }
 
+TEST(options_are_checked)
+{
+    struct tx_participant_callbacks without = callbacks;
+    struct tx_participant_options options = {.resource = "stock", .insecure = 1};
+    tx_participant *p;
+    struct tx_error e;
+
+    assert_int_equal(refused(NULL, NULL, NULL), TX_EINVAL);
+    assert_int_equal(refused(NULL, NULL, "a b"), TX_EINVAL);
+    assert_int_equal(refused("nonsense", NULL, "stock"), TX_EINVAL);
+    (void)refused(NULL, "nonsense", "stock");
+    without.commit = NULL;
+    assert_int_equal(tx_participant_open(&p, &options, &without, &e), TX_EINVAL);
+    assert_int_equal(tx_participant_open(&p, &options, NULL, &e), TX_EINVAL);
+    tx_participant_close(NULL);
+}
+
 /* A participant without a coordinator, which two threads dispatch. */
 
 static tx_participant *nested;
@@ -101,7 +99,7 @@ static void *dispatch_a_while(void *arg)
     return NULL;
 }
 
-static void dispatched_by_two_threads(void **state)
+TEST(dispatched_by_two_threads)
 {
     unsigned lines = 0;
     struct tx_participant_options options = {.resource = "stock",
@@ -113,7 +111,6 @@ static void dispatched_by_two_threads(void **state)
     struct tx_error e;
     pthread_t thread;
 
-    (void)state;
     assert_int_equal(tx_participant_open(&nested, &options, &callbacks, &e), TX_OK);
     assert_int_equal(tx_participant_start(nested, &e), TX_OK);
     assert_int_equal(tx_participant_start(nested, &e), TX_EINVAL);
@@ -132,15 +129,4 @@ static void dispatched_by_two_threads(void **state)
     pthread_join(thread, NULL);
     tx_participant_close(nested);
     assert_true(lines > 0); /* the resource is up */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(no_descriptor_is_left), /* must run first: libuv sets some things up only once */
-        cmocka_unit_test(options_are_checked),
-        cmocka_unit_test(dispatched_by_two_threads),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,19 +3,18 @@
 
 #include "libtx/shared/protocol/txid.h"
 #include "participant/service/seen.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"
 #define OTHER "assent-00000000000000ab-7-9-00000000000000cd-2"
 
 /* Otherwise the branches of a program that reports no ages would stay young forever. */
-static void an_age_is_at_least_as_long_as_it_was_listed(void **state)
+TEST(an_age_is_at_least_as_long_as_it_was_listed)
 {
     struct rm_found found[] = {{.gid = BRANCH}, {.gid = OTHER, .age_ms = 900}};
     struct service_seen seen = {0};
 
-    (void)state;
     assert_true(service_seen_take(&seen, "assent-", found, 2, 1000));
     assert_int_equal(found[0].age_ms, 0);
     assert_true(service_seen_take(&seen, "assent-", found, 2, 1500));
@@ -28,13 +27,12 @@ static void an_age_is_at_least_as_long_as_it_was_listed(void **state)
 }
 
 /* An overlong name is ignored, and a list for another group removes none of this group's branches. */
-static void what_a_list_says_is_taken(void **state)
+TEST(what_a_list_says_is_taken)
 {
     char longer[GID_SIZE + 8];
     struct rm_found found[] = {{.gid = BRANCH}, {.gid = longer}};
     struct service_seen seen = {0};
 
-    (void)state;
     memset(longer, 'x', sizeof longer - 1);
     longer[sizeof longer - 1] = '\0';
     assert_false(seen.complete);
@@ -48,13 +46,12 @@ static void what_a_list_says_is_taken(void **state)
 }
 
 /* A failed allocation keeps the old state, and the same list can be applied later. */
-static void nothing_is_forgotten_without_memory(void **state)
+TEST(nothing_is_forgotten_without_memory)
 {
     struct rm_found found[] = {{.gid = BRANCH}, {.gid = OTHER}};
     struct service_seen seen = {0};
     bool taken = false;
 
-    (void)state;
     assert_true(service_seen_take(&seen, "assent-", found, 1, 1000));
     for (long n = 1; !taken; n++) {
         assert_true(n < 20);
@@ -68,12 +65,11 @@ static void nothing_is_forgotten_without_memory(void **state)
 }
 
 /* The first branch also allocates the table. */
-static void not_even_the_first_without_memory(void **state)
+TEST(not_even_the_first_without_memory)
 {
     struct rm_found found = {.gid = BRANCH};
     bool taken = false;
 
-    (void)state;
     for (long n = 1; !taken; n++) {
         struct service_seen seen = {0};
 
@@ -84,16 +80,4 @@ static void not_even_the_first_without_memory(void **state)
         assert_true(seen.complete == taken);
         service_seen_release(&seen);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_age_is_at_least_as_long_as_it_was_listed),
-        cmocka_unit_test(what_a_list_says_is_taken),
-        cmocka_unit_test(nothing_is_forgotten_without_memory),
-        cmocka_unit_test(not_even_the_first_without_memory),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

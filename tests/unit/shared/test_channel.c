@@ -14,8 +14,8 @@
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/stream.h"
-#include "tests/lib/assertions.h"
 #include "tests/lib/sp.h"
+#include "tests/lib/test.h"
 
 enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* pause after a refusal */ };
 
@@ -133,11 +133,10 @@ static void run(struct line *l, int ms)
     }
 }
 
-static void test_secured(void **state)
+TEST(test_secured)
 {
     struct line l;
 
-    (void)state;
     line_open(&l, true, true);
     assert_true(ask(&l, 1, "hello"));
     assert_true(key_equal(l.seen, l.caller_identity.public_key));
@@ -148,22 +147,20 @@ static void test_secured(void **state)
     line_close(&l);
 }
 
-static void test_clear(void **state)
+TEST(test_clear)
 {
     struct line l;
 
-    (void)state;
     line_open(&l, false, false);
     assert_true(ask(&l, 1, "hello"));
     line_close(&l);
 }
 
 /* The handshake completes before the first request. */
-static void test_kept_ready(void **state)
+TEST(test_kept_ready)
 {
     struct line l;
 
-    (void)state;
     line_open(&l, true, true);
     assert_false(channel_ready(&l.caller));
     run(&l, 500);
@@ -171,11 +168,10 @@ static void test_kept_ready(void **state)
     line_close(&l);
 }
 
-static void test_the_server_is_restarted(void **state)
+TEST(test_the_server_is_restarted)
 {
     struct line l;
 
-    (void)state;
     line_open(&l, true, true);
     for (int i = 0; i < 3; i++) {
         assert_true(ask(&l, (uint32_t)i + 1, "hello"));
@@ -186,12 +182,11 @@ static void test_the_server_is_restarted(void **state)
     line_close(&l);
 }
 
-static void test_a_dropped_key_comes_back_only_if_trusted(void **state)
+TEST(test_a_dropped_key_comes_back_only_if_trusted)
 {
     struct line l;
     uint64_t begun_ms;
 
-    (void)state;
     line_open(&l, true, true);
     assert_true(ask(&l, 1, "hello"));
     channel_drop(&l.server, l.caller_identity.public_key);
@@ -207,11 +202,10 @@ static void test_a_dropped_key_comes_back_only_if_trusted(void **state)
     line_close(&l);
 }
 
-static void test_an_unknown_server(void **state)
+TEST(test_an_unknown_server)
 {
     struct line l;
 
-    (void)state;
     line_open(&l, true, true);
     l.caller_trusts = false;
     run(&l, 500);
@@ -221,11 +215,10 @@ static void test_an_unknown_server(void **state)
 }
 
 /* An end that requires encryption never falls back to clear text. */
-static void test_one_end_in_clear_text(void **state)
+TEST(test_one_end_in_clear_text)
 {
     struct line l;
 
-    (void)state;
     line_open(&l, true, false);
     (void)channel_send(&l.caller, 1, "A", 1);
     poll(NULL, 0, 200);
@@ -241,13 +234,12 @@ static void test_one_end_in_clear_text(void **state)
 }
 
 /* A forked child must not send, because it would reuse its parent's message numbers. */
-static void test_a_child_says_nothing(void **state)
+TEST(test_a_child_says_nothing)
 {
     struct line l;
     int status;
     pid_t pid;
 
-    (void)state;
     line_open(&l, true, true);
     assert_true(ask(&l, 1, "hello"));
     pid = fork();
@@ -259,12 +251,11 @@ static void test_a_child_says_nothing(void **state)
     line_close(&l);
 }
 
-static void test_large_messages(void **state)
+TEST(test_large_messages)
 {
     static char text[LIMIT];
     struct line l;
 
-    (void)state;
     memset(text, 'x', sizeof text - 1);
     line_open(&l, true, true);
     assert_true(ask(&l, 1, text));
@@ -272,7 +263,7 @@ static void test_large_messages(void **state)
 }
 
 /* A partly sent message blocks the next one, but the connection must not count as lost. */
-static void test_busy_is_not_lost(void **state)
+TEST(test_busy_is_not_lost)
 {
     enum { SIZE = 8 << 20 /* more than the kernel takes at once */ };
     static const uint8_t greeting[SP_HEAD] = {0, 'S', 'P', 0, 0, SP_REQ + 1, 0, 0};
@@ -284,7 +275,6 @@ static void test_busy_is_not_lost(void **state)
     struct sp server;
     char address[64];
 
-    (void)state;
     assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &size), 0);
     snprintf(address, sizeof address, "tcp://127.0.0.1:%u", ntohs(at.sin_port));
     assert_int_equal(channel_dial(&caller, address, LIMIT, NULL, NULL), TX_OK);
@@ -301,22 +291,4 @@ static void test_busy_is_not_lost(void **state)
     assert_false(channel_ready(&caller));
     channel_close(&caller);
     close(listener);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_secured),
-        cmocka_unit_test(test_clear),
-        cmocka_unit_test(test_kept_ready),
-        cmocka_unit_test(test_the_server_is_restarted),
-        cmocka_unit_test(test_a_dropped_key_comes_back_only_if_trusted),
-        cmocka_unit_test(test_an_unknown_server),
-        cmocka_unit_test(test_one_end_in_clear_text),
-        cmocka_unit_test(test_a_child_says_nothing),
-        cmocka_unit_test(test_large_messages),
-        cmocka_unit_test(test_busy_is_not_lost),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

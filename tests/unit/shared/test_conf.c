@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/util/conf.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static struct {
     char *listen, *data_dir, *note;
@@ -108,29 +108,28 @@ static void assert_flags_say(const char *flags, const char *want)
     assert_says(want);
 }
 
-static int make_file(void **state)
+FIXTURE(make_file)
 {
     int fd;
 
-    (void)state;
     default_file = NULL;
     snprintf(path, sizeof path, "/tmp/test_conf.XXXXXX");
     fd = mkstemp(path);
-    return fd < 0 ? -1 : close(fd);
+    assert_int_equal(fd < 0 ? -1 : close(fd), 0);
 }
 
-static int remove_file(void **state)
+FIXTURE(remove_file)
 {
-    (void)state;
     conf_release(keys);
-    return unlink(path);
+    assert_int_equal(unlink(path), 0);
 }
+
+SUITE(.open = make_file, .close = remove_file);
 
 /* valid settings */
 
-static void defaults_are_set(void **state)
+TEST(defaults_are_set)
 {
-    (void)state;
     assert_int_equal(load(""), 0);
     assert_string_equal(set.listen, "tcp://127.0.0.1:7401");
     assert_null(set.data_dir);
@@ -143,9 +142,8 @@ static void defaults_are_set(void **state)
     assert_string_equal(each_seen, "");
 }
 
-static void flags_are_read_in_both_forms(void **state)
+TEST(flags_are_read_in_both_forms)
 {
-    (void)state;
     assert_int_equal(
         load("--listen tcp://*:1 --data-dir=/x=y --nodes 5 --session-timeout=24h --cache 1G --fsync no "
              "--resource.bank-a=dbname=a --resource.bank_b host=b --quick 7ms"),
@@ -163,9 +161,8 @@ static void flags_are_read_in_both_forms(void **state)
     assert_int_equal(set.nodes, 2);
 }
 
-static void file_is_read(void **state)
+TEST(file_is_read)
 {
-    (void)state;
     assert_int_equal(load_file("# a comment\n"
                                "   # and another\n"
                                "\n"
@@ -193,7 +190,7 @@ static void file_is_read(void **state)
 }
 
 /* Every user can see a process's flags. The error must not repeat the password. */
-static void a_password_is_no_flag(void **state)
+TEST(a_password_is_no_flag)
 {
     static const char *const flags[] = {
         "--resource.a=host=x,password=hunter2",       "--resource.a host=x,PassWord=hunter2",
@@ -201,7 +198,6 @@ static void a_password_is_no_flag(void **state)
         "--resource.a=pg://host/db?password=hunter2",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
         assert_int_equal(load(flags[i]), TX_EINVAL);
         assert_non_null(strstr(error.msg, "password_file="));
@@ -212,12 +208,11 @@ static void a_password_is_no_flag(void **state)
     assert_int_equal(load("--resource.a=passfile=/x,user=password --note=a://host:5432/b"), 0);
 }
 
-static void a_password_in_a_file_of_everybody(void **state)
+TEST(a_password_in_a_file_of_everybody)
 {
     static const char text[] = "resource.a = host=x password = hunter2\n";
     static const mode_t refused[] = {0644, 0604, 0620, 0660, 0666};
 
-    (void)state;
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
         assert_int_equal(chmod(path, refused[i]), 0);
         assert_int_equal(load_file(text), TX_EINVAL);
@@ -234,12 +229,11 @@ static void a_password_in_a_file_of_everybody(void **state)
     assert_string_equal(each_seen, "a=host=x password = hunter2;");
 }
 
-static void flag_wins_over_file(void **state)
+TEST(flag_wins_over_file)
 {
     static const char text[] = "nodes = 5\nlisten = file\nresource.a = file\nresource.b = file\n";
     char arguments[128];
 
-    (void)state;
     write_file(text, strlen(text));
     snprintf(arguments, sizeof arguments, "--nodes 4 --config=%s --resource.a flag", path);
     assert_int_equal(load(arguments), 0);
@@ -248,9 +242,8 @@ static void flag_wins_over_file(void **state)
     assert_string_equal(each_seen, "b=file;a=flag;"); /* one callback for each resource */
 }
 
-static void default_file_may_be_missing(void **state)
+TEST(default_file_may_be_missing)
 {
-    (void)state;
     default_file = "/nonexistent/txtest.conf";
     assert_int_equal(load(""), 0);
     write_file("nodes = 5\n", 10);
@@ -262,9 +255,8 @@ static void default_file_may_be_missing(void **state)
     default_file = NULL;
 }
 
-static void every_word_for_yes_and_no(void **state)
+TEST(every_word_for_yes_and_no)
 {
-    (void)state;
     assert_int_equal(load("--fsync true"), 0);
     assert_true(set.fsync);
     assert_int_equal(load("--fsync yes"), 0);
@@ -275,9 +267,8 @@ static void every_word_for_yes_and_no(void **state)
     assert_false(set.fsync);
 }
 
-static void limits_belong_to_the_range(void **state)
+TEST(limits_belong_to_the_range)
 {
-    (void)state;
     assert_int_equal(load("--session_timeout 1s --cache 4096 --nodes 1 --quick 0ms"), 0);
     assert_int_equal(load("--session_timeout 1d --cache 1G --nodes 5 --quick 4294967295ms"), 0);
     assert_int_equal(set.quick, UINT32_MAX);
@@ -285,9 +276,8 @@ static void limits_belong_to_the_range(void **state)
 
 /* errors */
 
-static void unknown_names_are_refused(void **state)
+TEST(unknown_names_are_refused)
 {
-    (void)state;
     assert_file_says("\n\nlistn = x\n", "3: unknown key \"listn\"; did you mean \"listen\"?");
     assert_file_says("data-dir = x\n", "1: unknown key \"data-dir\"; did you mean \"data_dir\"?");
     assert_file_says("resouce.bank_a = x\n",
@@ -301,11 +291,10 @@ static void unknown_names_are_refused(void **state)
     assert_flags_say("--listen2=x", "unknown flag \"--listen2\"; did you mean \"--listen\"?");
 }
 
-static void malformed_lines_are_refused(void **state)
+TEST(malformed_lines_are_refused)
 {
     char arguments[128];
 
-    (void)state;
     assert_file_says("nodes 3\n", "1: the line is not \"key = value\"");
     assert_file_says("= 3\n", "1: the line is not \"key = value\"");
     assert_file_says("nodes = 3\nlisten = x\n nodes = 4\n", "3: \"nodes\" is set in line 1 already");
@@ -317,9 +306,8 @@ static void malformed_lines_are_refused(void **state)
     assert_non_null(strstr(error.msg, ":1: a NUL byte"));
 }
 
-static void malformed_flags_are_refused(void **state)
+TEST(malformed_flags_are_refused)
 {
-    (void)state;
     assert_flags_say("--listen", "--listen needs a value");
     assert_flags_say("--listen --nodes 3", "--listen needs a value");
     assert_flags_say("--config", "--config needs a value");
@@ -340,9 +328,8 @@ static int read_option(char *flag, char *next)
     return rc == 0 ? at + 1 : rc;
 }
 
-static void options_are_read_one_by_one(void **state)
+TEST(options_are_read_one_by_one)
 {
-    (void)state;
     assert_int_equal(load("--fsync off"), 0);
     assert_int_equal(read_option("--fsync", "operand"), 1);
     assert_true(set.fsync);
@@ -354,9 +341,8 @@ static void options_are_read_one_by_one(void **state)
     assert_string_equal(set.note, "--dashes");
 }
 
-static void malformed_options_are_refused(void **state)
+TEST(malformed_options_are_refused)
 {
-    (void)state;
     assert_int_equal(read_option("--fsync=on", NULL), TX_EINVAL);
     assert_says("--fsync takes no value");
     assert_int_equal(read_option("--note", NULL), TX_EINVAL);
@@ -367,20 +353,18 @@ static void malformed_options_are_refused(void **state)
     assert_non_null(strstr(error.msg, "--nodes: "));
 }
 
-static void unreadable_files_are_named(void **state)
+TEST(unreadable_files_are_named)
 {
-    (void)state;
     assert_flags_say("--config /nonexistent/a.conf", "/nonexistent/a.conf: No such file or directory");
     assert_flags_say("--config /tmp", "/tmp: Is a directory");
     assert_flags_say("--config=", ": No such file or directory");
 }
 
-static void malformed_values_are_refused(void **state)
+TEST(malformed_values_are_refused)
 {
     static const char *const times[] = {"", "10", "s", "-1s", "+1s", "1 s", "1S", "1m", "1.5s", "0x1s", "1ss"};
     char want[128];
 
-    (void)state;
     for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
         char line[64];
 
@@ -400,9 +384,8 @@ static void malformed_values_are_refused(void **state)
     assert_file_says("resource.a = bad\n", "1: resource.a: \"bad\" is no address");
 }
 
-static void values_out_of_range_are_refused(void **state)
+TEST(values_out_of_range_are_refused)
 {
-    (void)state;
     assert_flags_say("--nodes 0", "--nodes: \"0\" is out of range; it may be 1 to 5");
     assert_flags_say("--nodes 6", "--nodes: \"6\" is out of range; it may be 1 to 5");
     assert_flags_say("--session_timeout 999ms",
@@ -416,11 +399,10 @@ static void values_out_of_range_are_refused(void **state)
                      "--quick: \"18446744073709551615d\" is out of range; it may be 0ms to 4294967295ms");
 }
 
-static void long_input_does_no_harm(void **state)
+TEST(long_input_does_no_harm)
 {
     char text[8192];
 
-    (void)state;
     memset(text, 'x', sizeof text - 1);
     text[sizeof text - 1] = '\0';
     assert_int_equal(load_file(text), TX_EINVAL);
@@ -459,7 +441,7 @@ static void printed(const char *flag, char *out, size_t size)
     assert_int_equal(status, 0);
 }
 
-static void help_is_a_table(void **state)
+TEST(help_is_a_table)
 {
     static const char *const lines[] = {
         "Usage: txtest [--FLAG VALUE]...\n\nTests settings.\n",
@@ -475,7 +457,6 @@ static void help_is_a_table(void **state)
     };
     char out[8192];
 
-    (void)state;
     default_file = "/nonexistent/txtest.conf";
     fflush(stdout);
     printed("--nodes 3 --help", out, sizeof out);
@@ -485,11 +466,10 @@ static void help_is_a_table(void **state)
     }
 }
 
-static void sample_has_defaults_and_ranges(void **state)
+TEST(sample_has_defaults_and_ranges)
 {
     char out[8192];
 
-    (void)state;
     fflush(stdout);
     printed("--sample-config", out, sizeof out);
     assert_non_null(strstr(out, "\n\n# Where clients connect.\n#listen = tcp://127.0.0.1:7401\n"));
@@ -500,41 +480,11 @@ static void sample_has_defaults_and_ranges(void **state)
     assert_int_equal(load_file(out), 0);
 }
 
-static void version_is_one_line(void **state)
+TEST(version_is_one_line)
 {
     char out[256];
 
-    (void)state;
     fflush(stdout);
     printed("--version", out, sizeof out);
     assert_string_equal(out, "txtest " TX_VERSION "\n");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(defaults_are_set),
-        cmocka_unit_test(flags_are_read_in_both_forms),
-        cmocka_unit_test(file_is_read),
-        cmocka_unit_test(a_password_is_no_flag),
-        cmocka_unit_test(a_password_in_a_file_of_everybody),
-        cmocka_unit_test(flag_wins_over_file),
-        cmocka_unit_test(default_file_may_be_missing),
-        cmocka_unit_test(every_word_for_yes_and_no),
-        cmocka_unit_test(limits_belong_to_the_range),
-        cmocka_unit_test(unknown_names_are_refused),
-        cmocka_unit_test(malformed_lines_are_refused),
-        cmocka_unit_test(malformed_flags_are_refused),
-        cmocka_unit_test(options_are_read_one_by_one),
-        cmocka_unit_test(malformed_options_are_refused),
-        cmocka_unit_test(unreadable_files_are_named),
-        cmocka_unit_test(malformed_values_are_refused),
-        cmocka_unit_test(values_out_of_range_are_refused),
-        cmocka_unit_test(long_input_does_no_harm),
-        cmocka_unit_test(help_is_a_table),
-        cmocka_unit_test(sample_has_defaults_and_ranges),
-        cmocka_unit_test(version_is_one_line),
-    };
-
-    return cmocka_run_group_tests(tests, make_file, remove_file);
 }

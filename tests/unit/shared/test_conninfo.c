@@ -1,9 +1,9 @@
 /* test_conninfo: detecting passwords in settings (conninfo.h). Every form that libpq accepts must be detected.
  */
 #include "libtx/shared/util/conninfo.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
-static void test_passwords(void **state)
+TEST(test_passwords)
 {
     static const char *const texts[] = {
         "host=h password=x",
@@ -21,14 +21,13 @@ static void test_passwords(void **state)
         "tcp://h:1 postgres://user:x@host",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (!secret_within(texts[i]))
             fail_msg("no secret: \"%s\"", texts[i]);
     }
 }
 
-static void test_none(void **state)
+TEST(test_none)
 {
     static const char *const texts[] = {
         "",
@@ -43,19 +42,8 @@ static void test_none(void **state)
         "pass%zzord=x",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (secret_within(texts[i]))
             fail_msg("a secret: \"%s\"", texts[i]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_passwords),
-        cmocka_unit_test(test_none),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/save.h"
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static char dir[256], path[300];
 static bool is_on_disk; /* whether `path` existed when `dir` was last synced */
@@ -36,23 +36,20 @@ void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_
     cb(arg, REPLOG_COMMITTED, 1);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     snprintf(dir, sizeof dir, "%s/durable-XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     assert_non_null(mkdtemp(dir));
     /* All tests use the name of a restore's marker. */
     snprintf(path, sizeof path, "%s/restoring", dir);
     is_on_disk = false;
     sync_errno = 0;
-    return 0;
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
-    (void)state;
     (void)remove(path);
-    return rmdir(dir);
+    assert_int_equal(rmdir(dir), 0);
 }
 
 static enum exit_status write_backup(void *arg, FILE *f)
@@ -101,31 +98,30 @@ static int run_restore(struct restore *r)
     return rc;
 }
 
-static void test_the_marker_of_a_restore(void **state)
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+TEST(test_the_marker_of_a_restore)
 {
     struct restore *r = open_restore();
 
-    (void)state;
     assert_true(is_on_disk);
     assert_int_equal(run_restore(r), TX_OK);
     assert_false(is_on_disk);
 }
 
-static void test_a_restore_fails_if_its_marker_may_return(void **state)
+TEST(test_a_restore_fails_if_its_marker_may_return)
 {
     struct restore *r = open_restore();
 
-    (void)state;
     sync_errno = EIO;
     assert_int_equal(run_restore(r), TX_EIO);
 }
 
-static void test_a_new_key(void **state)
+TEST(test_a_new_key)
 {
     struct identity i = {0};
     struct tx_error e;
 
-    (void)state;
     sync_errno = EIO;
     assert_int_equal(identity_write(&i, path, &e), TX_EIO);
     sync_errno = EINVAL; /* the file system cannot sync directories */
@@ -136,36 +132,19 @@ static void test_a_new_key(void **state)
     assert_true(is_on_disk);
 }
 
-static void test_a_new_directory(void **state)
+TEST(test_a_new_directory)
 {
     char given[310], opened[CATALOG_DIR_SIZE];
 
-    (void)state;
     snprintf(given, sizeof given, "%s/", path);
     assert_true(catalog_open(&(struct arguments){.dir = given}, true, opened));
     assert_true(is_on_disk);
 }
 
-static void test_a_backup_that_is_not_synced_still_exists(void **state)
+TEST(test_a_backup_that_is_not_synced_still_exists)
 {
-    (void)state;
     sync_errno = EIO;
     assert_int_equal(save_file(path, write_backup, NULL), EXIT_REFUSED);
     assert_int_equal(access(path, F_OK), 0);
     assert_non_null(strstr(complaint(), "a crash may lose"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_the_marker_of_a_restore),
-        TEST(test_a_restore_fails_if_its_marker_may_return),
-        TEST(test_a_new_key),
-        TEST(test_a_new_directory),
-        TEST(test_a_backup_that_is_not_synced_still_exists),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

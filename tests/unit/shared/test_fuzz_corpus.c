@@ -13,7 +13,7 @@
 
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/mutate.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { INPUTS = 2048, LIMIT = 1 << 16 };
 
@@ -186,17 +186,16 @@ static void test_target(void **state)
     at.target = NULL;
 }
 
-int main(void)
+ON_START(report_crashes)
 {
-    static struct CMUnitTest tests[64];
-    size_t n = 0;
-
-    for (const struct fuzz_target *t = fuzz_targets(); t->name != NULL; t++)
-        tests[n++] = (struct CMUnitTest){
-            .name = t->name, .test_func = test_target, .initial_state = (void *)(uintptr_t)t};
     signal(SIGABRT, on_abort);
     signal(SIGSEGV, on_abort);
     if (__sanitizer_set_death_callback != NULL)
         __sanitizer_set_death_callback(print_where);
-    return _cmocka_run_group_tests("fuzz", tests, n, NULL, NULL);
+}
+
+MORE_TESTS(add_targets)
+{
+    for (const struct fuzz_target *t = fuzz_targets(); t->name != NULL; t++)
+        test_add(&(struct test){.name = t->name, .run = test_target, .state = t});
 }

@@ -1,15 +1,15 @@
 /* test_handshake: runs both ends of handshake.h in one process, with the test carrying the messages. */
+#include "tests/lib/test.h"
 #include "tests/unit/shared/secure_kit.h"
 
 #include "libtx/shared/net/handshake_internal.h"
 
-static void test_a_question_and_its_answer(void **state)
+TEST(test_a_question_and_its_answer)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "commit", &m);
@@ -23,13 +23,12 @@ static void test_a_question_and_its_answer(void **state)
     both_close(&b);
 }
 
-static void test_an_empty_message(void **state)
+TEST(test_an_empty_message)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "", &m);
@@ -39,14 +38,13 @@ static void test_an_empty_message(void **state)
 }
 
 /* A message with any bit flipped has no effect, and the genuine one still works afterwards. */
-static void test_no_bit_can_be_changed(void **state)
+TEST(test_no_bit_can_be_changed)
 {
     struct secure_result r;
     struct message m, genuine;
     struct handshake h;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "commit", &genuine);
@@ -66,13 +64,12 @@ static void test_no_bit_can_be_changed(void **state)
     both_close(&b);
 }
 
-static void test_no_bit_of_a_greeting_can_be_changed(void **state)
+TEST(test_no_bit_of_a_greeting_can_be_changed)
 {
     struct secure_result r;
     struct message m, welcome;
     struct both b;
 
-    (void)state;
     both_open(&b);
     m.len = secure_initiator_hello(&b.initiator, m.bytes);
     assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
@@ -94,13 +91,12 @@ static void test_no_bit_of_a_greeting_can_be_changed(void **state)
     both_close(&b);
 }
 
-static void test_a_message_counts_once(void **state)
+TEST(test_a_message_counts_once)
 {
     struct secure_result r;
     struct message m, again;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "commit", &m);
@@ -111,7 +107,7 @@ static void test_a_message_counts_once(void **state)
 }
 
 /* Messages within the replay window are accepted once, in any order. Older ones are dropped. */
-static void test_the_window(void **state)
+TEST(test_the_window)
 {
     enum { N = SECURE_WINDOW + 200 };
     static struct message sent[N];
@@ -119,7 +115,6 @@ static void test_the_window(void **state)
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     for (size_t i = 0; i < N; i++)
@@ -136,13 +131,12 @@ static void test_the_window(void **state)
 }
 
 /* A jump beyond the whole replay window clears all of its marks. */
-static void test_the_window_after_a_leap(void **state)
+TEST(test_the_window_after_a_leap)
 {
     struct secure_result r;
     struct message m, late;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     for (int i = 0; i < 3 * SECURE_WINDOW; i++) {
@@ -158,13 +152,12 @@ static void test_the_window_after_a_leap(void **state)
     both_close(&b);
 }
 
-static void test_an_answer_belongs_to_its_question(void **state)
+TEST(test_an_answer_belongs_to_its_question)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "x", &m);
@@ -178,13 +171,12 @@ static void test_an_answer_belongs_to_its_question(void **state)
 }
 
 /* A message cannot be reflected to its sender or replayed in another session. */
-static void test_no_message_serves_elsewhere(void **state)
+TEST(test_no_message_serves_elsewhere)
 {
     struct secure_result r;
     struct message m, first;
     struct both b, other;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "x", &first);
@@ -203,13 +195,12 @@ static void test_no_message_serves_elsewhere(void **state)
     both_close(&other);
 }
 
-static void test_an_unknown_caller_is_refused(void **state)
+TEST(test_an_unknown_caller_is_refused)
 {
     struct secure_result r;
     struct handshake h;
     struct both b;
 
-    (void)state;
     both_open(&b);
     b.server_trusts = false;
     shake(&b, &h);
@@ -221,13 +212,12 @@ static void test_an_unknown_caller_is_refused(void **state)
 }
 
 /* The server stays silent instead of refusing, because it may yet learn the initiator's key. */
-static void test_a_caller_that_is_not_known_yet(void **state)
+TEST(test_a_caller_that_is_not_known_yet)
 {
     struct secure_result r;
     struct message hello, m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     b.server_trusts = false;
     b.silent = true;
@@ -242,14 +232,13 @@ static void test_a_caller_that_is_not_known_yet(void **state)
     both_close(&b);
 }
 
-static void test_an_unknown_server_learns_nothing(void **state)
+TEST(test_an_unknown_server_learns_nothing)
 {
     struct secure_result r;
     char text[KEY_TEXT_SIZE];
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     b.caller_trusts = false;
     m.len = secure_initiator_hello(&b.initiator, m.bytes);
@@ -262,13 +251,12 @@ static void test_an_unknown_server_learns_nothing(void **state)
 }
 
 /* A man in the middle cannot pose as the server without its secret key. */
-static void test_nobody_gets_between(void **state)
+TEST(test_nobody_gets_between)
 {
     struct secure_result r;
     struct message hello, m;
     struct both b, middle;
 
-    (void)state;
     both_open(&b);
     both_open(&middle);
     hello.len = secure_initiator_hello(&b.initiator, hello.bytes);
@@ -290,14 +278,13 @@ static void test_nobody_gets_between(void **state)
 }
 
 /* Replaying a recorded handshake opens no second session. */
-static void test_a_handshake_serves_once(void **state)
+TEST(test_a_handshake_serves_once)
 {
     struct secure_result r;
     struct handshake h;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     shake(&b, &h);
     copy_of(&m, &h.auth);
@@ -310,13 +297,12 @@ static void test_a_handshake_serves_once(void **state)
     both_close(&b);
 }
 
-static void test_a_restarted_server_says_so(void **state)
+TEST(test_a_restarted_server_says_so)
 {
     struct secure_result r;
     struct message m, forged;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     secure_head(forged.bytes, SECURE_KIND_RESET);
@@ -334,14 +320,13 @@ static void test_a_restarted_server_says_so(void **state)
 }
 
 /* After opening a new session, the initiator still accepts answers from the previous one. */
-static void test_a_session_follows_another(void **state)
+TEST(test_a_session_follows_another)
 {
     struct secure_result r;
     struct message m;
     uint64_t first;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     ask(&b, "x", &m);
@@ -358,14 +343,13 @@ static void test_a_session_follows_another(void **state)
 }
 
 /* A handshake can close an old session only if that belongs to the same key. */
-static void test_nobody_ends_anothers_session(void **state)
+TEST(test_nobody_ends_anothers_session)
 {
     struct secure_initiator first;
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     first = b.initiator;
@@ -381,14 +365,13 @@ static void test_nobody_ends_anothers_session(void **state)
 }
 
 /* The initiator ignores truncated and duplicate messages. */
-static void test_what_the_caller_does_not_await(void **state)
+TEST(test_what_the_caller_does_not_await)
 {
     struct secure_result r;
     struct handshake h;
     struct message m, again;
     struct both b;
 
-    (void)state;
     both_open(&b);
     shake(&b, &h);
     copy_of(&m, &h.welcome);
@@ -415,13 +398,12 @@ static void test_what_the_caller_does_not_await(void **state)
     both_close(&b);
 }
 
-static void test_a_dropped_key_has_no_session(void **state)
+TEST(test_a_dropped_key_has_no_session)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     meet(&b);
@@ -433,13 +415,12 @@ static void test_a_dropped_key_has_no_session(void **state)
     both_close(&b);
 }
 
-static void test_garbage(void **state)
+TEST(test_garbage)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     for (int i = 0; i < 20000; i++) {
@@ -455,13 +436,12 @@ static void test_garbage(void **state)
 }
 
 /* A low-order public key makes the shared secret zero, whatever the other key is. */
-static void test_a_key_of_low_order_is_refused(void **state)
+TEST(test_a_key_of_low_order_is_refused)
 {
     struct secure_result r;
     struct message hello, m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     hello.len = secure_initiator_hello(&b.initiator, hello.bytes);
     copy_of(&m, &hello);
@@ -472,33 +452,4 @@ static void test_a_key_of_low_order_is_refused(void **state)
     memset(m.bytes + HEAD + 8, 0, EPHEMERAL);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     both_close(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_question_and_its_answer),
-        cmocka_unit_test(test_an_empty_message),
-        cmocka_unit_test(test_no_bit_can_be_changed),
-        cmocka_unit_test(test_no_bit_of_a_greeting_can_be_changed),
-        cmocka_unit_test(test_a_message_counts_once),
-        cmocka_unit_test(test_the_window),
-        cmocka_unit_test(test_the_window_after_a_leap),
-        cmocka_unit_test(test_an_answer_belongs_to_its_question),
-        cmocka_unit_test(test_no_message_serves_elsewhere),
-        cmocka_unit_test(test_an_unknown_caller_is_refused),
-        cmocka_unit_test(test_a_caller_that_is_not_known_yet),
-        cmocka_unit_test(test_an_unknown_server_learns_nothing),
-        cmocka_unit_test(test_nobody_gets_between),
-        cmocka_unit_test(test_a_handshake_serves_once),
-        cmocka_unit_test(test_a_restarted_server_says_so),
-        cmocka_unit_test(test_a_session_follows_another),
-        cmocka_unit_test(test_nobody_ends_anothers_session),
-        cmocka_unit_test(test_what_the_caller_does_not_await),
-        cmocka_unit_test(test_a_dropped_key_has_no_session),
-        cmocka_unit_test(test_a_key_of_low_order_is_refused),
-        cmocka_unit_test(test_garbage),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
 /* test_handshake_limits: the limits on sessions and handshakes in handshake.h. */
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 #include "tests/unit/shared/secure_kit.h"
 
 /* At the limit, the server evicts idle sessions and keeps the active one. */
-static void test_sessions_are_bounded(void **state)
+TEST(test_sessions_are_bounded)
 {
     struct secure_counts counts;
     struct secure_result r;
@@ -11,7 +12,6 @@ static void test_sessions_are_bounded(void **state)
     struct message m;
     struct both b;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.sessions = 3, .handshakes = 1000000, .per_connection = 1000000});
     meet(&b);
     first = b.initiator;
@@ -26,11 +26,10 @@ static void test_sessions_are_bounded(void **state)
     both_close(&b);
 }
 
-static void test_sessions_of_a_key_are_bounded(void **state)
+TEST(test_sessions_of_a_key_are_bounded)
 {
     struct both b;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.per_key = 2, .handshakes = 1000000, .per_connection = 1000000});
     for (int i = 0; i < 200; i++)
         meet_anew(&b);
@@ -39,7 +38,7 @@ static void test_sessions_of_a_key_are_bounded(void **state)
 }
 
 /* Handshakes a second are limited for each connection and in total. */
-static void test_handshakes_are_bounded(void **state)
+TEST(test_handshakes_are_bounded)
 {
     struct secure_counts counts;
     struct secure_result r;
@@ -47,7 +46,6 @@ static void test_handshakes_are_bounded(void **state)
     struct both b;
     int answered = 0;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.per_connection = 5, .handshakes = 12});
     for (uint32_t i = 0; i < 100; i++) {
         m.len = secure_initiator_hello(&b.initiator, m.bytes);
@@ -68,14 +66,13 @@ static void test_handshakes_are_bounded(void **state)
 }
 
 /* A few flooding connections can use up only half of the handshakes allowed. */
-static void test_a_flood_leaves_room(void **state)
+TEST(test_a_flood_leaves_room)
 {
     struct secure_result r;
     struct message m;
     struct both b;
     int answered = 0;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.per_connection = 20, .handshakes = 100});
     for (uint32_t i = 0; i < 1000; i++) {
         m.len = secure_initiator_hello(&b.initiator, m.bytes);
@@ -102,11 +99,10 @@ static int greet(struct both *b, uint32_t connection, int n)
 }
 
 /* A flooding connection uses up only its own limit, whatever the other connections' numbers are. */
-static void test_connections_share_no_limit(void **state)
+TEST(test_connections_share_no_limit)
 {
     struct both b;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.handshakes = 1000000});
     greet(&b, 1, 100);
     for (uint32_t connection = 2; connection < 1500; connection++)
@@ -118,12 +114,11 @@ static void test_connections_share_no_limit(void **state)
 }
 
 /* A busy server reads a flood too slowly to reach a limit per second. It must still stop working for it. */
-static void test_a_slowly_read_flood_gets_no_work(void **state)
+TEST(test_a_slowly_read_flood_gets_no_work)
 {
     struct both b;
     int answered = 0;
 
-    (void)state;
     both_open(&b);
     for (int i = 0; i < 50; i++, b.now_ms += 200)
         answered += greet(&b, 1, 1);
@@ -132,12 +127,11 @@ static void test_a_slowly_read_flood_gets_no_work(void **state)
 }
 
 /* If the server is so slow that flooding connections seem to pause, they get a twentieth of the total. */
-static void test_unfinished_handshakes_share_a_small_limit(void **state)
+TEST(test_unfinished_handshakes_share_a_small_limit)
 {
     struct both b;
     int answered = 0;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.handshakes = 100});
     for (int i = 0; i < 6; i++) {
         b.now_ms += 1000;
@@ -152,11 +146,10 @@ static void test_unfinished_handshakes_share_a_small_limit(void **state)
 
 /* An initiator that got no answer in time begins again in the same second. A lasting flood leaves room for
  * that. */
-static void test_a_flood_leaves_room_for_a_second_try(void **state)
+TEST(test_a_flood_leaves_room_for_a_second_try)
 {
     struct both b;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.handshakes = 100});
     for (int i = 0; i < 21; i++) {
         b.now_ms += 100;
@@ -170,11 +163,10 @@ static void test_a_flood_leaves_room_for_a_second_try(void **state)
 }
 
 /* An initiator whose handshakes failed is answered after a pause. A session restores its whole limit. */
-static void test_a_session_ends_the_pauses(void **state)
+TEST(test_a_session_ends_the_pauses)
 {
     struct both b;
 
-    (void)state;
     both_open(&b);
     greet(&b, 1, 100);
     b.now_ms += 1000;
@@ -185,13 +177,12 @@ static void test_a_session_ends_the_pauses(void **state)
 }
 
 /* New handshakes overwrite unfinished ones. */
-static void test_greetings_alone_cost_no_memory(void **state)
+TEST(test_greetings_alone_cost_no_memory)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .per_connection = 1000000});
     for (int i = 0; i < 5000; i++) {
         m.len = secure_initiator_hello(&b.initiator, m.bytes);
@@ -201,13 +192,12 @@ static void test_greetings_alone_cost_no_memory(void **state)
     both_close(&b);
 }
 
-static void test_silent_sessions_end(void **state)
+TEST(test_silent_sessions_end)
 {
     struct secure_result r;
     struct message m;
     struct both b;
 
-    (void)state;
     both_open(&b);
     meet(&b);
     b.now_ms += 7199999;
@@ -249,11 +239,10 @@ static void session_without_memory(struct both *b, size_t there, long n)
 /*
  * Memory is allocated for the very first session, for a key's first session, and to grow the table at the 65th.
  */
-static void test_no_memory_for_a_session(void **state)
+TEST(test_no_memory_for_a_session)
 {
     static const size_t there[] = {0, 1, 64};
 
-    (void)state;
     for (size_t i = 0; i < sizeof there / sizeof there[0]; i++) {
         for (long n = 1; n < 8; n++) {
             struct both b;
@@ -267,35 +256,13 @@ static void test_no_memory_for_a_session(void **state)
     }
 }
 
-static void test_no_memory_for_a_server(void **state)
+TEST(test_no_memory_for_a_server)
 {
     struct identity self;
 
-    (void)state;
     identity_generate(&self);
     countdown_set(1);
     assert_null(secure_server_new(&self, &(struct secure_limits){0}, server_accept, NULL, NULL));
     countdown_set(0);
     secure_server_free(NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sessions_are_bounded),
-        cmocka_unit_test(test_sessions_of_a_key_are_bounded),
-        cmocka_unit_test(test_handshakes_are_bounded),
-        cmocka_unit_test(test_a_flood_leaves_room),
-        cmocka_unit_test(test_connections_share_no_limit),
-        cmocka_unit_test(test_a_slowly_read_flood_gets_no_work),
-        cmocka_unit_test(test_unfinished_handshakes_share_a_small_limit),
-        cmocka_unit_test(test_a_flood_leaves_room_for_a_second_try),
-        cmocka_unit_test(test_a_session_ends_the_pauses),
-        cmocka_unit_test(test_greetings_alone_cost_no_memory),
-        cmocka_unit_test(test_silent_sessions_end),
-        cmocka_unit_test(test_no_memory_for_a_session),
-        cmocka_unit_test(test_no_memory_for_a_server),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,14 +6,14 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/http.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 #define TOKEN "0123456789abcdef+/=="
 
 static struct http_guard guard;
 static struct tx_error error;
 
-static void test_only_loopback_needs_no_token(void **state)
+TEST(test_only_loopback_needs_no_token)
 {
     static const struct {
         char *listen;
@@ -35,13 +35,12 @@ static void test_only_loopback_needs_no_token(void **state)
         {"lo;127.0.0.1:1", TX_EINVAL},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_int_equal(http_guard_load(&guard, &(struct http_settings){.listen = cases[i].listen}, &error),
                          cases[i].rc);
 }
 
-static void test_host_names(void **state)
+TEST(test_host_names)
 {
     static const char *const known[] = {"localhost",      "localhost:9", "[::1]",      "[::1]:80",
                                         "192.0.2.1:7480", "a.example",   "B.Example:1"};
@@ -50,7 +49,6 @@ static void test_host_names(void **state)
         "["};
     struct http_settings settings = {.listen = "localhost:1", .hosts = "a.example, b.example,"};
 
-    (void)state;
     assert_int_equal(http_guard_load(&guard, &settings, &error), TX_OK);
     for (size_t i = 0; i < sizeof known / sizeof *known; i++)
         assert_true(http_guard_knows_host(&guard, known[i]));
@@ -73,11 +71,10 @@ static int load_token_file(const char *content, mode_t mode)
     return rc;
 }
 
-static void test_token_files_as_editors_save_them(void **state)
+TEST(test_token_files_as_editors_save_them)
 {
     static const char *const files[] = {TOKEN, "\xef\xbb\xbf" TOKEN "\r\n", "\n " TOKEN " \n\n"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         assert_int_equal(load_token_file(files[i], 0600), TX_OK);
         assert_true(http_guard_admits(&guard, TOKEN));
@@ -87,27 +84,14 @@ static void test_token_files_as_editors_save_them(void **state)
     }
 }
 
-static void test_unusable_token_files(void **state)
+TEST(test_unusable_token_files)
 {
     static const char *const files[] = {"", "short", "Bearer " TOKEN, TOKEN "\n" TOKEN, "\xff\xfe" TOKEN};
 
-    (void)state;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         assert_int_equal(load_token_file(files[i], 0600), TX_EINVAL);
         assert_non_null(strstr(error.msg, "http_token_file: "));
         assert_null(strstr(error.msg, TOKEN));
     }
     assert_int_equal(load_token_file(TOKEN, 0644), TX_EREFUSED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_loopback_needs_no_token),
-        cmocka_unit_test(test_host_names),
-        cmocka_unit_test(test_token_files_as_editors_save_them),
-        cmocka_unit_test(test_unusable_token_files),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/json.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* Values around the points where a double, or cJSON's printing of it, loses digits. */
 static const uint64_t numbers[] = {0,
@@ -46,9 +46,8 @@ static void assert_travels(uint64_t v)
     cJSON_Delete(o);
 }
 
-static void test_numbers_travel(void **state)
+TEST(test_numbers_travel)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         assert_travels(numbers[i]);
     for (int i = 0; i < 10000; i++)
@@ -56,7 +55,7 @@ static void test_numbers_travel(void **state)
 }
 
 /* Each number gets its own digits, whatever strings, escapes and other numbers precede it. */
-static void test_digits_find_their_items(void **state)
+TEST(test_digits_find_their_items)
 {
     static const char text[] =
         "{\"12\\\"345\":[-9007199254740993,{\"a\\\\\":\"17 \\\\\\\" 18\",\"b\":0.12345678901234567},[],{}],"
@@ -64,7 +63,6 @@ static void test_digits_find_their_items(void **state)
     cJSON *o = json_parse(text), *e = cJSON_GetObjectItemCaseSensitive(o, "e");
     char *again = cJSON_PrintUnformatted(o);
 
-    (void)state;
     assert_non_null(strstr(again, "[-9007199254740993,{"));
     assert_non_null(strstr(again, "\"b\":0.1234567890123456"));
     assert_true(member(o, "d") == 9007199254740993);
@@ -75,11 +73,10 @@ static void test_digits_find_their_items(void **state)
     cJSON_Delete(o);
 }
 
-static void test_what_is_no_number(void **state)
+TEST(test_what_is_no_number)
 {
     cJSON *o = json_parse("{\"text\":\"5\",\"minus\":-18446744073709551615,\"half\":2.5}");
 
-    (void)state;
     cJSON_AddRawToObject(o, "list", "[5]");
     assert_true(member(o, "text") == 42);
     assert_true(member(o, "minus") == 42);
@@ -91,15 +88,4 @@ static void test_what_is_no_number(void **state)
     assert_null(json_parse("{\"a\":"));
     assert_null(json_parse("{\"a\":12345678901234567890"));
     json_add_number(NULL, "nowhere", UINT64_MAX);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_numbers_travel),
-        cmocka_unit_test(test_digits_find_their_items),
-        cmocka_unit_test(test_what_is_no_number),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,7 @@
 #include <sodium.h>
 
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static char directory[128];
 
@@ -36,32 +36,31 @@ static void write_file(const char *path, const char *text, mode_t mode)
     assert_int_equal(chmod(path, mode), 0);
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
     const char *tmp = getenv("TMPDIR");
 
-    (void)state;
     snprintf(directory, sizeof directory, "%s/assent-keys-XXXXXX", tmp != NULL ? tmp : "/tmp");
-    return mkdtemp(directory) == NULL || sodium_init() < 0;
+    assert_int_equal(mkdtemp(directory) == NULL || sodium_init() < 0, 0);
 }
 
-static int tear_down(void **state)
+FIXTURE(tear_down)
 {
     static const char *const names[] = {"a.key", "b.key", "keys"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         unlink(path_of(names[i]));
-    return rmdir(directory);
+    assert_int_equal(rmdir(directory), 0);
 }
 
-static void test_a_key_pair_comes_back(void **state)
+SUITE(.open = set_up, .close = tear_down);
+
+TEST(test_a_key_pair_comes_back)
 {
     struct identity made, read;
     struct tx_error e = {0};
     struct stat st;
 
-    (void)state;
     identity_generate(&made);
     unlink(path_of("a.key"));
     assert_int_equal(identity_write(&made, path_of("a.key"), &e), TX_OK);
@@ -74,13 +73,12 @@ static void test_a_key_pair_comes_back(void **state)
 }
 
 /* Editors may add a BOM, CRLF and invisible white space. */
-static void test_a_secret_that_was_edited(void **state)
+TEST(test_a_secret_that_was_edited)
 {
     char secret[KEY_TEXT_SIZE], text[256];
     uint8_t seed[KEY_SIZE] = {7};
     struct identity i;
 
-    (void)state;
     key_format(seed, secret);
     snprintf(text, sizeof text, "\xEF\xBB\xBF\tassent-secret-key  %s \t\r\n", secret);
     write_file(path_of("b.key"), text, 0600);
@@ -88,13 +86,12 @@ static void test_a_secret_that_was_edited(void **state)
     assert_memory_equal(i.secret_key, seed, KEY_SIZE);
 }
 
-static void test_a_secret_that_others_can_read_is_refused(void **state)
+TEST(test_a_secret_that_others_can_read_is_refused)
 {
     static const mode_t modes[] = {0650, 0604, 0620, 0601, 0666};
     struct identity i;
     struct tx_error e = {0};
 
-    (void)state;
     identity_generate(&i);
     unlink(path_of("b.key"));
     assert_int_equal(identity_write(&i, path_of("b.key"), &e), TX_OK);
@@ -108,13 +105,12 @@ static void test_a_secret_that_others_can_read_is_refused(void **state)
 }
 
 /* Kubernetes mounts a Secret as a link to a file of root, which the pod's group may read. */
-static void test_the_group_may_read_a_secret_of_root(void **state)
+TEST(test_the_group_may_read_a_secret_of_root)
 {
     static const mode_t modes[] = {0440, 0640};
     struct identity i;
     struct tx_error e = {0};
 
-    (void)state;
     identity_generate(&i);
     assert_int_equal(identity_write(&i, path_of("mounted.key"), &e), TX_OK);
     assert_int_equal(symlink("mounted.key", path_of("link.key")), 0);
@@ -135,14 +131,13 @@ static void test_the_group_may_read_a_secret_of_root(void **state)
 }
 
 /* A short write does not set errno. */
-static void test_a_partly_written_key_is_an_error(void **state)
+TEST(test_a_partly_written_key_is_an_error)
 {
     struct rlimit before;
     struct identity i;
     struct tx_error e;
     int rc;
 
-    (void)state;
     identity_generate(&i);
     signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
@@ -155,7 +150,7 @@ static void test_a_partly_written_key_is_an_error(void **state)
     assert_int_equal(access(path_of("short.key"), F_OK), -1);
 }
 
-static void test_what_is_no_key_file(void **state)
+TEST(test_what_is_no_key_file)
 {
     static const char *const texts[] = {
         "",
@@ -169,7 +164,6 @@ static void test_what_is_no_key_file(void **state)
     struct identity i;
     struct tx_error e = {0};
 
-    (void)state;
     for (size_t n = 0; n < sizeof texts / sizeof *texts; n++) {
         write_file(path_of("b.key"), texts[n], 0600);
         assert_int_equal(identity_load(&i, path_of("b.key"), &e), TX_EINVAL);
@@ -180,13 +174,12 @@ static void test_what_is_no_key_file(void **state)
     assert_int_equal(identity_load(&i, directory, &e), TX_EINVAL);
 }
 
-static void test_text_of_a_key(void **state)
+TEST(test_text_of_a_key)
 {
     struct identity i;
     char text[KEY_TEXT_SIZE], longer[KEY_TEXT_SIZE + 1];
     uint8_t key[KEY_SIZE];
 
-    (void)state;
     identity_generate(&i);
     key_format(i.public_key, text);
     assert_int_equal(strlen(text), KEY_TEXT_SIZE - 1);
@@ -204,11 +197,10 @@ static void test_text_of_a_key(void **state)
     }
 }
 
-static void test_roles(void **state)
+TEST(test_roles)
 {
     char text[ROLES_TEXT_SIZE];
 
-    (void)state;
     for (unsigned roles = 1; roles <= ROLES_ALL; roles++) {
         roles_format(roles, text);
         assert_int_equal(roles_parse(text), roles);
@@ -221,12 +213,11 @@ static void test_roles(void **state)
     assert_int_equal(roles_parse("root"), 0);
 }
 
-static void test_grants(void **state)
+TEST(test_grants)
 {
     char longest[KEY_GRANT_LIMIT + 2];
     struct tx_error e;
 
-    (void)state;
     assert_true(grant_has("*", "bank_a"));
     assert_true(grant_has("bank_a", "bank_a"));
     assert_true(grant_has("x,bank_a,y", "bank_a"));
@@ -250,13 +241,12 @@ static void test_grants(void **state)
 #define K1 "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAI"
 #define K2 "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAE"
 
-static void test_a_keys_file(void **state)
+TEST(test_a_keys_file)
 {
     struct keyring r;
     struct tx_error e;
     uint8_t key[KEY_SIZE];
 
-    (void)state;
     write_file(path_of("keys"),
                "# who is who\n\n  node1   coordinator " K1 "\t# the first\nbank client,agent " K2 " a,b\n",
                0644);
@@ -272,7 +262,7 @@ static void test_a_keys_file(void **state)
     keyring_release(&r);
 }
 
-static void test_what_a_keys_file_says_wrongly(void **state)
+TEST(test_what_a_keys_file_says_wrongly)
 {
     static const struct {
         const char *text, *says;
@@ -291,7 +281,6 @@ static void test_what_a_keys_file_says_wrongly(void **state)
     struct keyring r;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         write_file(path_of("keys"), cases[i].text, 0644);
         assert_int_equal(keyring_load(&r, path_of("keys"), &e), TX_EINVAL);
@@ -303,14 +292,13 @@ static void test_what_a_keys_file_says_wrongly(void **state)
 }
 
 /* The tail of a long comment or entry must not be parsed as a new line. */
-static void test_a_long_line(void **state)
+TEST(test_a_long_line)
 {
     static const char entry[] = "evil operator " K1;
     char text[2048];
     struct keyring r;
     struct tx_error e;
 
-    (void)state;
     for (size_t blanks = 1000; blanks < 1040; blanks++) {
         snprintf(text, sizeof text, "#%*s\n", (int)(blanks + sizeof entry), entry);
         write_file(path_of("keys"), text, 0644);
@@ -323,13 +311,12 @@ static void test_a_long_line(void **state)
     }
 }
 
-static void test_a_nul_byte(void **state)
+TEST(test_a_nul_byte)
 {
     FILE *f = fopen(path_of("keys"), "w");
     struct keyring r;
     struct tx_error e;
 
-    (void)state;
     assert_non_null(f);
     fprintf(f, "node1 coordinator " K1 "%c revoked\n", '\0');
     fclose(f);
@@ -337,20 +324,19 @@ static void test_a_nul_byte(void **state)
     assert_non_null(strstr(e.msg, "keys:1: a NUL byte"));
 }
 
-static void test_a_line_comes_back(void **state)
+TEST(test_a_line_comes_back)
 {
     struct key_entry entry = {.roles = ROLE_AGENT, .name = "bank", .grant = "a,b"}, back;
     char line[1024];
     struct tx_error e;
 
-    (void)state;
     entry.key[5] = 77;
     key_entry_format(&entry, line, sizeof line);
     assert_int_equal(key_entry_parse(line, &back, &e), TX_OK);
     assert_memory_equal(&back, &entry, sizeof entry);
 }
 
-static void test_addresses_of_this_machine(void **state)
+TEST(test_addresses_of_this_machine)
 {
     static const char *const local[] = {"tcp://127.0.0.1:7401", "tcp://127.1.2.3:1", "tcp://localhost:1",
                                         "tcp://[::1]:1", "ipc:///run/a.sock"};
@@ -360,14 +346,13 @@ static void test_addresses_of_this_machine(void **state)
         "tcp://0.0.0.0:1",          "ws://127.0.0.1:1",    "tcp://127.999.0.1:1",
         "tcp://[::ffff:10.0.0.1]:1"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof local / sizeof *local; i++)
         assert_true(security_is_local(local[i]));
     for (size_t i = 0; i < sizeof other / sizeof *other; i++)
         assert_false(security_is_local(other[i]));
 }
 
-static void test_settings(void **state)
+TEST(test_settings)
 {
     struct security_options o = {.purpose = "txagentd", .keys = path_of("keys")};
     struct security s;
@@ -375,7 +360,6 @@ static void test_settings(void **state)
     struct tx_error e;
     char keys[256], key[256];
 
-    (void)state;
     snprintf(keys, sizeof keys, "%s", path_of("keys"));
     snprintf(key, sizeof key, "%s", path_of("b.key"));
     o.keys = keys;
@@ -414,11 +398,10 @@ static int from_environment(const char *insecure, struct security_options *o)
 }
 
 /* Unset options come from the environment. A typo there must not turn encryption off. */
-static void test_environment(void **state)
+TEST(test_environment)
 {
     struct security_options o = {.purpose = "test"}, given = {.identity = "given", .purpose = "test"};
 
-    (void)state;
     setenv("ASSENT_IDENTITY", "mine.key", 1);
     setenv("ASSENT_KEYS", "", 1);
     assert_int_equal(from_environment("no", &o), TX_OK);
@@ -441,29 +424,4 @@ static void test_environment(void **state)
     unsetenv("ASSENT_IDENTITY");
     unsetenv("ASSENT_KEYS");
     unsetenv("ASSENT_INSECURE");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_key_pair_comes_back),
-        cmocka_unit_test(test_a_secret_that_was_edited),
-        cmocka_unit_test(test_a_secret_that_others_can_read_is_refused),
-        cmocka_unit_test(test_the_group_may_read_a_secret_of_root),
-        cmocka_unit_test(test_a_partly_written_key_is_an_error),
-        cmocka_unit_test(test_what_is_no_key_file),
-        cmocka_unit_test(test_text_of_a_key),
-        cmocka_unit_test(test_roles),
-        cmocka_unit_test(test_grants),
-        cmocka_unit_test(test_a_keys_file),
-        cmocka_unit_test(test_what_a_keys_file_says_wrongly),
-        cmocka_unit_test(test_a_long_line),
-        cmocka_unit_test(test_a_nul_byte),
-        cmocka_unit_test(test_a_line_comes_back),
-        cmocka_unit_test(test_addresses_of_this_machine),
-        cmocka_unit_test(test_settings),
-        cmocka_unit_test(test_environment),
-    };
-
-    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

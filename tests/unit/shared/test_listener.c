@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/listener.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { LIMIT = 1 << 20 };
 
@@ -135,7 +135,7 @@ static bool has_ipv6(void)
 
 /* Tests */
 
-static void test_who_reaches_it(void **state)
+TEST(test_who_reaches_it)
 {
     static const struct {
         const char *host;
@@ -155,7 +155,6 @@ static void test_who_reaches_it(void **state)
     struct tx_error e;
     int l;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         uint16_t port = free_port();
 
@@ -170,7 +169,7 @@ static void test_who_reaches_it(void **state)
     }
 }
 
-static void test_what_is_refused(void **state)
+TEST(test_what_is_refused)
 {
     static const struct {
         const char *address;
@@ -187,7 +186,6 @@ static void test_what_is_refused(void **state)
     struct tx_error e;
     int l;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_int_equal(listener_open(&l, cases[i].address, LIMIT, &e), cases[i].code);
         if (strstr(e.msg, cases[i].address) == NULL || strstr(e.msg, cases[i].words) == NULL)
@@ -196,14 +194,13 @@ static void test_what_is_refused(void **state)
 }
 
 /* Listening fails if one of the name's addresses is in use, since callers would reach another process there. */
-static void test_a_name_that_is_taken_in_part(void **state)
+TEST(test_a_name_that_is_taken_in_part)
 {
     uint16_t port = free_port();
     int other = take_port(AF_INET6, &port), l;
     char address[64];
     struct tx_error e;
 
-    (void)state;
     if (other < 0)
         skip();
     snprintf(address, sizeof address, "tcp://localhost:%u", port);
@@ -212,15 +209,4 @@ static void test_a_name_that_is_taken_in_part(void **state)
     close(other);
     assert_int_equal(listener_open(&l, address, LIMIT, &e), TX_OK);
     listener_close(l);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who_reaches_it),
-        cmocka_unit_test(test_what_is_refused),
-        cmocka_unit_test(test_a_name_that_is_taken_in_part),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/util/log.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static char last[8192];
 
@@ -16,9 +16,8 @@ static void on_line(void *arg, const char *line)
     strcpy(last, line);
 }
 
-static void test_a_line_is_one_line(void **state)
+TEST(test_a_line_is_one_line)
 {
-    (void)state;
     log_divert(on_line, NULL);
     log_line(LOG_WARN, "resource", "error=\"%s\"",
              "no such table\nLINE 1: a\r\n2026-11-27 event=forged \x1b[2J\x7f");
@@ -27,9 +26,8 @@ static void test_a_line_is_one_line(void **state)
         strstr(last, " event=resource error=\"no such table LINE 1: a  2026-11-27 event=forged  [2J \""));
 }
 
-static void test_text_stays(void **state)
+TEST(test_text_stays)
 {
-    (void)state;
     log_divert(on_line, NULL);
     log_line(LOG_WARN, "resource", "error=\"%s\"", "«ä» – 😀");
     log_divert(NULL, NULL);
@@ -37,11 +35,10 @@ static void test_text_stays(void **state)
 }
 
 /* How a string argument is escaped depends on its position in the format. */
-static void test_no_text_forges_a_pair(void **state)
+TEST(test_no_text_forges_a_pair)
 {
     static const char text[] = "C:\\ \"x\" event=forged";
 
-    (void)state;
     log_divert(on_line, NULL);
     log_line(LOG_WARN, "resource", "error=\"%s\" code=%d", text, -5);
     assert_non_null(strstr(last, " error=\"C:\\\\ 'x' event=forged\" code=-5"));
@@ -52,9 +49,8 @@ static void test_no_text_forges_a_pair(void **state)
     log_divert(NULL, NULL);
 }
 
-static void test_numbers(void **state)
+TEST(test_numbers)
 {
-    (void)state;
     log_divert(on_line, NULL);
     log_line(LOG_INFO, "x", "a=%u b=%016" PRIx64 " c=%zu d=%llu e=%" PRIu64 " f=%" PRIu32 " g=%.*s h=100%%", 7U,
              (uint64_t)0xab, SIZE_MAX, ULLONG_MAX, UINT64_MAX, UINT32_MAX, 3, "abcdef");
@@ -64,11 +60,10 @@ static void test_numbers(void **state)
 }
 
 /* A truncated value still ends with a whole character and a closing quote. */
-static void test_a_long_line_ends(void **state)
+TEST(test_a_long_line_ends)
 {
     static char much[8192];
 
-    (void)state;
     log_divert(on_line, NULL);
     for (size_t shift = 0; shift < 4; shift++) {
         size_t n = shift;
@@ -83,12 +78,11 @@ static void test_a_long_line_ends(void **state)
 }
 
 /* Audit lines reach standard error even if the log level is LOG_ERROR. */
-static void test_audit_is_always_written(void **state)
+TEST(test_audit_is_always_written)
 {
     char text[1024] = "";
     int ends[2], before = dup(STDERR_FILENO);
 
-    (void)state;
     assert_int_equal(log_level_parse("audit"), -1);
     assert_int_equal(pipe(ends), 0);
     dup2(ends[1], STDERR_FILENO);
@@ -106,29 +100,13 @@ static void test_audit_is_always_written(void **state)
     assert_null(strstr(text, "too=early"));
 }
 
-static void test_a_share_of_lines(void **state)
+TEST(test_a_share_of_lines)
 {
     struct log_limiter s = {0};
     unsigned lines = 0;
 
-    (void)state;
     for (uint64_t ms = 5000; ms < 8000; ms++)
         lines += log_limiter_allows(&s, ms);
     assert_int_equal(lines, 15);
     assert_int_equal(s.left_out, 3000 - 15);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_line_is_one_line),
-        cmocka_unit_test(test_no_text_forges_a_pair),
-        cmocka_unit_test(test_numbers),
-        cmocka_unit_test(test_a_long_line_ends),
-        cmocka_unit_test(test_text_stays),
-        cmocka_unit_test(test_a_share_of_lines),
-        cmocka_unit_test(test_audit_is_always_written),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

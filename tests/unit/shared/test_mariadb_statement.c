@@ -1,6 +1,6 @@
 /* test_mariadb_statement: which statements the agent treats as ending a branch, in any version of MariaDB. */
 #include "libtx/shared/db/mariadb_statement.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static void assert_all(const char *const *sql, size_t n, bool want)
 {
@@ -10,7 +10,7 @@ static void assert_all(const char *const *sql, size_t n, bool want)
     }
 }
 
-static void refuses_what_ends_it(void **state)
+TEST(refuses_what_ends_it)
 {
     static const char *const sql[] = {
         "COMMIT",     "rollback",          "ROLLBACK WORK", "BEGIN",
@@ -19,12 +19,11 @@ static void refuses_what_ends_it(void **state)
         "--\nXA END", "/* x */ XA END",    "/**/XA/**/END", "/* /* */ XA END",
     };
 
-    (void)state;
     assert_all(sql, sizeof sql / sizeof *sql, true);
 }
 
 /* Which of these comments are executed depends on the server's version. */
-static void reads_executable_comments_both_ways(void **state)
+TEST(reads_executable_comments_both_ways)
 {
     static const char *const ends[] = {
         "/*!50000 XA */ END X'01'",
@@ -51,12 +50,11 @@ static void reads_executable_comments_both_ways(void **state)
         "/*M!",
     };
 
-    (void)state;
     assert_all(ends, sizeof ends / sizeof *ends, true);
     assert_all(plain, sizeof plain / sizeof *plain, false);
 }
 
-static void lets_the_rest_pass(void **state)
+TEST(lets_the_rest_pass)
 {
     static const char *const sql[] = {
         "SELECT 1",
@@ -76,17 +74,5 @@ static void lets_the_rest_pass(void **state)
         "#",
     };
 
-    (void)state;
     assert_all(sql, sizeof sql / sizeof *sql, false);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(refuses_what_ends_it),
-        cmocka_unit_test(reads_executable_comments_both_ways),
-        cmocka_unit_test(lets_the_rest_pass),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

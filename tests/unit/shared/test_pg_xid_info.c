@@ -8,7 +8,7 @@
 #include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static void same(const struct pg_xid_info *a, const struct pg_xid_info *b)
 {
@@ -19,7 +19,7 @@ static void same(const struct pg_xid_info *a, const struct pg_xid_info *b)
 }
 
 /* Unknown fields are left out of the text. */
-static void comes_back_as_it_was(void **state)
+TEST(comes_back_as_it_was)
 {
     static const struct {
         struct pg_xid_info evidence;
@@ -39,7 +39,6 @@ static void comes_back_as_it_was(void **state)
     char text[EVIDENCE_LIMIT + 1];
     struct pg_xid_info p;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         pg_xid_info_format(&cases[i].evidence, text);
         assert_string_equal(text, cases[i].text);
@@ -49,14 +48,13 @@ static void comes_back_as_it_was(void **state)
 }
 
 /* An LSN means nothing without its timeline. */
-static void leaves_out_what_is_no_use_alone(void **state)
+TEST(leaves_out_what_is_no_use_alone)
 {
     const struct pg_xid_info none = {.system = "1", .timeline = 1, .lsn = 1},
                              no_system = {.xid = "5", .timeline = 1},
                              no_timeline = {.xid = "5", .system = "1", .lsn = 1};
     char text[EVIDENCE_LIMIT + 1];
 
-    (void)state;
     pg_xid_info_format(&none, text);
     assert_string_equal(text, "");
     pg_xid_info_format(&no_system, text);
@@ -65,7 +63,7 @@ static void leaves_out_what_is_no_use_alone(void **state)
     assert_string_equal(text, "xid=5");
 }
 
-static void refuses_other_texts(void **state)
+TEST(refuses_other_texts)
 {
     static const char *const texts[] = {
         "",
@@ -92,7 +90,6 @@ static void refuses_other_texts(void **state)
     };
     struct pg_xid_info p;
 
-    (void)state;
     assert_false(pg_xid_info_parse(NULL, &p));
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (pg_xid_info_parse(texts[i], &p))
@@ -100,7 +97,7 @@ static void refuses_other_texts(void **state)
     }
 }
 
-static void names_a_backend(void **state)
+TEST(names_a_backend)
 {
     static const struct {
         struct pg_backend backend;
@@ -113,7 +110,6 @@ static void names_a_backend(void **state)
     char text[PG_BACKEND_SIZE];
     struct pg_backend b;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         pg_backend_format(&cases[i].backend, text);
         assert_string_equal(text, cases[i].text);
@@ -124,7 +120,7 @@ static void names_a_backend(void **state)
 }
 
 /* Parsing must be strict, because the agent terminates the backend that the text names. */
-static void refuses_what_names_no_backend(void **state)
+TEST(refuses_what_names_no_backend)
 {
     static const char *const texts[] = {
         "",
@@ -153,7 +149,6 @@ static void refuses_what_names_no_backend(void **state)
     };
     struct pg_backend b;
 
-    (void)state;
     assert_false(pg_backend_parse(NULL, &b));
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (pg_backend_parse(texts[i], &b))
@@ -161,9 +156,8 @@ static void refuses_what_names_no_backend(void **state)
     }
 }
 
-static void reads_places_and_timelines(void **state)
+TEST(reads_places_and_timelines)
 {
-    (void)state;
     assert_true(pg_lsn_parse("0/16B3748") == 0x16B3748);
     assert_true(pg_lsn_parse("1A/0") == 0x1A00000000);
     assert_true(pg_lsn_parse("FFFFFFFF/FFFFFFFF") == UINT64_MAX);
@@ -182,11 +176,10 @@ static const char history[] = "1\t0/3000148\tno recovery target specified\n"
                               "# a comment is no timeline: 3 0/1\n"
                               "2\t1/A0\tbefore 2026-01-01 00:00:00+00\n";
 
-static void finds_the_fork(void **state)
+TEST(finds_the_fork)
 {
     uint64_t fork = 0;
 
-    (void)state;
     assert_true(rm_pg_history_fork(history, 1, &fork));
     assert_true(fork == 0x3000148);
     assert_true(rm_pg_history_fork(history, 2, &fork));
@@ -205,14 +198,13 @@ static const char *lineage(const char *system, uint32_t timeline, bool *ask, cha
     return rm_pg_timeline_check(&c, &vote, ask, text);
 }
 
-static void knows_the_same_server_from_another(void **state)
+TEST(knows_the_same_server_from_another)
 {
     const struct pg_xid_info old = {.xid = "5"};
     const struct pg_conn c = {.system = "77", .timeline = 9};
     char text[TEXT_LIMIT + 1];
     bool ask;
 
-    (void)state;
     assert_null(lineage("77", 2, &ask, text));
     assert_false(ask);
     assert_null(lineage("77", 3, &ask, text));
@@ -226,12 +218,11 @@ static void knows_the_same_server_from_another(void **state)
     assert_false(ask);
 }
 
-static void one_phase_proof_holds_an_incarnation(void **state)
+TEST(one_phase_proof_holds_an_incarnation)
 {
     static const char incarnation[] = "1763675418.123456/FFFFFFFF";
     char text[EVIDENCE_LIMIT + 1], xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE];
 
-    (void)state;
     rm_pg_evidence_format_one_phase("18446744073709551615", incarnation, PG_LEVEL_APPLY, text);
     assert_int_equal(rm_pg_evidence_level_one_phase(text), PG_LEVEL_APPLY);
     assert_true(rm_pg_evidence_parse_one_phase(text, xid, epoch));
@@ -244,12 +235,11 @@ static void one_phase_proof_holds_an_incarnation(void **state)
     assert_false(rm_pg_evidence_parse_one_phase("xid=5 epoch=x", xid, epoch));
 }
 
-static void knows_a_server_for_a_while(void **state)
+TEST(knows_a_server_for_a_while)
 {
     static const char backend[] = "pid=7 start=1763675418123456";
     struct pg_system s = {.until_ms = 0};
 
-    (void)state;
     pg_system_learn(&s, &(struct pg_system_answer){"77", backend, "5", "bank", 3}, 7, 1000);
     pg_system_age(&s, 1000 + PG_SYSTEM_MS - 1);
     assert_string_equal(s.system, "77");
@@ -263,12 +253,11 @@ static void knows_a_server_for_a_while(void **state)
 }
 
 /* Behind a pooler, the next transaction may run in another backend. */
-static void trusts_no_backend_of_another_pid(void **state)
+TEST(trusts_no_backend_of_another_pid)
 {
     static const char *const texts[] = {"", "pid=8 start=1763675418123456", "pid=7", "pid=07 start=5"};
     struct pg_system s = {.backend = "of before", .timeline = 2};
 
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         pg_system_learn(&s, &(struct pg_system_answer){"77", texts[i], "5", "bank", 3}, 7, 1000);
         assert_string_equal(s.system, "77");
@@ -277,7 +266,7 @@ static void trusts_no_backend_of_another_pid(void **state)
     }
 }
 
-static void trusts_a_commit_only_in_its_incarnation(void **state)
+TEST(trusts_a_commit_only_in_its_incarnation)
 {
     static const struct {
         const char *sqlstate, *status, *then, *now;
@@ -293,29 +282,8 @@ static void trusts_a_commit_only_in_its_incarnation(void **state)
         {"57014", NULL, "1", "", PG_XACT_ERROR, PG_XACT_ERROR},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         assert_int_equal(pg_xact_read(rows[i].sqlstate, rows[i].status), rows[i].read);
         assert_int_equal(pg_xact_one_phase_outcome(rows[i].read, rows[i].then, rows[i].now), rows[i].outcome);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(comes_back_as_it_was),
-        cmocka_unit_test(leaves_out_what_is_no_use_alone),
-        cmocka_unit_test(refuses_other_texts),
-        cmocka_unit_test(names_a_backend),
-        cmocka_unit_test(refuses_what_names_no_backend),
-        cmocka_unit_test(reads_places_and_timelines),
-        cmocka_unit_test(finds_the_fork),
-        cmocka_unit_test(trusts_a_commit_only_in_its_incarnation),
-        cmocka_unit_test(knows_the_same_server_from_another),
-        cmocka_unit_test(one_phase_proof_holds_an_incarnation),
-        cmocka_unit_test(knows_a_server_for_a_while),
-        cmocka_unit_test(trusts_no_backend_of_another_pid),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

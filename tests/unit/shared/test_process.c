@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/process.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* Hardening. It cannot be undone, so it runs in a child process. */
 
@@ -72,27 +72,24 @@ static int hardened(bool low_ports, unsigned long long kept)
     return WEXITSTATUS(status);
 }
 
-static void nothing_is_left(void **state)
+TEST(nothing_is_left)
 {
-    (void)state;
     assert_int_equal(hardened(false, 0), 0);
 }
 
 /* The process keeps the capability to bind low ports, if it had it. */
-static void low_ports_are_left(void **state)
+TEST(low_ports_are_left)
 {
-    (void)state;
     assert_int_equal(hardened(true, capabilities("CapPrm") & 1ull << CAP_NET_BIND_SERVICE), 0);
 }
 
-static void low_ports_are_known(void **state)
+TEST(low_ports_are_known)
 {
     static const char *const low[] = {"tcp://10.0.0.1:1023", "tcp://[::1]:1",
                                       "tcp://a:7401,tcp://b:443,tcp://c:7402"};
     static const char *const high[] = {"tcp://10.0.0.1:1024", "tcp://a:7401,tcp://b:7402", "ipc:///run/assent",
                                        "none", ""};
 
-    (void)state;
     assert_false(process_has_low_port(NULL));
     for (size_t i = 0; i < sizeof low / sizeof *low; i++)
         assert_true(process_has_low_port(low[i]));
@@ -140,33 +137,30 @@ static void assert_notified_at(const char *path)
     close(fd);
 }
 
-static void notifies_a_socket_file(void **state)
+TEST(notifies_a_socket_file)
 {
     char path[80];
 
-    (void)state;
     snprintf(path, sizeof path, "%s/notify", directory);
     assert_notified_at(path);
     process_notify("READY=1"); /* the file exists, but nobody listens */
     unlink(path);
 }
 
-static void notifies_an_abstract_socket(void **state)
+TEST(notifies_an_abstract_socket)
 {
     char path[80];
 
-    (void)state;
     snprintf(path, sizeof path, "@%s/notify", directory);
     assert_notified_at(path);
 }
 
 /* The longest possible address works. A longer one is ignored instead of truncated. */
-static void long_addresses(void **state)
+TEST(long_addresses)
 {
     char path[sizeof((struct sockaddr_un *)0)->sun_path + 1];
     int n = snprintf(path, sizeof path, "@%s", directory), fd;
 
-    (void)state;
     memset(path + n, 'x', sizeof path - (size_t)n);
     path[sizeof path - 2] = '\0';
     assert_notified_at(path);
@@ -180,12 +174,11 @@ static void long_addresses(void **state)
 }
 
 /* A message that is too long is truncated. */
-static void a_long_status(void **state)
+TEST(a_long_status)
 {
     char path[80], text[2048], message[1024] = "";
     int fd;
 
-    (void)state;
     snprintf(path, sizeof path, "@%s/long", directory);
     fd = listen_at(path);
     memset(text, 's', sizeof text);
@@ -196,11 +189,10 @@ static void a_long_status(void **state)
     close(fd);
 }
 
-static void notifies_nobody(void **state)
+TEST(notifies_nobody)
 {
     static const char *const none[] = {"", "@", "/", "relative/path", "/no/such/socket", "@nobody"};
 
-    (void)state;
     unsetenv("NOTIFY_SOCKET");
     process_notify("READY=1");
     for (size_t i = 0; i < sizeof none / sizeof *none; i++) {
@@ -209,31 +201,15 @@ static void notifies_nobody(void **state)
     }
 }
 
-static int make_directory(void **state)
+FIXTURE(make_directory)
 {
-    (void)state;
     snprintf(directory, sizeof directory, "/tmp/assent-notify-XXXXXX");
-    return mkdtemp(directory) == NULL;
+    assert_int_equal(mkdtemp(directory) == NULL, 0);
 }
 
-static int remove_directory(void **state)
+FIXTURE(remove_directory)
 {
-    (void)state;
-    return rmdir(directory);
+    assert_int_equal(rmdir(directory), 0);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_is_left),
-        cmocka_unit_test(low_ports_are_left),
-        cmocka_unit_test(low_ports_are_known),
-        cmocka_unit_test(notifies_a_socket_file),
-        cmocka_unit_test(notifies_an_abstract_socket),
-        cmocka_unit_test(long_addresses),
-        cmocka_unit_test(a_long_status),
-        cmocka_unit_test(notifies_nobody),
-    };
-
-    return cmocka_run_group_tests(tests, make_directory, remove_directory);
-}
+SUITE(.open = make_directory, .close = remove_directory);

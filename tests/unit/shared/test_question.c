@@ -4,7 +4,7 @@
 
 #include "libtx/shared/protocol/question.h"
 #include "libtx/shared/util/json.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 #define ID             \
     {                  \
@@ -51,11 +51,10 @@ static void assert_written(const struct agent_question *q, const char *expected)
     free(json);
 }
 
-static void test_every_question_keeps_its_bytes(void **state)
+TEST(test_every_question_keeps_its_bytes)
 {
     bool is_seen[QUESTION_UNKNOWN] = {false};
 
-    (void)state;
     for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
         assert_written(&questions[i].question, questions[i].json);
         is_seen[questions[i].question.kind] = true;
@@ -64,9 +63,8 @@ static void test_every_question_keeps_its_bytes(void **state)
         assert_true(is_seen[kind]);
 }
 
-static void test_the_reader_loses_nothing(void **state)
+TEST(test_the_reader_loses_nothing)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
         const struct agent_question *sent = &questions[i].question;
         cJSON *json = json_parse(questions[i].json);
@@ -86,7 +84,7 @@ static void test_the_reader_loses_nothing(void **state)
 
 #define DELEGATION(members) "{\"job\":\"a\",\"transaction\":" ID_TEXT "," members "}"
 
-static void test_malformed_questions(void **state)
+TEST(test_malformed_questions)
 {
     static const struct {
         const char *json, *error;
@@ -105,7 +103,6 @@ static void test_malformed_questions(void **state)
     };
     struct agent_question q;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         cJSON *json = json_parse(cases[i].json);
         const char *error;
@@ -130,12 +127,11 @@ static void assert_printed(const cJSON *o, const char *expected)
     free(json);
 }
 
-static void test_the_answer_about_lineage(void **state)
+TEST(test_the_answer_about_lineage)
 {
     cJSON *o = lineage_answer_write(&(struct lineage_answer){"p", "why", false, true});
     struct lineage_answer a;
 
-    (void)state;
     assert_printed(o, "{\"lacks\":\"why\",\"successor\":false,\"lacks_witness\":true,\"position\":\"p\"}");
     assert_true(lineage_answer_read(o, &a));
     assert_string_equal(a.position, "p");
@@ -147,7 +143,7 @@ static void test_the_answer_about_lineage(void **state)
     cJSON_Delete(o);
 }
 
-static void test_the_answers_to_a_delegation(void **state)
+TEST(test_the_answers_to_a_delegation)
 {
     static const char *const answers[DELEGATION_UNANSWERED] = {
         [DELEGATION_DONE] = "{\"result\":\"done\",\"text\":\"why\",\"target\":\"t\"}",
@@ -158,7 +154,6 @@ static void test_the_answers_to_a_delegation(void **state)
     };
     cJSON *o;
 
-    (void)state;
     for (enum delegation_result result = DELEGATION_DONE; result < DELEGATION_UNANSWERED; result++) {
         o = delegation_answer_write(&(struct delegation_answer){result, "why"});
         cJSON_AddStringToObject(o, ANSWER_TARGET, "t");
@@ -174,24 +169,9 @@ static void test_the_answers_to_a_delegation(void **state)
     cJSON_Delete(o);
 }
 
-static void test_the_members_of_other_answers(void **state)
+TEST(test_the_members_of_other_answers)
 {
-    (void)state;
     assert_string_equal(ANSWER_IDENTITY " " ANSWER_MOMENT, "identity moment");
     assert_string_equal(ANSWER_PREPARED " " ANSWER_COMMITTED " " ANSWER_BEGUN " " ANSWER_VERDICT,
                         "prepared committed begun told");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_question_keeps_its_bytes),
-        cmocka_unit_test(test_the_reader_loses_nothing),
-        cmocka_unit_test(test_malformed_questions),
-        cmocka_unit_test(test_the_answer_about_lineage),
-        cmocka_unit_test(test_the_answers_to_a_delegation),
-        cmocka_unit_test(test_the_members_of_other_answers),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "libtx/shared/protocol/ranges.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 enum { NUMBERS = 128, STEPS = 20000 };
 
@@ -55,23 +55,21 @@ static void play(uint64_t base, unsigned seed)
     ranges_release(&r);
 }
 
-static void random_operations_match_the_model(void **state)
+TEST(random_operations_match_the_model)
 {
     const char *given = getenv("SEED");
     unsigned seed = given != NULL ? (unsigned)atoi(given) : 20240601;
 
-    (void)state;
     printf("SEED=%u\n", seed);
     play(1, seed);
     play(0, seed + 1);
     play(UINT64_MAX - NUMBERS + 1, seed + 2);
 }
 
-static void neighbours_are_merged(void **state)
+TEST(neighbours_are_merged)
 {
     struct ranges r;
 
-    (void)state;
     ranges_init(&r);
     assert_true(ranges_add(&r, 10, 19));
     assert_true(ranges_add(&r, 30, 39));
@@ -87,11 +85,10 @@ static void neighbours_are_merged(void **state)
     ranges_release(&r);
 }
 
-static void removal_splits_and_trims(void **state)
+TEST(removal_splits_and_trims)
 {
     struct ranges r;
 
-    (void)state;
     ranges_init(&r);
     assert_true(ranges_remove(&r, 1, UINT64_MAX)); /* the set is empty */
     assert_true(ranges_add(&r, 10, 39));
@@ -109,11 +106,10 @@ static void removal_splits_and_trims(void **state)
     ranges_release(&r);
 }
 
-static void ends_of_the_numbers_do_not_wrap(void **state)
+TEST(ends_of_the_numbers_do_not_wrap)
 {
     struct ranges r;
 
-    (void)state;
     ranges_init(&r);
     assert_true(ranges_add(&r, UINT64_MAX, UINT64_MAX));
     assert_true(ranges_add(&r, 0, 0));
@@ -126,11 +122,10 @@ static void ends_of_the_numbers_do_not_wrap(void **state)
 }
 
 /* The typical use: numbers that are acknowledged nearly in order take one interval. */
-static void nearly_ordered_numbers_stay_few(void **state)
+TEST(nearly_ordered_numbers_stay_few)
 {
     struct ranges r;
 
-    (void)state;
     ranges_init(&r);
     for (uint64_t i = 1; i <= 100000; i += 2) {
         assert_true(ranges_add(&r, i + 1, i + 1));
@@ -138,15 +133,4 @@ static void nearly_ordered_numbers_stay_few(void **state)
         assert_int_equal(r.n, 1);
     }
     ranges_release(&r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_operations_match_the_model), cmocka_unit_test(neighbours_are_merged),
-        cmocka_unit_test(removal_splits_and_trims),          cmocka_unit_test(ends_of_the_numbers_do_not_wrap),
-        cmocka_unit_test(nearly_ordered_numbers_stay_few),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,26 +13,25 @@
 
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/secret_file.h"
+#include "tests/lib/test.h"
 
 enum { USER = 54321, OTHER = 54322 };
 
 static char directory[] = "/tmp/assent-secret-XXXXXX", path[64];
 static bool is_root;
 
-static int make_file(void **state)
+FIXTURE(make_file)
 {
-    (void)state;
     is_root = geteuid() == 0;
     assert_non_null(mkdtemp(directory));
     assert_int_equal(chmod(directory, 0755), 0);
     snprintf(path, sizeof path, "%s/secret", directory);
-    return close(creat(path, 0600));
+    assert_int_equal(close(creat(path, 0600)), 0);
 }
 
-static int remove_file(void **state)
+FIXTURE(remove_file)
 {
-    (void)state;
-    return chmod(directory, 0700) || unlink(path) || rmdir(directory);
+    assert_int_equal(chmod(directory, 0700) || unlink(path) || rmdir(directory), 0);
 }
 
 /* Reads the file as a key, as a token and as a password. */
@@ -56,9 +55,10 @@ static void assert_denied(const char *facts, const char *remedy)
     }
 }
 
-static void test_the_error_has_owner_mode_and_remedy(void **state)
+SUITE(.open = make_file, .close = remove_file);
+
+TEST(test_the_error_has_owner_mode_and_remedy)
 {
-    (void)state;
     assert_true(!is_root || chown(path, USER, USER) == 0);
     assert_int_equal(chmod(path, 0200), 0);
     assert_denied("mode 200", "; chmod 600 it");
@@ -71,19 +71,8 @@ static void test_the_error_has_owner_mode_and_remedy(void **state)
     assert_denied("owner 54322", "chown it to the program's user");
 }
 
-static void test_a_closed_directory_is_not_blamed_on_the_file(void **state)
+TEST(test_a_closed_directory_is_not_blamed_on_the_file)
 {
-    (void)state;
     assert_int_equal(chmod(directory, 0600), 0);
     assert_denied("Permission denied", "directories");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_error_has_owner_mode_and_remedy),
-        cmocka_unit_test(test_a_closed_directory_is_not_blamed_on_the_file),
-    };
-
-    return cmocka_run_group_tests(tests, make_file, remove_file);
 }

@@ -5,15 +5,14 @@
 
 #include "libtx/client/servers_internal.h"
 #include "libtx/shared/net/server_list.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static const struct channel_state closed = {.open = false}, ready = {.open = true};
 
-static void a_list_keeps_its_order_and_drops_duplicates(void **state)
+TEST(a_list_keeps_its_order_and_drops_duplicates)
 {
     struct address_list list;
 
-    (void)state;
     assert_int_equal(address_list_parse(&list, " tcp://a:12, tcp://a:1,,tcp://a:12 tcp://a:123,", NULL), TX_OK);
     assert_int_equal(list.n, 3);
     assert_string_equal(list.items[0], "tcp://a:12");
@@ -22,13 +21,12 @@ static void a_list_keeps_its_order_and_drops_duplicates(void **state)
     assert_int_equal(address_list_parse(&list, " , ", NULL), TX_EINVAL);
 }
 
-static void a_list_has_limits(void **state)
+TEST(a_list_has_limits)
 {
     char text[ADDRESS_LIMIT + 2] = "";
     struct known_server c;
     struct address_list list;
 
-    (void)state;
     memset(text, 'a', ADDRESS_LIMIT + 1);
     assert_int_equal(address_list_parse(&list, text, NULL), TX_EINVAL);
     assert_int_equal(address_list_parse(&list, text + 1, NULL), TX_OK);
@@ -39,12 +37,11 @@ static void a_list_has_limits(void **state)
     assert_int_equal(list.n, COORDINATOR_LIMIT);
 }
 
-static void an_insecure_program_accepts_only_local_addresses(void **state)
+TEST(an_insecure_program_accepts_only_local_addresses)
 {
     const struct security insecure = {.insecure = true}, secure = {.insecure = false};
     struct known_server c;
 
-    (void)state;
     assert_int_equal(known_server_init(&c, "tcp://192.0.2.1:1", &insecure, NULL), TX_EREFUSED);
     assert_int_equal(known_server_init(&c, "tcp://node.invalid:1", &insecure, NULL), TX_EREFUSED);
     assert_int_equal(known_server_init(&c, "tcp://192.0.2.1:1", &secure, NULL), TX_OK);
@@ -52,11 +49,10 @@ static void an_insecure_program_accepts_only_local_addresses(void **state)
     assert_string_equal(c.address, "tcp://127.0.0.2:1");
 }
 
-static void each_handshake_is_reported_once(void **state)
+TEST(each_handshake_is_reported_once)
 {
     struct known_server c = {.version = 3};
 
-    (void)state;
     known_server_dialled(&c, closed, 0);
     assert_int_equal(c.version, 0);
     c.version = 3;
@@ -72,11 +68,10 @@ static void each_handshake_is_reported_once(void **state)
     assert_int_equal(c.version, 0);
 }
 
-static void silence_leads_to_one_redial_per_timeout(void **state)
+TEST(silence_leads_to_one_redial_per_timeout)
 {
     struct known_server c = {0};
 
-    (void)state;
     known_server_dialled(&c, ready, 1000);
     assert_false(known_server_redial_due(&c, ready, 0, 100, 1099));
     assert_false(known_server_redial_due(&c, ready, 1001, 100, 1100));
@@ -85,11 +80,10 @@ static void silence_leads_to_one_redial_per_timeout(void **state)
     assert_true(known_server_redial_due(&c, ready, 1000, 100, 1200));
 }
 
-static void progress_postpones_a_redial(void **state)
+TEST(progress_postpones_a_redial)
 {
     struct known_server c = {0};
 
-    (void)state;
     assert_false(known_server_redial_due(&c, (struct channel_state){.looking_up = true}, 0, 100, 1000));
     assert_false(known_server_redial_due(&c, (struct channel_state){.moving = true}, 0, 100, 2000));
     assert_false(known_server_redial_due(&c, ready, 0, 100, 2099));
@@ -97,54 +91,34 @@ static void progress_postpones_a_redial(void **state)
 }
 
 /* A thread reads the clock before it gets the mutex, so another thread may have stored a later time. */
-static void an_outdated_clock_reading_causes_no_redial(void **state)
+TEST(an_outdated_clock_reading_causes_no_redial)
 {
     struct known_server c = {0};
 
-    (void)state;
     assert_false(known_server_redial_due(&c, ready, 1001, 100, 1000));
     known_server_dialled(&c, ready, 2001);
     assert_false(known_server_redial_due(&c, ready, 0, 100, 2000));
 }
 
-static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
+TEST(an_outdated_clock_reading_ends_no_waiting_period)
 {
     static const struct rpcs cs = {.admitted = true};
     const struct rpc_server p = {.channel.mismatch = true, .refused_ms = 1001, .silent_ms = 1001};
 
-    (void)state;
     assert_false(server_denies(&cs, &p, 1000));
     assert_true(server_denies(&cs, &p, 60000));
     assert_true(server_was_silent(&p, 1000));
     assert_false(server_was_silent(&p, 60000));
 }
 
-static void only_an_unlisted_and_unconfigured_coordinator_is_forgotten(void **state)
+TEST(only_an_unlisted_and_unconfigured_coordinator_is_forgotten)
 {
     const char *const addresses[] = {"tcp://a:1", "tcp://b:1"};
     struct known_server c = {.address = "tcp://b:1"};
 
-    (void)state;
     assert_false(known_server_has_left(&c, &(struct wire_nodes){.n = 2, .addresses = addresses}));
     assert_true(known_server_has_left(&c, &(struct wire_nodes){.n = 1, .addresses = addresses}));
     assert_false(known_server_has_left(&c, &(struct wire_nodes){.n = 0}));
     c.is_configured = true;
     assert_false(known_server_has_left(&c, &(struct wire_nodes){.n = 1, .addresses = addresses}));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_list_keeps_its_order_and_drops_duplicates),
-        cmocka_unit_test(a_list_has_limits),
-        cmocka_unit_test(an_insecure_program_accepts_only_local_addresses),
-        cmocka_unit_test(each_handshake_is_reported_once),
-        cmocka_unit_test(silence_leads_to_one_redial_per_timeout),
-        cmocka_unit_test(progress_postpones_a_redial),
-        cmocka_unit_test(an_outdated_clock_reading_causes_no_redial),
-        cmocka_unit_test(an_outdated_clock_reading_ends_no_waiting_period),
-        cmocka_unit_test(only_an_unlisted_and_unconfigured_coordinator_is_forgotten),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

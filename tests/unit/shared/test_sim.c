@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* The address sanitizer makes the simulator five times slower. */
 #ifdef __SANITIZE_ADDRESS__
@@ -75,42 +75,28 @@ static int run(const char *const *arguments)
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-static void test_a_seed_is_one_run(void **state)
+TEST(test_a_seed_is_one_run)
 {
-    (void)state;
     assert_int_equal(run((const char *const[]){"--seeds", "4", "--twice", "--quiet", "--no-rows", NULL}), 0);
 }
 
 /* From 300 seeds on, the run also fails unless every fault and situation in FAULT_LIST occurs. This runs at a
  * lower priority, because the tests beside it have timeouts. */
-static void test_seeds_hold(void **state)
+TEST(test_seeds_hold)
 {
-    (void)state;
     assert_int_equal(setpriority(PRIO_PROCESS, 0, 5), 0);
     assert_int_equal(run((const char *const[]){SEEDS, "--from", "5", "--quiet", NULL}), 0);
 }
 
-static void test_broken_rules_are_found_out(void **state)
+TEST(test_broken_rules_are_found_out)
 {
     static const char *const names[] = SABOTAGES;
     bool all = strcmp(names[0], "all") == 0; /* "all" exits with 0 if all are caught; a single one with 1 */
 
-    (void)state;
 #ifdef ASSENT_COVERAGE
     skip(); /* code reached only through sabotage must not count as covered */
 #endif
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         assert_int_equal(run((const char *const[]){"--sabotage", names[i], "--quiet", "--no-rows", NULL}),
                          all ? 0 : 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_seed_is_one_run),
-        cmocka_unit_test(test_broken_rules_are_found_out),
-        cmocka_unit_test(test_seeds_hold),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/stream.h"
-#include "tests/lib/assertions.h"
 #include "tests/lib/sp.h"
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 
 enum { LIMIT = 8 << 20, WAIT_MS = 5000, REP = SP_REQ + 1 };
@@ -129,14 +129,13 @@ static size_t put_answer(const struct line *l, uint8_t *out, const char *text)
     return frame + STREAM_HEADER + len;
 }
 
-static void test_answers_come_in_pieces(void **state)
+TEST(test_answers_come_in_pieces)
 {
     static const char *const texts[] = {"one", "", "and the third"};
     uint8_t bytes[256];
     struct line l;
     size_t n = 0;
 
-    (void)state;
     connect_line(&l, "127.0.0.1");
     for (int i = 0; i < 3; i++)
         n += put_answer(&l, bytes + n, texts[i]);
@@ -169,12 +168,11 @@ static void read_all(struct line *l, size_t left)
 }
 
 /* A request larger than the socket's buffer goes out in parts, and no other request gets in between. */
-static void test_a_large_request_leaves_in_parts(void **state)
+TEST(test_a_large_request_leaves_in_parts)
 {
     uint8_t *large = calloc(1, LIMIT);
     struct line l;
 
-    (void)state;
     connect_line(&l, "127.0.0.1");
     assert_int_equal(stream_send(l.stream, header, large, LIMIT), TX_OK);
     free(large);
@@ -203,12 +201,11 @@ static void read_until_moving(struct line *l, bool moving)
 }
 
 /* A damaged length makes later answers look like the rest of one message. The caller must not wait forever. */
-static void test_a_message_that_never_ends(void **state)
+TEST(test_a_message_that_never_ends)
 {
     uint8_t frame[16] = {0};
     struct line l;
 
-    (void)state;
     connect_line(&l, "127.0.0.1");
     sp_frame(l.address, LIMIT, frame);
     assert_true(sp_write(&l.server, frame, sp_frame_size(l.address) + STREAM_HEADER));
@@ -218,12 +215,11 @@ static void test_a_message_that_never_ends(void **state)
 }
 
 /* An answer sent just before the server closes still arrives. Nothing is sent on the closed connection. */
-static void test_the_last_answer_counts(void **state)
+TEST(test_the_last_answer_counts)
 {
     uint8_t bytes[64];
     struct line l;
 
-    (void)state;
     connect_line(&l, "127.0.0.1");
     assert_true(sp_write(&l.server, bytes, put_answer(&l, bytes, "farewell")));
     sp_close(&l.server);
@@ -236,13 +232,12 @@ static void test_the_last_answer_counts(void **state)
     close_line(&l);
 }
 
-static void test_who_speaks_otherwise_is_left(void **state)
+TEST(test_who_speaks_otherwise_is_left)
 {
     static const uint8_t other[SP_HEAD] = {0, 'S', 'P', 0, 0, SP_REQ, 0, 0};
     uint8_t frame[16] = {0};
     struct line l;
 
-    (void)state;
     open_line(&l, "127.0.0.1");
     take_call(&l, other);
     await(&l, has_called);
@@ -256,13 +251,12 @@ static void test_who_speaks_otherwise_is_left(void **state)
 }
 
 /* The stream backs off from a server that closes each connection at once. */
-static void test_pauses_grow(void **state)
+TEST(test_pauses_grow)
 {
     enum { CALLS = 6, LEAST_MS = 250 /* twice as long as with equal pauses */ };
     uint64_t begun_ms = clock_now_ms();
     struct line l;
 
-    (void)state;
     open_line(&l, "127.0.0.1");
     for (int i = 0; i < CALLS; i++) {
         take_call(&l, greeting);
@@ -274,11 +268,10 @@ static void test_pauses_grow(void **state)
     close_line(&l);
 }
 
-static void test_names_are_looked_up(void **state)
+TEST(test_names_are_looked_up)
 {
     struct line l;
 
-    (void)state;
     connect_line(&l, "127.1"); /* needs the resolver, but no name server */
     close_line(&l);
     connect_line(&l, "localhost");
@@ -289,7 +282,7 @@ static void test_names_are_looked_up(void **state)
     close_line(&l);
 }
 
-static void test_addresses(void **state)
+TEST(test_addresses)
 {
     static const char *const bad[] = {
         "",           "localhost:7401", "tcp://",          "tcp://:7401",   "tcp://a",
@@ -301,7 +294,6 @@ static void test_addresses(void **state)
                                        "ipc:///tmp/nobody-listens", "tcp://no-such-interface;127.0.0.1:1"};
     struct stream *s;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (stream_open(&s, bad[i], LIMIT, NULL) != TX_EINVAL)
             fail_msg("\"%s\" is taken for an address", bad[i]);
@@ -310,20 +302,4 @@ static void test_addresses(void **state)
         assert_int_equal(stream_open(&s, good[i], LIMIT, NULL), TX_OK);
         stream_close(s);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers_come_in_pieces),
-        cmocka_unit_test(test_a_large_request_leaves_in_parts),
-        cmocka_unit_test(test_a_message_that_never_ends),
-        cmocka_unit_test(test_the_last_answer_counts),
-        cmocka_unit_test(test_who_speaks_otherwise_is_left),
-        cmocka_unit_test(test_pauses_grow),
-        cmocka_unit_test(test_names_are_looked_up),
-        cmocka_unit_test(test_addresses),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,7 +6,7 @@
 
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/textfile.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* Appends "number:line;" to what `arg` points to. */
 static int note_line(void *arg, char *line, unsigned number, struct tx_error *e)
@@ -31,20 +31,19 @@ static int read_bytes(const void *bytes, size_t n, char *seen, struct tx_error *
     return rc;
 }
 
-static void test_lines_end_in_every_way(void **state)
+TEST(test_lines_end_in_every_way)
 {
     static const char *const files[] = {"one\n\n two", "one\r\n\r\n two\r\n", "one\n\n two\r\n",
                                         "\xEF\xBB\xBFone\n\n two\n"};
     char seen[256];
 
-    (void)state;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         assert_int_equal(read_bytes(files[i], strlen(files[i]), seen, NULL), TX_OK);
         assert_string_equal(seen, "1:one;2:;3: two;");
     }
 }
 
-static void test_the_cause_is_named(void **state)
+TEST(test_the_cause_is_named)
 {
     static const struct {
         const char *bytes;
@@ -61,7 +60,6 @@ static void test_the_cause_is_named(void **state)
     char seen[256];
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_int_equal(read_bytes(cases[i].bytes, cases[i].n, seen, &e), TX_EINVAL);
         assert_string_equal(e.msg, cases[i].says);
@@ -69,12 +67,11 @@ static void test_the_cause_is_named(void **state)
 }
 
 /* /dev/zero never ends. */
-static void test_too_much_is_refused(void **state)
+TEST(test_too_much_is_refused)
 {
     FILE *f = fopen("/dev/zero", "r");
     struct tx_error e;
 
-    (void)state;
     assert_non_null(f);
     assert_int_equal(textfile_each_line(f, "/dev/zero", note_line, NULL, &e), TX_EINVAL);
     fclose(f);
@@ -82,13 +79,12 @@ static void test_too_much_is_refused(void **state)
 }
 
 /* libpq reads its password file itself. */
-static void test_what_another_library_would_misread(void **state)
+TEST(test_what_another_library_would_misread)
 {
     char path[] = "/tmp/test_textfile.XXXXXX";
     int fd = mkstemp(path);
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(write(fd, "*:*:*:*:x\n", 10), 10);
     assert_int_equal(textfile_check_plain(path, &e), TX_OK);
     assert_int_equal(pwrite(fd, "\xEF\xBB\xBF*:*:*:*:x\n", 13, 0), 13);
@@ -100,7 +96,7 @@ static void test_what_another_library_would_misread(void **state)
 
 /* Settings */
 
-static void test_values_and_comments(void **state)
+TEST(test_values_and_comments)
 {
     static const struct {
         const char *line, *value;
@@ -125,7 +121,6 @@ static void test_values_and_comments(void **state)
     };
     char line[128], *key, *value;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         strcpy(line, cases[i].line);
         assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
@@ -136,7 +131,7 @@ static void test_values_and_comments(void **state)
 }
 
 /* Release 0.1.0 had no comments after a value, and 0.2.0 took every # after a blank for one. */
-static void test_a_hash_in_a_resources_settings(void **state)
+TEST(test_a_hash_in_a_resources_settings)
 {
     static const struct {
         const char *given, *value; /* a NULL value means that the line is refused */
@@ -166,7 +161,6 @@ static void test_a_hash_in_a_resources_settings(void **state)
     char line[128], *key, *value;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         int rc;
 
@@ -178,7 +172,7 @@ static void test_a_hash_in_a_resources_settings(void **state)
     }
 }
 
-static void test_what_is_not_certain_is_refused(void **state)
+TEST(test_what_is_not_certain_is_refused)
 {
     static const struct {
         const char *line, *says;
@@ -197,7 +191,6 @@ static void test_what_is_not_certain_is_refused(void **state)
     char line[128], *key, *value;
     struct tx_error e;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         strcpy(line, cases[i].line);
         assert_int_equal(conf_line_split(line, &key, &value, &e), TX_EINVAL);
@@ -209,12 +202,11 @@ static void test_what_is_not_certain_is_refused(void **state)
 /*
  * Older releases took " # …" as part of a value. If a file with that full name exists, the line is ambiguous.
  */
-static void test_a_file_of_that_name_is_not_passed_over(void **state)
+TEST(test_a_file_of_that_name_is_not_passed_over)
 {
     char path[] = "/tmp/test_textfile # XXXXXX", line[64], *key, *value;
     int fd = mkstemp(path);
 
-    (void)state;
     assert_true(fd >= 0);
     close(fd);
     snprintf(line, sizeof line, "key = %s", path);
@@ -228,13 +220,12 @@ static void test_a_file_of_that_name_is_not_passed_over(void **state)
     assert_string_equal(value, "/tmp/test_textfile");
 }
 
-static void test_existing_names_are_not_cut(void **state)
+TEST(test_existing_names_are_not_cut)
 {
     char relative[] = "test_textfile # XXXXXX", joined[] = "/tmp/test_textfile# XXXXXX";
     char line[64], *key, *value;
     int relative_rc, joined_rc;
 
-    (void)state;
     assert_int_equal(chdir("/tmp"), 0);
     assert_non_null(mkdtemp(relative));
     snprintf(line, sizeof line, "key = %s", relative);
@@ -247,21 +238,4 @@ static void test_existing_names_are_not_cut(void **state)
     rmdir(joined);
     assert_int_equal(joined_rc, TX_OK);
     assert_string_equal(value, joined);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lines_end_in_every_way),
-        cmocka_unit_test(test_the_cause_is_named),
-        cmocka_unit_test(test_too_much_is_refused),
-        cmocka_unit_test(test_what_another_library_would_misread),
-        cmocka_unit_test(test_values_and_comments),
-        cmocka_unit_test(test_a_hash_in_a_resources_settings),
-        cmocka_unit_test(test_what_is_not_certain_is_refused),
-        cmocka_unit_test(test_a_file_of_that_name_is_not_passed_over),
-        cmocka_unit_test(test_existing_names_are_not_cut),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

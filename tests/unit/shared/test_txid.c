@@ -5,7 +5,7 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 /* txid */
 
@@ -15,9 +15,8 @@ static const struct txid ids[] = {
     {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX},
 };
 
-static void ids_come_back(void **state)
+TEST(ids_come_back)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof ids / sizeof *ids; i++) {
         char text[TXID_TEXT_SIZE];
         struct txid back;
@@ -28,11 +27,10 @@ static void ids_come_back(void **state)
     }
 }
 
-static void gids_come_back(void **state)
+TEST(gids_come_back)
 {
     static const unsigned branches[] = {1, 64, UINT16_MAX};
 
-    (void)state;
     for (size_t i = 0; i < sizeof ids / sizeof *ids; i++) {
         for (size_t j = 0; j < 3; j++) {
             char gid[GID_SIZE];
@@ -48,11 +46,10 @@ static void gids_come_back(void **state)
 }
 
 /* Other programs and people read these names. PostgreSQL allows 199 bytes, and XA 64 + 64. */
-static void spelling_is_fixed(void **state)
+TEST(spelling_is_fixed)
 {
     char text[TXID_TEXT_SIZE], gid[GID_SIZE];
 
-    (void)state;
     txid_format(&ids[1], text);
     assert_string_equal(text, "00000000deadbeef-12-345678-0123456789abcdef");
     gid_format(&ids[1], 7, gid);
@@ -61,7 +58,7 @@ static void spelling_is_fixed(void **state)
     assert_in_range(strlen(gid), 1, 127);
 }
 
-static void malformed_ids_are_refused(void **state)
+TEST(malformed_ids_are_refused)
 {
     static const char *const bad[] = {
         "",
@@ -99,14 +96,13 @@ static void malformed_ids_are_refused(void **state)
     };
     struct txid id;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (txid_parse(bad[i], &id))
             fail_msg("\"%s\" was taken for an id", bad[i]);
     }
 }
 
-static void malformed_gids_are_refused(void **state)
+TEST(malformed_gids_are_refused)
 {
     static const char *const bad[] = {
         "",
@@ -137,18 +133,16 @@ static void malformed_gids_are_refused(void **state)
     struct txid id;
     unsigned branch;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (gid_parse(bad[i], &id, &branch))
             fail_msg("\"%s\" was taken for a gid", bad[i]);
     }
 }
 
-static void every_part_distinguishes_ids(void **state)
+TEST(every_part_distinguishes_ids)
 {
     const struct txid id = {1, 2, 3, 4}, others[] = {{9, 2, 3, 4}, {1, 9, 3, 4}, {1, 2, 9, 4}, {1, 2, 3, 9}};
 
-    (void)state;
     assert_true(txid_equal(&id, &id));
     for (size_t i = 0; i < 4; i++)
         assert_false(txid_equal(&id, &others[i]));
@@ -156,12 +150,11 @@ static void every_part_distinguishes_ids(void **state)
 
 /* buf */
 
-static void numbers_and_strings_come_back(void **state)
+TEST(numbers_and_strings_come_back)
 {
     struct buf b;
     struct cur c;
 
-    (void)state;
     buf_init(&b);
     buf_put_u32(&b, 0x89ABCDEF);
     buf_put_u8(&b, 0xFE);
@@ -188,13 +181,12 @@ static void numbers_and_strings_come_back(void **state)
     buf_release(&b);
 }
 
-static void memory_is_kept_or_handed_over(void **state)
+TEST(memory_is_kept_or_handed_over)
 {
     struct buf b;
     uint8_t *data;
     size_t len, cap;
 
-    (void)state;
     buf_init(&b);
     for (uint32_t i = 0; i < 1000; i++)
         buf_put_u32(&b, i);
@@ -211,11 +203,10 @@ static void memory_is_kept_or_handed_over(void **state)
     buf_release(&b);
 }
 
-static void cursor_stops_at_the_end(void **state)
+TEST(cursor_stops_at_the_end)
 {
     struct cur c;
 
-    (void)state;
     cur_init(&c, "\1\2\3", 3);
     assert_int_equal(cur_u16(&c), 0x0201);
     assert_int_equal(cur_u16(&c), 0);
@@ -228,7 +219,7 @@ static void cursor_stops_at_the_end(void **state)
     assert_true(cur_done(&c));
 }
 
-static void malformed_strings_are_bad(void **state)
+TEST(malformed_strings_are_bad)
 {
     static const struct {
         const char *bytes;
@@ -244,7 +235,6 @@ static void malformed_strings_are_bad(void **state)
     };
     struct cur c;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         cur_init(&c, cases[i].bytes, cases[i].n);
         assert_null(cur_str(&c, 3));
@@ -257,11 +247,10 @@ static void malformed_strings_are_bad(void **state)
 
 /* err */
 
-static void errors_are_set_and_wrapped(void **state)
+TEST(errors_are_set_and_wrapped)
 {
     struct tx_error e = {0};
 
-    (void)state;
     assert_int_equal(err_set(&e, TX_EIO, "open %s", "wal"), TX_EIO);
     assert_int_equal(e.code, TX_EIO);
     assert_string_equal(e.msg, "open wal");
@@ -271,12 +260,11 @@ static void errors_are_set_and_wrapped(void **state)
     assert_int_equal(err_wrap(NULL, TX_EIO, "nobody asks"), TX_EIO);
 }
 
-static void long_errors_are_cut(void **state)
+TEST(long_errors_are_cut)
 {
     struct tx_error e = {0};
     char text[600];
 
-    (void)state;
     memset(text, 'x', sizeof text - 1);
     text[sizeof text - 1] = '\0';
     (void)err_set(&e, TX_EIO, "%s", text);
@@ -288,9 +276,8 @@ static void long_errors_are_cut(void **state)
     assert_int_equal(strlen(e.msg), sizeof e.msg - 1);
 }
 
-static void every_code_has_its_text(void **state)
+TEST(every_code_has_its_text)
 {
-    (void)state;
 #define CHECK(name, code, text)   \
     assert_int_equal(name, code); \
     assert_string_equal(tx_strerror(name), text);
@@ -298,25 +285,4 @@ static void every_code_has_its_text(void **state)
 #undef CHECK
     assert_string_equal(tx_strerror(1), "unknown error");
     assert_string_equal(tx_strerror(TX_ELOCKLOST - 1), "unknown error");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ids_come_back),
-        cmocka_unit_test(gids_come_back),
-        cmocka_unit_test(spelling_is_fixed),
-        cmocka_unit_test(malformed_ids_are_refused),
-        cmocka_unit_test(malformed_gids_are_refused),
-        cmocka_unit_test(every_part_distinguishes_ids),
-        cmocka_unit_test(numbers_and_strings_come_back),
-        cmocka_unit_test(memory_is_kept_or_handed_over),
-        cmocka_unit_test(cursor_stops_at_the_end),
-        cmocka_unit_test(malformed_strings_are_bad),
-        cmocka_unit_test(errors_are_set_and_wrapped),
-        cmocka_unit_test(long_errors_are_cut),
-        cmocka_unit_test(every_code_has_its_text),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/txid.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static const char *const good = "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock";
 
-static void what_is_written_is_read(void **state)
+TEST(what_is_written_is_read)
 {
     struct context c = {.id = {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX},
                         .branch = UINT16_MAX,
@@ -16,7 +16,6 @@ static void what_is_written_is_read(void **state)
                    back;
     char text[TXN_CONTEXT_SIZE];
 
-    (void)state;
     memset(c.resource, 'r', NAME_LIMIT);
     context_format(&c, text);
     assert_true(context_parse(text, &back));
@@ -27,11 +26,10 @@ static void what_is_written_is_read(void **state)
     assert_string_equal(back.resource, c.resource);
 }
 
-static void parts_stand_where_they_belong(void **state)
+TEST(parts_stand_where_they_belong)
 {
     struct context c;
 
-    (void)state;
     assert_true(context_parse(good, &c));
     assert_int_equal(c.id.group, 0xab);
     assert_int_equal(c.id.session, 7);
@@ -44,7 +42,7 @@ static void parts_stand_where_they_belong(void **state)
 }
 
 /* Each context has exactly one text form, and the parser rejects all others. */
-static void what_is_not_written_is_not_read(void **state)
+TEST(what_is_not_written_is_not_read)
 {
     static const char *const bad[] = {
         "",
@@ -73,34 +71,20 @@ static void what_is_not_written_is_not_read(void **state)
     };
     struct context c;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (context_parse(bad[i], &c))
             fail_msg("\"%s\" was read", bad[i]);
     }
 }
 
-static void no_beginning_is_read(void **state)
+TEST(no_beginning_is_read)
 {
     char text[TXN_CONTEXT_SIZE];
     struct context c;
 
-    (void)state;
     for (size_t n = 0; n + sizeof "stock" <= strlen(good); n++) {
         snprintf(text, sizeof text, "%.*s", (int)n, good);
         if (context_parse(text, &c))
             fail_msg("\"%s\" was read", text);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_written_is_read),
-        cmocka_unit_test(parts_stand_where_they_belong),
-        cmocka_unit_test(what_is_not_written_is_not_read),
-        cmocka_unit_test(no_beginning_is_read),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@
 #include <wchar.h>
 
 #include "libtx/shared/util/utf8.h"
+#include "tests/lib/test.h"
 #include "tests/unit/shared/wire_help.h"
 
 enum { RUNS = 3000, LONGEST = 1200 };
@@ -21,11 +22,10 @@ static bool is_valid(const char *text)
     return mbstowcs(NULL, text, 0) != (size_t)-1;
 }
 
-static int set_up(void **state)
+FIXTURE(set_up)
 {
-    (void)state;
     srandom(17);
-    return setlocale(LC_ALL, "C.UTF-8") != NULL && strcmp(nl_langinfo(CODESET), "UTF-8") == 0 ? 0 : -1;
+    assert_true(setlocale(LC_ALL, "C.UTF-8") != NULL && strcmp(nl_langinfo(CODESET), "UTF-8") == 0);
 }
 
 /* Returns a random character of 1 to 4 bytes, sometimes one at the boundary between two lengths. */
@@ -57,12 +57,13 @@ static void any_bytes(char out[LONGEST])
     out[n] = '\0';
 }
 
+SUITE(.open = set_up);
+
 /* Truncating a valid text keeps it valid, and wastes at most the room of one split character. */
-static void test_every_cut_is_valid(void **state)
+TEST(test_every_cut_is_valid)
 {
     char text[LONGEST], out[LONGEST];
 
-    (void)state;
     for (int run = 0; run < RUNS; run++) {
         size_t size = (size_t)random() % LONGEST + 1, room = size - 1, len;
 
@@ -79,11 +80,10 @@ static void test_every_cut_is_valid(void **state)
     }
 }
 
-static void test_valid_texts_pass_unchanged(void **state)
+TEST(test_valid_texts_pass_unchanged)
 {
     char text[LONGEST], out[LONGEST];
 
-    (void)state;
     for (int run = 0; run < RUNS; run++) {
         any_text(text);
         strcpy(out, text);
@@ -92,11 +92,10 @@ static void test_valid_texts_pass_unchanged(void **state)
     }
 }
 
-static void test_any_bytes_become_valid(void **state)
+TEST(test_any_bytes_become_valid)
 {
     char bytes[LONGEST], out[LONGEST];
 
-    (void)state;
     for (int run = 0; run < RUNS; run++) {
         any_bytes(bytes);
         strcpy(out, bytes);
@@ -113,7 +112,7 @@ struct repaired {
     const char *text, *valid, *line;
 };
 
-static void test_what_is_valid_stays(void **state)
+TEST(test_what_is_valid_stays)
 {
     static const struct repaired rows[] = {
         {"Ung\xfcltiger Wert f\xfcr Spalte", "Ung?ltiger Wert f?r Spalte", "Ung?ltiger Wert f?r Spalte"},
@@ -130,7 +129,6 @@ static void test_what_is_valid_stays(void **state)
     };
     char out[64];
 
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         strcpy(out, rows[i].text);
         utf8_repair(out);
@@ -142,23 +140,21 @@ static void test_what_is_valid_stays(void **state)
 }
 
 /* The text was already cut by a buffer of the same size. Its partial last character is dropped. */
-static void test_a_cut_text_ends_whole(void **state)
+TEST(test_a_cut_text_ends_whole)
 {
     static const char cut[] = "xд\xd0";
     char out[sizeof cut];
 
-    (void)state;
     utf8_format(out, sizeof out, "%s", cut);
     assert_string_equal(out, "xд");
 }
 
 /* An error message is cut at its limit, and again when another error includes it. */
-static void test_errors_are_valid(void **state)
+TEST(test_errors_are_valid)
 {
     char text[LONGEST];
     struct tx_error e, outer;
 
-    (void)state;
     for (int run = 0; run < RUNS; run++) {
         if (run % 2 == 0)
             any_text(text);
@@ -186,12 +182,11 @@ static void assert_arrives_valid(const struct wire_message *m)
     buf_release(&b);
 }
 
-static void test_messages_are_valid(void **state)
+TEST(test_messages_are_valid)
 {
     char text[LONGEST];
     struct wire_report answer = {.kind = REPORT_ANSWER, .resource = "bank", .text = text};
 
-    (void)state;
     for (int run = 0; run < RUNS; run++) {
         any_bytes(text);
         assert_arrives_valid(&(struct wire_message){WIRE_ERROR, .error = {.code = TX_EIO, .text = text}});
@@ -202,7 +197,7 @@ static void test_messages_are_valid(void **state)
 }
 
 /* A statement is data, so its invalid bytes are not repaired. */
-static void test_data_stay(void **state)
+TEST(test_data_stay)
 {
     static const char statement[] = "SELECT '\xfc'";
     struct wire_message m = {WIRE_EXEC,
@@ -210,20 +205,7 @@ static void test_data_stay(void **state)
     struct wire_message back;
     struct buf b = encoded(&m);
 
-    (void)state;
     assert_int_equal(wire_decode(&back, b.data, b.len, &scratch, NULL), 0);
     assert_string_equal(back.exec.statement, statement);
     buf_release(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_cut_is_valid),     cmocka_unit_test(test_valid_texts_pass_unchanged),
-        cmocka_unit_test(test_any_bytes_become_valid), cmocka_unit_test(test_what_is_valid_stays),
-        cmocka_unit_test(test_a_cut_text_ends_whole),  cmocka_unit_test(test_errors_are_valid),
-        cmocka_unit_test(test_messages_are_valid),     cmocka_unit_test(test_data_stay),
-    };
-
-    return cmocka_run_group_tests(tests, set_up, NULL);
 }

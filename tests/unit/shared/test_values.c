@@ -1,11 +1,11 @@
 /* test_values: the text of typed parameters. */
 #include "libtx/shared/db/values.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 #define ZEROS_10 "0000000000"
 #define ZEROS_30 ZEROS_10 ZEROS_10 ZEROS_10
 
-static void numbers_keep_their_value(void **state)
+TEST(numbers_keep_their_value)
 {
     static const char *const cases[][2] = {
         {"0", "0"},
@@ -26,14 +26,13 @@ static void numbers_keep_their_value(void **state)
     };
     char out[VALUE_NUMBER_SIZE];
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         assert_true(value_expand_number(cases[i][0], out));
         assert_string_equal(out, cases[i][1]);
     }
 }
 
-static void other_texts_are_refused(void **state)
+TEST(other_texts_are_refused)
 {
     static const char *const cases[] = {"",
                                         "-",
@@ -57,19 +56,8 @@ static void other_texts_are_refused(void **state)
                                         ("1" ZEROS_30 ZEROS_30 ".00001")};
     char out[VALUE_NUMBER_SIZE];
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         if (value_expand_number(cases[i], out))
             fail_msg("\"%s\" became %s", cases[i], out);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(numbers_keep_their_value),
-        cmocka_unit_test(other_texts_are_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
  * test_wire: every message survives a round trip, and malformed ones are refused (wire.h). For limits, see
  * test_wire_bounds.c.
  */
+#include "tests/lib/test.h"
 #include "tests/unit/shared/wire_help.h"
 
 static struct wire_scratch scratch;
@@ -107,9 +108,8 @@ enum { N_SAMPLES = sizeof samples / sizeof *samples };
 
 static struct buf values, cells;
 
-static int blocks_init(void **state)
+FIXTURE(blocks_init)
 {
-    (void)state;
     buf_put_str(&values, "one");
     buf_put_str(&values, NULL);
     buf_put_str(&values, "");
@@ -128,15 +128,12 @@ static int blocks_init(void **state)
             samples[i].rows.cells_len = cells.len;
         }
     }
-    return 0;
 }
 
-static int blocks_release(void **state)
+FIXTURE(blocks_release)
 {
-    (void)state;
     buf_release(&values);
     buf_release(&cells);
-    return 0;
 }
 
 /* round trips */
@@ -469,11 +466,12 @@ static void same_message(const struct wire_message *a, const struct wire_message
     }
 }
 
-static void every_type_comes_back(void **state)
+SUITE(.open = blocks_init, .close = blocks_release);
+
+TEST(every_type_comes_back)
 {
     bool seen[WIRE_LAST + 1] = {false};
 
-    (void)state;
     for (size_t i = 0; i < N_SAMPLES; i++) {
         struct buf b = encoded(&samples[i]);
         struct wire_message m;
@@ -489,13 +487,12 @@ static void every_type_comes_back(void **state)
         assert_true(seen[t]);
 }
 
-static void encoding_appends(void **state)
+TEST(encoding_appends)
 {
     struct buf b = encoded(&samples[0]);
     struct wire_message m;
     size_t first = b.len;
 
-    (void)state;
     assert_int_equal(wire_encode(&samples[3], &b), 0);
     assert_int_equal(wire_decode(&m, b.data + first, b.len - first, &scratch, NULL), 0);
     same_message(&samples[3], &m);
@@ -504,9 +501,8 @@ static void encoding_appends(void **state)
 
 /* malformed messages */
 
-static void every_truncation_is_refused(void **state)
+TEST(every_truncation_is_refused)
 {
-    (void)state;
     for (size_t i = 0; i < N_SAMPLES; i++) {
         struct buf b = encoded(&samples[i]);
 
@@ -521,9 +517,8 @@ static void every_truncation_is_refused(void **state)
     }
 }
 
-static void trailing_bytes_are_refused(void **state)
+TEST(trailing_bytes_are_refused)
 {
-    (void)state;
     for (size_t i = 0; i < N_SAMPLES; i++) {
         struct buf b = encoded(&samples[i]);
 
@@ -532,11 +527,10 @@ static void trailing_bytes_are_refused(void **state)
     }
 }
 
-static void damaged_bytes_do_no_harm(void **state)
+TEST(damaged_bytes_do_no_harm)
 {
     static const uint8_t masks[] = {0x01, 0x80, 0xFF};
 
-    (void)state;
     for (size_t i = 0; i < N_SAMPLES; i++) {
         struct buf b = encoded(&samples[i]);
 
@@ -551,7 +545,7 @@ static void damaged_bytes_do_no_harm(void **state)
     }
 }
 
-static void foreign_headers_are_refused(void **state)
+TEST(foreign_headers_are_refused)
 {
     static const struct {
         size_t at;
@@ -567,7 +561,6 @@ static void foreign_headers_are_refused(void **state)
         {2, 255, "unknown type 255"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct buf b = encoded(&samples[5]);
 
@@ -577,7 +570,7 @@ static void foreign_headers_are_refused(void **state)
 }
 
 /* Tries the values just outside the range of each enumerated field. */
-static void enumerated_fields_are_checked(void **state)
+TEST(enumerated_fields_are_checked)
 {
     struct branch_ref branch = {1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL, RANK_WRITER};
     struct branch_ref unnumbered = {0, BRANCH_REMOTE, "a", NULL, NULL, NULL, RANK_WRITER};
@@ -634,7 +627,6 @@ static void enumerated_fields_are_checked(void **state)
         {WIRE_ERROR, .error = {.code = INT32_MIN, .text = "?"}},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct buf b = encoded(&cases[i]);
 
@@ -642,12 +634,11 @@ static void enumerated_fields_are_checked(void **state)
     }
 }
 
-static void names_are_checked(void **state)
+TEST(names_are_checked)
 {
     static const char *const bad[] = {"", "bank a", "bank\n", "bänk", "a/b", "a;b"};
     char longest[NAME_LIMIT + 2];
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         struct wire_message m = {WIRE_LOCATE, .locate = {.resource = bad[i]}};
         struct buf b = encoded(&m);
@@ -663,9 +654,8 @@ static void names_are_checked(void **state)
     assert_true(wire_name_valid("AZaz09_.-"));
 }
 
-static void types_have_names(void **state)
+TEST(types_have_names)
 {
-    (void)state;
     for (unsigned t = WIRE_OPEN_SESSION; t <= WIRE_LAST; t++)
         assert_string_not_equal(wire_type_name(t), "unknown");
     assert_string_equal(wire_type_name(0), "unknown");
@@ -673,12 +663,11 @@ static void types_have_names(void **state)
 }
 
 /* Each side learns from the other's message which version to speak. */
-static void each_side_says_its_version(void **state)
+TEST(each_side_says_its_version)
 {
     uint8_t asked[] = {'A', WIRE_VERSION, WIRE_CLOSED, 0}, answer[] = {'A', WIRE_OLDEST - 1, WIRE_ERROR, 0};
     struct tx_error e;
 
-    (void)state;
     assert_int_equal(wire_answer_version(asked, 4), WIRE_VERSION);
     assert_false(wire_is_newer(asked, 4));
     asked[1] = WIRE_OLDEST - 1;
@@ -698,37 +687,17 @@ static void each_side_says_its_version(void **state)
 }
 
 /* An older leader must get the evidence with which it asks the agent for the vote. */
-static void test_version_7_has_no_early_vote(void **state)
+TEST(test_version_7_has_no_early_vote)
 {
     static const struct branch_ref voted = {1, BRANCH_REMOTE, "a", "statements=1", NULL, "xid=7", RANK_WRITER};
     struct wire_message m = {
         WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .n_branches = 1, .branches = &voted}};
     struct buf out;
 
-    (void)state;
     buf_init(&out);
     assert_int_equal(wire_encode_in(7, &m, &out), TX_OK);
     assert_int_equal(wire_decode(&m, out.data, out.len, &scratch, NULL), TX_OK);
     assert_null(m.decide.branches[0].early_vote);
     assert_string_equal(m.decide.branches[0].evidence, "statements=1");
     buf_release(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_type_comes_back),
-        cmocka_unit_test(encoding_appends),
-        cmocka_unit_test(every_truncation_is_refused),
-        cmocka_unit_test(trailing_bytes_are_refused),
-        cmocka_unit_test(damaged_bytes_do_no_harm),
-        cmocka_unit_test(foreign_headers_are_refused),
-        cmocka_unit_test(enumerated_fields_are_checked),
-        cmocka_unit_test(names_are_checked),
-        cmocka_unit_test(each_side_says_its_version),
-        cmocka_unit_test(types_have_names),
-        cmocka_unit_test(test_version_7_has_no_early_vote),
-    };
-
-    return cmocka_run_group_tests(tests, blocks_init, blocks_release);
 }

@@ -4,16 +4,15 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/shared/util/err.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
-static void parts_come_back(void **state)
+TEST(parts_come_back)
 {
     static const char *const texts[] = {"first", "", "the third"};
     struct wire_batch_item part;
     struct wire_batch_reader many;
     struct buf b;
 
-    (void)state;
     buf_init(&b);
     wire_batch_begin(&b);
     for (uint32_t i = 0; i < 3; i++)
@@ -44,11 +43,10 @@ static int last_of(const void *data, size_t len)
     return rc;
 }
 
-static void what_is_cut_is_malformed(void **state)
+TEST(what_is_cut_is_malformed)
 {
     struct buf b;
 
-    (void)state;
     buf_init(&b);
     wire_batch_begin(&b);
     wire_batch_add(&b, 1, "one", 3);
@@ -60,11 +58,10 @@ static void what_is_cut_is_malformed(void **state)
     buf_release(&b);
 }
 
-static void a_message_has_so_many_parts(void **state)
+TEST(a_message_has_so_many_parts)
 {
     struct buf b;
 
-    (void)state;
     buf_init(&b);
     wire_batch_begin(&b);
     for (uint32_t i = 0; i < WIRE_BATCH_LIMIT; i++)
@@ -76,14 +73,13 @@ static void a_message_has_so_many_parts(void **state)
 }
 
 /* A single message is never mistaken for a batch, nor a batch for a single message. */
-static void it_is_like_no_other(void **state)
+TEST(it_is_like_no_other)
 {
     static struct wire_scratch scratch;
     const struct wire_message closed = {.type = WIRE_CLOSED};
     struct wire_message m;
     struct buf b;
 
-    (void)state;
     buf_init(&b);
     assert_int_equal(wire_encode(&closed, &b), TX_OK);
     assert_false(wire_batch_is(b.data, b.len));
@@ -99,16 +95,4 @@ static void it_is_like_no_other(void **state)
         b.data[i]--;
     }
     buf_release(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(parts_come_back),
-        cmocka_unit_test(what_is_cut_is_malformed),
-        cmocka_unit_test(a_message_has_so_many_parts),
-        cmocka_unit_test(it_is_like_no_other),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /*
  * test_wire_bounds: the limits on counts, lengths and nested strings, in the encoder and the decoder (wire.h).
  */
+#include "tests/lib/test.h"
 #include "tests/unit/countdown.h"
 #include "tests/unit/shared/wire_help.h"
 
@@ -8,23 +9,19 @@ static struct wire_scratch scratch;
 static struct buf values, cells;
 static const struct txid id = {0x1122334455667788, 12, 345678, 0xFEDCBA9876543210};
 
-static int blocks_init(void **state)
+FIXTURE(blocks_init)
 {
-    (void)state;
     buf_put_str(&values, "one");
     buf_put_str(&values, NULL);
     buf_put_str(&values, "");
     for (int i = 0; i < 6; i++) /* two names, two rows */
         buf_put_str(&cells, "cell");
-    return 0;
 }
 
-static int blocks_release(void **state)
+FIXTURE(blocks_release)
 {
-    (void)state;
     buf_release(&values);
     buf_release(&cells);
-    return 0;
 }
 
 /* bounds */
@@ -43,14 +40,15 @@ static void raise_count(const struct wire_message *m, size_t at, unsigned limit,
     assert_refused(&b, why);
 }
 
-static void counts_over_the_bounds_are_refused(void **state)
+SUITE(.open = blocks_init, .close = blocks_release);
+
+TEST(counts_over_the_bounds_are_refused)
 {
     struct wire_message decide = {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT}};
     struct wire_message heartbeat = {WIRE_HEARTBEAT, .heartbeat = {.session = 1}};
     struct wire_message pull = {WIRE_PULL, .pull = {.name = "a"}};
     struct wire_message work = {WIRE_WORK, .work = {.group = 1}};
 
-    (void)state;
     raise_count(&decide, 4 + 32 + 3, BRANCH_LIMIT, "decide message: branches");
     raise_count(&heartbeat, 4 + 16, RANGE_LIMIT, "heartbeat message: acknowledged");
     raise_count(&heartbeat, 4 + 16 + 2, RANGE_LIMIT, "heartbeat message: resolved");
@@ -74,7 +72,7 @@ static void assert_too_big(const struct wire_message *m)
     buf_release(&b);
 }
 
-static void encoder_keeps_the_counts(void **state)
+TEST(encoder_keeps_the_counts)
 {
     static const struct range ranges[RANGE_LIMIT + 1];
     static const struct branch_ref branches[BRANCH_LIMIT + 1];
@@ -103,7 +101,6 @@ static void encoder_keeps_the_counts(void **state)
         {WIRE_WORK, .work = {.n_clients = 1, .clients = &long_name}},
     };
 
-    (void)state;
     memset(long_settings, 'x', sizeof long_settings - 1);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         assert_too_big(&cases[i]);
@@ -120,7 +117,7 @@ static char *letters(size_t n)
     return s;
 }
 
-static void encoder_keeps_the_lengths(void **state)
+TEST(encoder_keeps_the_lengths)
 {
     char *s = letters(ROWS_LIMIT);
     struct wire_message exec = {WIRE_EXEC,
@@ -132,7 +129,6 @@ static void encoder_keeps_the_lengths(void **state)
                                   .finish = {FINISH_STATUS, id, 1, "a", s + ROWS_LIMIT - EVIDENCE_LIMIT - 1}};
     struct buf b;
 
-    (void)state;
     assert_too_big(&exec);
     assert_too_big(&admin);
     assert_too_big(&locate);
@@ -159,13 +155,12 @@ static void encoder_keeps_the_lengths(void **state)
 }
 
 /* Rows must not exceed what the caller can receive. */
-static void rows_have_a_bound(void **state)
+TEST(rows_have_a_bound)
 {
     uint8_t *block = calloc(1, ROWS_LIMIT + 1);
     struct wire_message m = {WIRE_ROWS, .rows = {.text = ""}};
     struct buf b;
 
-    (void)state;
     assert_non_null(block);
     m.rows.cells = block;
     m.rows.cells_len = ROWS_LIMIT + 1;
@@ -178,14 +173,13 @@ static void rows_have_a_bound(void **state)
 }
 
 /* After a failed allocation, the buffer can be reset and the message encoded again. */
-static void encoding_without_memory(void **state)
+TEST(encoding_without_memory)
 {
     char *s = letters(MESSAGE_LIMIT / 4);
     struct wire_message m = {WIRE_ADMIN, .admin = {s}};
     struct buf whole = encoded(&m), b;
     int rc = TX_ENOMEM;
 
-    (void)state;
     for (long n = 1; rc != TX_OK; n++) {
         assert_true(n < 20);
         buf_init(&b);
@@ -207,7 +201,7 @@ static void encoding_without_memory(void **state)
 }
 
 /* Answers that fit one by one need not fit together. */
-static void whole_message_has_a_bound(void **state)
+TEST(whole_message_has_a_bound)
 {
     char *s = letters(MESSAGE_LIMIT / 2);
     struct wire_report reports[] = {{REPORT_ANSWER, id, 0, "a", 0, NULL, s, {0}},
@@ -215,7 +209,6 @@ static void whole_message_has_a_bound(void **state)
     struct wire_message m = {WIRE_PULL, .pull = {.name = "a", .n_reports = 1, .reports = reports}};
     struct buf b = encoded(&m);
 
-    (void)state;
     assert_int_equal(decode_exact(b.data, b.len, NULL), 0);
     m.pull.n_reports = 2;
     assert_too_big(&m);
@@ -230,7 +223,7 @@ static void whole_message_has_a_bound(void **state)
 static const uint8_t key[KEY_SIZE] = {1}, nobody[KEY_SIZE];
 
 /* A key of all zeros would mean an unauthenticated peer. */
-static void no_key_is_all_zeros(void **state)
+TEST(no_key_is_all_zeros)
 {
     const struct wire_client_key client = {nobody, "shop"};
     uint8_t two[2 * KEY_SIZE] = {1};
@@ -241,7 +234,6 @@ static void no_key_is_all_zeros(void **state)
         {WIRE_WORK, .work = {.keys_version = 1, .n_clients = 1, .clients = &client}},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct buf b = encoded(&cases[i]);
 
@@ -249,14 +241,13 @@ static void no_key_is_all_zeros(void **state)
     }
 }
 
-static void clients_are_named_and_versioned(void **state)
+TEST(clients_are_named_and_versioned)
 {
     static const struct wire_client_key unnamed = {key, ""}, odd = {key, "a b"}, good = {key, "shop"};
     const struct wire_client_key *bad[] = {&unnamed, &odd};
     struct wire_message m = {WIRE_WORK, .work = {.keys_version = 1, .n_clients = 1}};
     struct buf b;
 
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         m.work.clients = bad[i];
         b = encoded(&m);
@@ -268,19 +259,18 @@ static void clients_are_named_and_versioned(void **state)
     assert_refused(&b, "work message: keys' version");
 }
 
-static void a_key_is_there_or_not(void **state)
+TEST(a_key_is_there_or_not)
 {
     struct wire_message m = {WIRE_LOCATED, .located = {"a", key, NULL}};
     struct buf b = encoded(&m);
 
-    (void)state;
     /* An empty kind and the number of agents follow the key. */
     b.data[b.len - sizeof(uint16_t) - sizeof(uint32_t) - KEY_SIZE - 1] = 2;
     assert_refused(&b, "located message: key");
 }
 
 /* All the keys that a group may have fit into one message. */
-static void every_client_fits(void **state)
+TEST(every_client_fits)
 {
     static struct wire_client_key clients[KEY_LIMIT];
     struct wire_message m = {WIRE_WORK,
@@ -288,7 +278,6 @@ static void every_client_fits(void **state)
     char *name = letters(NAME_LIMIT);
     struct buf b;
 
-    (void)state;
     for (size_t i = 0; i < KEY_LIMIT; i++)
         clients[i] = (struct wire_client_key){key, name};
     b = encoded(&m);
@@ -314,11 +303,10 @@ static size_t arrives(const char *text)
     return n;
 }
 
-static void long_texts_are_cut(void **state)
+TEST(long_texts_are_cut)
 {
     char *s = letters(1000);
 
-    (void)state;
     assert_int_equal(arrives(s), TEXT_LIMIT);
     assert_int_equal(arrives(s + 1000 - TEXT_LIMIT), TEXT_LIMIT);
     memcpy(s + TEXT_LIMIT - 1, "ä", 2); /* the limit falls between its two bytes */
@@ -330,12 +318,11 @@ static void long_texts_are_cut(void **state)
     free(s);
 }
 
-static void failure_always_has_a_text(void **state)
+TEST(failure_always_has_a_text)
 {
     struct wire_message m = {WIRE_ERROR, .error = {TX_EBUSY, NULL, NULL}}, back;
     struct buf b = encoded(&m);
 
-    (void)state;
     assert_int_equal(wire_decode(&back, b.data, b.len, &scratch, NULL), 0);
     assert_string_equal(back.error.text, tx_strerror(TX_EBUSY));
     buf_release(&b);
@@ -343,11 +330,10 @@ static void failure_always_has_a_text(void **state)
 
 /* values and cells */
 
-static void values_are_counted(void **state)
+TEST(values_are_counted)
 {
     struct wire_message m = {WIRE_EXEC, .exec = {id, 1, 1, 0, 0, "a", "x", 3, values.data, values.len}};
 
-    (void)state;
     for (size_t len = 0; len < values.len; len++) {
         struct buf b;
 
@@ -368,14 +354,13 @@ static void values_are_counted(void **state)
     }
 }
 
-static void cells_are_counted(void **state)
+TEST(cells_are_counted)
 {
     static const uint32_t rows[] = {0, 1, 3, UINT32_MAX};
     static const uint16_t columns[] = {1, 3, 6, UINT16_MAX};
     struct wire_message m = {WIRE_ROWS, .rows = {TX_OK, NULL, 0, 2, 2, cells.data, cells.len, .cause = {0}}};
     struct buf b;
 
-    (void)state;
     for (size_t i = 0; i < 4; i++) {
         m.rows.n_rows = rows[i];
         m.rows.n_columns = 2;
@@ -394,12 +379,11 @@ static void cells_are_counted(void **state)
 }
 
 /* A value may contain NUL bytes, but a column name may not. Both must end with a NUL. */
-static void values_may_be_binary(void **state)
+TEST(values_may_be_binary)
 {
     struct wire_message m = {WIRE_ROWS, .rows = {.n_rows = 1, .n_columns = 1}};
     struct buf binary = {0}, b;
 
-    (void)state;
     buf_put_str(&binary, "n");
     buf_put_value(&binary, "a\0b", 3);
     m.rows.cells = binary.data;
@@ -419,22 +403,20 @@ static void values_may_be_binary(void **state)
     buf_release(&binary);
 }
 
-static void columns_have_names(void **state)
+TEST(columns_have_names)
 {
     struct wire_message m = {WIRE_ROWS, .rows = {TX_OK, NULL, 0, 0, 1, (const uint8_t[4]){0}, 4}};
     struct buf b = encoded(&m);
 
-    (void)state;
     assert_refused(&b, "rows message: cells");
 }
 
 /* content */
 
-static void ranges_upside_down_are_refused(void **state)
+TEST(ranges_upside_down_are_refused)
 {
     static const struct range bad[] = {{0, 5}, {6, 5}};
 
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         struct wire_message m = {WIRE_HEARTBEAT, .heartbeat = {1, 1, {1, 0, &bad[i], NULL}}};
         struct wire_message n = {WIRE_HEARTBEAT, .heartbeat = {1, 1, {0, 1, NULL, &bad[i]}}};
@@ -445,18 +427,17 @@ static void ranges_upside_down_are_refused(void **state)
     }
 }
 
-static void required_strings_may_not_be_null(void **state)
+TEST(required_strings_may_not_be_null)
 {
     struct buf b;
 
-    (void)state;
     buf_init(&b);
     buf_put_bytes(&b, (const uint8_t[]){'A', WIRE_VERSION, WIRE_LOCATE, 0}, 4);
     buf_put_str(&b, NULL);
     assert_refused(&b, "resource");
 }
 
-static void types_are_checked_and_never_dropped(void **state)
+TEST(types_are_checked_and_never_dropped)
 {
     static struct wire_scratch memory;
     uint8_t types[] = {TXN_NUMBER, TXN_BYTES};
@@ -466,7 +447,6 @@ static void types_are_checked_and_never_dropped(void **state)
                         back;
     struct buf b = encoded(&m), older;
 
-    (void)state;
     assert_int_equal(wire_decode(&back, b.data, b.len, &memory, NULL), TX_OK);
     assert_memory_equal(back.exec.types, types, sizeof types);
     b.len--;
@@ -477,31 +457,4 @@ static void types_are_checked_and_never_dropped(void **state)
     buf_init(&older);
     assert_int_equal(wire_encode_in(8, &m, &older), TX_EPROTO);
     buf_release(&older);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(types_are_checked_and_never_dropped),
-        cmocka_unit_test(counts_over_the_bounds_are_refused),
-        cmocka_unit_test(encoder_keeps_the_counts),
-        cmocka_unit_test(encoder_keeps_the_lengths),
-        cmocka_unit_test(rows_have_a_bound),
-        cmocka_unit_test(encoding_without_memory),
-        cmocka_unit_test(whole_message_has_a_bound),
-        cmocka_unit_test(long_texts_are_cut),
-        cmocka_unit_test(failure_always_has_a_text),
-        cmocka_unit_test(values_are_counted),
-        cmocka_unit_test(cells_are_counted),
-        cmocka_unit_test(columns_have_names),
-        cmocka_unit_test(values_may_be_binary),
-        cmocka_unit_test(no_key_is_all_zeros),
-        cmocka_unit_test(clients_are_named_and_versioned),
-        cmocka_unit_test(a_key_is_there_or_not),
-        cmocka_unit_test(every_client_fits),
-        cmocka_unit_test(ranges_upside_down_are_refused),
-        cmocka_unit_test(required_strings_may_not_be_null),
-    };
-
-    return cmocka_run_group_tests(tests, blocks_init, blocks_release);
 }

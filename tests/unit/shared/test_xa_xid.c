@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/mariadb.h"
-#include "tests/lib/assertions.h"
+#include "tests/lib/test.h"
 
 static const struct txid ids[] = {
     {1, 1, 1, 0},
@@ -29,11 +29,10 @@ static size_t bytes_of(const char *sql, unsigned char *out)
     return n;
 }
 
-static void xids_come_back(void **state)
+TEST(xids_come_back)
 {
     static const unsigned branches[] = {1, 258, UINT16_MAX};
 
-    (void)state;
     for (size_t i = 0; i < sizeof ids / sizeof *ids; i++) {
         for (size_t j = 0; j < 3; j++) {
             char sql[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
@@ -55,11 +54,10 @@ static void xids_come_back(void **state)
 }
 
 /* Servers store XIDs on disk, and people type them. */
-static void spelling_is_fixed(void **state)
+TEST(spelling_is_fixed)
 {
     char sql[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE];
 
-    (void)state;
     xa_xid_format(&ids[1], 3, sql);
     assert_string_equal(sql, "X'00000000deadbeef000000000000000c000000000005464e0123456789abcdef',"
                              "X'0003',1095979860");
@@ -72,14 +70,13 @@ static void spelling_is_fixed(void **state)
                  "CONNECTION_ID(), SYSDATE(3))");
 }
 
-static void others_are_refused(void **state)
+TEST(others_are_refused)
 {
     char sql[XA_XID_SQL_SIZE];
     unsigned char good[XA_XID_SQL_SIZE], bad[XA_KEY_SIZE];
     struct txid id;
     unsigned branch;
 
-    (void)state;
     xa_xid_format(&ids[1], 3, sql);
     bytes_of(sql, good);
     assert_true(xa_xid_parse(XA_FORMAT_ID, 32, 2, good, 34, &id, &branch));
@@ -97,15 +94,4 @@ static void others_are_refused(void **state)
         memset(bad + part * 8, 0, part == 4 ? 2 : 8);
         assert_int_equal(xa_xid_parse(XA_FORMAT_ID, 32, 2, bad, 34, &id, &branch), part == 3);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(xids_come_back),
-        cmocka_unit_test(spelling_is_fixed),
-        cmocka_unit_test(others_are_refused),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

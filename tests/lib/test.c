@@ -1,0 +1,179 @@
+/* test: the main() of all test programs. It gathers each suite's tests, and hands them to cmocka. */
+#include "tests/lib/test.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { SUITE_TEST_LIMIT = 4096 };
+
+static struct test_declaration *declarations; /* ordered by position */
+static struct test_hooks hooks;
+
+static struct {
+    struct test_suite declared;
+    struct test_servers servers;
+    struct test tests[SUITE_TEST_LIMIT];
+    size_t n_tests;
+    void *state;
+} suite;
+
+/* A failed assertion leaves its function with longjmp(). So a failure shows as a function that never returned.
+ */
+static unsigned n_unreturned;
+static unsigned n_earlier; /* failures before the present test began; 0 while the suite closes */
+static bool is_closing;    /* stays set if the suite's `close` fails */
+static void *test_state;
+
+void test_declare(struct test_declaration *d)
+{
+    struct test_declaration **at = &declarations;
+
+    while (*at != NULL && (*at)->position < d->position)
+        at = &(*at)->next;
+    d->next = *at;
+    *at = d;
+}
+
+void test_set_hooks(const struct test_hooks *h)
+{
+    hooks = *h;
+}
+
+void test_add(const struct test *test)
+{
+    if (test->only_if != NULL && !test->only_if())
+        return;
+    if (suite.n_tests == SUITE_TEST_LIMIT) {
+        fprintf(stderr, "a suite has more than %d tests\n", SUITE_TEST_LIMIT);
+        exit(EXIT_FAILURE);
+    }
+    suite.tests[suite.n_tests++] = *test;
+}
+
+int no_fixture(TEST_STATE)
+{
+    return 0;
+}
+
+bool test_has_failed(void)
+{
+    return n_unreturned > n_earlier;
+}
+
+/* The functions that cmocka calls. Its state is the struct test; the test's own is in test_state. */
+
+static void run_fixture(CMFixtureFunction fixture, void **state)
+{
+    if (fixture != NULL)
+        assert_int_equal(fixture(state), 0);
+}
+
+static int open_suite(TEST_STATE)
+{
+    n_unreturned++;
+    if (suite.servers.open != NULL)
+        suite.servers.open(suite.servers.options);
+    run_fixture(suite.declared.open, &suite.state);
+    n_unreturned--;
+    return 0;
+}
+
+static int close_suite(TEST_STATE)
+{
+    n_earlier = 0;
+    is_closing = true;
+    run_fixture(suite.declared.close, &suite.state);
+    is_closing = false;
+    return 0;
+}
+
+static int set_up_test(void **state)
+{
+    const struct test *t = *state;
+
+    test_state = t->state != NULL ? (void *)(uintptr_t)t->state : suite.state;
+    n_earlier = n_unreturned++;
+    if (suite.servers.reset != NULL)
+        suite.servers.reset(suite.servers.options);
+    run_fixture(t->set_up != NULL ? t->set_up : suite.declared.set_up, &test_state);
+    return 0;
+}
+
+static void call_test(void **state)
+{
+    const struct test *t = *state;
+
+    t->run(&test_state);
+    n_unreturned--;
+}
+
+static int tear_down_test(void **state)
+{
+    const struct test *t = *state;
+
+    run_fixture(t->tear_down != NULL ? t->tear_down : suite.declared.tear_down, &test_state);
+    return 0;
+}
+
+/* Suites */
+
+/* Fills `suite` from the declarations that begin at `d`. Returns the first declaration of the next suite. */
+static const struct test_declaration *gather_suite(const struct test_declaration *d)
+{
+    bool is_declared = false;
+
+    if (d->suite == NULL || !d->suite->repeats)
+        suite.n_tests = 0;
+    suite.declared = (struct test_suite){0};
+    suite.servers = (struct test_servers){0};
+    suite.state = NULL;
+    for (; d != NULL && !(d->suite != NULL && is_declared); d = d->next) {
+        if (d->suite != NULL) {
+            suite.declared = *d->suite;
+            is_declared = true;
+        } else if (d->servers != NULL) {
+            suite.servers = *d->servers;
+        } else if (d->add_tests != NULL) {
+            d->add_tests();
+        } else if (d->test.run != NULL) {
+            test_add(&d->test);
+        }
+    }
+    return d;
+}
+
+/* Returns whether all went well. */
+static bool run_suite(void)
+{
+    static struct CMUnitTest tests[SUITE_TEST_LIMIT];
+    bool has_passed;
+
+    for (size_t i = 0; i < suite.n_tests; i++)
+        tests[i] =
+            (struct CMUnitTest){suite.tests[i].name, call_test, set_up_test, tear_down_test, &suite.tests[i]};
+    n_unreturned = n_earlier = 0;
+    is_closing = false;
+    /* cmocka reports a failed `close`, but does not count it. */
+    has_passed =
+        _cmocka_run_group_tests("tests", tests, suite.n_tests, open_suite, close_suite) == 0 && !is_closing;
+    return (hooks.end_suite == NULL || hooks.end_suite(!has_passed)) && has_passed;
+}
+
+int main(int argc, char **argv)
+{
+    bool has_passed = true;
+
+    cmocka_set_test_filter(getenv("ASSENT_TEST"));
+    if (hooks.start != NULL)
+        hooks.start(argc, argv);
+    for (const struct test_declaration *d = declarations; d != NULL; d = d->next) {
+        if (d->start != NULL)
+            d->start(argc, argv);
+    }
+    for (const struct test_declaration *d = declarations; d != NULL;) {
+        d = gather_suite(d);
+        if (suite.declared.only_if == NULL || suite.declared.only_if())
+            has_passed = run_suite() && has_passed;
+    }
+    return has_passed ? EXIT_SUCCESS : EXIT_FAILURE;
+}
