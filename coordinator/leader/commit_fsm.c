@@ -169,19 +169,19 @@ static bool in_state(const struct commit_fsm *c, enum commit_branch_state s)
     return false;
 }
 
-const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_turn turn)
+const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_order order)
 {
-    if (turn == TURN_FIRST || c->verdict != VERDICT_COMMIT)
+    if (order == ORDER_FIRST || c->verdict != VERDICT_COMMIT)
         return NULL;
     for (size_t i = 0; i < c->n; i++)
-        if (c->branches[i].state == BRANCH_FINISHING && c->branches[i].turn < turn)
+        if (c->branches[i].state == BRANCH_FINISHING && c->branches[i].order < order)
             return &c->branches[i];
     return NULL;
 }
 
 bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branch *b)
 {
-    return b->state == BRANCH_FINISHING && commit_fsm_awaited(c, (enum commit_turn)b->turn) != NULL;
+    return b->state == BRANCH_FINISHING && commit_fsm_awaited(c, (enum commit_order)b->order) != NULL;
 }
 
 bool commit_fsm_awaits_client(const struct commit_fsm *c)
@@ -204,7 +204,7 @@ static bool is_later_turn_due(const struct commit_fsm *c)
     for (size_t i = 0; i < c->n; i++) {
         const struct commit_branch *b = &c->branches[i];
 
-        if (b->state == BRANCH_FINISHING && b->turn != TURN_FIRST && !commit_fsm_is_waiting(c, b))
+        if (b->state == BRANCH_FINISHING && b->order != ORDER_FIRST && !commit_fsm_is_waiting(c, b))
             return true;
     }
     return false;
@@ -254,7 +254,7 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
     b->number = ref->number;
     b->kind = ref->kind;
     b->state = (uint8_t)state;
-    b->turn = ref->rank;
+    b->order = ref->rank;
     b->resource = ref->resource;
     b->evidence = ref->evidence;
 }
@@ -329,15 +329,15 @@ unsigned commit_fsm_report_direct(struct commit_fsm *c)
 
 bool commit_fsm_completed(const struct commit_fsm *c)
 {
-    return commit_fsm_completed_turn(c, TURN_LAST);
+    return commit_fsm_completed_up_to(c, ORDER_LAST);
 }
 
-bool commit_fsm_completed_turn(const struct commit_fsm *c, enum commit_turn turn)
+bool commit_fsm_completed_up_to(const struct commit_fsm *c, enum commit_order order)
 {
     if (c->state != COMMIT_RESOLVING)
         return c->state == COMMIT_ENDING || c->state == COMMIT_OVER;
     for (size_t i = 0; i < c->n; i++)
-        if (c->branches[i].state == BRANCH_FINISHING && c->branches[i].turn <= turn &&
+        if (c->branches[i].state == BRANCH_FINISHING && c->branches[i].order <= order &&
             (c->agents_finish || c->branches[i].kind == BRANCH_REMOTE))
             return false;
     return true;
@@ -355,7 +355,7 @@ size_t commit_fsm_decided_branches(const struct commit_fsm *c, struct branch_ref
                                            .kind = b->kind,
                                            .resource = b->resource,
                                            .evidence = b->evidence,
-                                           .rank = b->turn};
+                                           .rank = b->order};
     }
     return n;
 }

@@ -72,10 +72,10 @@ enum commit_branch_state {
 
 /* A branch commits only when all branches that come earlier in this order are finished (docs/architecture.md,
  * "Redis commits last"). Rollbacks do not wait. */
-enum commit_turn {
-    TURN_FIRST = RANK_WRITER,       /* databases and services are ordered by their enum branch_rank */
-    TURN_UNKNOWN = RANK_LOCKER + 1, /* the resource is not registered, so it may be of either kind */
-    TURN_LAST,                      /* Redis */
+enum commit_order {
+    ORDER_FIRST = RANK_WRITER,       /* databases and services are ordered by their enum branch_rank */
+    ORDER_UNKNOWN = RANK_LOCKER + 1, /* the resource is not registered, so it may be of either kind */
+    ORDER_LAST,                      /* Redis */
 };
 
 /* The strings are borrowed from the caller as long as the branch exists. */
@@ -83,7 +83,7 @@ struct commit_branch {
     uint16_t number;
     uint8_t kind;  /* enum branch_kind */
     uint8_t state; /* enum commit_branch_state */
-    uint8_t turn;  /* enum commit_turn; the caller sets it before COMMIT_DECISION_LOGGED */
+    uint8_t order; /* enum commit_order; the caller sets it before COMMIT_DECISION_LOGGED */
     const char *resource;
     const char *evidence; /* may be NULL */
 };
@@ -125,7 +125,7 @@ bool commit_fsm_staged(const struct commit_fsm *c);
 
 /* Returns an unfinished branch that a commit at this place in the order must wait for, or NULL. A branch with a
  * heuristic outcome is finished. */
-const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_turn turn);
+const struct commit_branch *commit_fsm_awaited(const struct commit_fsm *c, enum commit_order order);
 /* Returns whether the branch is unfinished, and must wait for another one. */
 bool commit_fsm_is_waiting(const struct commit_fsm *c, const struct commit_branch *b);
 /* Returns whether a branch waits for a direct one, which its client may finish. */
@@ -145,7 +145,7 @@ unsigned commit_fsm_report_direct(struct commit_fsm *c);
  * finished all branches that they must finish. */
 bool commit_fsm_completed(const struct commit_fsm *c);
 /* The same, for the branches up to this place in the order. */
-bool commit_fsm_completed_turn(const struct commit_fsm *c, enum commit_turn turn);
+bool commit_fsm_completed_up_to(const struct commit_fsm *c, enum commit_order order);
 
 /* Writes the branches for the decision's record to `out`, which has room for c->n, and returns how many there
  * are. Branches that voted read-only or no have ended, and are left out. */

@@ -229,7 +229,7 @@ void quota_update(struct leader *ld, struct leader_txn *t)
         } else if ((t->counted & (1ULL << i)) != 0 && !quota_is_unfinished(t, &t->commit.branches[i])) {
             quota_uncount_branch(t, i);
             count_another(ld, t, t->commit.branches[i].resource);
-        } else if (t->commit.branches[i].turn != TURN_FIRST) {
+        } else if (t->commit.branches[i].order != ORDER_FIRST) {
             quota_count_branch(ld, t, i);
         }
     }

@@ -221,10 +221,10 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
 }
 
 const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
-                             enum commit_turn turn)
+                             enum commit_order order)
 {
     for (const struct discovered_branch *b = branches_of(ld, id); b != NULL; b = b->next) {
-        if (resources_commit_turn(ld, b->key.resource) < turn &&
+        if (resources_commit_order(ld, b->key.resource) < order &&
             (listed == NULL || commit_fsm_find(listed, (uint16_t)b->key.branch, b->key.resource) == NULL))
             return b->key.resource;
     }
@@ -270,9 +270,9 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
  * Other agents may reach the right server. A commit that must wait for another branch follows a later scan. */
 static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
 {
-    enum commit_turn turn = resources_commit_turn(ld, discovered->key.resource);
+    enum commit_order order = resources_commit_order(ld, discovered->key.resource);
 
-    if (discovered->choice == VERDICT_COMMIT && recovery_awaited(ld, &discovered->key.id, NULL, turn) != NULL)
+    if (discovered->choice == VERDICT_COMMIT && recovery_awaited(ld, &discovered->key.id, NULL, order) != NULL)
         return;
     recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK,
                       FOR_NAMED);
@@ -410,10 +410,10 @@ static void release_checked(struct leader *ld)
  * branch, a later scan reports it again. `t` may be NULL. */
 static void take_committed(struct leader *ld, const struct leader_txn *t, struct discovered_branch *discovered)
 {
-    enum commit_turn turn = resources_commit_turn(ld, discovered->key.resource);
+    enum commit_order order = resources_commit_order(ld, discovered->key.resource);
 
-    if ((t != NULL ? transactions_awaited(ld, t, turn)
-                   : recovery_awaited(ld, &discovered->key.id, NULL, turn)) == NULL)
+    if ((t != NULL ? transactions_awaited(ld, t, order)
+                   : recovery_awaited(ld, &discovered->key.id, NULL, order)) == NULL)
         recovery_hand_out(ld, discovered, TASK_COMMIT, FOR_REPORTER_OR_ANY);
 }
 
@@ -552,10 +552,10 @@ const struct txid *recovery_forgotten_in(const struct leader *ld, const char *re
 
 bool recovery_has_waiting(const struct leader *ld, const struct served_resource *s, uint64_t *oldest_ms)
 {
-    enum commit_turn turn = resources_commit_turn(ld, s->name);
+    enum commit_order order = resources_commit_order(ld, s->name);
     bool has_waiting = false;
 
-    if (turn != TURN_LAST || s->recovery == NULL || s->recovery->n_discovered == 0)
+    if (order != ORDER_LAST || s->recovery == NULL || s->recovery->n_discovered == 0)
         return false;
     *oldest_ms = 0;
     for (const struct discovered_branch *b = ld->recovery->branches; b != NULL; b = b->hh.next) {
@@ -564,7 +564,7 @@ bool recovery_has_waiting(const struct leader *ld, const struct served_resource 
         if (strcmp(b->key.resource, s->name) != 0)
             continue;
         t = transactions_find(ld, b->key.id.session, b->key.id.sequence);
-        if (t != NULL && transactions_awaited(ld, t, turn) != NULL)
+        if (t != NULL && transactions_awaited(ld, t, order) != NULL)
             has_waiting = true;
         else if (b->age_ms > *oldest_ms)
             *oldest_ms = b->age_ms;

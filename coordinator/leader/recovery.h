@@ -35,7 +35,7 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
 /* Returns the resource of a discovered branch that comes before this place in the commit order, or NULL. Skips
  * the branches of `listed`, which may be NULL. */
 const char *recovery_awaited(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
-                             enum commit_turn turn);
+                             enum commit_order order);
 
 /* Has agents finish those branches of the transaction that wait for an operator, as the operator says. Returns
  * false if there are none. */

@@ -135,13 +135,13 @@ bool resources_is_service(const struct agent_resource *ar)
 
 /* A resource with an unfinished branch cannot be removed. But a commit may be requested while the removal is on
  * its way to the log, and an operator may commit a branch that a scan has discovered anywhere. */
-enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource)
+enum commit_order resources_commit_order(const struct leader *ld, const char *resource)
 {
     const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
 
     if (r == NULL)
-        return TURN_UNKNOWN;
-    return kind_get(r->kind)->commits_last ? TURN_LAST : TURN_FIRST;
+        return ORDER_UNKNOWN;
+    return kind_get(r->kind)->commits_last ? ORDER_LAST : ORDER_FIRST;
 }
 
 const char *resources_error(const struct agent_resource *ar)

@@ -20,7 +20,7 @@ struct agent_resource *resources_first_agent_of(const struct leader *ld, const s
 struct agent_resource *resources_find_at_agent(const struct known_agent *a, const char *resource);
 bool resources_is_service(const struct agent_resource *ar);
 /* Returns when the resource's branches commit, by its kind in the registry. */
-enum commit_turn resources_commit_turn(const struct leader *ld, const char *resource);
+enum commit_order resources_commit_order(const struct leader *ld, const char *resource);
 /* Returns what is wrong with the resource at this agent, or NULL. */
 const char *resources_error(const struct agent_resource *ar);
 

@@ -383,7 +383,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
 
 bool transactions_can_answer(const struct leader_txn *t, uint8_t wait)
 {
-    return wait == WAIT_DECIDED || (wait == WAIT_WRITERS ? commit_fsm_completed_turn(&t->commit, TURN_FIRST)
+    return wait == WAIT_DECIDED || (wait == WAIT_WRITERS ? commit_fsm_completed_up_to(&t->commit, ORDER_FIRST)
                                                          : commit_fsm_completed(&t->commit));
 }
 
@@ -447,22 +447,22 @@ void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_b
     tasks_add(ld, task);
 }
 
-const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_turn turn)
+const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_order order)
 {
-    const struct commit_branch *b = commit_fsm_awaited(&t->commit, turn);
+    const struct commit_branch *b = commit_fsm_awaited(&t->commit, order);
 
     if (b != NULL)
         return b->resource;
-    if (turn == TURN_FIRST || t->origin != ORIGIN_OPERATOR || t->commit.verdict != VERDICT_COMMIT)
+    if (order == ORDER_FIRST || t->origin != ORIGIN_OPERATOR || t->commit.verdict != VERDICT_COMMIT)
         return NULL;
-    return recovery_awaited(ld, &t->id, &t->commit, turn);
+    return recovery_awaited(ld, &t->id, &t->commit, order);
 }
 
 /* Returns whether agents may finish the branch. A direct branch is left to its client for a while, which is
  * faster because it has the connection. */
 static bool for_agents(const struct leader *ld, const struct leader_txn *t, const struct commit_branch *b)
 {
-    if (transactions_awaited(ld, t, (enum commit_turn)b->turn) != NULL)
+    if (transactions_awaited(ld, t, (enum commit_order)b->order) != NULL)
         return false;
     return b->kind == BRANCH_REMOTE || t->commit.agents_finish || t->client_session == NULL ||
            ld->now - t->since_ms >= ld->options.grace_ms;
@@ -619,7 +619,7 @@ void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions)
         answer_waiters(ld, t);
     if (actions & COMMIT_DO_HAND_OUT)
         transactions_hand_out(ld, t);
-    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed_turn(&t->commit, TURN_FIRST))
+    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed_up_to(&t->commit, ORDER_FIRST))
         answer_waiters(ld, t);
     if (actions & COMMIT_DO_END)
         queue_end(ld, t);
@@ -653,12 +653,12 @@ static void transactions_load_decision(struct leader *ld, struct leader_txn *t, 
     transactions_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++) {
         struct commit_branch *b = &t->commit.branches[i];
-        enum commit_turn turn =
-            decision->verdict == VERDICT_COMMIT ? resources_commit_turn(ld, b->resource) : TURN_FIRST;
+        enum commit_order order =
+            decision->verdict == VERDICT_COMMIT ? resources_commit_order(ld, b->resource) : ORDER_FIRST;
 
         b->state = decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
-        if (turn > b->turn)
-            b->turn = (uint8_t)turn;
+        if (order > b->order)
+            b->order = (uint8_t)order;
     }
     t->commit.verdict = decision->verdict;
     t->commit.agents_finish = t->commit.agents_finish || decision->agents_finish;

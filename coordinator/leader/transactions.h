@@ -45,7 +45,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
 /* Returns the resource of a branch that a commit at this place in the order must wait for, or NULL. An
  * operator's decision may not list all branches, so this also checks the ones that scans discovered later.
  * Frees nothing. */
-const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_turn turn);
+const char *transactions_awaited(const struct leader *ld, const struct leader_txn *t, enum commit_order order);
 /* Queues this task on the branch for an agent, unless that happened recently. Frees nothing. */
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind);
 /* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */

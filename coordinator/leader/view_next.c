@@ -77,7 +77,7 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
 static bool waits_for_another(const struct view *v, const struct leader_branch *b)
 {
     return v->txn != NULL &&
-           transactions_awaited(v->ld, v->txn, resources_commit_turn(v->ld, b->resource)) != NULL;
+           transactions_awaited(v->ld, v->txn, resources_commit_order(v->ld, b->resource)) != NULL;
 }
 
 /* Returns the first branch that is being committed or rolled back, and that waits for another one or does not.

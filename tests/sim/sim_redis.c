@@ -72,7 +72,7 @@ void sim_redis_note_logged(const struct txid *id)
 
 __typeof__(transactions_adopt) __real_transactions_adopt, __wrap_transactions_adopt;
 __typeof__(recovery_take_report) __real_recovery_take_report, __wrap_recovery_take_report;
-__typeof__(resources_commit_turn) __real_resources_commit_turn, __wrap_resources_commit_turn;
+__typeof__(resources_commit_order) __real_resources_commit_order, __wrap_resources_commit_order;
 __typeof__(commit_fsm_awaited) __real_commit_fsm_awaited, __wrap_commit_fsm_awaited;
 
 /* The fiber that is inside each call, or NULL. A flag would stay set if the node crashed there. */
@@ -108,16 +108,16 @@ void __wrap_recovery_take_report(struct leader *ld, const struct known_agent *a,
     recovering = NULL;
 }
 
-enum commit_turn __wrap_resources_commit_turn(const struct leader *ld, const char *name)
+enum commit_order __wrap_resources_commit_order(const struct leader *ld, const char *name)
 {
     enum sabotage guilty = adopting == fiber_current() ? SABOTAGE_REDIS_ADOPTED : SABOTAGE_REDIS_AT_ONCE;
 
-    return sim_options.sabotage == guilty ? TURN_FIRST : __real_resources_commit_turn(ld, name);
+    return sim_options.sabotage == guilty ? ORDER_FIRST : __real_resources_commit_order(ld, name);
 }
 
-const struct commit_branch *__wrap_commit_fsm_awaited(const struct commit_fsm *c, enum commit_turn turn)
+const struct commit_branch *__wrap_commit_fsm_awaited(const struct commit_fsm *c, enum commit_order order)
 {
-    const struct commit_branch *b = __real_commit_fsm_awaited(c, turn);
+    const struct commit_branch *b = __real_commit_fsm_awaited(c, order);
 
     if (sim_options.sabotage == SABOTAGE_REDIS_SCANNED && recovering == fiber_current())
         return NULL;

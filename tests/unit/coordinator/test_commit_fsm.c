@@ -15,7 +15,7 @@ enum mix {
     MISSING, /* a vote is missing */
     IN,      /* all votes are in */
     LEFT,    /* a branch is being finished */
-    LAST,    /* only a branch of the last turn is left */
+    LAST,    /* only a branch that commits last is left */
     DONE,    /* all are finished */
 };
 
@@ -34,7 +34,7 @@ static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum 
 
         commit_branch_init(&branches[i], &ref, (enum commit_branch_state)states[mix][i]);
     }
-    branches[1].turn = mix == LAST ? TURN_LAST : TURN_FIRST;
+    branches[1].order = mix == LAST ? ORDER_LAST : ORDER_FIRST;
     commit_fsm_init(c, VERDICT_COMMIT, false, branches, 2);
     c->state = state;
 }
@@ -55,7 +55,7 @@ static bool listed(enum commit_state state, enum commit_event event)
 static struct step {
     enum commit_state from, to;
     enum commit_event event;
-    bool votes_missing, branches_left, ends_a_turn;
+    bool votes_missing, branches_left, frees_a_later_branch;
     enum verdict verdict_before, verdict;
     unsigned actions;
     const char *why;
@@ -104,7 +104,8 @@ static void take_step(enum commit_state from, enum commit_event event, enum mix 
                        .event = event,
                        .votes_missing = mix == MISSING,
                        .branches_left = mix == LEFT || mix == LAST,
-                       .ends_a_turn = mix == LAST && from == COMMIT_RESOLVING && event == COMMIT_REPORTED,
+                       .frees_a_later_branch =
+                           mix == LAST && from == COMMIT_RESOLVING && event == COMMIT_REPORTED,
                        .verdict_before = c.verdict};
     s->actions = commit_fsm_step(&c, event);
     s->to = c.state;
@@ -189,7 +190,7 @@ TEST(test_a_step_starts_what_the_next_state_waits_for)
         assert_rule(s, does(s, COMMIT_DO_PREPARE) == enters(s, COMMIT_PREPARING));
         assert_rule(s, does(s, COMMIT_DO_PROPOSE) == (enters(s, COMMIT_STAGING) || enters(s, COMMIT_DECIDING)));
         assert_rule(s, does(s, COMMIT_DO_RESOLVE_STAGED) == enters(s, COMMIT_INSPECTING));
-        assert_rule(s, does(s, COMMIT_DO_HAND_OUT) == (enters(s, COMMIT_RESOLVING) || s->ends_a_turn));
+        assert_rule(s, does(s, COMMIT_DO_HAND_OUT) == (enters(s, COMMIT_RESOLVING) || s->frees_a_later_branch));
         assert_rule(s, does(s, COMMIT_DO_END) == (enters(s, COMMIT_ENDING) || end_is_lost));
         assert_rule(s, does(s, COMMIT_DO_DROP) == enters(s, COMMIT_OVER));
         if (enters(s, COMMIT_PREPARING))
@@ -400,9 +401,9 @@ TEST(test_completion)
 /* A duplicate report changes nothing, and the client's report does not cover branches that agents finish. */
 TEST(test_branches_commit_turn_by_turn)
 {
-    struct commit_branch b[] = {{.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_LAST},
-                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_LAST},
-                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .turn = TURN_UNKNOWN},
+    struct commit_branch b[] = {{.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .order = ORDER_LAST},
+                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .order = ORDER_LAST},
+                                {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE, .order = ORDER_UNKNOWN},
                                 {.state = BRANCH_FINISHING, .kind = BRANCH_REMOTE},
                                 {.state = BRANCH_FINISHING, .kind = BRANCH_DIRECT}};
     struct commit_fsm c;
@@ -414,7 +415,7 @@ TEST(test_branches_commit_turn_by_turn)
     assert_true(commit_fsm_awaits_client(&c));
     assert_int_equal(commit_fsm_report_direct(&c), COMMIT_DO_COMPLETE);
     assert_false(commit_fsm_awaits_client(&c));
-    assert_ptr_equal(commit_fsm_awaited(&c, TURN_UNKNOWN), &b[3]);
+    assert_ptr_equal(commit_fsm_awaited(&c, ORDER_UNKNOWN), &b[3]);
     assert_int_equal(commit_fsm_report(&c, &b[3]), COMMIT_DO_HAND_OUT | COMMIT_DO_COMPLETE);
     assert_false(commit_fsm_is_waiting(&c, &b[2]));
     assert_true(commit_fsm_is_waiting(&c, &b[0]));
