@@ -90,6 +90,41 @@ TEST(test_scripts_go_by_digest_if_the_server_allows_it)
     assert_true(world_redis_says(server, "INFO errorstats", "NOPERM:count=1"));
 }
 
+static void note_outcome(void *outcome, const struct rm_answer *a)
+{
+    *(int *)outcome = (int)a->outcome;
+}
+
+static void send_rollback(void *outcome, const redisReply *none, const char *error)
+{
+    (void)none;
+    assert_null(error);
+    ops->rollback(jobs.rm, &(struct rm_prepared){.gid = gid(3)}, note_outcome, outcome);
+}
+
+/* The server refuses the prepare's digest, and knows that of the rollback behind it. So the rollback runs
+ * before the prepare is repeated with its text. */
+TEST(test_a_rollback_that_overtakes_its_prepare_leaves_nothing_prepared)
+{
+    struct rm_branch *b;
+    int rollback = -1;
+
+    count_in_branch(1);
+    world_redis_do(server, "SCRIPT FLUSH");
+    assert_int_equal(roll_back(gid(2)), RM_NOT_FOUND); /* loads its script again */
+    b = begin(&jobs, gid(3), "INCR n");
+    world_redis_do(server, "CONFIG RESETSTAT");
+    ops->prepare(b, NULL, on_answer, NULL);
+    redis_await_up(redis_rm_of(jobs.rm), send_rollback, &rollback); /* queues it right behind the prepare */
+    assert_int_equal(await_answer(), RM_REFUSED);
+    ops->end(b);
+    expect_text("rolled back before");
+    assert_int_equal(rollback, RM_NOT_FOUND);
+    assert_true(world_redis_says(server, "INFO errorstats", "NOSCRIPT:count=1"));
+    expect_reply(server, "EXISTS assent:jobs:prepared assent:jobs:commands", "0");
+    expect_reply(server, "GET n", "1");
+}
+
 TEST(test_the_acl_decides_the_vote_and_delays_the_commit)
 {
     world_redis_do(server, "ACL SETUSER narrow on >secret " ACL_RULES " resetkeys ~assent:* ~mail");

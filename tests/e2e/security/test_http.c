@@ -183,14 +183,22 @@ TEST(test_a_port_in_use)
     }
 }
 
+/* Starts a node that belongs to no group. */
+static struct world_process *start_waiting_node(unsigned id, const char *const *flags)
+{
+    struct world_process *p = world_node_new(world, id, false, flags);
+
+    world_process_start(p, NULL);
+    world_process_await(p, "event=waiting", KIT_SETTLE_MS);
+    return p;
+}
+
 TEST(test_a_waiting_node_without_a_token)
 {
     struct monitored m;
 
     monitored_init(&m, world);
-    m.process = world_node_new(world, 2, false, WORLD_ARGS("--http_listen", m.listen));
-    world_process_start(m.process, NULL);
-    world_process_await(m.process, "event=waiting", KIT_SETTLE_MS);
+    m.process = start_waiting_node(2, WORLD_ARGS("--http_listen", m.listen));
     assert_answer(&m, "GET /healthz" LOCAL, " 200 OK");
     assert_answer(&m, "GET /readyz" LOCAL, "not a member");
     assert_answer(&m, "GET /metrics" LOCAL, "\nassent_ready 0\n");
@@ -202,9 +210,7 @@ TEST(test_only_the_token_reveals_why_a_node_is_not_ready)
     struct monitored m;
 
     monitored_init(&m, world);
-    m.process = world_node_new(world, 3, false, WORLD_ARGS(MONITORED_FLAGS(&m)));
-    world_process_start(m.process, NULL);
-    world_process_await(m.process, "event=waiting", KIT_SETTLE_MS);
+    m.process = start_waiting_node(3, WORLD_ARGS(MONITORED_FLAGS(&m)));
     assert_answer(&m, "GET /readyz" LOCAL, " 503 ");
     assert_answer(&m, "GET /readyz" LOCAL, "\r\n\r\nunavailable\n");
     assert_answer(&m, "GET /readyz" LOCAL "Authorization: Bearer wrong\r\n", "\r\n\r\nunavailable\n");

@@ -103,78 +103,102 @@ static void assert_same_decide(const struct record *a, const struct record *b)
     }
 }
 
-static void assert_same_body(const struct record *a, const struct record *b)
+static void assert_same_lock(const struct record *a, const struct record *b)
 {
-    switch (a->type) {
-    case RECORD_LOCK:
-        assert_true(a->lock.op == b->lock.op && a->lock.is_shared == b->lock.is_shared);
-        assert_true(a->lock.number == b->lock.number && a->lock.thread == b->lock.thread);
-        assert_int_equal(a->lock.handle, b->lock.handle);
-        assert_string_equal(a->lock.name, b->lock.name);
-        break;
-    case RECORD_POSITION:
-        assert_string_equal(a->position.resource, b->position.resource);
-        assert_string_equal(a->position.text, b->position.text);
-        assert_string_equal(a->position.problem, b->position.problem);
-        break;
-    case RECORD_BREAK_LOCK:
-        assert_int_equal(a->break_lock.token, b->break_lock.token);
-        assert_string_equal(a->break_lock.name, b->break_lock.name);
-        break;
-    case RECORD_OPEN_SESSION:
-        assert_int_equal(a->open_session.nonce, b->open_session.nonce);
-        assert_int_equal(a->open_session.session_timeout_ms, b->open_session.session_timeout_ms);
-        assert_int_equal(a->open_session.transaction_timeout_ms, b->open_session.transaction_timeout_ms);
-        assert_same_text(a->open_session.name, b->open_session.name);
-        assert_memory_equal(a->open_session.owner, b->open_session.owner, KEY_SIZE);
-        break;
-    case RECORD_ADD_KEY:
-    case RECORD_REVOKE_KEY:
-    case RECORD_GRANT_KEY:
-        assert_memory_equal(a->key.key, b->key.key, KEY_SIZE);
-        assert_same_text(a->key.name, b->key.name);
-        assert_int_equal(a->key.roles, b->key.roles);
-        assert_same_text(a->key.grant, b->key.grant);
-        break;
-    case RECORD_DECIDE:
-        assert_same_decide(a, b);
-        break;
-    case RECORD_ACKNOWLEDGE:
-        assert_int_equal(a->acknowledge.n_ranges, b->acknowledge.n_ranges);
-        for (size_t i = 0; i < a->acknowledge.n_ranges; i++) {
-            assert_int_equal(a->acknowledge.ranges[i].from, b->acknowledge.ranges[i].from);
-            assert_int_equal(a->acknowledge.ranges[i].to, b->acknowledge.ranges[i].to);
-        }
-        break;
-    case RECORD_HEURISTIC:
-        assert_int_equal(a->heuristic.branch, b->heuristic.branch);
-        assert_int_equal(a->heuristic.kind, b->heuristic.kind);
-        assert_same_text(a->heuristic.resource, b->heuristic.resource);
-        assert_same_text(a->heuristic.text, b->heuristic.text);
-        break;
-    case RECORD_ADD_RESOURCE:
-    case RECORD_REMOVE_RESOURCE:
-    case RECORD_DECLARE_RESOURCE:
-    case RECORD_ALTER_RESOURCE:
-        assert_same_text(a->resource.name, b->resource.name);
-        assert_same_text(a->resource.kind, b->resource.kind);
-        assert_same_text(a->resource.settings, b->resource.settings);
-        break;
-    case RECORD_ADD_NODE:
-    case RECORD_REMOVE_NODE:
-        assert_int_equal(a->node.id, b->node.id);
-        assert_same_text(a->node.address, b->node.address);
-        break;
-    case RECORD_RESTORE:
-        assert_int_equal(a->restore.at, b->restore.at);
-        assert_int_equal(a->restore.total, b->restore.total);
-        assert_int_equal(a->restore.len, b->restore.len);
-        assert_memory_equal(a->restore.data, b->restore.data, a->restore.len);
-        break;
-    default:
-        break;
+    assert_true(a->lock.op == b->lock.op && a->lock.is_shared == b->lock.is_shared);
+    assert_true(a->lock.number == b->lock.number && a->lock.thread == b->lock.thread);
+    assert_int_equal(a->lock.handle, b->lock.handle);
+    assert_string_equal(a->lock.name, b->lock.name);
+}
+
+static void assert_same_position(const struct record *a, const struct record *b)
+{
+    assert_string_equal(a->position.resource, b->position.resource);
+    assert_string_equal(a->position.text, b->position.text);
+    assert_string_equal(a->position.problem, b->position.problem);
+}
+
+static void assert_same_break_lock(const struct record *a, const struct record *b)
+{
+    assert_int_equal(a->break_lock.token, b->break_lock.token);
+    assert_string_equal(a->break_lock.name, b->break_lock.name);
+}
+
+static void assert_same_open_session(const struct record *a, const struct record *b)
+{
+    assert_int_equal(a->open_session.nonce, b->open_session.nonce);
+    assert_int_equal(a->open_session.session_timeout_ms, b->open_session.session_timeout_ms);
+    assert_int_equal(a->open_session.transaction_timeout_ms, b->open_session.transaction_timeout_ms);
+    assert_same_text(a->open_session.name, b->open_session.name);
+    assert_memory_equal(a->open_session.owner, b->open_session.owner, KEY_SIZE);
+}
+
+static void assert_same_key(const struct record *a, const struct record *b)
+{
+    assert_memory_equal(a->key.key, b->key.key, KEY_SIZE);
+    assert_same_text(a->key.name, b->key.name);
+    assert_int_equal(a->key.roles, b->key.roles);
+    assert_same_text(a->key.grant, b->key.grant);
+}
+
+static void assert_same_acknowledge(const struct record *a, const struct record *b)
+{
+    assert_int_equal(a->acknowledge.n_ranges, b->acknowledge.n_ranges);
+    for (size_t i = 0; i < a->acknowledge.n_ranges; i++) {
+        assert_int_equal(a->acknowledge.ranges[i].from, b->acknowledge.ranges[i].from);
+        assert_int_equal(a->acknowledge.ranges[i].to, b->acknowledge.ranges[i].to);
     }
 }
+
+static void assert_same_heuristic(const struct record *a, const struct record *b)
+{
+    assert_int_equal(a->heuristic.branch, b->heuristic.branch);
+    assert_int_equal(a->heuristic.kind, b->heuristic.kind);
+    assert_same_text(a->heuristic.resource, b->heuristic.resource);
+    assert_same_text(a->heuristic.text, b->heuristic.text);
+}
+
+static void assert_same_resource(const struct record *a, const struct record *b)
+{
+    assert_same_text(a->resource.name, b->resource.name);
+    assert_same_text(a->resource.kind, b->resource.kind);
+    assert_same_text(a->resource.settings, b->resource.settings);
+}
+
+static void assert_same_node(const struct record *a, const struct record *b)
+{
+    assert_int_equal(a->node.id, b->node.id);
+    assert_same_text(a->node.address, b->node.address);
+}
+
+static void assert_same_restore(const struct record *a, const struct record *b)
+{
+    assert_int_equal(a->restore.at, b->restore.at);
+    assert_int_equal(a->restore.total, b->restore.total);
+    assert_int_equal(a->restore.len, b->restore.len);
+    assert_memory_equal(a->restore.data, b->restore.data, a->restore.len);
+}
+
+/* A type without a row has no body. */
+static void (*const body_assertions[UINT8_MAX + 1])(const struct record *a, const struct record *b) = {
+    [RECORD_LOCK] = assert_same_lock,
+    [RECORD_POSITION] = assert_same_position,
+    [RECORD_BREAK_LOCK] = assert_same_break_lock,
+    [RECORD_OPEN_SESSION] = assert_same_open_session,
+    [RECORD_ADD_KEY] = assert_same_key,
+    [RECORD_REVOKE_KEY] = assert_same_key,
+    [RECORD_GRANT_KEY] = assert_same_key,
+    [RECORD_DECIDE] = assert_same_decide,
+    [RECORD_ACKNOWLEDGE] = assert_same_acknowledge,
+    [RECORD_HEURISTIC] = assert_same_heuristic,
+    [RECORD_ADD_RESOURCE] = assert_same_resource,
+    [RECORD_REMOVE_RESOURCE] = assert_same_resource,
+    [RECORD_DECLARE_RESOURCE] = assert_same_resource,
+    [RECORD_ALTER_RESOURCE] = assert_same_resource,
+    [RECORD_ADD_NODE] = assert_same_node,
+    [RECORD_REMOVE_NODE] = assert_same_node,
+    [RECORD_RESTORE] = assert_same_restore,
+};
 
 static void assert_same(const struct record *a, const struct record *b)
 {
@@ -182,7 +206,8 @@ static void assert_same(const struct record *a, const struct record *b)
     assert_int_equal(a->session, b->session);
     assert_int_equal(a->sequence, b->sequence);
     assert_int_equal(a->at_ms, b->at_ms);
-    assert_same_body(a, b);
+    if (body_assertions[a->type] != NULL)
+        body_assertions[a->type](a, b);
 }
 
 static void entry_of(struct buf *entry, const struct record *records, size_t n)

@@ -55,7 +55,7 @@ static int look(unsigned long long kept)
     return 0;
 }
 
-static int hardened(bool low_ports, unsigned long long kept)
+static int hardened(unsigned times, bool low_ports, unsigned long long kept)
 {
     int status = 0;
     pid_t child;
@@ -65,7 +65,11 @@ static int hardened(bool low_ports, unsigned long long kept)
     if (child == 0) {
         struct tx_error e;
 
-        _exit(process_harden(low_ports, &e) == TX_OK ? look(kept) : 100);
+        while (times-- > 0) {
+            if (process_harden(low_ports, &e) != TX_OK)
+                _exit(100);
+        }
+        _exit(look(kept));
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFEXITED(status));
@@ -74,13 +78,19 @@ static int hardened(bool low_ports, unsigned long long kept)
 
 TEST(nothing_is_left)
 {
-    assert_int_equal(hardened(false, 0), 0);
+    assert_int_equal(hardened(1, false, 0), 0);
+}
+
+/* The second call finds no capabilities, as in a daemon that an ordinary user has started. */
+TEST(nothing_to_drop_is_no_error)
+{
+    assert_int_equal(hardened(2, false, 0), 0);
 }
 
 /* The process keeps the capability to bind low ports, if it had it. */
 TEST(low_ports_are_left)
 {
-    assert_int_equal(hardened(true, capabilities("CapPrm") & 1ull << CAP_NET_BIND_SERVICE), 0);
+    assert_int_equal(hardened(1, true, capabilities("CapPrm") & 1ull << CAP_NET_BIND_SERVICE), 0);
 }
 
 TEST(low_ports_are_known)
