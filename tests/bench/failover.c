@@ -93,13 +93,13 @@ static bool measure(const unsigned *modes, size_t n_modes, const unsigned *fault
 
 int main(int argc, char **argv)
 {
-    static const struct world_job jobs[] = {{"failover", failover_job}, {NULL, NULL}};
+    static const struct world_client clients[] = {{"failover", failover_main}, {NULL, NULL}};
     unsigned modes[FAILOVER_MODES], faults[FAILOVER_FAULTS];
     size_t n_modes, n_faults;
     struct tx_error e;
     bool sound;
 
-    world_client_main(argc, argv, jobs);
+    world_client_main(argc, argv, clients);
     if (conf_load(keys, "failover",
                   "Measures how long a group of three coordinators is away when its leader goes.", NULL, argc,
                   argv, &e) != TX_OK) {

@@ -39,7 +39,7 @@ struct cell {
 };
 
 /* failover_client.c: the application. argv: name, mode, number, conninfo a, conninfo b. */
-int failover_job(int argc, char **argv);
+int failover_main(int argc, char **argv);
 /* Parses a line of the client's output. Returns false if it does not describe a transfer. */
 bool failover_parse(const char *line, struct attempt *out);
 

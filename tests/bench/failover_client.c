@@ -98,7 +98,7 @@ static void *mover_run(void *arg)
     return NULL;
 }
 
-int failover_job(int argc, char **argv)
+int failover_main(int argc, char **argv)
 {
     struct tx_client_options options = {.application_name = "failover"};
     struct mover movers[FAILOVER_THREADS];

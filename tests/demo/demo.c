@@ -281,9 +281,9 @@ static int run(void)
 
 int main(int argc, char **argv)
 {
-    static const struct world_job jobs[] = {{"transfer", transfer_job}, {NULL, NULL}};
+    static const struct world_client clients[] = {{"transfer", transfer_main}, {NULL, NULL}};
 
-    world_client_main(argc, argv, jobs);
+    world_client_main(argc, argv, clients);
     if (argc == 2 && strcmp(argv[1], "--run") == 0)
         return run();
     if (argc == 1)

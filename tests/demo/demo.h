@@ -28,6 +28,6 @@ static inline void demo_open(struct deployment *d, struct deployment_options opt
  * The application. It transfers money from bank_a to bank_b until it is stopped, and prints "committed KEY",
  * "aborted KEY" or "in-doubt KEY" for each transfer. argv: name, number, conninfo a, conninfo b.
  */
-int transfer_job(int argc, char **argv);
+int transfer_main(int argc, char **argv);
 
 #endif

@@ -56,7 +56,7 @@ static const char *result_word(int rc)
     return rc == TX_EINDOUBT ? "in-doubt" : "aborted";
 }
 
-int transfer_job(int argc, char **argv)
+int transfer_main(int argc, char **argv)
 {
     struct tx_client_options options = {.application_name = "transfer", .session_timeout_ms = 4000};
     long long key = argc == 4 ? atoll(argv[1]) * 1000000000 : 0;

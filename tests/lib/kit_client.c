@@ -196,12 +196,12 @@ static void run_crowd(const struct run *r)
         pthread_join(threads[i], NULL);
 }
 
-/* argv: job name, mode, count, session timeout in ms, each bank's conninfo ("mariadb PORT" for MariaDB), and
+/* argv: client name, mode, count, session timeout in ms, each bank's conninfo ("mariadb PORT" for MariaDB), and
  * the service's port or 0.
  *
  * $KIT_ANSWER_MS is the timeout for coordinators, and $KIT_ROW the account (default 1). Background load gets a
  * longer transaction timeout, to tolerate a busy machine. */
-static int transfer_job(int argc, char **argv)
+static int transfer_main(int argc, char **argv)
 {
     const char *answer = getenv("KIT_ANSWER_MS"), *row = getenv("KIT_ROW");
     unsigned session_ms = argc == 7 ? (unsigned)atoi(argv[3]) : 0;
@@ -238,7 +238,7 @@ static int transfer_job(int argc, char **argv)
 
 enum { CLIENT_LIMIT = 8 };
 
-static struct world_job clients[CLIENT_LIMIT + 1] = {{"transfer", transfer_job}};
+static struct world_client clients[CLIENT_LIMIT + 1] = {{"transfer", transfer_main}};
 
 void kit_add_client(const char *name, int (*run)(int argc, char **argv))
 {
@@ -246,7 +246,7 @@ void kit_add_client(const char *name, int (*run)(int argc, char **argv))
 
     if (n == CLIENT_LIMIT)
         abort();
-    clients[n++] = (struct world_job){name, run};
+    clients[n++] = (struct world_client){name, run};
 }
 
 void kit_client_main(int argc, char **argv)

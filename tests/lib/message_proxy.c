@@ -108,7 +108,7 @@ static void connection_begin(struct message_proxy *p)
     }
     c->connection = ++p->n_connections;
     c->flow[PROXY_TO_SERVER] = (struct flow){.from = initiator, .to = server};
-    c->flow[PROXY_TO_CALLER] = (struct flow){.from = server, .to = initiator};
+    c->flow[PROXY_TO_INITIATOR] = (struct flow){.from = server, .to = initiator};
 }
 
 static bool write_all(int fd, const uint8_t *data, size_t len)
@@ -210,7 +210,7 @@ static bool pass(struct message_proxy *p, struct connection *c, struct proxied_m
         p->disturbed++;
         return true;
     }
-    if (m->len >= SP_HEADER && m->way == PROXY_TO_CALLER && chance(p, faults->misplace))
+    if (m->len >= SP_HEADER && m->way == PROXY_TO_INITIATOR && chance(p, faults->misplace))
         written = misplace(p, c, m);
     if (m->len > 0 && chance(p, faults->flip))
         flip(p, m);

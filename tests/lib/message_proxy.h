@@ -11,7 +11,7 @@
 
 struct message_proxy;
 
-enum proxy_direction { PROXY_TO_SERVER, PROXY_TO_CALLER };
+enum proxy_direction { PROXY_TO_SERVER, PROXY_TO_INITIATOR };
 
 /* A message as received. The body is the request number, with its top bit set, followed by the content. */
 struct proxied_message {

@@ -322,17 +322,18 @@ bool world_wait_nothing_prepared(struct world *w, unsigned timeout_ms);
 
 /* Client programs (world_client.c) */
 
-/* A client is a new process of the running program that does one job. It reports to its parent over a pipe. */
-struct world_job {
+/* A client is a new process of the running program, which runs one function. It reports to its parent over a
+ * pipe. */
+struct world_client {
     const char *name;                  /* NULL ends the table */
-    int (*run)(int argc, char **argv); /* argv[0] is the job's name; returns the exit code */
+    int (*run)(int argc, char **argv); /* argv[0] is the client's name; returns the exit code */
 };
 
-/* Call this first in main(). If the process was started as a client, it runs the job and exits. */
-void world_client_main(int argc, char **argv, const struct world_job *jobs);
+/* Call this first in main(). If the process was started as a client, it runs that client and exits. */
+void world_client_main(int argc, char **argv, const struct world_client *clients);
 /* Sends one line from the client to its parent. */
 void world_client_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* Starts a client. args[0] selects the job, and `name` names the process and its log. */
+/* Starts a client. args[0] selects it, and `name` names the process and its log. */
 struct world_process *world_client_start(struct world *w, const char *name, const char *env,
                                          const char *const *args);
 /* Defines any program as a client that also reads lines from its parent, without starting it. */

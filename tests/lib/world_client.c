@@ -11,15 +11,15 @@
 
 static const char client_flag[] = "--client";
 
-void world_client_main(int argc, char **argv, const struct world_job *jobs)
+void world_client_main(int argc, char **argv, const struct world_client *clients)
 {
     if (argc < 3 || strcmp(argv[1], client_flag) != 0)
         return;
-    for (; jobs->name != NULL; jobs++) {
-        if (strcmp(jobs->name, argv[2]) == 0)
-            exit(jobs->run(argc - 2, argv + 2));
+    for (; clients->name != NULL; clients++) {
+        if (strcmp(clients->name, argv[2]) == 0)
+            exit(clients->run(argc - 2, argv + 2));
     }
-    fprintf(stderr, "no job is called %s\n", argv[2]);
+    fprintf(stderr, "no client is called %s\n", argv[2]);
     exit(2);
 }
 

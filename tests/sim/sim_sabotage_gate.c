@@ -78,7 +78,7 @@ bool __wrap_position_read_answer(const struct leader *ld, const struct agent_res
     return is_read;
 }
 
-/* Makes the leader forget a bar, or overlook that another agent reaches the primary. */
+/* Makes the leader forget that it has refused a server, or overlook that another agent reaches the primary. */
 static void break_verdicts(const struct agent_resource *of)
 {
     for (struct agent_resource *ar = of->served->agents; ar != NULL; ar = ar->resource_next) {

@@ -256,12 +256,12 @@ static bool valid(const struct soak_options *o)
 
 int main(int argc, char **argv)
 {
-    static const struct world_job jobs[] = {
-        {"client", soak_client_job}, {"checker", soak_checker_job}, {NULL, NULL}};
+    static const struct world_client clients[] = {
+        {"client", soak_client_main}, {"checker", soak_checker_main}, {NULL, NULL}};
     struct soak_options options = {.nodes = 3, .clients = 8, .seconds = 60, .pause_ms = 10, .mariadb = true};
     int c;
 
-    world_client_main(argc, argv, jobs);
+    world_client_main(argc, argv, clients);
     options.seed = (uint64_t)time(NULL);
     while ((c = getopt_long(argc, argv, "", long_options, NULL)) != -1)
         take_option(&options, c);

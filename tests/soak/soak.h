@@ -154,8 +154,8 @@ unsigned fault_count(size_t kind);
 
 /* The main functions of the child processes (soak_client.c, soak_checker.c) */
 
-int soak_client_job(int argc, char **argv);
-int soak_checker_job(int argc, char **argv);
+int soak_client_main(int argc, char **argv);
+int soak_checker_main(int argc, char **argv);
 
 /* The end (soak_verdict.c, soak_report.c) */
 

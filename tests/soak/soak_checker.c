@@ -226,7 +226,7 @@ static bool dial(struct checker *c, char *list)
 }
 
 /* argv: name, directory of the records, number of clients, seed, addresses of the nodes. */
-int soak_checker_job(int argc, char **argv)
+int soak_checker_main(int argc, char **argv)
 {
     struct checker c = {.fd = -1};
     char path[BOOK_PATH_SIZE + 32];

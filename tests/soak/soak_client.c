@@ -361,7 +361,7 @@ static void run_workers(struct application *a, uint64_t seed)
 }
 
 /* argv: name, slot, mode, pause, seed, path of the record, where each bank is (soak_bank.h). */
-int soak_client_job(int argc, char **argv)
+int soak_client_main(int argc, char **argv)
 {
     struct application a = {.fd = -1};
     uint64_t seed;

@@ -103,7 +103,7 @@ static int increment_locked(const struct adder *a, const char *lane)
 }
 
 /* Arguments: lane, etcd's address, both databases. */
-static int sleeper_job(int argc, char **argv)
+static int sleeper_main(int argc, char **argv)
 {
     struct adder a = {.conn = {PQconnectdb(argv[3]), PQconnectdb(argv[4])}, .etcd = argv[2], .sleeps = true};
     const struct tx_client_options options = {.session_timeout_ms = *a.etcd == '\0' ? LEASE_MS : 0};
@@ -114,7 +114,7 @@ static int sleeper_job(int argc, char **argv)
     for (;;)
         world_client_report("%d", increment_locked(&a, argv[1]));
 }
-CLIENT("sleeper", sleeper_job);
+CLIENT("sleeper", sleeper_main);
 
 struct lane {
     char name[16];

@@ -66,8 +66,8 @@ static bool transfer(enum txn_return when)
 
 /* A client dies */
 
-/* argv: job name, and each bank's conninfo. Reports as the kit's client does. */
-static int transfer_job(int argc, char **argv)
+/* argv: client name, and each bank's conninfo. Reports as the kit's client does. */
+static int transfer_main(int argc, char **argv)
 {
     const struct tx_client_options options = {.session_timeout_ms = 2000, .parallel_commit = 1};
 
@@ -85,7 +85,7 @@ static int transfer_job(int argc, char **argv)
     }
     return 1;
 }
-CLIENT("steps", transfer_job);
+CLIENT("steps", transfer_main);
 
 struct death {
     const char *name, *point;

@@ -2,7 +2,7 @@
 #ifndef ASSENT_TESTS_DRIVERS_ADAPTER_H
 #define ASSENT_TESTS_DRIVERS_ADAPTER_H
 
-/* A world_job. argv[1] names the driver. */
+/* A world_client. argv[1] names the driver. */
 int adapter_run(int argc, char **argv);
 
 #endif

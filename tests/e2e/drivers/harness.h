@@ -88,7 +88,8 @@ bool program_poll(struct program *p);
 void program_expect(struct program *p, unsigned results);
 /* Sends a command, and asserts that it succeeds. */
 #define program_do(p, ...) (program_send(p, __VA_ARGS__), program_expect(p, RESULT(TX_OK)))
-/* Waits until the bank's proxy holds a turn. Returns false, and cancels the hold, if the program answers first.
+/* Waits until the bank's proxy holds a flight. Returns false, and cancels the hold, if the program answers
+ * first.
  */
 bool program_await_hold(struct program *p, struct bank *b);
 

@@ -1,5 +1,5 @@
-/* scenarios: see scenarios.h. Most of them run once with two branches, and once with a single branch, which
- * commits in one phase. */
+/* scenarios: the faults and mistakes that every driver must handle alike. Most of them run once with two
+ * branches, and once with a single branch, which commits in one phase. */
 #include "tests/e2e/drivers/scenarios.h"
 
 #include <stdio.h>
@@ -598,28 +598,28 @@ static void marked_writer_commits_last(struct scene *s)
 
 /* Lost connections */
 
-/* Returns false if the command ends before the turn that the proxy is to hold. */
-static bool cut_at_hold(struct program *p, struct bank *b, unsigned turn)
+/* Returns false if the command ends before the flight that the proxy is to hold. */
+static bool cut_at_hold(struct program *p, struct bank *b, unsigned flight)
 {
     if (!program_await_hold(p, b))
         return false;
-    print_message("# %s: \"%s\" loses %s at turn %u\n", p->mark, p->command, b->resource, turn);
+    print_message("# %s: \"%s\" loses %s at flight %u\n", p->mark, p->command, b->resource, flight);
     tcp_proxy_cut(b->proxy);
     return true;
 }
 
 /* Loses the first request of `command`, then its answer, then the second request, and so on. Each of `results`
  * must occur. */
-static void lose_each_turn(struct program *p, int n_branches, struct bank *b, const char *command,
-                           unsigned results)
+static void lose_each_flight(struct program *p, int n_branches, struct bank *b, const char *command,
+                             unsigned results)
 {
     unsigned seen = 0;
 
-    for (unsigned turn = 1;; turn++) {
+    for (unsigned flight = 1;; flight++) {
         program_write(p, n_branches);
-        tcp_proxy_hold_at(b->proxy, turn);
+        tcp_proxy_hold_at(b->proxy, flight);
         program_send(p, "%s", command);
-        if (!cut_at_hold(p, b, turn))
+        if (!cut_at_hold(p, b, flight))
             break;
         program_assert_outcome(p, results);
         seen |= RESULT(p->code);
@@ -637,12 +637,12 @@ static void lost_while_beginning(struct scene *s)
     struct program *p = start(s);
     struct bank *b = p->banks[1];
 
-    for (unsigned turn = 1;; turn++) {
+    for (unsigned flight = 1;; flight++) {
         if (p->is_warm)
             assert_commits(p);
-        tcp_proxy_hold_at(b->proxy, turn);
+        tcp_proxy_hold_at(b->proxy, flight);
         program_send_begin(p, 2);
-        if (!cut_at_hold(p, b, turn))
+        if (!cut_at_hold(p, b, flight))
             break;
         program_expect(p, (s->traits & TRAIT_STEPS) != 0 ? RESULT(TX_EIO) : ~OK);
         end(p, "rollback", OK);
@@ -672,14 +672,14 @@ static void lost_while_committing(struct scene *s)
     struct program *p = start(s);
 
     for (int i = 0; i < 2; i++)
-        lose_each_turn(p, 2, p->banks[i], "commit", OK | ROLLED_BACK);
+        lose_each_flight(p, 2, p->banks[i], "commit", OK | ROLLED_BACK);
 }
 
 static void lost_while_rolling_back(struct scene *s)
 {
     struct program *p = start(s);
 
-    lose_each_turn(p, 2, p->banks[0], "rollback", OK);
+    lose_each_flight(p, 2, p->banks[0], "rollback", OK);
 }
 
 /* Only the database knows the outcome, and the program must still learn it. */
@@ -687,7 +687,7 @@ static void lost_one_phase_commit(struct scene *s)
 {
     struct program *p = start(s);
 
-    lose_each_turn(p, 1, p->banks[0], "commit", OK | ROLLED_BACK);
+    lose_each_flight(p, 1, p->banks[0], "commit", OK | ROLLED_BACK);
 }
 
 /* Faults before and after the decision */
@@ -708,8 +708,8 @@ static bool is_decided(const char *id)
     return outcome == TX_OUTCOME_COMMITTED;
 }
 
-/* Starts a commit of two branches, and lets it advance turn by turn. Returns while the first bank's proxy holds
- * it at this point, or with false if the commit has ended without a turn there. */
+/* Starts a commit of two branches, and lets it advance flight by flight. Returns while the first bank's proxy
+ * holds it at this point, or with false if the commit has ended without a flight there. */
 static bool commit_until(struct program *p, enum point point)
 {
     struct bank *b = p->banks[0];

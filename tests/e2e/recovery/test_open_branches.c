@@ -10,9 +10,9 @@
 
 #define PATIENT_MS "3600000"
 
-/* The program. argv: job name, session timeout in ms, the service's port, and bank_a's conninfo or "". With a
- * conninfo, bank_a's branch is direct and the program commits. Otherwise it waits to be killed. */
-static int program_job(int argc, char **argv)
+/* The program. argv: client name, session timeout in ms, the service's port, and bank_a's conninfo or "". With
+ * a conninfo, bank_a's branch is direct and the program commits. Otherwise it waits to be killed. */
+static int program_main(int argc, char **argv)
 {
     static const char sql[] = "INSERT INTO receipts VALUES ('open')";
     const struct tx_client_options options = {.session_timeout_ms = (unsigned)atoi(argv[1]),
@@ -35,7 +35,7 @@ static int program_job(int argc, char **argv)
     PQclear(PQexec(conn, sql));
     return txn_commit(t, TXN_COMPLETED, NULL);
 }
-CLIENT("program", program_job);
+CLIENT("program", program_main);
 
 /* With `prepares`, the program dies after it has prepared its direct branch in bank_a. */
 static struct world_process *start_program(const char *session_ms, bool prepares, char id[WORLD_LINE_SIZE])

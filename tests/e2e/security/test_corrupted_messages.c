@@ -107,7 +107,7 @@ static unsigned last[PROXIED_ADDRESSES];
 static bool swallow(void *ctx, struct message_proxy *r, struct proxied_message *m)
 {
     (void)r;
-    return m->connection > *(unsigned *)ctx || m->way == PROXY_TO_CALLER;
+    return m->connection > *(unsigned *)ctx || m->way == PROXY_TO_INITIATOR;
 }
 
 static void swallow_all(int first, int step, int limit)

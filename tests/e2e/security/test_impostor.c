@@ -183,7 +183,7 @@ static void say_clear(struct message_proxy *r, const struct proxied_message *m,
     buf_init(&out);
     buf_put_bytes(&out, m->body, SP_HEADER);
     assert_int_equal(wire_encode(answer, &out), TX_OK);
-    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_CALLER, out.data, out.len);
+    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_INITIATOR, out.data, out.len);
     buf_release(&out);
 }
 
@@ -195,7 +195,7 @@ static void say_kind(struct message_proxy *r, const struct proxied_message *m, e
     memcpy(body, m->body, SP_HEADER);
     secure_head(body + SP_HEADER, kind);
     secure_put_u64(body + SP_HEADER + HEAD, id);
-    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_CALLER, body,
+    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_INITIATOR, body,
                                      SP_HEADER + (kind == SECURE_KIND_MISMATCH ? HEAD : HEAD + 8));
 }
 
@@ -209,7 +209,7 @@ static bool forge(void *ctx, struct message_proxy *r, struct proxied_message *m)
                                          .outcome_is = {.outcome = TX_OUTCOME_COMMITTED}};
 
     (void)ctx;
-    if (m->way == PROXY_TO_CALLER || m->len < SP_HEADER)
+    if (m->way == PROXY_TO_INITIATOR || m->len < SP_HEADER)
         return false;
     say_clear(r, m, &session);
     say_clear(r, m, &decided);
