@@ -231,7 +231,7 @@ struct served_resource {
     } routed;          /* as routes_refresh() last saw them */
     size_t unfinished; /* unfinished branches; recounted whenever resources are listed */
     unsigned changes;  /* grows when the resource's agents change; invalidates what is known of its server */
-    /* The parts' own state. Each is NULL until its part needs it; resources_clear() passes it to free(). */
+    /* Each of these structs is private to one .c file, and NULL until needed. resources_clear() frees them. */
     struct served_identity *identity;
     struct restore_xid *restore_xid;
     struct primary *primary;
@@ -279,8 +279,8 @@ struct leader {
     } batch;
 
     struct leader_txn *txns; /* the table of all transactions */
-    /* Each transaction is in one of these lists, sorted by due_ms. `due_seldom` has those that only agents work
-     * on. */
+    /* Each transaction is in one of these lists, sorted by due_ms. Those that only agents still work on need
+     * fewer checks, and are in `due_seldom`. */
     struct leader_txn *due, *due_seldom;
     struct leader_txn *ends; /* transactions whose end record is not proposed yet */
     struct client_session *client_sessions;
@@ -288,7 +288,7 @@ struct leader {
     struct served_resource *served;
     bool tasks_dirty; /* there are new tasks, or a new PULL that waits for them */
 
-    /* Each part's own state. */
+    /* Each of these structs is private to one .c file. */
     struct agents_answer *answer;
     struct client_pauses *client_pauses;
     struct commit_pauses *pauses;

@@ -55,7 +55,7 @@ static const struct agent_resource *find_on_wrong_server(const struct leader *ld
     return ar;
 }
 
-/* WIRE_CAUSE_UNAVAILABLE means that the agent may only be restarting. */
+/* Answers TX_ENOTFOUND. Pass WIRE_CAUSE_UNAVAILABLE if the failure may be temporary, as in a restart. */
 __attribute__((format(printf, 4, 5))) static void
 reply_not_found(struct leader *ld, const struct reply_to *to, struct wire_cause cause, const char *format, ...)
 {

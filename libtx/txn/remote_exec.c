@@ -490,8 +490,8 @@ static void exec_place_all(struct remote_exec *r)
     }
 }
 
-/* Returns true when all statements are over. It computes when they are due only after it has advanced them all,
- * because exec_place() may read another statement's answer. */
+/* Advances all statements, and returns true when all have ended. Lowers *due_ms to the time when the next step
+ * is due. That takes a second loop, because exec_place() for one statement may read the answer to another. */
 static bool exec_step_all(struct remote_exec *r, uint64_t *due_ms)
 {
     bool are_over = true;

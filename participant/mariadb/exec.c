@@ -564,8 +564,9 @@ static void branch_executed(struct branch *b, const struct rm_mariadb_reply *rep
     if (n_own == 2) /* if counters are missing, the branch only looks like a writer */
         (void)rm_mariadb_counters_read(reply, 1, &b->conn->before);
     b->result = *last;
+    /* Affected rows alone prove no write: SELECT INTO reports them too, and so does a CALL that runs it. */
     if (last->affected > 0 && mariadb_statement_is_write(b->common.statement.text))
-        b->has_written = true; /* SELECT INTO reports affected rows too, also through CALL */
+        b->has_written = true;
     b->asks_warnings = last->error == 0 && branch_zoned(b) != 0;
     if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
         b->phase = RM_BRANCH_CHECKING;

@@ -38,7 +38,7 @@ static struct {
     atomic_uint count;
     _Atomic double released_ms;
     double samples[SAMPLE_LIMIT];
-} turn;
+} trial;
 
 static double exact_ms(void)
 {
@@ -63,7 +63,7 @@ static void contender_lock(struct contender *c, const char *name)
 {
     struct tx_error e;
 
-    if (turn.is_etcd)
+    if (trial.is_etcd)
         etcd_lock_take(&c->etcd, name);
     else if (tx_lock_acquire(c->client, name, TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &c->lock, &e) != TX_OK)
         world_fail(world, "%s", e.msg);
@@ -73,7 +73,7 @@ static void contender_unlock(struct contender *c, const char *name)
 {
     struct tx_error e;
 
-    if (turn.is_etcd)
+    if (trial.is_etcd)
         etcd_lock_release(&c->etcd, name);
     else if (tx_lock_release(c->lock, &e) != TX_OK)
         world_fail(world, "%s", e.msg);
@@ -85,10 +85,10 @@ static void *make_pairs(void *arg)
     char name[16];
 
     snprintf(name, sizeof name, "own%u", c->etcd.lease);
-    while (!turn.is_over) {
+    while (!trial.is_over) {
         contender_lock(c, name);
         contender_unlock(c, name);
-        turn.count += turn.is_measuring;
+        trial.count += trial.is_measuring;
     }
     return NULL;
 }
@@ -96,14 +96,14 @@ static void *make_pairs(void *arg)
 /* A hand-over lasts from the owner's call to unlock until the waiter's call returns. */
 static void *hand_over(void *arg)
 {
-    while (!turn.is_over) {
+    while (!trial.is_over) {
         double asked_ms = exact_ms();
 
         contender_lock(arg, "common");
-        if (turn.is_measuring && asked_ms < turn.released_ms && turn.count < SAMPLE_LIMIT)
-            turn.samples[turn.count++] = exact_ms() - turn.released_ms;
-        world_sleep_ms(turn.is_over ? 0 : KEEP_MS + SETTLE_MS / turn.waiters);
-        turn.released_ms = exact_ms();
+        if (trial.is_measuring && asked_ms < trial.released_ms && trial.count < SAMPLE_LIMIT)
+            trial.samples[trial.count++] = exact_ms() - trial.released_ms;
+        world_sleep_ms(trial.is_over ? 0 : KEEP_MS + SETTLE_MS / trial.waiters);
+        trial.released_ms = exact_ms();
         contender_unlock(arg, "common");
     }
     return NULL;
@@ -123,23 +123,23 @@ static double run_turn(const struct lock_case *c, bool is_etcd)
 {
     double took_ms;
 
-    turn.is_etcd = is_etcd;
-    turn.is_over = false;
-    turn.count = 0;
-    turn.waiters = c->threads - 1;
+    trial.is_etcd = is_etcd;
+    trial.is_over = false;
+    trial.count = 0;
+    trial.waiters = c->threads - 1;
     for (unsigned i = 0; i < c->threads; i++)
         if (pthread_create(&contenders[i].thread, NULL, c->run, &contenders[i]) != 0)
             world_fail(world, "cannot start a thread");
-    world_sleep_ms(turn.ms / 4);
+    world_sleep_ms(trial.ms / 4);
     took_ms = -exact_ms();
-    for (turn.is_measuring = true; turn.count == 0 || took_ms + exact_ms() < turn.ms;)
-        world_sleep_ms(turn.ms);
-    turn.is_measuring = false;
+    for (trial.is_measuring = true; trial.count == 0 || took_ms + exact_ms() < trial.ms;)
+        world_sleep_ms(trial.ms);
+    trial.is_measuring = false;
     took_ms += exact_ms();
-    turn.is_over = true;
+    trial.is_over = true;
     for (unsigned i = 0; i < c->threads; i++)
         pthread_join(contenders[i].thread, NULL);
-    return c->run == make_pairs ? turn.count * 1e3 / took_ms : median_of(turn.samples, turn.count);
+    return c->run == make_pairs ? trial.count * 1e3 / took_ms : median_of(trial.samples, trial.count);
 }
 
 static void print_case(unsigned nodes, const struct lock_case *c, size_t rounds)
@@ -171,7 +171,7 @@ static void print_disk_limit(void)
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         world_fail(w, "cannot create %s", path);
-    for (; exact_ms() - began_ms < turn.ms; writes++)
+    for (; exact_ms() - began_ms < trial.ms; writes++)
         if (pwrite(fd, &writes, sizeof writes, 0) < 0 || fdatasync(fd) != 0)
             world_fail(w, "cannot write %s", path);
     printf("the disk alone: %.0f pairs of forced writes a second\n",
@@ -207,8 +207,8 @@ int main(int argc, char **argv)
 {
     size_t rounds = argc > 1 ? strtoul(argv[1], NULL, 10) : 3;
 
-    turn.ms = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : 500;
-    if (rounds == 0 || rounds > ROUND_LIMIT || turn.ms == 0) {
+    trial.ms = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : 500;
+    if (rounds == 0 || rounds > ROUND_LIMIT || trial.ms == 0) {
         fprintf(stderr, "usage: bench_locks [ROUNDS [MS]], with 1 to %d rounds\n", ROUND_LIMIT);
         return 2;
     }

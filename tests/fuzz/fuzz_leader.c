@@ -528,7 +528,7 @@ static void seed_holds(struct buf *b)
     put_hold(b, 2, false);
 }
 
-static void seed_jobs(struct buf *b)
+static void seed_delegations(struct buf *b)
 {
     struct wire_message m = {
         WIRE_DELEGATION,
@@ -600,8 +600,8 @@ static void seed_stranger(struct buf *b)
 
 void fuzz_leader_seed(struct fuzz_sink *to)
 {
-    static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote,   seed_staged, seed_locks,
-                                                  seed_holds,  seed_stranger, seed_jobs,   seed_servers};
+    static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote,   seed_staged,      seed_locks,
+                                                  seed_holds,  seed_stranger, seed_delegations, seed_servers};
     struct buf b;
 
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {

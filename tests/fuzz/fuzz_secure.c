@@ -52,7 +52,7 @@ static struct world *w;
 
 /* Trust */
 
-static unsigned caller_of(const uint8_t key[KEY_SIZE])
+static unsigned initiator_of(const uint8_t key[KEY_SIZE])
 {
     unsigned i = 0;
 
@@ -69,7 +69,7 @@ static bool is_trusted(unsigned initiator)
 
 static bool server_accepts(void *ctx, const uint8_t key[KEY_SIZE])
 {
-    unsigned i = caller_of(key);
+    unsigned i = initiator_of(key);
 
     (void)ctx;
     w->proved[w->serving][i]++;
@@ -80,11 +80,11 @@ static bool server_accepts(void *ctx, const uint8_t key[KEY_SIZE])
 static bool server_refuses(void *ctx, const uint8_t key[KEY_SIZE])
 {
     (void)ctx;
-    fuzz_check(caller_of(key) == STRANGER);
+    fuzz_check(initiator_of(key) == STRANGER);
     return true;
 }
 
-static bool caller_accepts(void *ctx, const uint8_t key[KEY_SIZE])
+static bool initiator_accepts(void *ctx, const uint8_t key[KEY_SIZE])
 {
     unsigned i = key_equal(key, w->servers[IMPOSTOR].public_key) ? IMPOSTOR : 0;
 
@@ -229,7 +229,7 @@ static enum secure_event to_server(const struct message *from, unsigned server, 
         pool_answer(&r);
     if (event == SECURE_DATA) {
         s = secret_take(&r, true, request);
-        fuzz_check(server == 0 && s->session == r.session && caller_of(r.key) == s->initiator);
+        fuzz_check(server == 0 && s->session == r.session && initiator_of(r.key) == s->initiator);
         fuzz_check(is_trusted(s->initiator));
     }
     return event;
@@ -374,7 +374,7 @@ static void begin(void)
     memcpy(w->servers[FALSE_SERVER].public_key, w->servers[0].public_key, KEY_SIZE);
     for (unsigned i = 0; i < INITIATORS; i++) {
         identity_generate(&w->initiators[i]);
-        secure_initiator_init(&w->initiator[i], &w->initiators[i], caller_accepts, NULL);
+        secure_initiator_init(&w->initiator[i], &w->initiators[i], initiator_accepts, NULL);
     }
     memcpy(w->initiators[FALSE_CALLER].public_key, w->initiators[0].public_key, KEY_SIZE);
 }

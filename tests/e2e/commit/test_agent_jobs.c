@@ -11,7 +11,7 @@
 #include "libtx/txn/delegation.h"
 #include "tests/lib/banks_kit.h"
 
-enum { PG, MARIA, HOUR_MS = 3600000 /* the deadline of a job that must end by itself */ };
+enum { PG, MARIA, HOUR_MS = 3600000 /* the deadline of a delegation that must end by itself */ };
 
 #define ROW(id) "UPDATE accounts SET balance = balance + 1 WHERE id = " #id
 
@@ -27,7 +27,7 @@ struct app {
 static tx_client *client;
 static txn *t;
 static struct app apps[3];
-static struct delegation job;
+static struct delegation delegation;
 static atomic_uint_fast64_t chosen; /* the victim's statement; 0: the leader has chosen none */
 
 static void note_choice(void *link, uint64_t statement)
@@ -124,24 +124,25 @@ static struct app *commit_branch(int i, int bank)
     return a;
 }
 
-/* Jobs */
+/* Delegations */
 
 static void start(struct app *a, enum delegation_kind kind)
 {
-    delegation_start(&job, &a->branch, kind, &a->target, clock_now_ms() + HOUR_MS);
+    delegation_start(&delegation, &a->branch, kind, &a->target, clock_now_ms() + HOUR_MS);
 }
 
-/* Steps the job until it ends, or until its reason for asking again contains `reason`, which may be NULL. */
+/* Steps the delegation until it ends, or until its reason for asking again contains `reason`, which may be
+ * NULL. */
 static bool step_until(const char *reason, enum branch_answer *answer)
 {
     uint64_t end_ms = clock_now_ms() + 2 * KIT_SETTLE_MS;
 
-    while (!delegation_step(&job, answer)) {
-        if (reason != NULL && strstr(job.error.msg, reason) != NULL)
+    while (!delegation_step(&delegation, answer)) {
+        if (reason != NULL && strstr(delegation.error.msg, reason) != NULL)
             return false;
         if (clock_now_ms() > end_ms)
-            fail_msg("the job does not end: %s", job.error.msg);
-        rpcs_wait(client->rpcs, t->waiter, NULL, 0, delegation_due_ms(&job));
+            fail_msg("the delegation does not end: %s", delegation.error.msg);
+        rpcs_wait(client->rpcs, t->waiter, NULL, 0, delegation_due_ms(&delegation));
     }
     return true;
 }
@@ -151,7 +152,7 @@ static void expect_pending(const char *reason)
     enum branch_answer answer;
 
     if (step_until(reason, &answer))
-        fail_msg("the job has ended with answer %d: %s", answer, job.error.msg);
+        fail_msg("the delegation has ended with answer %d: %s", answer, delegation.error.msg);
 }
 
 static void expect_end(enum branch_answer expected, const char *reason)
@@ -159,8 +160,8 @@ static void expect_end(enum branch_answer expected, const char *reason)
     enum branch_answer answer;
 
     (void)step_until(NULL, &answer);
-    if (answer != expected || strstr(job.error.msg, reason) == NULL)
-        fail_msg("answer %d: %s", answer, job.error.msg);
+    if (answer != expected || strstr(delegation.error.msg, reason) == NULL)
+        fail_msg("answer %d: %s", answer, delegation.error.msg);
 }
 
 static void expect(struct app *a, enum delegation_kind kind, enum branch_answer answer, const char *reason)
@@ -182,7 +183,7 @@ FIXTURE(set_up)
 
 FIXTURE(tear_down)
 {
-    delegation_end(&job);
+    delegation_end(&delegation);
     rpcs_waiter_give(client->rpcs, t->waiter);
     t->waiter = NULL;
     txn_free(t);
@@ -229,10 +230,10 @@ TEST(a_mariadb_session_without_a_receipt_may_still_commit)
 
     start(a, DELEGATION_LOOK_UP);
     expect_pending("still connected");
-    delegation_end(&job);
-    assert_true(delegation_step(&job, &answer));
+    delegation_end(&delegation);
+    assert_true(delegation_step(&delegation, &answer));
     assert_int_equal(answer, ANSWER_LOST);
-    assert_non_null(strstr(job.error.msg, "KILL"));
+    assert_non_null(strstr(delegation.error.msg, "KILL"));
     a->target.backend = 0;
     expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "session's id is unknown");
 }
@@ -414,7 +415,7 @@ TEST(a_restart_of_mariadb_ends_the_session)
     world_server_kill(kit.bank[MARIA]);
     start(lost, DELEGATION_LOOK_UP);
     expect_pending("cannot reach the database");
-    delegation_end(&job);
+    delegation_end(&delegation);
     world_server_start(kit.bank[MARIA]);
     lost->target.backend = begin(2, MARIA)->target.backend;
     expect(lost, DELEGATION_LOOK_UP, ANSWER_NO, "");
@@ -495,7 +496,7 @@ TEST(both_jobs_wait_for_the_synchronous_standby)
     for (enum delegation_kind kind = DELEGATION_LOOK_UP; kind <= DELEGATION_CONFIRM; kind++) {
         start(a, kind);
         expect_pending("standby may not have it");
-        delegation_end(&job);
+        delegation_end(&delegation);
     }
     world_server_start(standby);
     expect(a, DELEGATION_CONFIRM, ANSWER_YES, "");

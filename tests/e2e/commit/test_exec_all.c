@@ -149,7 +149,7 @@ TEST(test_last_and_rollback)
     assert_receipts("undone", 0);
 }
 
-struct job {
+struct background_exec {
     txn *t;
     txn_rows *rows[2];
     int rc;
@@ -158,7 +158,7 @@ struct job {
 
 static void *execute(void *arg)
 {
-    struct job *j = arg;
+    struct background_exec *j = arg;
     const struct txn_statement s[] = {
         {"bank_a", "INSERT INTO numbered (x) SELECT 'a' FROM pg_sleep(1) RETURNING id", 0, NULL, &j->rows[0]},
         {"bank_b", "INSERT INTO receipts VALUES ('numbered')", 0, NULL, &j->rows[1]}};
@@ -200,7 +200,7 @@ TEST(test_last_waits_for_a_standby)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                               .transaction_timeout_ms = KIT_SETTLE_MS};
-    struct job j = {.t = NULL};
+    struct background_exec j = {.t = NULL};
     pthread_t thread;
 
     tx_client_close(client);
@@ -261,7 +261,7 @@ TEST(test_many_threads)
  * the committed ones. */
 TEST(test_the_agent_dies_meanwhile)
 {
-    struct job j = {.t = NULL};
+    struct background_exec j = {.t = NULL};
     pthread_t thread;
     long long reported;
 

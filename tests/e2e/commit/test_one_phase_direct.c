@@ -107,13 +107,13 @@ static bool answers(void *arg)
 /* Kills one backend, which makes the postmaster restart all the others. */
 static void crash_in_place(void)
 {
-    PGconn *victim = kit_connect(&kit, 0), *witness = kit_connect(&kit, 0);
+    PGconn *victim = kit_connect(&kit, 0), *observer = kit_connect(&kit, 0);
     char conninfo[WORLD_PATH_SIZE];
 
     assert_int_equal(kill(PQbackendPID(victim), SIGKILL), 0);
-    assert_true(world_wait(KIT_SETTLE_MS, is_cut_off, witness));
+    assert_true(world_wait(KIT_SETTLE_MS, is_cut_off, observer));
     PQfinish(victim);
-    PQfinish(witness);
+    PQfinish(observer);
     assert_true(
         world_wait(KIT_SETTLE_MS, answers, (void *)world_server_conninfo(kit.bank[0], "app", conninfo)));
 }

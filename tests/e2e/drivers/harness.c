@@ -80,7 +80,7 @@ static void open_bank(enum bank_id id, struct world_server *server, unsigned por
     open_observer(b);
 }
 
-/* Each server has its own agent, so a job that reaches the wrong agent cannot succeed by luck. */
+/* Each server has its own agent, so a delegation that reaches the wrong agent cannot succeed by luck. */
 static struct world_server *add_server(const char *name, bool mariadb, const char *const *agent_flags)
 {
     const struct world_server_options options = {.mariadb = mariadb};

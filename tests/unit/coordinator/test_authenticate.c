@@ -147,7 +147,7 @@ TEST(test_a_list_counts_as_long_as_its_sender)
     assert_false(accepts(authenticator_everybody(g), ADDED));
 }
 
-/* A node that is known only from a list cannot vouch for others. Otherwise keys that a node introduced could
+/* A node that is known only from a list cannot introduce others. Otherwise keys that a node introduced could
  * outlive its revocation. */
 TEST(test_a_node_from_a_list_sends_none)
 {

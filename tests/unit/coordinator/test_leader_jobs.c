@@ -1,5 +1,5 @@
-/* test_leader_jobs: how the leader passes a client's job to an agent, and the answer back. test_deadlock has
- * the rules for cancelling. */
+/* test_leader_jobs: how the leader passes a client's delegation to an agent, and the answer back. test_deadlock
+ * has the rules for cancelling. */
 #include "libtx/shared/util/json.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/leader_kit.h"
@@ -50,7 +50,7 @@ static uint32_t ask(void)
     return ask_about("bank_a", kit_id(k, 1));
 }
 
-static bool has_job(const struct agent *a)
+static bool has_delegation(const struct agent *a)
 {
     return kit_work(k, a->pull, TASK_INSPECT, 0) != NULL;
 }
@@ -139,7 +139,7 @@ TEST(the_next_agent_is_asked_after_a_refusal)
     pull(&first, NULL);
     pull(&second, NULL);
     number = ask();
-    assert_false(has_job(&second));
+    assert_false(has_delegation(&second));
     answer(&first, "refused", NULL);
     kit_expect_silence(k, number);
     answer(&second, "done", NULL);
@@ -155,8 +155,8 @@ TEST(old_agents_are_not_asked)
     pull(&second, NULL);
     (void)ask();
     (void)ask();
-    assert_false(has_job(&first));
-    assert_true(has_job(&second));
+    assert_false(has_delegation(&first));
+    assert_true(has_delegation(&second));
 }
 
 TEST(a_new_leader_waits_for_the_agents)
@@ -191,7 +191,7 @@ TEST(the_session_must_be_known)
     id = kit_id(k, 1);
     id.session++;
     expect(ask_about("bank_a", id), TX_EHAZARD, "session");
-    assert_false(has_job(&first));
+    assert_false(has_delegation(&first));
 }
 
 TEST(one_resource_cannot_take_all_room)

@@ -301,7 +301,7 @@ static void same_rows(const struct wire_rows *a, const struct wire_rows *b)
         assert_memory_equal(a->cells, b->cells, a->cells_len);
 }
 
-static void same_job(const struct wire_delegation *a, const struct wire_delegation *b)
+static void same_delegation(const struct wire_delegation *a, const struct wire_delegation *b)
 {
     assert_int_equal(a->op, b->op);
     assert_true(txid_equal(&a->id, &b->id));
@@ -338,7 +338,7 @@ static void same_lookup_or_admin(const struct wire_message *a, const struct wire
             assert_memory_equal(a->located.key, b->located.key, KEY_SIZE);
         break;
     case WIRE_DELEGATION:
-        same_job(&a->delegation, &b->delegation);
+        same_delegation(&a->delegation, &b->delegation);
         break;
     case WIRE_IDENTITY:
         same_text(a->identity.identity, b->identity.identity);
