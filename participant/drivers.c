@@ -1,18 +1,15 @@
-/* drivers: the table of all kinds of resource managers; see rm/rm.h. */
+/* drivers: the table of txagentd's drivers, with one for each kind of database. */
 #include "participant/rm/rm.h"
 
 #include <string.h>
 
-#include "participant/mariadb/driver.h"
-#include "participant/postgresql/driver.h"
-#include "participant/redis/driver.h"
+#include "libtx/shared/db/kind.h"
 
-static const struct rm_ops *const rm_table[] = {
-    &rm_pg_ops,
-    &rm_mariadb_ops,
-    &rm_mysql_ops,
-    &rm_redis_ops,
-};
+#define DECLARE(name) extern const struct rm_ops rm_##name##_ops;
+KIND_DATABASES(DECLARE, , )
+
+#define ROW(name) &rm_##name##_ops,
+static const struct rm_ops *const rm_table[] = {KIND_DATABASES(ROW, , )};
 
 const struct rm_ops *rm_find(const char *kind)
 {
@@ -25,13 +22,5 @@ const struct rm_ops *rm_find(const char *kind)
 
 const char *rm_kinds(void)
 {
-    static char names[256];
-
-    names[0] = '\0';
-    for (size_t i = 0; i < sizeof rm_table / sizeof *rm_table; i++) {
-        if (i > 0)
-            strncat(names, ", ", sizeof names - strlen(names) - 1);
-        strncat(names, rm_table[i]->kind, sizeof names - strlen(names) - 1);
-    }
-    return names;
+    return KIND_DATABASE_LIST;
 }

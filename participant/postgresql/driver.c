@@ -110,7 +110,7 @@ static void rm_pg_close(struct rm *rm, void (*closed)(void *arg), void *arg)
     rm_pool_close(&pg_rm_of(rm)->pool, closed, arg);
 }
 
-const struct rm_ops rm_pg_ops = {
+const struct rm_ops rm_postgresql_ops = {
     .kind = "postgresql",
     .by_hand = "sql/in-doubt-postgresql.sql",
     .open = rm_pg_open,

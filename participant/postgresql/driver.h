@@ -36,7 +36,7 @@
 #include "participant/postgresql/statement_cache.h"
 #include "participant/rm/pool.h"
 
-extern const struct rm_ops rm_pg_ops;
+extern const struct rm_ops rm_postgresql_ops;
 
 enum {
     PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
