@@ -46,20 +46,19 @@ static MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
     return login;
 }
 
-/* Nothing happens if the new connection leads to another server. The session cannot have left the victim's
- * branch, because the transaction's end waits for this thread. */
+/* Does nothing if the new connection leads to another server, where the same numbers mean another session and
+ * statement. The session cannot have left the victim's branch, because the transaction's end waits for this
+ * thread. */
 static void cancel_send(MYSQL *conn, const struct mariadb_origin *origin, uint64_t statement)
 {
     char sql[MARIADB_CANCEL_SQL_SIZE];
     struct mariadb_query q;
 
-    mariadb_query_run(&q, conn, "SELECT " MARIADB_STAMP " LIMIT 1");
+    mariadb_query_run(&q, conn, origin->dialect, "SELECT " MARIADB_STAMP " LIMIT 1");
     if (!q.reply.rows || strtoull(q.reply.column[0], NULL, 10) != origin->stamp)
         return;
     mariadb_cancel_sql(origin->dialect, origin->thread, statement, sql);
-    /* mariadb_query_run() would split MariaDB's compound statement at its semicolon. */
-    if (mysql_send_query(conn, sql, strlen(sql)) == 0)
-        (void)mysql_read_query_result(conn);
+    mariadb_query_run(&q, conn, origin->dialect, sql);
 }
 
 /* Kills the statement with this query id, from a second connection. Runs in its own thread. */
@@ -131,7 +130,7 @@ static void mariadb_send(struct mariadb_link *l, enum mariadb_sql which)
     char sql[MARIADB_SQL_SIZE];
 
     mariadb_sql_write(&l->branch.facts, which, sql);
-    mariadb_query_start(&l->query, l->conn, sql);
+    mariadb_query_start(&l->query, l->conn, l->origin.dialect, sql);
 }
 
 static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
@@ -250,7 +249,7 @@ static const struct branch_driver mariadb_driver = {
 
 static const struct mariadb_dialect *mariadb_find_dialect(MYSQL *conn)
 {
-    return mariadb_connection(conn) ? &dialect_mariadb : &dialect_mysql;
+    return mariadb_dialect_of_version(mysql_get_server_info(conn));
 }
 
 /* MYSQL_OPT_RECONNECT is refused because after a reconnect the application would continue outside the
@@ -288,7 +287,7 @@ static void mariadb_run(struct mariadb_link *l, enum mariadb_sql which)
     char sql[MARIADB_SQL_SIZE];
 
     mariadb_sql_write(&l->branch.facts, which, sql);
-    mariadb_query_run(&l->query, l->conn, sql);
+    mariadb_query_run(&l->query, l->conn, l->origin.dialect, sql);
 }
 
 static int mariadb_begin(struct txn_branch *b, struct tx_error *e)

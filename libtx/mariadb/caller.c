@@ -65,7 +65,7 @@ void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum ma
 {
     call->dialect = mariadb_caller_dialect(b);
     call->sent = which;
-    mariadb_script_init(&call->script, sql);
+    mariadb_script_init(&call->script, call->dialect, sql);
     conn_send(b, TX_QUERY, mariadb_script_take(&call->script));
 }
 

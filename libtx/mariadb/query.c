@@ -71,11 +71,12 @@ static bool query_continue(struct mariadb_query *q)
     return q->reply.error == 0;
 }
 
-void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const char *sql)
+void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const struct mariadb_dialect *dialect,
+                         const char *sql)
 {
     q->conn = conn;
     memset(&q->reply, 0, sizeof q->reply);
-    mariadb_script_init(&q->script, sql);
+    mariadb_script_init(&q->script, dialect, sql);
     (void)query_continue(q);
 }
 
@@ -104,9 +105,10 @@ void mariadb_query_abandon(struct mariadb_query *q)
         ;
 }
 
-void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const char *sql)
+void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const struct mariadb_dialect *dialect,
+                       const char *sql)
 {
-    mariadb_query_start(q, conn, sql);
+    mariadb_query_start(q, conn, dialect, sql);
     if (q->reply.error != 0)
         return;
     do

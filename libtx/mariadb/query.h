@@ -22,8 +22,9 @@ struct mariadb_query {
     struct mariadb_reply reply;
 };
 
-/* Sends the statement. mariadb_query_step() reports errors. */
-void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const char *sql);
+/* Sends the statement. `dialect` is as for mariadb_script_init(). mariadb_query_step() reports errors. */
+void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const struct mariadb_dialect *dialect,
+                         const char *sql);
 /* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool mariadb_query_step(struct mariadb_query *q);
 /* Returns the socket and events to poll before the next mariadb_query_step(). */
@@ -33,7 +34,8 @@ void mariadb_query_wants(const struct mariadb_query *q, struct pollfd *fd);
 void mariadb_query_abandon(struct mariadb_query *q);
 
 /* Sends the statement and waits for the answer. */
-void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const char *sql);
+void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const struct mariadb_dialect *dialect,
+                       const char *sql);
 
 /* Ends the session without a message to the server. The application's next call on the connection fails. */
 void mariadb_break(MYSQL *conn);

@@ -4,11 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define COMPOUND "BEGIN NOT ATOMIC "
-
-void mariadb_script_init(struct mariadb_script *s, const char *sql)
+void mariadb_script_init(struct mariadb_script *s, const struct mariadb_dialect *dialect, const char *sql)
 {
     snprintf(s->sql, sizeof s->sql, "%s", sql);
+    s->splits = dialect != NULL && !dialect->has_compounds;
     s->rest = 0;
     s->taken = 0;
 }
@@ -21,7 +20,7 @@ bool mariadb_script_has_more(const struct mariadb_script *s)
 const char *mariadb_script_take(struct mariadb_script *s)
 {
     char *request = s->sql + s->rest;
-    char *end = strncmp(request, COMPOUND, strlen(COMPOUND)) == 0 ? NULL : strstr(request, "; ");
+    char *end = s->splits ? strstr(request, "; ") : NULL;
 
     if (end != NULL)
         *end = '\0';

@@ -20,7 +20,7 @@ static bool mariadb_snapshot_start(struct snapshot_conn *p, enum snapshot_op op)
         return false;
     if (conn->status != MYSQL_STATUS_READY || (conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
         return false;
-    mariadb_query_start(p->query, conn, mariadb_snapshot_sql(op));
+    mariadb_query_start(p->query, conn, NULL, mariadb_snapshot_sql(op));
     return true;
 }
 

@@ -108,7 +108,7 @@ static void mariadb_status_ask(struct mariadb_status *s, uint64_t now)
     s->phase = STATUS_IN_SESSION;
     s->again_ms = now + MARIADB_CONNECT_MS;
     mariadb_look_up_session_sql(&commit, sql);
-    mariadb_query_start(&s->query, s->conn, sql);
+    mariadb_query_start(&s->query, s->conn, NULL, sql);
 }
 
 static void mariadb_status_connected(struct mariadb_status *s, const MYSQL *connected, uint64_t now)
@@ -187,7 +187,7 @@ static void mariadb_status_ask_receipt(struct mariadb_status *s, uint64_t now)
 
     s->phase = STATUS_IN_RECEIPT;
     mariadb_look_up_receipt_sql(&commit, s->key, sql);
-    mariadb_query_start(&s->query, s->conn, sql);
+    mariadb_query_start(&s->query, s->conn, NULL, sql);
 }
 
 static void mariadb_status_take_session(struct mariadb_status *s, uint64_t now)

@@ -68,9 +68,8 @@ static struct session_check session_verify(const struct rm_mariadb_dialect *d, e
 /* Returns true if the server's greeting rules it out, and writes the reason to `out`. */
 static bool greeting_refusal(struct rm_mariadb_conn *c, char out[TEXT_LIMIT + 1])
 {
-    const struct mariadb_dialect *wanted = c->rm->dialect->shared,
-                                 *found = mariadb_connection(c->my) ? &dialect_mariadb : &dialect_mysql;
     const char *version = mysql_get_server_info(c->my);
+    const struct mariadb_dialect *wanted = c->rm->dialect->shared, *found = mariadb_dialect_of_version(version);
 
     out[0] = '\0';
     if (c->rm->settings.tls && mysql_get_ssl_cipher(c->my) == NULL)

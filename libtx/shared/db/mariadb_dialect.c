@@ -40,7 +40,9 @@ const struct mariadb_dialect dialect_mysql = {
 
 const struct mariadb_dialect *mariadb_dialect_of_version(const char *version)
 {
-    return strcasestr(version, "-maria") != NULL ? &dialect_mariadb : &dialect_mysql;
+    bool is_mariadb = strstr(version, "MariaDB") != NULL || strcasestr(version, "-maria") != NULL;
+
+    return is_mariadb ? &dialect_mariadb : &dialect_mysql;
 }
 
 unsigned long mariadb_dialect_parse_version(const char *version)

@@ -17,7 +17,7 @@ struct mariadb_dialect {
     /* XA PREPARE takes the branch away from its session. Any session can then finish it, and its own is free
      * for other work. Otherwise only that session can finish the branch, for as long as it is connected. */
     bool detaches;
-    /* BEGIN NOT ATOMIC, SET STATEMENT and @@in_transaction exist. */
+    /* Compound statements (BEGIN NOT ATOMIC, IF), SET STATEMENT and @@in_transaction exist. */
     bool has_compounds;
     /* FLUSH STATUS resets the counters of every session, not only those of its own. */
     bool flushes_all_counters;
@@ -36,7 +36,7 @@ struct mariadb_dialect {
 
 extern const struct mariadb_dialect dialect_mariadb, dialect_mysql;
 
-/* `version` is the value of @@version. */
+/* Returns the dialect that a server speaks. `version` is the value of @@version, or the one in its greeting. */
 const struct mariadb_dialect *mariadb_dialect_of_version(const char *version);
 /* Turns "10.6.12-MariaDB" into 100612. */
 unsigned long mariadb_dialect_parse_version(const char *version);
