@@ -55,6 +55,7 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
 
 static enum mariadb_sql mariadb_start_ask(struct mariadb_branch *m)
 {
+    m->question = QUESTION_COUNTS;
     /* If the session is gone already, a writer must find out now: a one-phase commit would be in doubt. */
     if (m->is_writer)
         return SQL_ASK_SESSION;
@@ -64,9 +65,17 @@ static enum mariadb_sql mariadb_start_ask(struct mariadb_branch *m)
     return m->has_statement ? SQL_RECALL_WRITES : SQL_ASK;
 }
 
+static enum mariadb_sql mariadb_start_hold(struct mariadb_branch *m)
+{
+    if (!m->facts.for_any_driver || m->facts.dialect->has_compounds)
+        return SQL_HOLD;
+    m->question = QUESTION_CHECK;
+    return SQL_CHECK;
+}
+
 static enum mariadb_sql mariadb_start_prepare(struct txn_branch *b)
 {
-    const struct mariadb_branch *m = b->link;
+    struct mariadb_branch *m = b->link;
 
     if (m->is_writer)
         return SQL_PREPARE;
@@ -74,8 +83,23 @@ static enum mariadb_sql mariadb_start_prepare(struct txn_branch *b)
         b->answer = ANSWER_READ_ONLY; /* so OP_ASK follows */
         return SQL_NONE;
     }
-    /* The XA START of SQL_CHECK would hide a FLUSH STATUS from SQL_CONFIRM_COUNTERS. */
-    return m->is_checking ? SQL_ASK : SQL_CHECK_AND_PREPARE;
+    if (m->facts.dialect->has_compounds)
+        return SQL_CHECK_AND_PREPARE;
+    m->question = QUESTION_CHECK;
+    return SQL_ASK; /* the XA START of SQL_CHECK would hide a FLUSH STATUS from SQL_CONFIRM_COUNTERS */
+}
+
+static enum mariadb_sql mariadb_start_rollback(struct txn_branch *b)
+{
+    struct mariadb_branch *m = b->link;
+
+    b->answer = ANSWER_YES;
+    if (m->rolled_back)
+        return SQL_NONE;
+    if (!m->has_reconnected)
+        return SQL_END_AND_ROLLBACK;
+    m->question = QUESTION_ENDING;
+    return SQL_ASK;
 }
 
 enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
@@ -83,10 +107,7 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     struct mariadb_branch *m = b->link;
 
     m->tries = 0;
-    m->question = QUESTION_COUNTS;
-    m->is_checking = (op == OP_HOLD ? m->facts.for_any_driver : op == OP_PREPARE && !m->is_writer) &&
-                     !m->facts.dialect->has_compounds;
-    m->asking = op == OP_ROLLBACK && m->has_reconnected;
+    m->question = QUESTION_NONE;
     if (m->must_compare && (op == OP_ASK || op == OP_PREPARE)) {
         m->question = QUESTION_ROLLBACKS;
         return SQL_COMPARE_ROLLBACKS;
@@ -97,7 +118,7 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     case OP_COMMIT_READ_ONLY: /* MySQL's usual rollback would lose a write that nobody has announced */
         return m->facts.is_uncounted && !m->has_statement ? SQL_END_AND_COMMIT : SQL_END_READ_ONLY;
     case OP_HOLD:
-        return m->is_checking ? SQL_CHECK : SQL_HOLD;
+        return mariadb_start_hold(m);
     case OP_RELEASE:
         return SQL_RELEASE;
     case OP_PREPARE:
@@ -109,8 +130,7 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     case OP_ROLLBACK_PREPARED:
         return SQL_XA_ROLLBACK;
     default:
-        b->answer = ANSWER_YES;
-        return m->rolled_back ? SQL_NONE : m->asking ? SQL_ASK : SQL_END_AND_ROLLBACK;
+        return mariadb_start_rollback(b);
     }
 }
 
@@ -149,7 +169,7 @@ static void mariadb_test_conditions(struct txn_branch *b, struct mariadb_reply *
         r->error = MARIADB_UNDONE;
     } else if (finds_no_branch && f->for_any_driver && (r->is_midway || f->in_branch)) {
         r->error = MARIADB_OTHER_SESSION;
-    } else if (r->error == 0 && m->is_checking) {
+    } else if (r->error == 0 && m->question == QUESTION_CHECK) {
         r->error = mariadb_find_obstacle(f, r);
         if (r->error == 0 && b->op == OP_HOLD && mariadb_has_written(f, r))
             r->error = MARIADB_STRAYED;
@@ -182,7 +202,7 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
     if (!m->facts.in_branch &&
         (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL || r->error == MARIADB_NULL_KEY))
         r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
-    if (b->op == OP_PREPARE && m->is_checking && r->error != MARIADB_UNDONE)
+    if (b->op == OP_PREPARE && m->question == QUESTION_CHECK && r->error != MARIADB_UNDONE)
         return; /* SQL_ASK also works outside the branch */
     if (!m->facts.dialect->has_compounds && m->facts.has_sent_no_xa && !r->is_midway && r->error != 0 &&
         r->error != MARIADB_UNDONE)
@@ -190,8 +210,9 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
     m->facts.in_branch = m->facts.in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
 }
 
-/* Whether XA ROLLBACK has failed because the session is in another transaction. MySQL then has the error that
- * it also has if the branch is still active, so the error of the preceding XA END decides. */
+/* Whether XA ROLLBACK has failed because the session is in another transaction. MariaDB reports that as
+ * XAER_OUTSIDE. MySQL reports XAER_RMFAIL, but it also does so if our own branch is still active. The preceding
+ * XA END distinguishes the two: in another transaction it did not find the branch. */
 static bool mariadb_is_elsewhere(const struct mariadb_branch *m, unsigned error)
 {
     return error == MARIADB_OUTSIDE ||
@@ -271,16 +292,18 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         m->failure = *r;
     if (b->op == OP_ASK)
         return mariadb_continue_ask(m, r);
-    if (m->is_checking) {
-        m->is_checking = false;
+    if (m->question == QUESTION_CHECK) {
+        m->question = QUESTION_NONE;
         if (r->error == 0)
             return b->op == OP_HOLD ? SQL_HOLD : SQL_PREPARE;
     }
-    if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error) || m->asking)
+    if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error) ||
+        m->question == QUESTION_ENDING)
         return SQL_NONE;
     next = mariadb_sql_after_error(b, r->error);
     m->tries += next != SQL_NONE;
-    m->asking = next == SQL_ASK;
+    if (next == SQL_ASK)
+        m->question = QUESTION_ENDING;
     return next;
 }
 
@@ -365,7 +388,7 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
     bool is_prepared = b->op == OP_COMMIT_PREPARED || b->op == OP_ROLLBACK_PREPARED;
     bool holds_branch = b->op == OP_ROLLBACK || b->op == OP_RELEASE || (is_prepared && !b->detaches);
 
-    if (m->asking) {
+    if (m->question == QUESTION_ENDING) {
         mariadb_judge_ended(b, r);
         b->answer = ANSWER_NO;
         return false;

@@ -25,22 +25,23 @@
 
 #include "libtx/mariadb/sql.h"
 
-/* What the statement in flight asks for during OP_ASK, or before OP_PREPARE. */
+/* What the statement in flight asks the server. */
 enum mariadb_question {
+    QUESTION_NONE,      /* nothing: it does the operation's work */
     QUESTION_START,     /* the counters before the application's first statement */
     QUESTION_COUNTS,    /* the counters now */
     QUESTION_ROLLBACKS, /* whether stored code has tried a ROLLBACK */
-    QUESTION_FLUSH,     /* whether somebody has reset them */
+    QUESTION_FLUSH,     /* whether somebody has reset the counters */
+    QUESTION_CHECK,     /* whether the counters allow the SQL_HOLD or SQL_PREPARE that follows */
+    QUESTION_ENDING,    /* how the branch ended, after its session has left it */
 };
 
 /* It must be the first member of a driver's link, and starts zeroed. */
 struct mariadb_branch {
     struct mariadb_facts facts;
     enum mariadb_question question;
-    bool is_checking; /* the statement in flight reads the counters before SQL_HOLD or SQL_PREPARE */
-    unsigned tries;   /* further statements that this operation tried after the first one failed */
-    bool rolled_back; /* a vote or a failed commit has rolled the branch back */
-    bool asking;      /* the statement in flight asks how the branch ended */
+    unsigned tries;               /* further statements that this operation tried after the first one failed */
+    bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
     struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
