@@ -31,7 +31,7 @@ ADDON  := $(call tree,libtx/node)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH) $(ADDON) $(call tree,libtx/go),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 # libtx-core leaves out what needs libpq, libmariadb or nanomsg.
-CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,adapter library query snapshot status txn_state)) \
+CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,libpq libmariadb library query snapshot status txn_state)) \
             $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))

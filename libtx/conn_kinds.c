@@ -1,8 +1,8 @@
 /* conn_kinds: tx_conn_new() of libtx_step.h, and the table of the databases that it knows. */
 #include <stdlib.h>
 
-#include "libtx/mariadb/caller.h"
-#include "libtx/postgresql/caller.h"
+#include "libtx/mariadb/steps.h"
+#include "libtx/postgresql/steps.h"
 #include "libtx/shared/util/err.h"
 
 static const struct conn_kind *const conn_kinds[] = {

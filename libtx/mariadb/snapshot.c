@@ -1,5 +1,5 @@
 /* snapshot: a libmariadb connection in a tx_snapshot. */
-#include "libtx/mariadb/adapter.h"
+#include "libtx/mariadb/libmariadb.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/mariadb/snapshot_sql.h"
 

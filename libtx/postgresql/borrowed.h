@@ -1,5 +1,5 @@
 /* borrowed: a PGconn of the caller's driver, from tx_conn_watch_libpq(). borrowed_watch.c follows its results,
- * and borrowed_drive.c executes requests on it. Both only do a caller's work; the rules stay in caller.c. */
+ * and borrowed_drive.c executes requests on it. Both only do a caller's work; the rules stay in steps.c. */
 #ifndef ASSENT_LIBTX_POSTGRESQL_BORROWED_H
 #define ASSENT_LIBTX_POSTGRESQL_BORROWED_H
 

@@ -8,8 +8,8 @@
 #include "libtx/txn/step.h"
 
 enum {
-    DRIVE_SLICE_MS = 100, /* the longest delay of an interpreter's signal handlers */
-    DRIVE_TURN_MS = 10,   /* the longest delay of our replies while the caller waits for its own */
+    DRIVE_SLICE_MS = 100,   /* the longest delay of an interpreter's signal handlers */
+    DRIVE_HANDOVER_MS = 10, /* the longest delay of our replies while the caller waits for its own */
 };
 
 /* Notices. A PGresult keeps the receiver's argument beyond its connection's end, so that cannot be the watch.
@@ -164,13 +164,13 @@ struct drive_wait {
     size_t n; /* our own open requests */
     struct exchange *open[BRANCH_LIMIT];
     struct pollfd fds[BRANCH_LIMIT + 1]; /* -1 for a spoiled request */
-    bool has_spoiled, is_owed;           /* the latter: the caller owes a reply */
+    bool has_spoiled, awaits_caller;     /* the latter: the caller owes a reply */
 };
 
 static void drive_list_open(const struct txn *t, struct drive_wait *wait)
 {
     wait->n = 0;
-    wait->has_spoiled = wait->is_owed = false;
+    wait->has_spoiled = wait->awaits_caller = false;
     for (size_t i = 0; i < t->n_branches; i++) {
         struct exchange *x = t->branches[i]->exchange;
         const struct borrowed *w;
@@ -180,7 +180,7 @@ static void drive_list_open(const struct txn *t, struct drive_wait *wait)
             continue;
         w = borrowed_of(x->conn);
         if (w == NULL || w->id != x->id) {
-            wait->is_owed = true;
+            wait->awaits_caller = true;
             continue;
         }
         fd = drive_is_spoiled(w) ? -1 : w->pq.socket(w->pgconn);
@@ -214,8 +214,8 @@ static bool drive_await(struct txn *t, struct tx_request *r, uint64_t until_ms)
     int wait_ms = r->wait_ms;
 
     drive_list_open(t, &wait);
-    if (wait.is_owed) {
-        r->wait_ms = wait.n > 0 ? MIN(wait_ms, DRIVE_TURN_MS) : wait_ms;
+    if (wait.awaits_caller) {
+        r->wait_ms = wait.n > 0 ? MIN(wait_ms, DRIVE_HANDOVER_MS) : wait_ms;
         return false;
     }
     r->wait_ms = 0;

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/borrowed.h"
-#include "libtx/postgresql/caller.h"
+#include "libtx/postgresql/steps.h"
 #include "libtx/shared/util/err.h"
 
 #define FORGETTING_TAG "DEALLOCATE ALL"

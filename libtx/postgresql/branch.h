@@ -1,5 +1,5 @@
 /* branch: the rules of a direct PostgreSQL branch: what to execute for an operation, and what the response
- * means. They do no I/O. adapter.c executes the commands with libpq, and caller.c hands them to the caller's
+ * means. They do no I/O. libpq.c executes the commands with libpq, and steps.c hands them to the caller's
  * own driver.
  *
  * A driver's link must begin with a struct pg_branch.

@@ -1,5 +1,5 @@
 /* snapshot: a libpq connection in a tx_snapshot. */
-#include "libtx/postgresql/adapter.h"
+#include "libtx/postgresql/libpq.h"
 #include "libtx/postgresql/query.h"
 #include "libtx/postgresql/snapshot_sql.h"
 #include "libtx/postgresql/txn_state.h"

@@ -7,13 +7,13 @@
 
 /* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. Set `nests` for an
  * executable comment, which can contain other comments. */
-static const char *maria_statement_comment_end(const char *s, bool nests)
+static const char *statement_comment_end(const char *s, bool nests)
 {
     for (; *s != '\0'; s++) {
         if (s[0] == '*' && s[1] == '/')
             return s + 2;
         if (nests && s[0] == '/' && s[1] == '*') {
-            s = maria_statement_comment_end(s + 2, false);
+            s = statement_comment_end(s + 2, false);
             if (s == NULL)
                 return NULL;
             s--;
@@ -24,7 +24,7 @@ static const char *maria_statement_comment_end(const char *s, bool nests)
 
 /* Returns the text of a comment that the server executes if its version is high enough. NULL: there is none at
  * `s`. */
-static const char *maria_statement_executable(const char *s)
+static const char *statement_executable(const char *s)
 {
     if (strncmp(s, "/*!", 3) == 0)
         s += 3;
@@ -37,7 +37,7 @@ static const char *maria_statement_executable(const char *s)
 
 /* Skips blanks and ordinary comments. It stops at an executable comment, whose text is part of the statement.
  */
-static const char *maria_statement_skip(const char *s)
+static const char *statement_skip(const char *s)
 {
     const char *end;
 
@@ -48,8 +48,8 @@ static const char *maria_statement_skip(const char *s)
             s += strcspn(s, "\n");
         else if (s[0] == '*' && s[1] == '/')
             s += 2;
-        else if (maria_statement_executable(s) == NULL && s[0] == '/' && s[1] == '*' &&
-                 (end = maria_statement_comment_end(s + 2, false)) != NULL)
+        else if (statement_executable(s) == NULL && s[0] == '/' && s[1] == '*' &&
+                 (end = statement_comment_end(s + 2, false)) != NULL)
             s = end;
         else
             return s;
@@ -57,13 +57,13 @@ static const char *maria_statement_skip(const char *s)
 }
 
 /* Reads the next word in upper case, and advances *p past it. */
-static void maria_statement_word(const char **p, char *word, size_t size)
+static void statement_word(const char **p, char *word, size_t size)
 {
-    const char *s = maria_statement_skip(*p), *inside;
+    const char *s = statement_skip(*p), *inside;
     size_t n = 0;
 
-    while ((inside = maria_statement_executable(s)) != NULL)
-        s = maria_statement_skip(inside);
+    while ((inside = statement_executable(s)) != NULL)
+        s = statement_skip(inside);
     for (; isalpha((unsigned char)*s); s++) {
         if (n + 1 < size)
             word[n++] = (char)toupper((unsigned char)*s);
@@ -73,17 +73,17 @@ static void maria_statement_word(const char **p, char *word, size_t size)
 }
 
 /* Whether the statement begins or ends a transaction, assuming that the server runs all executable comments. */
-static bool maria_statement_ends(const char *sql)
+static bool statement_ends(const char *sql)
 {
     static const char *const words[] = {"XA", "START", "COMMIT", "ROLLBACK"};
     char first[16], second[16];
 
-    maria_statement_word(&sql, first, sizeof first);
-    maria_statement_word(&sql, second, sizeof second);
+    statement_word(&sql, first, sizeof first);
+    statement_word(&sql, second, sizeof second);
     if (strcmp(first, "BEGIN") == 0) /* BEGIN NOT ATOMIC only begins a block of statements */
         return strcmp(second, "NOT") != 0;
     if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "WORK") == 0)
-        maria_statement_word(&sql, second, sizeof second);
+        statement_word(&sql, second, sizeof second);
     if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "TO") == 0)
         return false;
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
@@ -94,14 +94,14 @@ static bool maria_statement_ends(const char *sql)
 }
 
 /* `words` ends with NULL. */
-static bool maria_statement_begins_with(const char *sql, const char *const *words)
+static bool statement_begins_with(const char *sql, const char *const *words)
 {
     char first[16];
 
-    sql = maria_statement_skip(sql);
-    if (maria_statement_executable(sql) != NULL)
+    sql = statement_skip(sql);
+    if (statement_executable(sql) != NULL)
         return false; /* the server may execute the comment, so the statement's first word is unknown */
-    maria_statement_word(&sql, first, sizeof first);
+    statement_word(&sql, first, sizeof first);
     while (*words != NULL && strcmp(first, *words) != 0)
         words++;
     return *words != NULL;
@@ -111,18 +111,18 @@ bool mariadb_statement_is_write(const char *sql)
 {
     static const char *const writes[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", NULL};
 
-    return maria_statement_begins_with(sql, writes);
+    return statement_begins_with(sql, writes);
 }
 
 bool mariadb_statement_executes_others(const char *sql)
 {
     static const char *const plain[] = {"SELECT", "WITH", "SAVEPOINT", NULL};
 
-    return !mariadb_statement_is_write(sql) && !maria_statement_begins_with(sql, plain);
+    return !mariadb_statement_is_write(sql) && !statement_begins_with(sql, plain);
 }
 
 /* Also looks into quotations, because the session's sql_mode decides where they end. `words` ends with NULL. */
-static bool maria_statement_mentions(const char *s, const char *const *words)
+static bool statement_mentions(const char *s, const char *const *words)
 {
     while (*s != '\0') {
         size_t n = 0;
@@ -145,8 +145,8 @@ bool mariadb_statement_may_hide_rollback(const char *sql)
         "CALL", "EXECUTE", "HANDLER", "XA", "UNIQUE_CHECKS", "FOREIGN_KEY_CHECKS", NULL};
 
     if (!mariadb_statement_executes_others(sql))
-        return maria_statement_mentions(sql + strcspn(sql, ";"), signs);
-    return !maria_statement_begins_with(sql, simple) || maria_statement_mentions(sql, signs);
+        return statement_mentions(sql + strcspn(sql, ";"), signs);
+    return !statement_begins_with(sql, simple) || statement_mentions(sql, signs);
 }
 
 /* The server's version decides which comments are executed. So the statement is checked both with and without
@@ -155,17 +155,16 @@ bool mariadb_statement_ends_transaction(const char *sql)
 {
     const char *inside, *end;
 
-    for (sql = maria_statement_skip(sql); (inside = maria_statement_executable(sql)) != NULL;
-         sql = maria_statement_skip(sql)) {
-        if (maria_statement_ends(sql))
+    for (sql = statement_skip(sql); (inside = statement_executable(sql)) != NULL; sql = statement_skip(sql)) {
+        if (statement_ends(sql))
             return true;
         /* For MySQL, a comment that begins with M! is an ordinary one, which does not nest. */
-        end = sql[2] == 'M' ? maria_statement_comment_end(inside, false) : NULL;
-        if (end != NULL && maria_statement_ends(end))
+        end = sql[2] == 'M' ? statement_comment_end(inside, false) : NULL;
+        if (end != NULL && statement_ends(end))
             return true;
-        sql = maria_statement_comment_end(inside, true);
+        sql = statement_comment_end(inside, true);
         if (sql == NULL)
             return false;
     }
-    return maria_statement_ends(sql);
+    return statement_ends(sql);
 }

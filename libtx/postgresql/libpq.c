@@ -1,7 +1,7 @@
-/* adapter: see adapter.h. It executes the commands of branch.h with libpq. It also follows the command tags on
+/* libpq: see libpq.h. It executes the commands of branch.h with libpq. It also follows the command tags on
  * the connection (txn_state.h), so it needs no guard, and rarely has to ask whether the branch has written. And
  * it can open a second connection, so it needs no agent to look up a lost commit or to cancel a statement. */
-#include "libtx/postgresql/adapter.h"
+#include "libtx/postgresql/libpq.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
-/* adapter: direct branches on the application's libpq connections. libtx_pg.h has the public functions. */
-#ifndef ASSENT_LIBTX_POSTGRESQL_ADAPTER_H
-#define ASSENT_LIBTX_POSTGRESQL_ADAPTER_H
+/* libpq: direct branches on the application's libpq connections. libtx_pg.h has the public functions. */
+#ifndef ASSENT_LIBTX_POSTGRESQL_LIBPQ_H
+#define ASSENT_LIBTX_POSTGRESQL_LIBPQ_H
 
 #include "libtx/libtx_pg.h"
 

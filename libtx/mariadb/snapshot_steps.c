@@ -1,11 +1,11 @@
-/* snapshot_caller: a MariaDB or MySQL tx_conn in a tx_snapshot. */
-#include "libtx/mariadb/caller.h"
+/* snapshot_steps: a MariaDB or MySQL tx_conn in a tx_snapshot. */
 #include "libtx/mariadb/snapshot_sql.h"
+#include "libtx/mariadb/steps.h"
 #include "libtx/txn/snapshot_step.h"
 
-static bool mariadb_snapshot_caller_start(struct snapshot_conn *p, enum snapshot_op op)
+static bool mariadb_snapshot_steps_start(struct snapshot_conn *p, enum snapshot_op op)
 {
-    const struct mariadb_facts facts = {.dialect = mariadb_caller_dialect(p->conn), .for_any_driver = true};
+    const struct mariadb_facts facts = {.dialect = mariadb_steps_dialect(p->conn), .for_any_driver = true};
     const char *sql = mariadb_snapshot_sql(op);
     char locate[MARIADB_SQL_SIZE];
 
@@ -18,7 +18,7 @@ static bool mariadb_snapshot_caller_start(struct snapshot_conn *p, enum snapshot
     return sql != NULL;
 }
 
-static bool mariadb_snapshot_caller_step(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd)
+static bool mariadb_snapshot_steps_step(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd)
 {
     struct mariadb_reply r;
 
@@ -36,9 +36,9 @@ static bool mariadb_snapshot_caller_step(struct snapshot_conn *p, enum snapshot_
     return true;
 }
 
-const struct snapshot_driver mariadb_snapshot_caller = {
+const struct snapshot_driver mariadb_snapshot_steps = {
     .query_size = sizeof(struct mariadb_call),
-    .start = mariadb_snapshot_caller_start,
-    .step = mariadb_snapshot_caller_step,
+    .start = mariadb_snapshot_steps_start,
+    .step = mariadb_snapshot_steps_step,
     .abandon = snapshot_steps_abandon,
 };

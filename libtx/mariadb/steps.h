@@ -1,13 +1,13 @@
-/* caller: direct MariaDB and MySQL branches whose SQL the caller executes with its own driver (libtx_step.h).
+/* steps: direct MariaDB and MySQL branches whose SQL the caller executes with its own driver (libtx_step.h).
  */
-#ifndef ASSENT_LIBTX_MARIADB_CALLER_H
-#define ASSENT_LIBTX_MARIADB_CALLER_H
+#ifndef ASSENT_LIBTX_MARIADB_STEPS_H
+#define ASSENT_LIBTX_MARIADB_STEPS_H
 
 #include "libtx/mariadb/sql.h"
 #include "libtx/txn/conn.h"
 
 extern const struct conn_kind mariadb_conn_kind, mysql_conn_kind;
-extern const struct snapshot_driver mariadb_snapshot_caller;
+extern const struct snapshot_driver mariadb_snapshot_steps;
 
 /* A statement on its way through the caller. */
 struct mariadb_call {
@@ -17,7 +17,7 @@ struct mariadb_call {
 };
 
 /* Returns the dialect of the branch's tx_conn. It is MySQL's until the server has said otherwise. */
-const struct mariadb_dialect *mariadb_caller_dialect(const struct txn_branch *b);
+const struct mariadb_dialect *mariadb_steps_dialect(const struct txn_branch *b);
 /* `sql` is the text of `which` in that dialect. */
 void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum mariadb_sql which,
                         const char *sql);

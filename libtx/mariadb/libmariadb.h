@@ -1,7 +1,7 @@
-/* adapter: direct branches on the application's libmariadb connections. libtx_mariadb.h has the public
+/* libmariadb: direct branches on the application's libmariadb connections. libtx_mariadb.h has the public
  * functions. */
-#ifndef ASSENT_LIBTX_MARIADB_ADAPTER_H
-#define ASSENT_LIBTX_MARIADB_ADAPTER_H
+#ifndef ASSENT_LIBTX_MARIADB_LIBMARIADB_H
+#define ASSENT_LIBTX_MARIADB_LIBMARIADB_H
 
 #include "libtx/libtx_mariadb.h"
 

@@ -1,16 +1,16 @@
-/* caller_fate: rolls back a branch of the caller's own driver, and finds out whether the application has ended
+/* steps_fate: rolls back a branch of the caller's own driver, and finds out whether the application has ended
  * it first. With TX_TAGS the command tags show how it did that, and otherwise the marker does (guard.h). */
-#include "libtx/postgresql/caller_internal.h"
+#include "libtx/postgresql/steps_internal.h"
 
 /* Without TX_TAGS some results may be missing, so only those count that prove something by themselves. */
 void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
 {
-    struct caller_memory *m;
+    struct steps_memory *m;
     bool is_complete;
 
     if (conn == NULL || conn->kind != &pg_conn_kind)
         return;
-    m = (struct caller_memory *)conn->memory;
+    m = (struct steps_memory *)conn->memory;
     is_complete = (conn->abilities & TX_TAGS) != 0;
     if (tag != NULL) {
         m->has_noted_tag = true;
@@ -28,10 +28,10 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
 }
 
 /* Adds what the tags show to what the guard has found. */
-static void caller_consult_tags(struct txn_branch *b, enum pg_block status)
+static void steps_consult_tags(struct txn_branch *b, enum pg_block status)
 {
-    struct caller_link *l = b->link;
-    enum pg_fate fate = pg_track_fate(&caller_memory(b)->track, status);
+    struct steps_link *l = b->link;
+    enum pg_fate fate = pg_track_fate(&steps_memory(b)->track, status);
 
     if (l->has_begun && l->found != FOUND_HELD && fate != PG_HELD && fate != PG_DOUBTFUL)
         l->found = FOUND_LEFT;
@@ -39,30 +39,30 @@ static void caller_consult_tags(struct txn_branch *b, enum pg_block status)
 
 /* Returns how the connection has left the branch. A statement may be in flight after a ROLLBACK, so that is
  * never harmless. */
-static enum pg_fate caller_fate_by_tags(const struct txn_branch *b)
+static enum pg_fate steps_fate_by_tags(const struct txn_branch *b)
 {
-    enum pg_fate fate = pg_track_fate(&caller_memory(b)->track, BLOCK_NONE);
+    enum pg_fate fate = pg_track_fate(&steps_memory(b)->track, BLOCK_NONE);
 
-    if (!caller_can(b, TX_TAGS))
+    if (!steps_can(b, TX_TAGS))
         return PG_UNKNOWN;
     return fate == PG_ROLLED_BACK ? PG_OVERRUN : fate;
 }
 
-void caller_roll_back(struct txn_branch *b)
+void steps_roll_back(struct txn_branch *b)
 {
-    const struct caller_link *l = b->link;
+    const struct steps_link *l = b->link;
     char sql[CONN_SQL_SIZE];
 
-    caller_consult_tags(b, l->found == FOUND_FAILED ? BLOCK_FAILED : BLOCK_OPEN);
-    if (caller_can(b, TX_TAGS) && l->found != FOUND_NOTHING)
-        caller_send(b, STAGE_ROLLBACK, TX_SCRIPT, "ROLLBACK");
-    else if (guard_rollback_sql(l->gid, caller_adopts(b), l->found, sql))
-        caller_send(b, STAGE_ROLLBACK, TX_SCRIPT, sql);
+    steps_consult_tags(b, l->found == FOUND_FAILED ? BLOCK_FAILED : BLOCK_OPEN);
+    if (steps_can(b, TX_TAGS) && l->found != FOUND_NOTHING)
+        steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, "ROLLBACK");
+    else if (guard_rollback_sql(l->gid, steps_adopts(b), l->found, sql))
+        steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, sql);
     else
-        caller_send(b, STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
+        steps_send(b, STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
 }
 
-static void caller_explain_fate(struct txn_branch *b, enum pg_fate fate)
+static void steps_explain_fate(struct txn_branch *b, enum pg_fate fate)
 {
     if (fate == PG_UNKNOWN)
         err_set(
@@ -74,52 +74,52 @@ static void caller_explain_fate(struct txn_branch *b, enum pg_fate fate)
         pg_branch_explain_fate(b, fate);
 }
 
-void caller_explain_loss(struct txn_branch *b)
+void steps_explain_loss(struct txn_branch *b)
 {
-    const struct caller_link *l = b->link;
+    const struct steps_link *l = b->link;
 
-    if (l->found != FOUND_FAILED) /* otherwise caller_roll_back() has consulted them, with a known status */
-        caller_consult_tags(b, BLOCK_UNKNOWN);
+    if (l->found != FOUND_FAILED) /* otherwise steps_roll_back() has consulted them, with a known status */
+        steps_consult_tags(b, BLOCK_UNKNOWN);
     if (l->found == FOUND_LEFT)
-        caller_explain_fate(b, caller_fate_by_tags(b));
+        steps_explain_fate(b, steps_fate_by_tags(b));
 }
 
 /* A connection on which the rollback fails must be closed, so that the server rolls back. */
-static void caller_lose_rollback(struct txn_branch *b)
+static void steps_lose_rollback(struct txn_branch *b)
 {
     conn_close(b);
-    caller_explain_loss(b);
-    caller_end(b, ANSWER_LOST);
+    steps_explain_loss(b);
+    steps_end(b, ANSWER_LOST);
 }
 
-void caller_take_rollback(struct txn_branch *b, const struct conn_reply *reply)
+void steps_take_rollback(struct txn_branch *b, const struct conn_reply *reply)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
     enum guard_finding found =
         reply->kind == TX_REPLY_ERROR ? guard_read_error(reply->sqlstate) : FOUND_NOTHING;
 
     if (reply->kind == TX_REPLY_OK && l->found == FOUND_LEFT && l->has_begun) {
-        caller_explain_fate(b, caller_can(b, TX_TAGS) ? caller_fate_by_tags(b) : PG_OVERRUN);
-        caller_end(b, ANSWER_NO);
+        steps_explain_fate(b, steps_can(b, TX_TAGS) ? steps_fate_by_tags(b) : PG_OVERRUN);
+        steps_end(b, ANSWER_NO);
     } else if (reply->kind == TX_REPLY_OK) {
-        caller_end(b, ANSWER_YES);
+        steps_end(b, ANSWER_YES);
     } else if (l->stage == STAGE_GUARDED_ROLLBACK && (found == FOUND_LEFT || found == FOUND_FAILED)) {
         l->found = found;
-        caller_roll_back(b);
+        steps_roll_back(b);
     } else if (found == FOUND_LEFT) {
         l->found = found;
-        caller_send(b, STAGE_FATE, TX_QUERY, guard_fate_sql);
+        steps_send(b, STAGE_FATE, TX_QUERY, guard_fate_sql);
     } else {
-        caller_lose_rollback(b);
+        steps_lose_rollback(b);
     }
 }
 
-void caller_take_fate(struct txn_branch *b, const struct conn_reply *reply)
+void steps_take_fate(struct txn_branch *b, const struct conn_reply *reply)
 {
     if (reply->kind != TX_REPLY_OK) {
-        caller_lose_rollback(b);
+        steps_lose_rollback(b);
         return;
     }
-    caller_explain_fate(b, guard_read_fate(((const struct caller_link *)b->link)->gid, reply->text));
-    caller_end(b, ANSWER_NO);
+    steps_explain_fate(b, guard_read_fate(((const struct steps_link *)b->link)->gid, reply->text));
+    steps_end(b, ANSWER_NO);
 }

@@ -1,7 +1,7 @@
-/* adapter: see adapter.h. It executes the statements of branch.h on the handle, and adds what only the handle
- * knows. It opens a second connection itself to cancel a statement or to look up a lost commit, so it needs no
- * agent for that. */
-#include "libtx/mariadb/adapter.h"
+/* libmariadb: see libmariadb.h. It executes the statements of branch.h on the handle, and adds what only the
+ * handle knows. It opens a second connection itself to cancel a statement or to look up a lost commit, so it
+ * needs no agent for that. */
+#include "libtx/mariadb/libmariadb.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,14 +1,14 @@
-/* caller_internal: the state that caller.c and caller_fate.c share. */
-#ifndef ASSENT_LIBTX_POSTGRESQL_CALLER_INTERNAL_H
-#define ASSENT_LIBTX_POSTGRESQL_CALLER_INTERNAL_H
+/* steps_internal: the state that steps.c and steps_fate.c share. */
+#ifndef ASSENT_LIBTX_POSTGRESQL_STEPS_INTERNAL_H
+#define ASSENT_LIBTX_POSTGRESQL_STEPS_INTERNAL_H
 
-#include "libtx/postgresql/caller.h"
 #include "libtx/postgresql/guard.h"
+#include "libtx/postgresql/steps.h"
 #include "libtx/postgresql/track.h"
 #include "libtx/postgresql/vote_cache.h"
 #include "libtx/txn/delegation.h"
 
-enum caller_stage {
+enum steps_stage {
     STAGE_OVER,    /* b->answer is set */
     STAGE_SESSION, /* OP_BEGIN asks which session the connection leads to */
     STAGE_BEGIN,
@@ -25,7 +25,7 @@ enum caller_stage {
 };
 
 /* What a tx_conn remembers. */
-struct caller_memory {
+struct steps_memory {
     struct pg_session session;
     struct pg_system system;
     int version;
@@ -34,10 +34,10 @@ struct caller_memory {
     struct pg_track track; /* of the present branch, from tx_conn_note_result() */
 };
 
-struct caller_link {
+struct steps_link {
     struct pg_branch branch; /* must be first */
     const struct txn_branch *owner;
-    enum caller_stage stage;
+    enum steps_stage stage;
     uint64_t deadline_ms;
     bool has_begun;             /* the begin script has succeeded */
     bool has_delegation_failed; /* the branch's cause has that delegation's error */
@@ -50,42 +50,42 @@ struct caller_link {
     struct delegation delegation;
 };
 
-static inline struct caller_memory *caller_memory(const struct txn_branch *b)
+static inline struct steps_memory *steps_memory(const struct txn_branch *b)
 {
-    return (struct caller_memory *)b->exchange->conn->memory;
+    return (struct steps_memory *)b->exchange->conn->memory;
 }
 
-static inline bool caller_can(const struct txn_branch *b, enum tx_ability ability)
+static inline bool steps_can(const struct txn_branch *b, enum tx_ability ability)
 {
     return (b->exchange->conn->abilities & ability) != 0;
 }
 
-static inline bool caller_adopts(const struct txn_branch *b)
+static inline bool steps_adopts(const struct txn_branch *b)
 {
     return (b->exchange->flags & TXN_ADOPT) != 0;
 }
 
-static inline void caller_send(struct txn_branch *b, enum caller_stage stage, enum tx_action action,
-                               const char *sql)
+static inline void steps_send(struct txn_branch *b, enum steps_stage stage, enum tx_action action,
+                              const char *sql)
 {
-    ((struct caller_link *)b->link)->stage = stage;
+    ((struct steps_link *)b->link)->stage = stage;
     conn_send(b, action, sql);
 }
 
-static inline void caller_end(struct txn_branch *b, enum branch_answer answer)
+static inline void steps_end(struct txn_branch *b, enum branch_answer answer)
 {
-    ((struct caller_link *)b->link)->stage = STAGE_OVER;
+    ((struct steps_link *)b->link)->stage = STAGE_OVER;
     b->answer = answer;
 }
 
-/* caller_fate.c */
+/* steps_fate.c */
 
 /* Starts OP_ROLLBACK, and takes the replies of its stages. */
-void caller_roll_back(struct txn_branch *b);
-void caller_take_rollback(struct txn_branch *b, const struct conn_reply *reply);
-void caller_take_fate(struct txn_branch *b, const struct conn_reply *reply);
+void steps_roll_back(struct txn_branch *b);
+void steps_take_rollback(struct txn_branch *b, const struct conn_reply *reply);
+void steps_take_fate(struct txn_branch *b, const struct conn_reply *reply);
 /* Call it when the connection is lost inside the branch. Replaces b->cause if the application may have
  * committed something. */
-void caller_explain_loss(struct txn_branch *b);
+void steps_explain_loss(struct txn_branch *b);
 
 #endif

@@ -1,6 +1,6 @@
-/* caller: see caller.h. It passes the statements of branch.h to the caller. The resource's agent does what
+/* steps: see steps.h. It passes the statements of branch.h to the caller. The resource's agent does what
  * needs a second connection. */
-#include "libtx/mariadb/caller.h"
+#include "libtx/mariadb/steps.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +20,7 @@ enum { WRITERS_IN_A_ROW = 2 };
 /* Some pools reset a session after each use. So if a short begin has failed, this many branches do not try. */
 enum { FULL_BEGINS = 8 };
 
-struct mariadb_caller {
+struct mariadb_steps {
     struct mariadb_branch branch;
     struct mariadb_call call;        /* SQL_NONE: the operation ended without asking the server */
     struct txn_branch *owner;        /* for the thread that cancels */
@@ -42,20 +42,20 @@ _Static_assert((int)MARIADB_SQL_SIZE <= (int)CONN_SQL_SIZE, "a statement fits in
 
 /* Requests and replies */
 
-static struct mariadb_memory *mariadb_caller_memory(const struct txn_branch *b)
+static struct mariadb_memory *mariadb_steps_memory(const struct txn_branch *b)
 {
     return (struct mariadb_memory *)b->exchange->conn->memory;
 }
 
-static bool mariadb_caller_may_be_mysql(const struct txn_branch *b)
+static bool mariadb_steps_may_be_mysql(const struct txn_branch *b)
 {
     return b->exchange->conn != NULL && b->exchange->conn->kind == &mysql_conn_kind;
 }
 
-const struct mariadb_dialect *mariadb_caller_dialect(const struct txn_branch *b)
+const struct mariadb_dialect *mariadb_steps_dialect(const struct txn_branch *b)
 {
     const struct mariadb_dialect *d =
-        mariadb_caller_may_be_mysql(b) ? mariadb_caller_memory(b)->dialect : &dialect_mariadb;
+        mariadb_steps_may_be_mysql(b) ? mariadb_steps_memory(b)->dialect : &dialect_mariadb;
 
     return d != NULL ? d : &dialect_mysql;
 }
@@ -63,15 +63,15 @@ const struct mariadb_dialect *mariadb_caller_dialect(const struct txn_branch *b)
 void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum mariadb_sql which,
                         const char *sql)
 {
-    call->dialect = mariadb_caller_dialect(b);
+    call->dialect = mariadb_steps_dialect(b);
     call->sent = which;
     mariadb_script_init(&call->script, call->dialect, sql);
     conn_send(b, TX_QUERY, mariadb_script_take(&call->script));
 }
 
-static void mariadb_caller_send(struct txn_branch *b, enum mariadb_sql which)
+static void mariadb_steps_send(struct txn_branch *b, enum mariadb_sql which)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
     char sql[MARIADB_SQL_SIZE];
 
     l->call.sent = which;
@@ -83,7 +83,7 @@ static void mariadb_caller_send(struct txn_branch *b, enum mariadb_sql which)
 
 /* The protocol has 16 bits for an error's number. Drivers give their own errors no number, a negative one, or
  * one from the ranges of the client libraries: 2000 to 2999, and 5000 to 5999. */
-static bool mariadb_caller_is_server_error(unsigned number)
+static bool mariadb_steps_is_server_error(unsigned number)
 {
     return number >= 1000 && number <= UINT16_MAX && number / 1000 != 2 && number / 1000 != 5;
 }
@@ -107,7 +107,7 @@ bool mariadb_call_step(struct txn_branch *b, struct mariadb_call *call, struct m
         snprintf(r->text, sizeof r->text, "the reply \"%.40s\" is not the statement's value", reply->text);
         return true;
     }
-    r->error = reply->kind == TX_REPLY_ERROR && mariadb_caller_is_server_error(reply->number)
+    r->error = reply->kind == TX_REPLY_ERROR && mariadb_steps_is_server_error(reply->number)
                    ? reply->number
                    : MARIADB_CONNECTION_LOST;
     snprintf(r->text, sizeof r->text, "%.*s", (int)sizeof r->text - 1, reply->text);
@@ -121,17 +121,17 @@ bool mariadb_call_step(struct txn_branch *b, struct mariadb_call *call, struct m
 
 /* OP_BEGIN */
 
-static bool mariadb_caller_announces(const struct tx_conn *conn)
+static bool mariadb_steps_announces(const struct tx_conn *conn)
 {
     return (conn->abilities & TX_ANNOUNCES) != 0 && (conn->abilities & TX_RAISES_ERRORS) != 0;
 }
 
 /* Returns the operation's first statement. */
-static enum mariadb_sql mariadb_caller_begin(struct txn_branch *b)
+static enum mariadb_sql mariadb_steps_begin(struct txn_branch *b)
 {
     const struct tx_conn *conn = b->exchange->conn;
-    const struct mariadb_memory *memory = mariadb_caller_memory(b);
-    struct mariadb_caller *l = b->link;
+    const struct mariadb_memory *memory = mariadb_steps_memory(b);
+    struct mariadb_steps *l = b->link;
     enum mariadb_sql first;
 
     l->branch.facts.for_any_driver = true;
@@ -139,16 +139,16 @@ static enum mariadb_sql mariadb_caller_begin(struct txn_branch *b)
     l->branch.facts.allows_undo = (conn->abilities & TX_RAISES_ERRORS) != 0;
     if (memory->full_begins_left == 0)
         l->branch.facts.session = memory->session;
-    first = mariadb_begin_start(b, mariadb_caller_dialect(b),
-                                mariadb_caller_announces(conn) && memory->writers_missing == 0);
-    return mariadb_caller_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
+    first = mariadb_begin_start(b, mariadb_steps_dialect(b),
+                                mariadb_steps_announces(conn) && memory->writers_missing == 0);
+    return mariadb_steps_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
 }
 
 /* Until its first statement, the branch counts as one that does not begin with a write. */
-static void mariadb_caller_remember(struct txn_branch *b)
+static void mariadb_steps_remember(struct txn_branch *b)
 {
-    struct mariadb_memory *memory = mariadb_caller_memory(b);
-    struct mariadb_caller *l = b->link;
+    struct mariadb_memory *memory = mariadb_steps_memory(b);
+    struct mariadb_steps *l = b->link;
 
     memory->session = l->branch.facts.session;
     if (l->call.sent == SQL_LEARN)
@@ -159,26 +159,25 @@ static void mariadb_caller_remember(struct txn_branch *b)
     memory->writers_missing = WRITERS_IN_A_ROW;
 }
 
-static int mariadb_caller_check_version(const struct mariadb_dialect *d, const char *version,
-                                        struct tx_error *e)
+static int mariadb_steps_check_version(const struct mariadb_dialect *d, const char *version, struct tx_error *e)
 {
     return mariadb_begin_check_server(d, mariadb_dialect_parse_version(version), version, e);
 }
 
-static int mariadb_caller_learn_dialect(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
+static int mariadb_steps_learn_dialect(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
 {
     const struct mariadb_dialect *d = mariadb_dialect_of_version(r->column[0]);
 
     if (r->error != 0)
         return mariadb_begin_finish(b, SQL_VERSION, r, e);
-    if (mariadb_caller_check_version(d, r->column[0], e) != TX_OK)
+    if (mariadb_steps_check_version(d, r->column[0], e) != TX_OK)
         return TX_EINVAL;
-    mariadb_caller_memory(b)->dialect = d;
+    mariadb_steps_memory(b)->dialect = d;
     return TX_OK;
 }
 
 /* Without compound statements only XA START itself notices an open transaction. */
-static bool mariadb_caller_was_not_idle(const struct mariadb_call *call, const struct mariadb_reply *r)
+static bool mariadb_steps_was_not_idle(const struct mariadb_call *call, const struct mariadb_reply *r)
 {
     if (call->dialect->has_compounds)
         return r->error == MARIADB_NOT_IDLE;
@@ -186,27 +185,27 @@ static bool mariadb_caller_was_not_idle(const struct mariadb_call *call, const s
 }
 
 /* Only MariaDB can parse a compound statement, so its version need not have that name. */
-static int mariadb_caller_check_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
+static int mariadb_steps_check_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
 {
-    const struct mariadb_caller *l = b->link;
+    const struct mariadb_steps *l = b->link;
 
-    if (r->error == MARIADB_SYNTAX_ERROR && !mariadb_caller_may_be_mysql(b))
+    if (r->error == MARIADB_SYNTAX_ERROR && !mariadb_steps_may_be_mysql(b))
         return err_set(e, TX_EINVAL,
                        "the server is MySQL, or older than MariaDB %s; for MySQL, give tx_conn_new() the kind "
                        "TX_MYSQL",
                        dialect_mariadb.oldest_text);
-    if (mariadb_begin_check_idle(mariadb_caller_was_not_idle(&l->call, r), e) != TX_OK)
+    if (mariadb_begin_check_idle(mariadb_steps_was_not_idle(&l->call, r), e) != TX_OK)
         return TX_EINVAL;
     if (r->error == 0 && (l->call.sent == SQL_BEGIN || l->call.sent == SQL_LEARN) &&
-        mariadb_caller_check_version(l->call.dialect, r->column[BEGUN_VERSION], e) != TX_OK)
+        mariadb_steps_check_version(l->call.dialect, r->column[BEGUN_VERSION], e) != TX_OK)
         return TX_EINVAL;
     return mariadb_begin_finish(b, l->call.sent, r, e);
 }
 
 /* Takes the reply to SQL_VERSION, or to a statement of begin.h. Returns the statement that must follow. */
-static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const struct mariadb_reply *r)
+static enum mariadb_sql mariadb_steps_take_begin(struct txn_branch *b, const struct mariadb_reply *r)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
     bool has_tried = l->call.sent != SQL_VERSION;
     enum mariadb_sql next = mariadb_begin_continue(l->call.sent, r);
     const struct mariadb_session_facts *session = &l->branch.facts.session;
@@ -220,17 +219,17 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
         b->answer = ANSWER_LOST;
         return SQL_NONE;
     }
-    if ((has_tried ? mariadb_caller_check_begin(b, r, &e) : mariadb_caller_learn_dialect(b, r, &e)) != TX_OK) {
+    if ((has_tried ? mariadb_steps_check_begin(b, r, &e) : mariadb_steps_learn_dialect(b, r, &e)) != TX_OK) {
         bool may_have_begun =
-            r->is_midway || (r->error != MARIADB_SYNTAX_ERROR && !mariadb_caller_was_not_idle(&l->call, r));
+            r->is_midway || (r->error != MARIADB_SYNTAX_ERROR && !mariadb_steps_was_not_idle(&l->call, r));
 
         err_set(&b->cause, TX_ESTATEMENT, "%s: %s: %s", b->resource, branch_op_text(OP_BEGIN), e.msg);
         b->answer = ANSWER_NO;
         return has_tried && may_have_begun ? SQL_END_AND_ROLLBACK : SQL_NONE;
     }
     if (!has_tried)
-        return mariadb_caller_begin(b);
-    mariadb_caller_remember(b);
+        return mariadb_steps_begin(b);
+    mariadb_steps_remember(b);
     l->owner = b;
     l->target = (struct delegation_target){
         .identity = session->identity, .backend = session->thread, .stamp = session->stamp};
@@ -240,7 +239,7 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
 }
 
 /* Takes the reply to the rollback after a refusal. XA END finds no branch if XA START had failed. */
-static enum mariadb_sql mariadb_caller_take_undo(struct txn_branch *b, const struct mariadb_reply *r)
+static enum mariadb_sql mariadb_steps_take_undo(struct txn_branch *b, const struct mariadb_reply *r)
 {
     if (r->error != 0 && r->error != MARIADB_NOTA && r->error != MARIADB_RMFAIL)
         conn_close(b);
@@ -249,21 +248,21 @@ static enum mariadb_sql mariadb_caller_take_undo(struct txn_branch *b, const str
 
 /* A branch whose first statement is a write counts as a writer, whether or not its begin read the counters.
  * So the result does not depend on what libtx expected. */
-static enum mariadb_sql mariadb_caller_take_first(const struct txn_branch *b, const char *sql)
+static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, const char *sql)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
 
     l->branch.has_statement = true;
     l->branch.is_writer = sql != NULL && mariadb_statement_is_write(sql);
     if (l->branch.is_writer)
-        mariadb_caller_memory(b)->writers_missing = l->writers_missing;
+        mariadb_steps_memory(b)->writers_missing = l->writers_missing;
     return l->branch.is_writer || !l->branch.facts.is_uncounted ? SQL_NONE : SQL_STORE_WRITES;
 }
 
 const char *tx_conn_announce(tx_conn *conn, const char *sql)
 {
     enum mariadb_sql first = SQL_NONE;
-    struct mariadb_caller *l;
+    struct mariadb_steps *l;
 
     if (conn == NULL || conn->kind->driver != mariadb_conn_kind.driver || conn->branch == NULL ||
         conn->snapshot != NULL || (conn->abilities & TX_RAISES_ERRORS) == 0)
@@ -271,8 +270,8 @@ const char *tx_conn_announce(tx_conn *conn, const char *sql)
     l = conn->branch->link;
     if (l->owner == NULL || l->is_ending || l->branch.must_compare)
         return NULL;
-    if (!l->branch.has_statement && mariadb_caller_announces(conn))
-        first = mariadb_caller_take_first(conn->branch, sql);
+    if (!l->branch.has_statement && mariadb_steps_announces(conn))
+        first = mariadb_steps_take_first(conn->branch, sql);
     if (first == SQL_NONE && (sql == NULL || mariadb_statement_may_hide_rollback(sql))) {
         l->branch.must_compare = true;
         first = SQL_STORE_ROLLBACKS;
@@ -285,9 +284,9 @@ const char *tx_conn_announce(tx_conn *conn, const char *sql)
 
 /* OP_STATUS */
 
-static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer answer)
+static void mariadb_steps_take_status(struct txn_branch *b, enum branch_answer answer)
 {
-    const struct mariadb_caller *l = b->link;
+    const struct mariadb_steps *l = b->link;
     const struct tx_error lost = b->cause;
 
     mariadb_branch_take_status(b, answer);
@@ -297,7 +296,7 @@ static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer 
 
 /* The operations of struct branch_driver */
 
-static bool mariadb_caller_ready(struct txn_branch *b)
+static bool mariadb_steps_ready(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
 
@@ -306,55 +305,55 @@ static bool mariadb_caller_ready(struct txn_branch *b)
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 
-static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+static void mariadb_steps_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
 
     l->is_ending = op != OP_BEGIN;
     if (op == OP_BEGIN) {
-        mariadb_caller_send(b, mariadb_caller_begin(b));
+        mariadb_steps_send(b, mariadb_steps_begin(b));
     } else if (op == OP_STATUS) {
         delegation_start(&l->delegation, b, DELEGATION_LOOK_UP, &l->target, deadline_ms);
     } else {
-        mariadb_caller_send(b, mariadb_branch_start(b, op));
+        mariadb_steps_send(b, mariadb_branch_start(b, op));
     }
 }
 
 /* Returns the statement that must follow. SQL_NONE: the operation has its answer. */
-static enum mariadb_sql mariadb_caller_take_reply(struct txn_branch *b, struct mariadb_reply *r)
+static enum mariadb_sql mariadb_steps_take_reply(struct txn_branch *b, struct mariadb_reply *r)
 {
-    const struct mariadb_caller *l = b->link;
+    const struct mariadb_steps *l = b->link;
     enum mariadb_sql next;
 
     if (b->op == OP_BEGIN)
-        return l->call.sent == SQL_END_AND_ROLLBACK ? mariadb_caller_take_undo(b, r)
-                                                    : mariadb_caller_take_begin(b, r);
+        return l->call.sent == SQL_END_AND_ROLLBACK ? mariadb_steps_take_undo(b, r)
+                                                    : mariadb_steps_take_begin(b, r);
     next = mariadb_branch_continue(b, r);
     if (next == SQL_NONE && mariadb_branch_finish(b, r))
         conn_close(b);
     return next;
 }
 
-static bool mariadb_caller_step(struct txn_branch *b)
+static bool mariadb_steps_step(struct txn_branch *b)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
     enum branch_answer answer;
     struct mariadb_reply r;
 
     if (b->op == OP_STATUS) {
         if (!delegation_step(&l->delegation, &answer))
             return false;
-        mariadb_caller_take_status(b, answer);
+        mariadb_steps_take_status(b, answer);
         return true;
     }
     while (l->call.sent != SQL_NONE && mariadb_call_step(b, &l->call, &r))
-        mariadb_caller_send(b, mariadb_caller_take_reply(b, &r));
+        mariadb_steps_send(b, mariadb_steps_take_reply(b, &r));
     return l->call.sent == SQL_NONE;
 }
 
-static size_t mariadb_caller_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+static size_t mariadb_steps_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
-    const struct mariadb_caller *l = b->link;
+    const struct mariadb_steps *l = b->link;
 
     (void)fd;
     if (b->op == OP_STATUS)
@@ -362,59 +361,59 @@ static size_t mariadb_caller_wants(struct txn_branch *b, struct pollfd *fd, uint
     return 0;
 }
 
-static void mariadb_caller_abandon(struct txn_branch *b)
+static void mariadb_steps_abandon(struct txn_branch *b)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
     struct mariadb_reply r = {.error = MARIADB_CONNECTION_LOST};
 
     if (b->op == OP_STATUS) {
         delegation_end(&l->delegation);
-        mariadb_caller_take_status(b, ANSWER_LOST);
+        mariadb_steps_take_status(b, ANSWER_LOST);
         return;
     }
     if (l->call.sent == SQL_NONE)
         return;
     conn_close(b);
     if (b->op == OP_BEGIN) {
-        (void)mariadb_caller_step(b);
+        (void)mariadb_steps_step(b);
         return;
     }
     (void)mariadb_call_step(b, &l->call, &r);
     mariadb_branch_abandon(b, &r);
 }
 
-static void mariadb_caller_release(struct txn_branch *b)
+static void mariadb_steps_release(struct txn_branch *b)
 {
-    struct mariadb_caller *l = b->link;
+    struct mariadb_steps *l = b->link;
 
     delegation_end(&l->delegation);
     free(l);
 }
 
-static void mariadb_caller_cancel(void *link, uint64_t statement)
+static void mariadb_steps_cancel(void *link, uint64_t statement)
 {
-    const struct mariadb_caller *l = link;
+    const struct mariadb_steps *l = link;
 
     delegation_cancel(l->owner, &l->target, statement);
 }
 
-static const struct branch_driver mariadb_caller_driver = {
-    .ready = mariadb_caller_ready,
-    .start = mariadb_caller_start,
-    .step = mariadb_caller_step,
-    .wants = mariadb_caller_wants,
-    .abandon = mariadb_caller_abandon,
-    .release = mariadb_caller_release,
+static const struct branch_driver mariadb_steps_driver = {
+    .ready = mariadb_steps_ready,
+    .start = mariadb_steps_start,
+    .step = mariadb_steps_step,
+    .wants = mariadb_steps_wants,
+    .abandon = mariadb_steps_abandon,
+    .release = mariadb_steps_release,
     .leave = conn_close,
     .identity = mariadb_branch_identity,
-    .cancel = mariadb_caller_cancel,
+    .cancel = mariadb_steps_cancel,
 };
 
-const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_caller_driver,
-                                            .link_size = sizeof(struct mariadb_caller),
+const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_steps_driver,
+                                            .link_size = sizeof(struct mariadb_steps),
                                             .memory_size = sizeof(struct mariadb_memory),
-                                            .snapshot = &mariadb_snapshot_caller};
-const struct conn_kind mysql_conn_kind = {.driver = &mariadb_caller_driver,
-                                          .link_size = sizeof(struct mariadb_caller),
+                                            .snapshot = &mariadb_snapshot_steps};
+const struct conn_kind mysql_conn_kind = {.driver = &mariadb_steps_driver,
+                                          .link_size = sizeof(struct mariadb_steps),
                                           .memory_size = sizeof(struct mariadb_memory),
-                                          .snapshot = &mariadb_snapshot_caller};
+                                          .snapshot = &mariadb_snapshot_steps};

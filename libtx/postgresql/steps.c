@@ -1,13 +1,13 @@
-/* caller: see caller.h. It turns each command of branch.h into guarded requests (guard.h), and their replies
+/* steps: see steps.h. It turns each command of branch.h into guarded requests (guard.h), and their replies
  * into the response that libpq would have given. An operation can take several requests; each has a stage. */
-#include "libtx/postgresql/caller.h"
+#include "libtx/postgresql/steps.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "libtx/postgresql/caller_internal.h"
+#include "libtx/postgresql/steps_internal.h"
 
 /* How long the agent may take to confirm a PREPARE that raised a warning. Either the standby is down, or the
  * warning came from a trigger and the confirmation is immediate. */
@@ -17,7 +17,7 @@ enum { WARNED_CONFIRM_MS = 2000 };
 
 /* Returns whether the reply leaves open what the server did. Drivers report the server's last words as an
  * ordinary error. Their own errors have no SQLSTATE, or one of the classes 00 to 02, which mean success. */
-static bool caller_is_lost(const struct conn_reply *reply)
+static bool steps_is_lost(const struct conn_reply *reply)
 {
     static const char *const unclear[] = {"00", "01", "02", "08", "25P03", "25P04", "53100", "57P", "58", "XX"};
     bool is_lost = reply->kind == TX_REPLY_LOST;
@@ -29,12 +29,12 @@ static bool caller_is_lost(const struct conn_reply *reply)
     return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
 }
 
-static bool caller_sends_statement(enum caller_stage stage)
+static bool steps_sends_statement(enum steps_stage stage)
 {
     return stage == STAGE_COMMAND || stage == STAGE_CACHED_VOTE;
 }
 
-static bool caller_is_staged(const struct txn_branch *b)
+static bool steps_is_staged(const struct txn_branch *b)
 {
     return b->op == OP_PREPARE && b->session != NULL;
 }
@@ -43,27 +43,27 @@ static bool caller_is_staged(const struct txn_branch *b)
  * meanwhile; if it then logs the statement's duration, the error follows the command tag, and drivers report
  * only the error. And a server that cannot write its log ends with the SQLSTATE of the system's error. That
  * matters for a PREPARE only if it is staged, because recovery would then commit (parallel_commit.h). */
-static bool caller_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
+static bool steps_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
 {
     const char *code = reply->sqlstate;
-    enum caller_stage stage = ((const struct caller_link *)b->link)->stage;
+    enum steps_stage stage = ((const struct steps_link *)b->link)->stage;
     bool ends_branch = b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY;
     bool may_be_crash = strncmp(code, "53", 2) == 0 || strcmp(code, "42501") == 0 || strcmp(code, "42809") == 0;
 
     /* The driver may have repeated a PREPARE that had succeeded. */
     if (strstr(reply->text, GUARD_MOVED) != NULL)
         return true;
-    return ends_branch && caller_sends_statement(stage) &&
-           (strcmp(code, "57014") == 0 || (may_be_crash && (b->op == OP_COMMIT || caller_is_staged(b))));
+    return ends_branch && steps_sends_statement(stage) &&
+           (strcmp(code, "57014") == 0 || (may_be_crash && (b->op == OP_COMMIT || steps_is_staged(b))));
 }
 
-bool pg_caller_read(const struct conn_reply *reply, bool has_row, struct pg_response *r)
+bool pg_steps_read(const struct conn_reply *reply, bool has_row, struct pg_response *r)
 {
     if (reply->kind == TX_REPLY_OK && (!has_row || guard_read_row(reply->text, r)))
         return true;
     r->rows = false;
     r->is_malformed = reply->kind == TX_REPLY_OK;
-    r->lost = r->is_malformed || caller_is_lost(reply);
+    r->lost = r->is_malformed || steps_is_lost(reply);
     if (reply->kind == TX_REPLY_ERROR)
         memcpy(r->sqlstate, reply->sqlstate, sizeof r->sqlstate);
     pg_first_line(r->text, sizeof r->text,
@@ -72,14 +72,14 @@ bool pg_caller_read(const struct conn_reply *reply, bool has_row, struct pg_resp
     return false;
 }
 
-/* Like pg_caller_read(), for the branch's response. Closes a lost connection. */
-static bool caller_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
+/* Like pg_steps_read(), for the branch's response. Closes a lost connection. */
+static bool steps_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
 {
-    struct pg_response *r = &((struct caller_link *)b->link)->response;
+    struct pg_response *r = &((struct steps_link *)b->link)->response;
 
-    if (pg_caller_read(reply, has_row, r))
+    if (pg_steps_read(reply, has_row, r))
         return true;
-    r->lost = r->lost || caller_may_hide_success(b, reply);
+    r->lost = r->lost || steps_may_hide_success(b, reply);
     if (r->lost)
         conn_close(b);
     return false;
@@ -89,33 +89,33 @@ static bool caller_read(struct txn_branch *b, const struct conn_reply *reply, bo
  * fix the isolation level. If the driver hides the pid, a pooler could go unnoticed. So each branch then asks
  * inside. */
 
-static void caller_ask_session(struct txn_branch *b)
+static void steps_ask_session(struct txn_branch *b)
 {
     char sql[CONN_SQL_SIZE];
 
     guard_row_sql(PG_SESSION_COLUMNS
                   ", pg_catalog.current_setting('server_version_num'), pg_catalog.pg_is_in_recovery()",
                   sql);
-    caller_send(b, STAGE_SESSION, TX_QUERY, sql);
+    steps_send(b, STAGE_SESSION, TX_QUERY, sql);
 }
 
-static void caller_send_begin(struct txn_branch *b)
+static void steps_send_begin(struct txn_branch *b)
 {
-    const struct caller_link *l = b->link;
+    const struct steps_link *l = b->link;
     unsigned flags = b->exchange->flags;
     char sql[CONN_SQL_SIZE];
 
     /* The session's query has fixed the isolation level of the driver's transaction, so begin a new one. */
     if (l->stage == STAGE_SESSION && (flags & TXN_BEGUN) != 0)
         flags &= ~(unsigned)TXN_IDLE;
-    guard_begin_sql(l->gid, flags, !caller_can(b, TX_TAGS), sql);
-    caller_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
+    guard_begin_sql(l->gid, flags, !steps_can(b, TX_TAGS), sql);
+    steps_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 
-static void caller_start_begin(struct txn_branch *b)
+static void steps_start_begin(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
-    struct caller_memory *m = caller_memory(b);
+    struct steps_link *l = b->link;
+    struct steps_memory *m = steps_memory(b);
     uint64_t pid = b->exchange->conn->backend;
 
     l->owner = b;
@@ -124,26 +124,26 @@ static void caller_start_begin(struct txn_branch *b)
     l->branch.hints = (struct pg_hints){.version = m->version, .pid = (int)pid, .uses_agent = true};
     l->target.backend = pid;
     if (pid != 0 && !m->session.is_known)
-        caller_ask_session(b);
+        steps_ask_session(b);
     else
-        caller_send_begin(b);
+        steps_send_begin(b);
 }
 
-static void caller_begun(struct txn_branch *b)
+static void steps_begun(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
-    const struct pg_session *session = &caller_memory(b)->session;
+    struct steps_link *l = b->link;
+    const struct pg_session *session = &steps_memory(b)->session;
 
     l->target.stamp = (uint64_t)session->start;
     if (session->is_pooled)
         l->target.backend = l->target.stamp = 0;
     pg_branch_list(b, session, (int)l->target.backend, l->branch.hints.is_recovering);
-    caller_end(b, ANSWER_YES);
+    steps_end(b, ANSWER_YES);
 }
 
-static void caller_refuse_begin(struct txn_branch *b)
+static void steps_refuse_begin(struct txn_branch *b)
 {
-    const struct pg_response *r = &((struct caller_link *)b->link)->response;
+    const struct pg_response *r = &((struct steps_link *)b->link)->response;
 
     if (strstr(r->text, GUARD_HAS_WORK) != NULL)
         branch_refuse(b, "begin: " GUARD_HAS_WORK
@@ -154,17 +154,17 @@ static void caller_refuse_begin(struct txn_branch *b)
     else
         pg_branch_explain(b, r);
     b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
-    caller_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
+    steps_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
 }
 
-static void caller_take_session(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_session(struct txn_branch *b, const struct conn_reply *reply)
 {
-    struct caller_link *l = b->link;
-    struct caller_memory *m = caller_memory(b);
+    struct steps_link *l = b->link;
+    struct steps_memory *m = steps_memory(b);
     const struct pg_response *r = &l->response;
 
-    if (!caller_read(b, reply, true)) {
-        caller_refuse_begin(b);
+    if (!steps_read(b, reply, true)) {
+        steps_refuse_begin(b);
         return;
     }
     m->version = l->branch.hints.version = (int)strtol(r->column[2], NULL, 10);
@@ -176,41 +176,40 @@ static void caller_take_session(struct txn_branch *b, const struct conn_reply *r
     if (pg_check_version(m->version, &b->cause) != TX_OK) {
         err_wrap(&b->cause, TX_ESTATEMENT, "%s: begin", b->resource);
         m->session.is_known = false;
-        caller_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
+        steps_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
     } else if (l->has_begun) {
-        caller_begun(b);
+        steps_begun(b);
     } else {
-        caller_send_begin(b);
+        steps_send_begin(b);
     }
 }
 
-static void caller_take_begin(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_begin(struct txn_branch *b, const struct conn_reply *reply)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
 
-    caller_memory(b)->track =
-        (struct pg_track){.fate = PG_HELD, .in_block = true, .savepoint = caller_adopts(b)};
-    l->has_begun = caller_read(b, reply, false);
+    steps_memory(b)->track = (struct pg_track){.fate = PG_HELD, .in_block = true, .savepoint = steps_adopts(b)};
+    l->has_begun = steps_read(b, reply, false);
     if (!l->has_begun)
-        caller_refuse_begin(b);
+        steps_refuse_begin(b);
     else if (l->target.backend == 0)
-        caller_ask_session(b);
+        steps_ask_session(b);
     else
-        caller_begun(b);
+        steps_begun(b);
 }
 
-static void caller_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply)
 {
     if (reply->kind != TX_REPLY_OK)
         conn_close(b);
-    caller_end(b, b->cause.code == TX_EIO ? ANSWER_LOST : ANSWER_NO);
+    steps_end(b, b->cause.code == TX_EIO ? ANSWER_LOST : ANSWER_NO);
 }
 
 /* Delegations to the agent */
 
-static void caller_start_delegation(struct txn_branch *b, enum delegation_kind kind, uint64_t deadline_ms)
+static void steps_start_delegation(struct txn_branch *b, enum delegation_kind kind, uint64_t deadline_ms)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
 
     l->target.identity = l->branch.identity;
     l->target.xid = l->branch.xid;
@@ -220,9 +219,9 @@ static void caller_start_delegation(struct txn_branch *b, enum delegation_kind k
     delegation_start(&l->delegation, b, kind, &l->target, deadline_ms);
 }
 
-static void caller_end_delegation(struct txn_branch *b, enum branch_answer answer)
+static void steps_end_delegation(struct txn_branch *b, enum branch_answer answer)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
     struct tx_error first;
 
     if (l->stage == STAGE_CONFIRM && answer != ANSWER_YES)
@@ -233,85 +232,85 @@ static void caller_end_delegation(struct txn_branch *b, enum branch_answer answe
     if (answer == ANSWER_LOST && !l->has_delegation_failed)
         err_set(&b->cause, first.code, "%s (%s)", first.msg, l->delegation.error.msg);
     l->has_delegation_failed = answer == ANSWER_LOST;
-    caller_end(b, answer);
+    steps_end(b, answer);
 }
 
 /* Commands */
 
 /* Returns whether the command runs inside the branch's transaction. */
-static bool caller_needs_guard(const struct txn_branch *b)
+static bool steps_needs_guard(const struct txn_branch *b)
 {
     return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
 /* Returns whether the command needs a value from a script that the driver cannot return as a row. */
-static bool caller_lacks_row(const struct txn_branch *b)
+static bool steps_lacks_row(const struct txn_branch *b)
 {
-    const struct pg_command *c = &((const struct caller_link *)b->link)->command;
+    const struct pg_command *c = &((const struct steps_link *)b->link)->command;
 
-    return *c->columns != '\0' && *c->statement != '\0' && !caller_can(b, TX_SCRIPT_VALUE);
+    return *c->columns != '\0' && *c->statement != '\0' && !steps_can(b, TX_SCRIPT_VALUE);
 }
 
 /* `prefix` is from vote_cache_take(), or "". */
-static void caller_send_guarded(struct txn_branch *b, const char *prefix)
+static void steps_send_guarded(struct txn_branch *b, const char *prefix)
 {
-    const struct caller_link *l = b->link;
+    const struct steps_link *l = b->link;
     const struct pg_command *c = &l->command;
     char guard[GUARD_SQL_SIZE], sql[CONN_SQL_SIZE];
 
-    guard_sql(l->gid, caller_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
+    guard_sql(l->gid, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
     if (*c->statement == '\0') {
-        caller_send(b, STAGE_COMMAND, TX_QUERY, guard);
-    } else if (!caller_lacks_row(b)) {
+        steps_send(b, STAGE_COMMAND, TX_QUERY, guard);
+    } else if (!steps_lacks_row(b)) {
         snprintf(sql, sizeof sql, "%s%s; %s", prefix, guard, c->statement);
-        caller_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
-    } else if (caller_can(b, TX_COPY_VALUE)) {
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
+    } else if (steps_can(b, TX_COPY_VALUE)) {
         snprintf(sql, sizeof sql, "COPY (%s) TO STDOUT; %s", guard, c->statement);
-        caller_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, sql);
     } else {
-        caller_send(b, STAGE_COLUMNS, TX_QUERY, guard);
+        steps_send(b, STAGE_COLUMNS, TX_QUERY, guard);
     }
 }
 
 /* Without tags, each DEALLOCATE ALL would cause a miss. A staged vote needs the full guard. */
-static bool caller_may_cache(const struct txn_branch *b)
+static bool steps_may_cache(const struct txn_branch *b)
 {
-    bool has_tags = caller_can(b, TX_TAGS) || caller_memory(b)->has_noted_tag;
+    bool has_tags = steps_can(b, TX_TAGS) || steps_memory(b)->has_noted_tag;
 
-    return caller_can(b, TX_SCRIPT_VALUE) && has_tags && !caller_is_staged(b);
+    return steps_can(b, TX_SCRIPT_VALUE) && has_tags && !steps_is_staged(b);
 }
 
-static void caller_send_command(struct txn_branch *b)
+static void steps_send_command(struct txn_branch *b)
 {
-    const struct pg_command *c = &((const struct caller_link *)b->link)->command;
+    const struct pg_command *c = &((const struct steps_link *)b->link)->command;
     char sql[VOTE_CACHE_SQL_SIZE];
 
-    if (!caller_needs_guard(b))
-        caller_send(b, STAGE_COMMAND, TX_SCRIPT, c->statement);
-    else if (caller_may_cache(b) && vote_cache_sql(&caller_memory(b)->vote_cache, b, c, true, sql))
-        caller_send(b, STAGE_CACHED_VOTE, TX_SCRIPT, sql);
+    if (!steps_needs_guard(b))
+        steps_send(b, STAGE_COMMAND, TX_SCRIPT, c->statement);
+    else if (steps_may_cache(b) && vote_cache_sql(&steps_memory(b)->vote_cache, b, c, true, sql))
+        steps_send(b, STAGE_CACHED_VOTE, TX_SCRIPT, sql);
     else
-        caller_send_guarded(b, "");
+        steps_send_guarded(b, "");
 }
 
-static void caller_take_response(struct txn_branch *b)
+static void steps_take_response(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
 
     pg_branch_take(b, &l->response);
     l->stage = STAGE_OVER;
 }
 
-static void caller_take_failure(struct txn_branch *b)
+static void steps_take_failure(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
-    bool was_guarded = caller_needs_guard(b) && !l->response.lost;
+    struct steps_link *l = b->link;
+    bool was_guarded = steps_needs_guard(b) && !l->response.lost;
 
-    caller_take_response(b);
+    steps_take_response(b);
     if (strstr(l->response.text, GUARD_MOVED) != NULL)
         branch_refuse(b, "prepare: " GUARD_MOVED "; enlist a new connection after each reconnect");
     if (l->response.lost && (b->op == OP_ASK || b->op == OP_PREPARE))
-        caller_explain_loss(b);
+        steps_explain_loss(b);
     if (!was_guarded)
         return;
     l->found = guard_read_error(l->response.sqlstate);
@@ -324,223 +323,223 @@ static void caller_take_failure(struct txn_branch *b)
         branch_refuse(b, GUARD_STRAYED "; finish all its statements first");
 }
 
-static void caller_take_columns(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_columns(struct txn_branch *b, const struct conn_reply *reply)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
 
-    if (!caller_read(b, reply, true)) {
-        caller_take_failure(b);
+    if (!steps_read(b, reply, true)) {
+        steps_take_failure(b);
         return;
     }
     l->command.columns[0] = '\0';
-    caller_send_command(b);
+    steps_send_command(b);
 }
 
 /* The server has a synchronous standby, and may have stopped waiting for it. A caller reports any warning, not
  * only that one. So a warning proves nothing, and the agent decides. */
-static void caller_check_standby(struct txn_branch *b, bool warned)
+static void steps_check_standby(struct txn_branch *b, bool warned)
 {
-    struct caller_link *l = b->link;
-    bool can_hear = caller_can(b, TX_WARNINGS);
+    struct steps_link *l = b->link;
+    bool can_hear = steps_can(b, TX_WARNINGS);
 
     if (b->op == OP_PREPARE && can_hear && !warned && l->command.shows_level && !b->is_pooled) {
-        caller_send(b, STAGE_SHOW, TX_QUERY, "SHOW synchronous_commit");
+        steps_send(b, STAGE_SHOW, TX_QUERY, "SHOW synchronous_commit");
         return;
     }
     l->response.early = warned && b->op == OP_COMMIT_PREPARED;
-    caller_take_response(b);
+    steps_take_response(b);
     if (b->op == OP_PREPARE && warned)
-        caller_start_delegation(b, DELEGATION_CONFIRM, MIN(l->deadline_ms, clock_now_ms() + WARNED_CONFIRM_MS));
+        steps_start_delegation(b, DELEGATION_CONFIRM, MIN(l->deadline_ms, clock_now_ms() + WARNED_CONFIRM_MS));
     else if (b->op != OP_COMMIT_PREPARED && (warned || !can_hear))
-        caller_start_delegation(b, DELEGATION_CONFIRM, l->deadline_ms);
+        steps_start_delegation(b, DELEGATION_CONFIRM, l->deadline_ms);
 }
 
-static void caller_take_command(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_command(struct txn_branch *b, const struct conn_reply *reply)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
     struct pg_response *r = &l->response;
     enum pg_level level = l->branch.level;
     struct conn_reply copied;
 
-    if (reply->kind == TX_REPLY_OK && caller_lacks_row(b)) {
+    if (reply->kind == TX_REPLY_OK && steps_lacks_row(b)) {
         copied = *reply;
         guard_unescape_copy(reply->text, copied.text);
         reply = &copied;
     }
-    if (!caller_read(b, reply, *l->command.columns != '\0')) {
-        caller_take_failure(b);
+    if (!steps_read(b, reply, *l->command.columns != '\0')) {
+        steps_take_failure(b);
         return;
     }
-    pg_track_confirm(&caller_memory(b)->track);
+    pg_track_confirm(&steps_memory(b)->track);
     pg_set_success(b->op, r);
     if (b->op == OP_PREPARE)
         level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
     if (level != PG_LEVEL_UNSTATED && pg_must_last(b->op))
-        caller_check_standby(b, reply->warned && caller_can(b, TX_WARNINGS));
+        steps_check_standby(b, reply->warned && steps_can(b, TX_WARNINGS));
     else
-        caller_take_response(b);
+        steps_take_response(b);
 }
 
-static void caller_take_cached_vote(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_cached_vote(struct txn_branch *b, const struct conn_reply *reply)
 {
     struct pg_response r = {.lost = false};
     const char *after_miss =
-        pg_caller_read(reply, false, &r) ? NULL : vote_cache_take(&caller_memory(b)->vote_cache, &r);
+        pg_steps_read(reply, false, &r) ? NULL : vote_cache_take(&steps_memory(b)->vote_cache, &r);
 
     if (after_miss != NULL)
-        caller_send_guarded(b, after_miss);
+        steps_send_guarded(b, after_miss);
     else
-        caller_take_command(b, reply);
+        steps_take_command(b, reply);
 }
 
 /* The branch is prepared, whatever this reply is. Without the setting, its commit is left to the agent. */
-static void caller_take_show(struct txn_branch *b, const struct conn_reply *reply)
+static void steps_take_show(struct txn_branch *b, const struct conn_reply *reply)
 {
-    struct pg_response *r = &((struct caller_link *)b->link)->response;
+    struct pg_response *r = &((struct steps_link *)b->link)->response;
 
     if (reply->kind == TX_REPLY_OK)
         snprintf(r->shown, sizeof r->shown, "%.15s", reply->text);
-    else if (caller_is_lost(reply))
+    else if (steps_is_lost(reply))
         conn_close(b);
-    caller_take_response(b);
+    steps_take_response(b);
 }
 
 /* The operations of struct branch_driver */
 
-static void (*const caller_takers[])(struct txn_branch *b, const struct conn_reply *reply) = {
-    [STAGE_SESSION] = caller_take_session,
-    [STAGE_BEGIN] = caller_take_begin,
-    [STAGE_UNDO_BEGIN] = caller_take_undo_begin,
-    [STAGE_COLUMNS] = caller_take_columns,
-    [STAGE_COMMAND] = caller_take_command,
-    [STAGE_CACHED_VOTE] = caller_take_cached_vote,
-    [STAGE_SHOW] = caller_take_show,
-    [STAGE_GUARDED_ROLLBACK] = caller_take_rollback,
-    [STAGE_ROLLBACK] = caller_take_rollback,
-    [STAGE_FATE] = caller_take_fate,
+static void (*const steps_takers[])(struct txn_branch *b, const struct conn_reply *reply) = {
+    [STAGE_SESSION] = steps_take_session,
+    [STAGE_BEGIN] = steps_take_begin,
+    [STAGE_UNDO_BEGIN] = steps_take_undo_begin,
+    [STAGE_COLUMNS] = steps_take_columns,
+    [STAGE_COMMAND] = steps_take_command,
+    [STAGE_CACHED_VOTE] = steps_take_cached_vote,
+    [STAGE_SHOW] = steps_take_show,
+    [STAGE_GUARDED_ROLLBACK] = steps_take_rollback,
+    [STAGE_ROLLBACK] = steps_take_rollback,
+    [STAGE_FATE] = steps_take_fate,
 };
 
-static bool caller_has_delegation(const struct caller_link *l)
+static bool steps_has_delegation(const struct steps_link *l)
 {
     return l->stage == STAGE_CONFIRM || l->stage == STAGE_LOOK_UP;
 }
 
-static bool caller_ready(struct txn_branch *b)
+static bool steps_ready(struct txn_branch *b)
 {
     if (!conn_is_usable(b))
         return branch_refuse_for_now(b, "the connection is lost");
-    return !pg_track_has_ended(&caller_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
+    return !pg_track_has_ended(&steps_memory(b)->track) || branch_refuse(b, GUARD_LEFT PG_ENDED_REMEDY);
 }
 
-static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+static void steps_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
 
     l->deadline_ms = deadline_ms;
     l->branch.hints.wrote = b->exchange->has_written || b->wrote;
     l->stage = STAGE_OVER;
     memset(&l->response, 0, sizeof l->response);
     if (op == OP_BEGIN)
-        caller_start_begin(b);
+        steps_start_begin(b);
     else if (op == OP_STATUS)
-        caller_start_delegation(b, DELEGATION_LOOK_UP, deadline_ms);
+        steps_start_delegation(b, DELEGATION_LOOK_UP, deadline_ms);
     else if (op == OP_ROLLBACK)
-        caller_roll_back(b);
+        steps_roll_back(b);
     else if (pg_branch_start(b, &l->command))
-        caller_send_command(b);
+        steps_send_command(b);
 }
 
-static bool caller_step(struct txn_branch *b)
+static bool steps_step(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
     const struct conn_reply *reply;
     enum branch_answer answer;
 
     while (l->stage != STAGE_OVER) {
-        if (caller_has_delegation(l) && delegation_step(&l->delegation, &answer))
-            caller_end_delegation(b, answer);
-        else if (!caller_has_delegation(l) && (reply = conn_receive(b)) != NULL)
-            caller_takers[l->stage](b, reply);
+        if (steps_has_delegation(l) && delegation_step(&l->delegation, &answer))
+            steps_end_delegation(b, answer);
+        else if (!steps_has_delegation(l) && (reply = conn_receive(b)) != NULL)
+            steps_takers[l->stage](b, reply);
         else
             return false;
     }
     return true;
 }
 
-static size_t caller_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+static size_t steps_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
-    const struct caller_link *l = b->link;
+    const struct steps_link *l = b->link;
 
     (void)fd;
-    if (caller_has_delegation(l))
+    if (steps_has_delegation(l))
         *until_ms = MIN(*until_ms, delegation_due_ms(&l->delegation));
     return 0;
 }
 
-static void caller_abandon(struct txn_branch *b)
+static void steps_abandon(struct txn_branch *b)
 {
-    struct caller_link *l = b->link;
+    struct steps_link *l = b->link;
 
     /* A blocking caller may have spent all the time on another server. This one is healthy, and unprepared. */
-    if (b->op == OP_PREPARE && caller_sends_statement(l->stage) && conn_withdraw(b)) {
+    if (b->op == OP_PREPARE && steps_sends_statement(l->stage) && conn_withdraw(b)) {
         branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
         b->detail = cause_of_code(TX_ETIMEOUT);
-        caller_end(b, ANSWER_NO);
-    } else if (l->stage != STAGE_OVER && !caller_has_delegation(l)) {
+        steps_end(b, ANSWER_NO);
+    } else if (l->stage != STAGE_OVER && !steps_has_delegation(l)) {
         conn_close(b);
-        (void)caller_step(b);
+        (void)steps_step(b);
     }
-    if (caller_has_delegation(l)) {
+    if (steps_has_delegation(l)) {
         delegation_end(&l->delegation);
-        caller_end_delegation(b, ANSWER_LOST);
+        steps_end_delegation(b, ANSWER_LOST);
     }
 }
 
-static bool caller_writes(struct txn_branch *b)
+static bool steps_writes(struct txn_branch *b)
 {
     return b->exchange->has_written;
 }
 
-static const char *caller_session(struct txn_branch *b)
+static const char *steps_session(struct txn_branch *b)
 {
-    struct pg_system *system = &caller_memory(b)->system;
+    struct pg_system *system = &steps_memory(b)->system;
 
     pg_system_age(system, clock_now_ms());
     return system->backend;
 }
 
-static const char *caller_identity(struct txn_branch *b)
+static const char *steps_identity(struct txn_branch *b)
 {
-    return caller_memory(b)->system.identity;
+    return steps_memory(b)->system.identity;
 }
 
-static void caller_cancel(void *link, uint64_t statement)
+static void steps_cancel(void *link, uint64_t statement)
 {
-    const struct caller_link *l = link;
+    const struct steps_link *l = link;
     const struct delegation_target target = {
         .identity = "", .backend = l->target.backend, .stamp = l->target.stamp};
 
     delegation_cancel(l->owner, &target, statement);
 }
 
-static void caller_release(struct txn_branch *b)
+static void steps_release(struct txn_branch *b)
 {
-    delegation_end(&((struct caller_link *)b->link)->delegation);
+    delegation_end(&((struct steps_link *)b->link)->delegation);
     free(b->link);
 }
 
-static const struct branch_driver caller_driver = {
-    .ready = caller_ready,
-    .start = caller_start,
-    .step = caller_step,
-    .wants = caller_wants,
-    .abandon = caller_abandon,
-    .release = caller_release,
-    .session = caller_session,
-    .identity = caller_identity,
-    .writes = caller_writes,
-    .cancel = caller_cancel,
+static const struct branch_driver steps_driver = {
+    .ready = steps_ready,
+    .start = steps_start,
+    .step = steps_step,
+    .wants = steps_wants,
+    .abandon = steps_abandon,
+    .release = steps_release,
+    .session = steps_session,
+    .identity = steps_identity,
+    .writes = steps_writes,
+    .cancel = steps_cancel,
 };
 
-const struct conn_kind pg_conn_kind = {&caller_driver, sizeof(struct caller_link), sizeof(struct caller_memory),
-                                       TXN_ADOPT | TXN_BEGUN | TXN_IDLE, &pg_snapshot_caller};
+const struct conn_kind pg_conn_kind = {&steps_driver, sizeof(struct steps_link), sizeof(struct steps_memory),
+                                       TXN_ADOPT | TXN_BEGUN | TXN_IDLE, &pg_snapshot_steps};

@@ -1,9 +1,9 @@
-/* snapshot_caller: a PostgreSQL tx_conn in a tx_snapshot. */
+/* snapshot_steps: a PostgreSQL tx_conn in a tx_snapshot. */
 #include <string.h>
 
-#include "libtx/postgresql/caller.h"
 #include "libtx/postgresql/guard.h"
 #include "libtx/postgresql/snapshot_sql.h"
+#include "libtx/postgresql/steps.h"
 #include "libtx/txn/snapshot_step.h"
 
 /* A local setting outlasts its statement only in a transaction block. Unlike BEGIN or SAVEPOINT, this test
@@ -34,7 +34,7 @@ static void pg_snapshot_ask_row(struct snapshot_conn *p, enum snapshot_op op)
     conn_send(p->conn, TX_QUERY, sql);
 }
 
-static bool pg_snapshot_caller_start(struct snapshot_conn *p, enum snapshot_op op)
+static bool pg_snapshot_steps_start(struct snapshot_conn *p, enum snapshot_op op)
 {
     ((struct pg_snapshot_request *)p->query)->has_row = false;
     if (op == SNAPSHOT_TAKE)
@@ -46,7 +46,7 @@ static bool pg_snapshot_caller_start(struct snapshot_conn *p, enum snapshot_op o
     return true;
 }
 
-static void pg_snapshot_caller_judge(struct snapshot_conn *p, enum snapshot_op op, const struct pg_response *r)
+static void pg_snapshot_steps_judge(struct snapshot_conn *p, enum snapshot_op op, const struct pg_response *r)
 {
     bool has_failed = strcmp(r->sqlstate, IN_FAILED_TRANSACTION) == 0;
 
@@ -58,7 +58,7 @@ static void pg_snapshot_caller_judge(struct snapshot_conn *p, enum snapshot_op o
         conn_close(p->conn);
 }
 
-static bool pg_snapshot_caller_step(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd)
+static bool pg_snapshot_steps_step(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd)
 {
     const struct pg_snapshot_request *q = p->query;
     const struct conn_reply *reply;
@@ -67,8 +67,8 @@ static bool pg_snapshot_caller_step(struct snapshot_conn *p, enum snapshot_op op
     while ((reply = conn_receive(p->conn)) != NULL) {
         struct pg_response r = {.lost = false};
 
-        if (!pg_caller_read(reply, q->has_row, &r) || q->has_row || pg_snapshot_columns[op] == NULL) {
-            pg_snapshot_caller_judge(p, op, &r);
+        if (!pg_steps_read(reply, q->has_row, &r) || q->has_row || pg_snapshot_columns[op] == NULL) {
+            pg_snapshot_steps_judge(p, op, &r);
             return true;
         }
         pg_snapshot_ask_row(p, op);
@@ -76,9 +76,9 @@ static bool pg_snapshot_caller_step(struct snapshot_conn *p, enum snapshot_op op
     return false;
 }
 
-const struct snapshot_driver pg_snapshot_caller = {
+const struct snapshot_driver pg_snapshot_steps = {
     .query_size = sizeof(struct pg_snapshot_request),
-    .start = pg_snapshot_caller_start,
-    .step = pg_snapshot_caller_step,
+    .start = pg_snapshot_steps_start,
+    .step = pg_snapshot_steps_step,
     .abandon = snapshot_steps_abandon,
 };
