@@ -1,4 +1,4 @@
-/* cmd_setup: the steps of the command setup, in their order. See setup.h. */
+/* cmd_setup: the steps of the command setup, in their order. */
 #include <limits.h>
 #include <poll.h>
 #include <sodium.h>

@@ -1,4 +1,4 @@
-/* setup_conninfo: connection settings as keyword=value pairs, for every kind of database. See setup.h. */
+/* setup_conninfo: connection settings as keyword=value pairs, for every kind of database. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,4 +1,4 @@
-/* setup_files: reads and writes the files in the node's directory. See setup.h. */
+/* setup_files: reads and writes the files in the node's directory. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

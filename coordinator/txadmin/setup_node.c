@@ -1,4 +1,4 @@
-/* setup_node: the node's users, keys, passwords and settings. See setup.h. */
+/* setup_node: the node's users, keys, passwords and settings. */
 #include <errno.h>
 #include <limits.h>
 #include <pwd.h>

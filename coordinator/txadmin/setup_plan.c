@@ -1,5 +1,4 @@
-/* setup_plan: reads the databases and applications from the options or the terminal, and checks them. See
- * setup.h. */
+/* setup_plan: reads the databases and applications from the options or the terminal, and checks them. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

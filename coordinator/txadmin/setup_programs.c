@@ -1,4 +1,4 @@
-/* setup_programs: runs the databases' clients and starts the daemons. See setup.h. */
+/* setup_programs: runs the databases' clients and starts the daemons. */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>

@@ -1,4 +1,4 @@
-/* begin: see begin.h. */
+/* begin: chooses the statements that begin a branch, and checks the server and its settings. */
 #include "libtx/mariadb/begin.h"
 
 #include <stdlib.h>

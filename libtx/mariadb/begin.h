@@ -3,15 +3,16 @@
  *   a known session ─▶ SQL_BEGIN_WRITER or SQL_BEGIN_KNOWN ─ fails ─▶ SQL_LEARN ─ no branch ─▶ SQL_BEGIN
  *   any other       ─▶ SQL_BEGIN
  *
- * The short forms fail in another session and on an unfit server, so an outdated memory only costs time.
- * SQL_LEARN stays in the branch, because a second XA START would lose the application's SET TRANSACTION.
+ * The two statements for a known session fail in any other session, and if the settings are no longer safe. So
+ * outdated facts about the session only cost time. SQL_LEARN stays in the branch, because a second XA START
+ * would lose the application's SET TRANSACTION.
  */
 #ifndef ASSENT_LIBTX_MARIADB_BEGIN_H
 #define ASSENT_LIBTX_MARIADB_BEGIN_H
 
 #include "libtx/mariadb/branch.h"
 
-/* The functions that check return TX_EINVAL. */
+/* A check that fails returns TX_EINVAL. */
 
 /* `version` is a number like 100600. `name` is for the message. */
 int mariadb_begin_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,

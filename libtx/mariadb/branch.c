@@ -1,4 +1,4 @@
-/* branch: see branch.h. */
+/* branch: chooses the statements that vote, commit and roll back, and judges their replies. */
 #include "libtx/mariadb/branch.h"
 
 #include <stdio.h>
@@ -154,8 +154,8 @@ static bool mariadb_may_hide_writes(const struct mariadb_facts *f, const struct 
            !mariadb_has_written(f, r);
 }
 
-/* Gives the reply to a vote without compound statements the error that a compound statement would have
- * raised. */
+/* Without compound statements the server cannot test conditions. So this tests them in the reply to a vote, and
+ * sets the error that a compound statement would have raised. */
 static void mariadb_test_conditions(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
@@ -411,7 +411,7 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
 void mariadb_branch_abandon(struct txn_branch *b, struct mariadb_reply *r)
 {
     const struct mariadb_branch *m = b->link;
-    /* A vote's own result is only its first half: see mariadb_test_conditions(). */
+    /* Without compound statements, a row is not the vote yet: see mariadb_test_conditions(). */
     bool is_half = r->rows && (b->op == OP_PREPARE || b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD);
 
     if (mariadb_is_lost(r->error) || is_half || m->question == QUESTION_ROLLBACKS) {

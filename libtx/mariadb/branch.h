@@ -7,8 +7,8 @@
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
  *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
- *   no. Other counters show whether the branch wrote. With facts.allows_undo only those count. If the server
- * has undone the whole branch, as for a deadlock's victim, it refuses the XA END with which every vote begins.
+ *   no. Other counters show whether the branch wrote. With facts.allows_undo only those count. If the
+ *   server has undone the whole branch, as for a deadlock's victim, it refuses the XA END that begins a vote.
  * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.

@@ -1,4 +1,4 @@
-/* handles: see handles.h. */
+/* handles: keeps a small table of sessions in each client, keyed by handle and thread. */
 #include "libtx/mariadb/handles.h"
 
 enum { HANDLE_LIMIT = 512 };

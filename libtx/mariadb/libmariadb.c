@@ -1,4 +1,4 @@
-/* libmariadb: see libmariadb.h. It executes the statements of branch.h on the handle, and adds what only the
+/* libmariadb: executes the statements of branch.h on the application's handle, and adds what only the
  * handle knows. It opens a second connection itself to cancel a statement or to look up a lost commit, so it
  * needs no agent for that. */
 #include "libtx/mariadb/libmariadb.h"

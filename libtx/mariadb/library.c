@@ -1,4 +1,4 @@
-/* library: see library.h. */
+/* library: detects a handle of Oracle's library, and a process that mixes the two libraries. */
 #include "libtx/mariadb/library.h"
 
 #include <dlfcn.h>

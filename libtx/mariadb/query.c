@@ -1,4 +1,5 @@
-/* query: see query.h. MariaDB Connector/C, "mysql_send_query", "mysql_read_query_result". */
+/* query: sends a script's requests with libmariadb, and reads their answers. MariaDB Connector/C,
+ * "mysql_send_query", "mysql_read_query_result". */
 #include "libtx/mariadb/query.h"
 
 #include <stddef.h>

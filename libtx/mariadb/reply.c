@@ -1,4 +1,5 @@
-/* reply: see reply.h. Codes: MariaDB manual, "MariaDB Error Code Reference". */
+/* reply: maps error numbers to answers, messages and remedies. Codes: MariaDB manual, "MariaDB Error Code
+ * Reference". */
 #include "libtx/mariadb/reply.h"
 
 #include <stddef.h>

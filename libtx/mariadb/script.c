@@ -1,4 +1,4 @@
-/* script: see script.h. */
+/* script: hands out a text of SQL as one request, or statement by statement. */
 #include "libtx/mariadb/script.h"
 
 #include <stdio.h>

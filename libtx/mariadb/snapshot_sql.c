@@ -1,4 +1,4 @@
-/* snapshot_sql: see snapshot_sql.h. */
+/* snapshot_sql: has the statement for each of a snapshot's operations, and judges its reply. */
 #include "libtx/mariadb/snapshot_sql.h"
 
 #include "libtx/shared/db/identity.h"

@@ -1,4 +1,4 @@
-/* sql: see sql.h. */
+/* sql: writes the statements that both dialects share, and splits a result into its columns. */
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -17,7 +17,7 @@ enum mariadb_sql {
     SQL_VERSION, /* only for any driver; MySQL's form runs on both servers */
     SQL_BEGIN,   /* returns enum begun_column */
     SQL_LEARN,   /* the same, in a branch that has just begun */
-    /* These two send XA START, and check that the session is the known one and still has fit settings. */
+    /* These two send XA START, and check that the session is the known one and its settings are still safe. */
     SQL_BEGIN_KNOWN,       /* returns enum asked_column */
     SQL_BEGIN_WRITER,      /* reads no counters. Without compound statements it returns enum asked_column */
     SQL_STORE_WRITES,      /* keeps the session's count of writes in a variable */
@@ -98,7 +98,7 @@ struct mariadb_facts {
     bool allows_undo;    /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
     bool in_branch;      /* during the commit, a statement has shown that the session is in the branch */
     bool is_uncounted;   /* SQL_BEGIN_WRITER has succeeded, so `begun` is unknown until OP_ASK */
-    bool has_sent_no_xa; /* by the driver's knowledge, the application has not left the branch with XA */
+    bool has_sent_no_xa; /* the driver knows that the application has not left the branch with XA */
     char xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     struct mariadb_session_facts session;
     struct mariadb_counts begun; /* the session's counters when the branch began */

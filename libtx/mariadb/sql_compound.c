@@ -7,19 +7,23 @@
 
 #define COUNTERS FROM_COUNTERS("information_schema.SESSION_STATUS")
 
-/* Without this, InnoDB loads an empty table without an undo log. */
+/* Whether the session has one of these checks on. If both are off, InnoDB fills an empty table without an undo
+ * log, so a failed statement undoes the whole transaction. */
 #define HAS_CHECKS "(@@unique_checks OR @@foreign_key_checks)"
 
+/* The number of ROLLBACK statements in the session, including those that the server has refused. */
 #define ROLLBACKS "SUM(IF(VARIABLE_NAME = 'COM_ROLLBACK', VARIABLE_VALUE, 0))"
 
-/* SQL_STORE_ROLLBACKS also keeps UNDONE from before the checks were turned off, for a branch without counters.
- */
+/* SQL_STORE_ROLLBACKS precedes any statement that may turn the checks off. So it also stores UNDONE, for a
+ * branch that began without reading the counters. If the checks are off already, it stores 0, which can only
+ * forbid a commit. */
 #define STORED_UNDONE "@assent_undone"
 #define STORE_ROLLBACKS                                                              \
     "SELECT " ROLLBACKS ", IF(" HAS_CHECKS ", " UNDONE ", 0) INTO " STORED_ROLLBACKS \
     ", " STORED_UNDONE COUNTERS " LIMIT 1"
 
-/* It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
+/* The columns of SQL_BEGIN. They have NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to
+ * a SUM. */
 #define BEGUN BEGUN_WITH(COUNTS, "NOT @@log_bin")
 
 /* The columns of SQL_ASK. Takes the marker. */
@@ -29,8 +33,8 @@
 #define FAIL(text) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = '" text "'; "
 
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
- * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. */
-/* Without an alias, the column's name would hold the branch's key. Drivers cache a parser for each name. */
+ * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. Without the alias,
+ * the column's name would contain the branch's key, and drivers cache a parser for each name. */
 #define SELECT_ONE_VALUE(columns, from) \
     "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ") v" from " LIMIT 1"
 
@@ -43,6 +47,8 @@ static int mariadb_sql_receipt(const struct mariadb_facts *f, char *to, size_t s
 
 /* Statements that begin the branch. A result comes last, because a driver may hide an error that follows it. */
 
+/* Starts the branch, marks the session, and selects the facts about it. With `has_begun`, XA START has already
+ * succeeded, so it checks that the session is in the branch instead. */
 static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char *to, size_t size)
 {
     int n = 0;
@@ -59,6 +65,8 @@ static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char
                             : "SELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1");
 }
 
+/* Starts the branch, and fails if the session or its settings have changed. Reads the counters unless the
+ * branch is expected to write. */
 static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer, char *to, size_t size)
 {
     int n = snprintf(to, size,
@@ -74,16 +82,16 @@ static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer
 
 /* Statements that end the branch */
 
-/* Returns the sum of the counters that stay the same in a branch that only reads, and sets *begun to its first
- * value. */
+/* Returns the SQL for the sum of the counters that stay the same in a branch that only reads. Sets *begun to
+ * that sum at the start of the branch. */
 static const char *mariadb_sql_sum(const struct mariadb_facts *f, unsigned long long *begun)
 {
     *begun = f->begun.writes + (f->allows_undo ? 0 : f->begun.undone);
     return f->allows_undo ? WRITES : "SUM(VARIABLE_VALUE)";
 }
 
-/* The branch takes no part in the decision. With an unknown driver, a stray statement may have written since
- * SQL_ASK. */
+/* Ends a branch that has only read, and so takes no part in the decision. With an unknown driver, another
+ * statement may have written since SQL_ASK, so it checks the counters again. */
 static int mariadb_sql_end_reader(const struct mariadb_facts *f, bool commits, char *to, size_t size)
 {
     unsigned long long begun;
@@ -98,8 +106,9 @@ static int mariadb_sql_end_reader(const struct mariadb_facts *f, bool commits, c
     return commits ? n + snprintf(to + n, size - (size_t)n, "; XA COMMIT %s ONE PHASE", f->xid) : n;
 }
 
-/* Begins a vote or commit. With both checks off, InnoDB loads an empty table without an undo log. An error then
- * undoes the whole transaction, but the server still accepts XA END. So in that mode nothing may be undone. */
+/* Checks that the session is in the branch, before a vote or commit. Without HAS_CHECKS, a failed statement may
+ * have undone the whole transaction, and the server would still accept XA END. So then the branch fails if
+ * anything was undone, even with allows_undo. */
 static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, size_t size)
 {
     int n = snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid);
@@ -131,6 +140,7 @@ static int mariadb_sql_prepare(const struct mariadb_facts *f, char *to, size_t s
     return n + snprintf(to + n, size - (size_t)n, "XA PREPARE %s", f->xid);
 }
 
+/* Reads the counters. Fails if they forbid a commit or show no write, and otherwise prepares. */
 static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
 {
     char has_failed[sizeof UNDONE + 32] = "FALSE", receipt[XA_RECEIPT_SQL_SIZE];
@@ -187,10 +197,10 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     }
 }
 
-/* Writes a compound statement. If the driver may reconnect, an ending first checks the session, for two
- * reasons. A repeated commit finds no branch, and that would look like a refusal. And XA COMMIT from another
- * session can answer OK without committing. SQL_END_AND_ROLLBACK needs no check, because XA END works only in
- * the branch's own session. */
+/* Writes a compound statement. If the driver may reconnect, a statement that ends the branch first checks the
+ * session, for two reasons. A repeated commit finds no branch, and that would look like a refusal. And XA
+ * COMMIT from another session can answer OK without committing. SQL_END_AND_ROLLBACK needs no check, because XA
+ * END works only in the branch's own session. */
 static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql which,
                                  char sql[MARIADB_SQL_SIZE])
 {

@@ -25,7 +25,7 @@
 #define PLUS_ROLLBACKS " + IFNULL(" ROLLBACKS ", 0)"
 #define ALL_COUNTS "SUM(VARIABLE_VALUE)" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS
 
-/* It also sets the marker. Takes the key and the dialect's detaches_sql. */
+/* The columns of SQL_BEGIN, which also set the marker. Takes the key and the dialect's detaches_sql. */
 #define BEGUN BEGUN_WITH(ALL_COUNTS, "IF(LENGTH(" MARKER " := %s), %s, 0)")
 
 /* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the marker. */
@@ -34,7 +34,7 @@
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
 #define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
 
-/* A caller that sees the application's errors also sees its ROLLBACK, and saves these requests. */
+/* A caller that sees the application's errors also sees a refused ROLLBACK, so it needs no copy. */
 static const char *plain_copy_rollbacks(const struct mariadb_facts *f)
 {
     return f->allows_undo ? "" : COPY_ROLLBACKS_TO(ROLLBACKS) "; ";
@@ -93,7 +93,7 @@ static size_t plain_end_with_receipt(const struct mariadb_facts *f, char *to, si
                                 XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key), f->xid);
 }
 
-/* With an unknown driver, a stray statement may have written since SQL_ASK, and the counters cannot be read
+/* With an unknown driver, another statement may have written since SQL_ASK, and the counters cannot be read
  * between XA END and a commit. So the branch is rolled back, and the counters then show whether that has lost
  * anything. */
 static void plain_end_read_only(const struct mariadb_facts *f, char *to, size_t size)

@@ -1,4 +1,4 @@
-/* status: see status.h. MariaDB manual, "Using the Non-blocking Library".
+/* status: looks up a lost commit on a connection of its own. MariaDB manual, "Using the Non-blocking Library".
  *
  * connect ─▶ is the session gone? ─┬─▶ no: pause, then ask again
  *                                  └─▶ look for the receipt; if there is none: may it have been deleted?

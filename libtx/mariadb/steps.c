@@ -1,5 +1,5 @@
-/* steps: see steps.h. It passes the statements of branch.h to the caller. The resource's agent does what
- * needs a second connection. */
+/* steps: hands the statements of branch.h to the caller of the step-wise interface. The resource's agent does
+ * what needs a second connection. */
 #include "libtx/mariadb/steps.h"
 
 #include <stdio.h>
@@ -14,10 +14,12 @@
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
 
-/* A wrong guess costs a reader two requests. So once a branch has begun without a write, libtx expects no
- * writer until this many in a row have begun with one. */
+/* libtx guesses whether a branch will write, because a writer can begin without reading the counters. A wrong
+ * guess costs a reader two requests. So after a branch whose first statement was no write, libtx expects
+ * readers until this many branches in a row have begun with a write. */
 enum { WRITERS_IN_A_ROW = 2 };
-/* Some pools reset a session after each use. So if a short begin has failed, this many branches do not try. */
+/* Some pools reset a session after each use. So after the begin for a known session has failed, this many
+ * branches use SQL_BEGIN. */
 enum { FULL_BEGINS = 8 };
 
 struct mariadb_steps {
@@ -27,15 +29,15 @@ struct mariadb_steps {
     struct delegation_target target; /* constant once the branch has begun */
     struct delegation delegation;
     bool is_ending;           /* the commit or rollback has reached the branch */
-    unsigned writers_missing; /* the memory's next value, if this branch begins with a write */
+    unsigned writers_missing; /* for mariadb_memory, if this branch begins with a write */
 };
 
-/* The memory of a tx_conn. */
+/* What a tx_conn remembers from one branch to the next. */
 struct mariadb_memory {
-    const struct mariadb_dialect *dialect; /* TX_MYSQL; NULL: the server has not been asked */
+    const struct mariadb_dialect *dialect; /* only for TX_MYSQL; NULL until the server reports its version */
     struct mariadb_session_facts session;
-    unsigned full_begins_left;
-    unsigned writers_missing; /* until libtx expects the next branch to write */
+    unsigned full_begins_left; /* see FULL_BEGINS */
+    unsigned writers_missing;  /* see WRITERS_IN_A_ROW; 0: libtx expects a writer */
 };
 
 _Static_assert((int)MARIADB_SQL_SIZE <= (int)CONN_SQL_SIZE, "a statement fits into a request");
@@ -144,7 +146,8 @@ static enum mariadb_sql mariadb_steps_begin(struct txn_branch *b)
     return mariadb_steps_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
 }
 
-/* Until its first statement, the branch counts as one that does not begin with a write. */
+/* Stores the session for the next branch. It assumes that this branch is a reader; mariadb_steps_take_first()
+ * corrects that. */
 static void mariadb_steps_remember(struct txn_branch *b)
 {
     struct mariadb_memory *memory = mariadb_steps_memory(b);
@@ -184,7 +187,8 @@ static bool mariadb_steps_was_not_idle(const struct mariadb_call *call, const st
     return !r->is_midway && (r->error == MARIADB_OUTSIDE || r->error == MARIADB_RMFAIL);
 }
 
-/* Only MariaDB can parse a compound statement, so its version need not have that name. */
+/* Checks the reply to a begin. A server that has parsed a compound statement is MariaDB, whatever its version
+ * is called. */
 static int mariadb_steps_check_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
 {
     const struct mariadb_steps *l = b->link;

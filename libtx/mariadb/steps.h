@@ -9,14 +9,15 @@
 extern const struct conn_kind mariadb_conn_kind, mysql_conn_kind;
 extern const struct snapshot_driver mariadb_snapshot_steps;
 
-/* A statement on its way through the caller. */
+/* A statement that the caller is executing, in one request or several. */
 struct mariadb_call {
     const struct mariadb_dialect *dialect;
     enum mariadb_sql sent; /* SQL_NONE: its result does not matter */
     struct mariadb_script script;
 };
 
-/* Returns the dialect of the branch's tx_conn. It is MySQL's until the server has said otherwise. */
+/* Returns the dialect of the branch's tx_conn. With TX_MYSQL it is MySQL's until the server reports its
+ * version. */
 const struct mariadb_dialect *mariadb_steps_dialect(const struct txn_branch *b);
 /* `sql` is the text of `which` in that dialect. */
 void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum mariadb_sql which,

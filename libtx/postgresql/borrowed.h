@@ -1,5 +1,6 @@
 /* borrowed: a PGconn of the caller's driver, from tx_conn_watch_libpq(). borrowed_watch.c follows its results,
- * and borrowed_drive.c executes requests on it. Both only do a caller's work; the rules stay in steps.c. */
+ * and borrowed_drive.c executes requests on it. Both only do what the caller would otherwise do; steps.c has
+ * the rules. */
 #ifndef ASSENT_LIBTX_POSTGRESQL_BORROWED_H
 #define ASSENT_LIBTX_POSTGRESQL_BORROWED_H
 
@@ -14,32 +15,32 @@ enum borrowed_phase {
     BORROWED_FREE,    /* nothing */
     BORROWED_WORKING, /* it goes to tx_conn_note_result() */
     BORROWED_ENDING,  /* if it ends the branch, it goes there with the next reply */
-    BORROWED_ENDED,   /* it is a stray */
+    BORROWED_ENDED,   /* it came after the end of the branch, and may set TX_SAW_STRAY */
 };
 
 struct borrowed {
     struct conn_watch watch; /* must be first */
     struct libpq pq;
     void *_Atomic pgconn; /* NULL once the driver has closed or reset it */
-    atomic_int n_owners;  /* the PGconn, and each tx_conn */
+    atomic_int n_owners;  /* counts the PGconn and each tx_conn */
 
     /* libpq reports a result in the thread that reads it. */
     pthread_mutex_t mutex;
     enum borrowed_phase phase;
     struct tx_conn *conn; /* NULL unless it is in use */
-    pthread_t thread;     /* has taken the latest request */
+    pthread_t thread;     /* the one that took the latest request */
     bool is_asked;        /* that request is open */
-    bool has_value;       /* it is in the exchange's reply */
-    const char *late_tag; /* for BORROWED_ENDING, or NULL */
-    bool has_forgotten;   /* its prepared statements, since the last branch */
+    bool has_value;       /* the exchange's reply has the request's value */
+    const char *late_tag; /* the tag that ended the branch in BORROWED_ENDING, or NULL */
+    bool has_forgotten;   /* the session has dropped its prepared statements since the last branch */
     unsigned events;      /* enum tx_event */
 
     /* borrowed_drive.c */
-    uint64_t id;             /* of the request that it has sent last */
+    uint64_t id;             /* of the last request that txn_drive() sent */
     atomic_uint n_unclaimed; /* results since then that somebody else has read */
     atomic_bool warned;
     bool is_unsent, is_listening;
-    bool is_reading; /* it is inside PQgetResult() */
+    bool is_reading; /* txn_drive() is inside PQgetResult() */
 };
 
 /* Returns NULL if `conn` is NULL or not watched. */

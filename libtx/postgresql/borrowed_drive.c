@@ -1,4 +1,5 @@
-/* borrowed_drive: txn_drive() of libtx_step.h; see borrowed.h. A reply grows in its exchange until it is whole.
+/* borrowed_drive: executes requests on a driver's PGconn, for txn_drive(). It collects each reply in its
+ * exchange.
  */
 #include <stdio.h>
 #include <string.h>
@@ -12,7 +13,8 @@ enum {
     DRIVE_HANDOVER_MS = 10, /* the longest delay of our replies while the caller waits for its own */
 };
 
-/* Notices. A PGresult keeps the receiver's argument beyond its connection's end, so that cannot be the watch.
+/* Notices. A PGresult keeps the receiver's argument after its connection is closed. So the argument must not be
+ * the watch, which may be freed by then.
  */
 
 static _Thread_local const struct exchange *drive_reading;
@@ -61,10 +63,10 @@ static void drive_reply(struct txn *t, const struct exchange *x)
     (void)txn_reply(t, x->id, &reply, NULL);
 }
 
-/* Returns true, for "the reply is whole". */
+/* Ends the reply as lost. Returns true, because the reply is then complete. */
 static bool drive_lose(struct exchange *x, const char *why)
 {
-    if (x->reply.kind == TX_REPLY_OK) /* otherwise the server's last words say more */
+    if (x->reply.kind == TX_REPLY_OK) /* otherwise keep the server's own error */
         snprintf(x->reply.text, sizeof x->reply.text, "%s", why);
     x->reply.kind = TX_REPLY_LOST;
     x->reply.sqlstate[0] = '\0';
@@ -109,7 +111,7 @@ static bool drive_send(struct txn *t, const struct tx_request *r)
     return true;
 }
 
-/* The watch has kept the value. Returns false if the result is no answer of the server to a request. */
+/* Returns false if the result is not the server's answer to a request. The watch has stored its value. */
 static bool drive_take_result(const struct libpq *pq, void *result, struct conn_reply *reply)
 {
     int kind = pq->resultStatus(result);
@@ -133,7 +135,7 @@ static bool drive_is_spoiled(const struct borrowed *w)
     return w->pgconn == NULL || w->n_unclaimed != 0 || w->pq.transactionStatus(w->pgconn) != LIBPQ_ACTIVE;
 }
 
-/* Returns true when the reply is whole. */
+/* Returns true when the reply is complete. */
 static bool drive_receive(struct exchange *x)
 {
     struct borrowed *w = (struct borrowed *)x->conn->watch;
@@ -164,7 +166,7 @@ struct drive_wait {
     size_t n; /* our own open requests */
     struct exchange *open[BRANCH_LIMIT];
     struct pollfd fds[BRANCH_LIMIT + 1]; /* -1 for a spoiled request */
-    bool has_spoiled, awaits_caller;     /* the latter: the caller owes a reply */
+    bool has_spoiled, awaits_caller;     /* the latter: the caller is executing a request itself */
 };
 
 static void drive_list_open(const struct txn *t, struct drive_wait *wait)

@@ -1,4 +1,4 @@
-/* borrowed_libpq: see borrowed_libpq.h. */
+/* borrowed_libpq: finds the functions of a driver's libpq with the dynamic linker. */
 #include "libtx/postgresql/borrowed_libpq.h"
 
 #include <dlfcn.h>

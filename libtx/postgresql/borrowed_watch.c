@@ -1,4 +1,5 @@
-/* borrowed_watch: see borrowed.h. PostgreSQL 15 manual, libpq, "Event System". */
+/* borrowed_watch: follows the results on a driver's PGconn with an event procedure. PostgreSQL 15 manual,
+ * libpq, "Event System". */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +35,7 @@ static int borrowed_status(const struct libpq *pq, void *pgconn)
     return status < sizeof letters ? letters[status] : 0;
 }
 
-/* Returns a lasting copy of the tag if its command may have ended the transaction, or NULL. */
+/* Returns a static copy of the tag if its command may have ended the transaction, or NULL. */
 static const char *borrowed_ending_tag(const char *tag, int status)
 {
     if (strcmp(tag, "ROLLBACK") == 0)

@@ -1,4 +1,4 @@
-/* branch: see branch.h. */
+/* branch: chooses an operation's commands, and turns their responses into answers, evidence and causes. */
 #include "libtx/postgresql/branch.h"
 
 #include <stdio.h>

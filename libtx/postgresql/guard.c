@@ -1,4 +1,4 @@
-/* guard: see guard.h. */
+/* guard: writes the SQL that marks, guards and rolls back a branch, and parses its results. */
 #include "libtx/postgresql/guard.h"
 
 #include <stdio.h>

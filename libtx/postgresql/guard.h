@@ -1,4 +1,4 @@
-/* guard: SQL that lets the server do the checks for which libpq's adapter reads command tags and the
+/* guard: SQL that lets the server do the checks for which libpq.c reads command tags and the
  * transaction's status. Other drivers may show neither. Pure.
  *
  * The marker (PG_MARKER) has one of three values. Inside the branch it is the branch's name. When the
@@ -53,11 +53,11 @@ void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns,
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);
 /* Turns the output of COPY, which must fit `out`, into the value of its query. */
 void guard_unescape_copy(const char *output, char out[CONN_TEXT_SIZE]);
-/* Reads such a value. Returns false if it is none. */
+/* Reads such a value. Returns false if the text has another form. */
 bool guard_read_row(const char *value, struct pg_response *r);
 
 /* Rolls back, and fails with GUARD_SQLSTATE unless that or an earlier rollback has undone the branch. Returns
- * false if the SQL is a guarded ROLLBACK instead, whose error is a further finding. */
+ * false if the SQL is a guarded ROLLBACK instead, whose error is for guard_read_error(). */
 bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding found, char out[CONN_SQL_SIZE]);
 /* The query to send after that failure, and the meaning of its value. */
 extern const char guard_fate_sql[];

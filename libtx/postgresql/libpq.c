@@ -1,4 +1,4 @@
-/* libpq: see libpq.h. It executes the commands of branch.h with libpq. It also follows the command tags on
+/* libpq: executes the commands of branch.h on the application's PGconn. It also follows the command tags on
  * the connection (txn_state.h), so it needs no guard, and rarely has to ask whether the branch has written. And
  * it can open a second connection, so it needs no agent to look up a lost commit or to cancel a statement. */
 #include "libtx/postgresql/libpq.h"
@@ -286,7 +286,8 @@ static void pg_take_forwarded_notice(struct pg_link *l)
     l->watch->wait_has_ended = false;
 }
 
-/* Sends the vote again if its prepared statement has missed, and then returns true. */
+/* If the vote has failed only because of its prepared statement (vote_cache.h), sends the full text and returns
+ * true. */
 static bool pg_repeat_vote(struct txn_branch *b)
 {
     struct pg_link *l = b->link;

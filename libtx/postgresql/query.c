@@ -1,4 +1,5 @@
-/* query: see query.h. PostgreSQL 15 manual, libpq, "Asynchronous Command Processing". */
+/* query: sends SQL with libpq, and collects its results and warnings. PostgreSQL 15 manual, libpq,
+ * "Asynchronous Command Processing". */
 #include "libtx/postgresql/query.h"
 
 #include <pthread.h>

@@ -1,4 +1,5 @@
-/* reply: see reply.h. SQLSTATEs: PostgreSQL 15 manual, Appendix A. */
+/* reply: maps command tags and errors to answers, messages and remedies. SQLSTATEs: PostgreSQL 15 manual,
+ * Appendix A. */
 #include "libtx/postgresql/reply.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* server: see server.h. */
+/* server: stores what a server has reported about itself and the session, until it expires. */
 #include "libtx/postgresql/server.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* snapshot_sql: see snapshot_sql.h. */
+/* snapshot_sql: has the SQL for each of a snapshot's operations, and judges its response. */
 #include "libtx/postgresql/snapshot_sql.h"
 
 const char *pg_snapshot_sql(enum snapshot_op op)

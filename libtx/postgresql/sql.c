@@ -1,4 +1,4 @@
-/* sql: see sql.h.
+/* sql: writes the columns and the statement of each operation.
  *
  * The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which
  * is valid only if the PREPARE succeeds.

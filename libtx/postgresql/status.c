@@ -1,4 +1,4 @@
-/* status: see status.h. */
+/* status: asks for the status of a lost commit's xid on a connection of its own. */
 #include "libtx/postgresql/status.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* steps: see steps.h. It turns each command of branch.h into guarded requests (guard.h), and their replies
+/* steps: turns each command of branch.h into guarded requests (guard.h), and their replies
  * into the response that libpq would have given. An operation can take several requests; each has a stage. */
 #include "libtx/postgresql/steps.h"
 
@@ -15,8 +15,9 @@ enum { WARNED_CONFIRM_MS = 2000 };
 
 /* Replies */
 
-/* Returns whether the reply leaves open what the server did. Drivers report the server's last words as an
- * ordinary error. Their own errors have no SQLSTATE, or one of the classes 00 to 02, which mean success. */
+/* Returns whether the reply leaves open what the server did. Drivers report the error with which the server
+ * ends a session as an ordinary one. Their own errors have no SQLSTATE, or one of the classes 00 to 02, which
+ * mean success. */
 static bool steps_is_lost(const struct conn_reply *reply)
 {
     static const char *const unclear[] = {"00", "01", "02", "08", "25P03", "25P04", "53100", "57P", "58", "XX"};
@@ -39,10 +40,11 @@ static bool steps_is_staged(const struct txn_branch *b)
     return b->op == OP_PREPARE && b->session != NULL;
 }
 
-/* Returns whether the server may have committed or prepared in spite of this error. It ignores a cancel request
- * meanwhile; if it then logs the statement's duration, the error follows the command tag, and drivers report
- * only the error. And a server that cannot write its log ends with the SQLSTATE of the system's error. That
- * matters for a PREPARE only if it is staged, because recovery would then commit (parallel_commit.h). */
+/* Returns whether the server may have committed or prepared in spite of this error. The server ignores a cancel
+ * request while it commits or prepares. If it then logs the statement's duration, it sends the error after the
+ * command tag, and drivers report only the error. And a server that cannot write its log ends with the SQLSTATE
+ * of the system's error. That matters for a PREPARE only if it is staged, because recovery would then commit
+ * (parallel_commit.h). */
 static bool steps_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
 {
     const char *code = reply->sqlstate;
@@ -272,7 +274,8 @@ static void steps_send_guarded(struct txn_branch *b, const char *prefix)
     }
 }
 
-/* Without tags, each DEALLOCATE ALL would cause a miss. A staged vote needs the full guard. */
+/* Without tags, libtx would not notice a DEALLOCATE ALL, and would have to repeat the next vote. A staged vote
+ * needs the full guard. */
 static bool steps_may_cache(const struct txn_branch *b)
 {
     bool has_tags = steps_can(b, TX_TAGS) || steps_memory(b)->has_noted_tag;
@@ -480,7 +483,8 @@ static void steps_abandon(struct txn_branch *b)
 {
     struct steps_link *l = b->link;
 
-    /* A blocking caller may have spent all the time on another server. This one is healthy, and unprepared. */
+    /* A blocking caller may have spent all the time on another server. This server is healthy, and has not
+     * received the PREPARE. */
     if (b->op == OP_PREPARE && steps_sends_statement(l->stage) && conn_withdraw(b)) {
         branch_refuse(b, "prepare: no time was left to send it, see the transaction timeout");
         b->detail = cause_of_code(TX_ETIMEOUT);

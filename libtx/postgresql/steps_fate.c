@@ -2,7 +2,8 @@
  * it first. With TX_TAGS the command tags show how it did that, and otherwise the marker does (guard.h). */
 #include "libtx/postgresql/steps_internal.h"
 
-/* Without TX_TAGS some results may be missing, so only those count that prove something by themselves. */
+/* Without TX_TAGS the caller may leave out results. Then libtx uses only results that prove something on their
+ * own. */
 void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
 {
     struct steps_memory *m;
@@ -17,7 +18,7 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
         vote_cache_note_tag(&m->vote_cache, tag);
         if (pg_tag_writes(tag))
             tx_conn_note_write(conn);
-        /* The block has outlasted the last ROLLBACK, so this commits work of the transaction. */
+        /* The last ROLLBACK has not ended the block, so this commits work of the transaction. */
         if (pg_tag_commits(tag) && m->track.stays_in_block && !m->track.begun_again)
             pg_track_confirm(&m->track);
         if (is_complete || pg_tag_commits(tag))

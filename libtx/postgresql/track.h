@@ -24,7 +24,7 @@ struct pg_track {
     bool notified;  /* NOTIFY was sent; it writes only at the commit */
 
     bool uses_savepoints; /* the connection has set a savepoint at any time */
-    bool was_closed;      /* or reset, by the application */
+    bool was_closed;      /* the application has closed or reset the connection */
     bool ran_after_end;   /* a command may have committed since the transaction was rolled back */
     bool ran_after_doubt; /* a command may have committed if the doubtful ROLLBACK has ended the transaction */
     bool left_chain;      /* a BEGIN, COMMIT or PREPARE TRANSACTION has followed a ROLLBACK */

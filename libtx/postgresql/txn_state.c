@@ -1,4 +1,4 @@
-/* txn_state: see txn_state.h. */
+/* txn_state: follows the results and resets of a PGconn with an event procedure. */
 #include "libtx/postgresql/txn_state.h"
 
 #include <libpq-events.h>

@@ -1,4 +1,4 @@
-/* pairs: see pairs.h. */
+/* pairs: parses, normalizes and formats keyword=value pairs, and stores their values. */
 #include "participant/settings/pairs.h"
 
 #include <ctype.h>

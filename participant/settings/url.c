@@ -1,4 +1,4 @@
-/* url: see url.h. */
+/* url: finds a URL in the settings, and turns its parts into pairs. */
 #include "participant/settings/url.h"
 
 #include <ctype.h>

@@ -1,4 +1,4 @@
-/* identity: see identity.h. */
+/* identity: formats and compares the identities of databases. */
 #include "libtx/shared/db/identity.h"
 
 #include <sodium.h>

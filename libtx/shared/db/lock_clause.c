@@ -1,4 +1,4 @@
-/* lock_clause: see lock_clause.h. */
+/* lock_clause: searches a statement's text for the phrases that take locks. */
 #include "libtx/shared/db/lock_clause.h"
 
 #include <ctype.h>

@@ -1,6 +1,7 @@
 /* lock_clause: whether the text of a remote statement asks for locks. Pure.
  *
- * It also finds the words in literals and comments. That only makes a reader end later.
+ * It also finds the words in literals and comments. Then a branch that only reads ends later than necessary,
+ * which is harmless.
  */
 #ifndef ASSENT_DB_LOCK_CLAUSE_H
 #define ASSENT_DB_LOCK_CLAUSE_H

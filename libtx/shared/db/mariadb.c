@@ -1,4 +1,4 @@
-/* mariadb: see mariadb.h. */
+/* mariadb: formats and parses xids, and writes the SQL for receipts, look-ups and cancelling. */
 #include "libtx/shared/db/mariadb.h"
 
 #include <inttypes.h>
@@ -119,8 +119,8 @@ void mariadb_look_up_session_sql(const struct mariadb_lost_commit *c, char out[M
              c->thread, c->dialect->global_status);
 }
 
-/* Another stamp means a restart only if the server is younger than the transaction. An older one merely has the
- * same name and paths, as servers in containers can. */
+/* Another stamp means a restart only if the server is younger than the transaction. An older server is another
+ * one with the same name and paths, as happens in containers. */
 enum mariadb_session mariadb_look_up_judge_session(const struct mariadb_lost_commit *c,
                                                    const char *const row[MARIADB_SESSION_COLUMNS])
 {

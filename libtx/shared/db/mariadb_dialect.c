@@ -1,4 +1,4 @@
-/* mariadb_dialect: see mariadb_dialect.h. */
+/* mariadb_dialect: the two dialects, and the choice between them by the server's version. */
 #include "libtx/shared/db/mariadb_dialect.h"
 
 #include <stdlib.h>

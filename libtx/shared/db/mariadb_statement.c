@@ -1,4 +1,4 @@
-/* mariadb_statement: see mariadb_statement.h. */
+/* mariadb_statement: reads the words of a statement, past its comments, to classify it. */
 #include "libtx/shared/db/mariadb_statement.h"
 
 #include <ctype.h>

@@ -1,4 +1,5 @@
-/* postgresql: see postgresql.h. PostgreSQL 15 manual, "System Administration Functions", "WAL Internals". */
+/* postgresql: formats and parses evidence and backends, and interprets the status of an xid. PostgreSQL 15
+ * manual, "System Administration Functions", "WAL Internals". */
 #include "libtx/shared/db/postgresql.h"
 
 #include <inttypes.h>

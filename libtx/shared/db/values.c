@@ -1,4 +1,4 @@
-/* values: see values.h. */
+/* values: expands numbers, encodes and decodes bytes, and tests floats and times. */
 #include "libtx/shared/db/values.h"
 
 #include <sodium.h>
