@@ -20,10 +20,9 @@
  *   setup_NAME     what `txadmin setup` does for it (coordinator/txadmin/setup.h)
  *
  * COMMA and OR are the separators for a sentence. A table leaves them empty. */
-#define KIND_DATABASES(X, COMMA, OR) \
-    X(postgresql) COMMA X(mariadb)   \
-    COMMA X(mysql)                   \
-    OR X(redis)
+/* clang-format off */
+#define KIND_DATABASES(X, COMMA, OR) X(postgresql) COMMA X(mariadb) COMMA X(mysql) OR X(redis)
+/* clang-format on */
 
 /* String literals for help texts and messages: "a, b, c" and "a, b or c". */
 #define KIND_QUOTE(name) #name
