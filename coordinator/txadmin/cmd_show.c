@@ -7,6 +7,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/protocol/question.h"
 #include "libtx/shared/util/utf8.h"
 
 /* An agent reports at most this many locks and blocked sessions of a branch. */
@@ -235,10 +236,10 @@ static void print_recollections(const cJSON *recollections)
         const cJSON *trace = json_member(w, "trace");
 
         table_add(&table, json_text(w, "resource"));
-        add_numbers(&table, json_member(trace, "begun"));
-        add_numbers(&table, json_member(trace, "prepared"));
-        add_numbers(&table, json_member(trace, "committed"));
-        table_add(&table, or_dash(json_text(trace, "told")));
+        add_numbers(&table, json_member(trace, ANSWER_BEGUN));
+        add_numbers(&table, json_member(trace, ANSWER_PREPARED));
+        add_numbers(&table, json_member(trace, ANSWER_COMMITTED));
+        table_add(&table, or_dash(json_text(trace, ANSWER_VERDICT)));
         table_add(&table, or_dash(json_text(w, "unanswered")));
     }
     print_section(&table);

@@ -157,8 +157,7 @@ static void list_refresh(struct directory *d, struct agent_list *l, uint64_t now
         return;
     m = (struct wire_message){.type = WIRE_LOCATE, .locate = {.resource = l->resource}};
     l->asked_ms = now;
-    l->is_refreshing =
-        rpc_start(&l->refresh, d->rpcs, NULL, &m, NULL, WIRE_LOCATED, now + REFRESH_LIMIT_MS, NULL) == TX_OK;
+    l->is_refreshing = rpc_start(&l->refresh, d->rpcs, NULL, &m, NULL, now + REFRESH_LIMIT_MS, NULL) == TX_OK;
 }
 
 /* Choosing an agent. The caller must hold the mutex. */
@@ -276,7 +275,7 @@ static int directory_ask(struct directory *d, const char *resource, struct place
     const struct wire_message *reply;
     struct wire_message answer;
     struct agent_list *l;
-    int rc = rpc_try(&q->rpc, d->rpcs, q->waiter, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
+    int rc = rpc_try(&q->rpc, d->rpcs, q->waiter, &m, NULL, deadline_ms, &reply, e);
 
     if (rc == RPC_PENDING)
         return rc;

@@ -177,7 +177,7 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
                        id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
     kept = resends_verdict(&client->session.resends, &m.outcome.id);
-    rc = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_OUTCOME_IS, deadline, &reply, error);
+    rc = rpc_sync(&rpc, client->rpcs, &m, NULL, deadline, &reply, error);
     if (rc == TX_OK)
         *outcome = client_outcome(over, kept, reply->outcome_is.outcome);
     else

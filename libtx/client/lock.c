@@ -65,7 +65,7 @@ static void lock_call_start(struct lock_call *c, struct tx_client *client, struc
     m.lock.request.op = (uint8_t)op;
     *c = (struct lock_call){.client = client, .lock = m.lock};
     c->rc = w == NULL ? err_set(&c->error, TX_ENOMEM, "out of memory or file descriptors")
-                      : rpc_start(&c->rpc, client->rpcs, w, &m, NULL, WIRE_LOCKED, deadline_ms, &c->error);
+                      : rpc_start(&c->rpc, client->rpcs, w, &m, NULL, deadline_ms, &c->error);
     if (c->rc == TX_OK)
         c->rc = RPC_PENDING;
 }

@@ -3,8 +3,6 @@
 
 #include <stdlib.h>
 
-#include "libtx/shared/protocol/wire_table.h"
-
 enum { RESENDS_MOMENT_MS = 20 };
 
 /* A kept request: a call without a waiter and without a deadline. */
@@ -56,9 +54,8 @@ static void resends_trim(struct resends *all)
 void resends_add(struct resends *all, const struct wire_message *m)
 {
     struct resend *r = calloc(1, sizeof *r);
-    enum wire_type want = wire_describe_request(m).answer;
 
-    if (r == NULL || rpc_start(&r->rpc, all->rpcs, NULL, m, NULL, want, UINT64_MAX - 1, NULL) != TX_OK) {
+    if (r == NULL || rpc_start(&r->rpc, all->rpcs, NULL, m, NULL, UINT64_MAX - 1, NULL) != TX_OK) {
         free(r);
         return;
     }

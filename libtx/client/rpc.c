@@ -154,7 +154,7 @@ static enum rpc_route rpc_choose_route(const struct wire_message *m, const struc
 }
 
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-              struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
+              struct rpc_server *agent, uint64_t deadline_ms, struct tx_error *e)
 {
     const struct wire_request request = wire_describe_request(m);
     uint64_t now = clock_now_ms();
@@ -166,7 +166,7 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
         return rc;
     c->rpcs = cs;
     c->waiter = w;
-    c->want = want;
+    c->want = request.answer;
     c->agent = agent;
     c->route = agent != NULL ? ROUTE_ALONE : rpc_choose_route(m, w);
     c->slot = w == NULL ? SLOT_ON_RESEND : request.frees ? SLOT_NONE : SLOT_NEEDED;
@@ -387,26 +387,26 @@ uint64_t rpc_next_ms(const struct rpc *c)
 }
 
 int rpc_try(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-            struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
-            const struct wire_message **reply, struct tx_error *e)
+            struct rpc_server *agent, uint64_t deadline_ms, const struct wire_message **reply,
+            struct tx_error *e)
 {
     int rc;
 
     if (w == NULL)
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
-    if (!rpc_is_open(c) && (rc = rpc_start(c, cs, w, m, agent, want, deadline_ms, e)) != TX_OK)
+    if (!rpc_is_open(c) && (rc = rpc_start(c, cs, w, m, agent, deadline_ms, e)) != TX_OK)
         return rc;
     return rpc_step(c) ? rpc_result(c, reply, e) : RPC_PENDING;
 }
 
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
-             enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
+             uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
 {
     struct waiter *w = rpcs_waiter_take(cs);
     int rc;
 
     c->rpcs = NULL;
-    while ((rc = rpc_try(c, cs, w, m, agent, want, deadline_ms, reply, e)) == RPC_PENDING)
+    while ((rc = rpc_try(c, cs, w, m, agent, deadline_ms, reply, e)) == RPC_PENDING)
         rpcs_wait(cs, w, NULL, 0, rpc_due_ms(c));
     rpcs_waiter_give(cs, w);
     return rc;

@@ -135,7 +135,7 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
  * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
  * usual. */
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-              struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
+              struct rpc_server *agent, uint64_t deadline_ms, struct tx_error *e);
 
 /* Does what is due: resends, or gives up at the deadline. Returns true when the RPC is over. */
 bool rpc_step(struct rpc *c);
@@ -177,7 +177,7 @@ static inline bool rpc_is_unanswered(int rc)
 /* Does rpc_start() and waits for the end. The caller must run rpc_end() if this returns 0, and may do so
  * after an error. */
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
-             enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
+             uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
 enum { RPC_PENDING = 1 }; /* a result: call again with the same arguments, at rpc_next_ms() at the latest */
 
@@ -185,8 +185,8 @@ enum { RPC_PENDING = 1 }; /* a result: call again with the same arguments, at rp
  * must be zeroed or ended at first. Later calls ignore the request and the deadline. TX_ENOMEM if `w` is NULL.
  */
 int rpc_try(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-            struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
-            const struct wire_message **reply, struct tx_error *e);
+            struct rpc_server *agent, uint64_t deadline_ms, const struct wire_message **reply,
+            struct tx_error *e);
 
 /* Returns whether the RPC was started, and not yet ended. */
 static inline bool rpc_is_open(const struct rpc *c)

@@ -63,7 +63,7 @@ int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     await_first_choice(cs, w, deadline_ms);
     if (clock_now_ms() < deadline_ms)
-        rc = rpc_start(c, cs, w, &m, NULL, WIRE_ADMIN_REPLY, deadline_ms, e);
+        rc = rpc_start(c, cs, w, &m, NULL, deadline_ms, e);
     else
         rc = err_set(e, TX_EUNREACHABLE, "no coordinator was connected in time");
     if (rc == TX_OK) {

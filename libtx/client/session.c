@@ -10,7 +10,6 @@
 #include <utlist.h>
 
 #include "libtx/client/poller.h"
-#include "libtx/shared/protocol/wire_table.h"
 #include "libtx/shared/util/thread.h"
 
 enum {
@@ -34,8 +33,7 @@ static int session_call(struct app_session *s, struct rpc *rpc, const struct wir
     int rc;
 
     rpc->rpcs = NULL;
-    while ((rc = rpc_try(rpc, s->rpcs, w, m, NULL, WIRE_SESSION, deadline_ms, reply, e)) == RPC_PENDING &&
-           !is_closing) {
+    while ((rc = rpc_try(rpc, s->rpcs, w, m, NULL, deadline_ms, reply, e)) == RPC_PENDING && !is_closing) {
         uint64_t due_ms = rpc_due_ms(rpc), poll_ms = clock_now_ms() + CLOSING_POLL_MS;
 
         rpcs_wait(s->rpcs, w, NULL, 0, MIN(due_ms, poll_ms));
@@ -347,7 +345,6 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
                         uint64_t deadline_ms)
 {
     struct wire_message m = {.type = type};
-    enum wire_type want = wire_describe_request(&m).answer;
     const struct wire_message *reply;
     struct wire_label labels[LABEL_LIMIT];
     struct session_acks acks;
@@ -367,7 +364,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = open_txns_copy_names(&s->open_txns, session, labels);
     session_acks_take(s, session, &acks, &m.heartbeat.acks);
-    rc = rpc_sync(&rpc, s->rpcs, &m, NULL, want, deadline_ms, &reply, NULL);
+    rc = rpc_sync(&rpc, s->rpcs, &m, NULL, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
         open_txns_apply_answer(&s->open_txns, session, &reply->heartbeat_ok.detection);
     buf_release(&report);

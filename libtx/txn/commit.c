@@ -392,7 +392,7 @@ static void commit_report_resolved(struct commit *c)
 {
     const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {c->txn->id}};
 
-    if (rpc_start(&c->rpc, c->txn->client->rpcs, NULL, &m, NULL, WIRE_ERROR, c->deadline_ms, NULL) == TX_OK)
+    if (rpc_start(&c->rpc, c->txn->client->rpcs, NULL, &m, NULL, c->deadline_ms, NULL) == TX_OK)
         rpc_end(&c->rpc);
 }
 

@@ -79,7 +79,7 @@ int commit_ask(struct commit *c, enum verdict verdict, enum wire_wait wait, bool
     c->proposed = verdict;
     c->wait = wait;
     session_acks_take(s, c->txn->id.session, &c->acks, &m.decide.acks);
-    rc = rpc_start(&c->rpc, s->rpcs, c->txn->waiter, &m, NULL, WIRE_DECIDED, deadline_ms, e);
+    rc = rpc_start(&c->rpc, s->rpcs, c->txn->waiter, &m, NULL, deadline_ms, e);
     c->calling = rc == TX_OK;
     if (rc != TX_OK)
         session_acks_missed(s, &c->acks);
@@ -222,8 +222,8 @@ void commit_enter_explain(struct commit *c)
 {
     struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {c->txn->id}};
 
-    c->calling = rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, WIRE_OUTCOME_IS,
-                           c->deadline_ms, NULL) == TX_OK;
+    c->calling =
+        rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, c->deadline_ms, NULL) == TX_OK;
 }
 
 static void commit_blame_agents(struct commit *c)

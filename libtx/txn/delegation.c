@@ -62,7 +62,7 @@ static void delegation_send(struct delegation *d)
         d->branch, d->kind == DELEGATION_LOOK_UP ? DELEGATION_OP_LOOK_UP : DELEGATION_OP_CONFIRM, &d->target);
     struct tx_error e;
 
-    if (rpc_start(&d->rpc, t->client->rpcs, t->waiter, &m, NULL, WIRE_FINISHED, d->deadline_ms, &e) != TX_OK)
+    if (rpc_start(&d->rpc, t->client->rpcs, t->waiter, &m, NULL, d->deadline_ms, &e) != TX_OK)
         delegation_finish(d, ANSWER_LOST, e.msg);
 }
 
@@ -141,7 +141,6 @@ void delegation_cancel(const struct txn_branch *b, const struct delegation_targe
     struct rpc rpc;
 
     m.delegation.statement = statement;
-    (void)rpc_sync(&rpc, b->txn->client->rpcs, &m, NULL, WIRE_FINISHED, clock_now_ms() + DELEGATION_CANCEL_MS,
-                   &reply, NULL);
+    (void)rpc_sync(&rpc, b->txn->client->rpcs, &m, NULL, clock_now_ms() + DELEGATION_CANCEL_MS, &reply, NULL);
     rpc_end(&rpc);
 }

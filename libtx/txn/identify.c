@@ -98,7 +98,7 @@ bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w,
     uint64_t deadline_ms = clock_now_ms() + IDENTIFY_WAIT_MS;
 
     identify_extend(client, resource, deadline_ms);
-    return rpc_start(rpc, client->rpcs, w, &m, NULL, WIRE_IDENTITY, deadline_ms, NULL) == TX_OK;
+    return rpc_start(rpc, client->rpcs, w, &m, NULL, deadline_ms, NULL) == TX_OK;
 }
 
 /* A coordinator that is too old for this question answers with TX_EPROTO. */

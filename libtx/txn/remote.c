@@ -147,8 +147,8 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
     l->again_ms = 0;
     remote_watch_begin(l);
     b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
-    l->calling = l->agent != NULL && rpc_start(&l->rpc, rpcs, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
-                                               l->deadline_ms, &b->cause) == TX_OK;
+    l->calling = l->agent != NULL &&
+                 rpc_start(&l->rpc, rpcs, b->txn->waiter, &m, l->agent, l->deadline_ms, &b->cause) == TX_OK;
 }
 
 /* Returns when the client stops waiting for a rollback that it requests now. */
@@ -372,8 +372,7 @@ static bool abort_judge_unconfirmed(struct txn_branch *b, struct waiter *w)
     struct tx_error e;
 
     if (rpc_is_open(rpc) || directory_kind(&client->directory, b->resource) == NULL) {
-        int rc = rpc_try(rpc, client->rpcs, w, &m, NULL, WIRE_IDENTITY, clock_now_ms() + REMOTE_ROLLBACK_MS,
-                         &reply, NULL);
+        int rc = rpc_try(rpc, client->rpcs, w, &m, NULL, clock_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
 
         if (rc == RPC_PENDING)
             return false;
@@ -416,8 +415,7 @@ static bool abort_step(struct txn_branch *b, struct waiter *w)
 
     if (rpc_is_open(&l->question.rpc))
         return abort_judge_unconfirmed(b, w);
-    rc = rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, WIRE_FINISHED, remote_rollback_deadline_ms(l),
-                 &reply, NULL);
+    rc = rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, remote_rollback_deadline_ms(l), &reply, NULL);
     if (rc == RPC_PENDING)
         return false;
     b->early_vote = NULL;

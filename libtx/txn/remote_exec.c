@@ -194,7 +194,7 @@ static void exec_send(struct execution *x)
     x->is_unread = false;
     remote_watch_begin(exec_link(x));
     x->rc = rpc_start(&x->rpc, x->branch->txn->client->rpcs, x->run->waiter, &x->request, exec_link(x)->agent,
-                      WIRE_ROWS, x->deadline_ms, &x->error);
+                      x->deadline_ms, &x->error);
 }
 
 /* Lists the agents that have a branch of the transaction. They take its next one even while they are stopping.

@@ -157,7 +157,7 @@ static int untyped_rule_out_mariadb(struct tx_client *client, struct rpc_server 
             return TX_OK;
         q->generation = rpcs_generation(client->rpcs, agent);
     }
-    rc = rpc_try(&q->rpc, client->rpcs, q->waiter, &m, NULL, WIRE_IDENTITY, deadline_ms, &reply, NULL);
+    rc = rpc_try(&q->rpc, client->rpcs, q->waiter, &m, NULL, deadline_ms, &reply, NULL);
     if (rc == RPC_PENDING)
         return rc;
     is_pg = rc == TX_OK && reply->identity.identity != NULL && identity_is_pg(reply->identity.identity);

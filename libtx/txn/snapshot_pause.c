@@ -8,7 +8,7 @@ static int pause_ask(struct snapshot_pause *p, const char *const *resources, siz
     const struct wire_message m = {.type = WIRE_PAUSE, .pause = {p->token, p->index, n, resources}}, *reply;
     uint64_t deadline_ms = clock_now_ms() + p->client->commit_timeout_ms;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, p->client->rpcs, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
+    int rc = rpc_sync(&rpc, p->client->rpcs, &m, NULL, deadline_ms, &reply, e);
 
     if (rc == TX_EPROTO)
         err_wrap(e, rc, "the coordinator may be too old for snapshots, upgrade it");
@@ -27,7 +27,7 @@ static void pause_give_up(const struct snapshot_pause *p)
     const struct wire_message m = {.type = WIRE_PAUSE, .pause = {.token = p->token}};
     struct rpc rpc;
 
-    if (rpc_start(&rpc, p->client->rpcs, NULL, &m, NULL, WIRE_PAUSED, UINT64_MAX, NULL) == TX_OK)
+    if (rpc_start(&rpc, p->client->rpcs, NULL, &m, NULL, UINT64_MAX, NULL) == TX_OK)
         rpc_end(&rpc);
 }
 

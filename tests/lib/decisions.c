@@ -91,8 +91,7 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
     m.decide.branches = branches;
     session_acks_take(session, s->id.session, &s->acks, &m.decide.acks);
     s->started = now();
-    rc =
-        rpc_start(&s->rpc, w->client->rpcs, w->waiter, &m, NULL, WIRE_DECIDED, clock_now_ms() + DEADLINE_MS, e);
+    rc = rpc_start(&s->rpc, w->client->rpcs, w->waiter, &m, NULL, clock_now_ms() + DEADLINE_MS, e);
     s->open = rc == TX_OK;
     if (!s->open)
         session_acks_missed(session, &s->acks);
@@ -200,7 +199,7 @@ int decisions_report(const struct world *w, const struct wire_resource resources
     if (rc == TX_OK)
         rc = rpcs_new(&rpcs, world_coordinators(w), &security, e);
     if (rc == TX_OK)
-        rc = rpc_sync(&rpc, rpcs, &m, NULL, WIRE_WORK, clock_now_ms() + PULL_MS, &reply, e);
+        rc = rpc_sync(&rpc, rpcs, &m, NULL, clock_now_ms() + PULL_MS, &reply, e);
     rpc_end(&rpc);
     rpcs_free(rpcs);
     security_release(&security);

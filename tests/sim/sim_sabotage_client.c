@@ -14,9 +14,9 @@
 #include "tests/sim/sim_deadlock.h"
 
 int __real_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-                     struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
+                     struct rpc_server *agent, uint64_t deadline_ms, struct tx_error *e);
 int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-                     struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
+                     struct rpc_server *agent, uint64_t deadline_ms, struct tx_error *e);
 int __real_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
 int __wrap_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
 
@@ -62,7 +62,7 @@ static bool final_lost(const struct waiter *w, const struct wire_message *m)
 }
 
 int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-                     struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
+                     struct rpc_server *agent, uint64_t deadline_ms, struct tx_error *e)
 {
     struct branch_ref refs[BRANCH_LIMIT];
     struct wire_message other = *m;
@@ -86,7 +86,7 @@ int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const str
         }
         other.decide.branches = refs;
     }
-    return __real_rpc_start(c, cs, w, &other, agent, want, deadline_ms, e);
+    return __real_rpc_start(c, cs, w, &other, agent, deadline_ms, e);
 }
 
 /* parallel commit */

@@ -329,7 +329,7 @@ static int ask_cancel(tx_client *c, const struct txid *id, const struct app *a)
     int rc;
 
     do {
-        rc = rpc_sync(&rpc, c->rpcs, &m, NULL, WIRE_FINISHED, end_ms, &reply, NULL);
+        rc = rpc_sync(&rpc, c->rpcs, &m, NULL, end_ms, &reply, NULL);
         rc = rc == TX_OK ? reply->finished.code : rc;
         rpc_end(&rpc);
     } while (rc == TX_EINDOUBT);

@@ -272,9 +272,8 @@ static struct wire_rows send_by_hand(const struct wire_message *m, struct rpc_se
     struct wire_rows rows;
     struct rpc rpc;
 
-    assert_int_equal(
-        rpc_sync(&rpc, client->rpcs, m, connection, WIRE_ROWS, clock_now_ms() + KIT_SETTLE_MS, &reply, NULL),
-        TX_OK);
+    assert_int_equal(rpc_sync(&rpc, client->rpcs, m, connection, clock_now_ms() + KIT_SETTLE_MS, &reply, NULL),
+                     TX_OK);
     rows = (struct wire_rows){.code = reply->rows.code,
                               .epoch = reply->rows.epoch,
                               .early_vote = reply->rows.early_vote != NULL ? "yes" : NULL,

@@ -128,7 +128,7 @@ static void fetch_connect(struct fetch *f, uint64_t deadline_ms)
     const struct wire_message *m;
 
     assert_int_equal(rpcs_new(&f->calls, world_coordinators(kit.world), &client->security, NULL), TX_OK);
-    assert_int_equal(rpc_sync(&f->call, f->calls, &locate, NULL, WIRE_LOCATED, deadline_ms, &m, NULL), TX_OK);
+    assert_int_equal(rpc_sync(&f->call, f->calls, &locate, NULL, deadline_ms, &m, NULL), TX_OK);
     assert_int_equal(rpcs_agent(f->calls, m->located.address, m->located.key, &f->agent, NULL), TX_OK);
     rpc_end(&f->call);
     f->waiter = rpcs_waiter_take(f->calls);
@@ -148,8 +148,7 @@ static void fetch_begin(struct fetch *f)
                                                 .resource = "bank_a",
                                                 .statement = "SELECT repeat('x', 16000000)"}};
     assert_true(txid_parse(txn_id(f->t), &f->request.exec.id));
-    assert_int_equal(
-        rpc_start(&f->call, f->calls, f->waiter, &f->request, f->agent, WIRE_ROWS, deadline_ms, NULL), TX_OK);
+    assert_int_equal(rpc_start(&f->call, f->calls, f->waiter, &f->request, f->agent, deadline_ms, NULL), TX_OK);
     while (f->call.chunk.offset == 0) {
         assert_false(rpc_step(&f->call));
         rpcs_wait(f->calls, f->waiter, NULL, 0, rpc_due_ms(&f->call));
@@ -181,8 +180,7 @@ TEST(test_a_small_request_waits_for_one_part)
     fetch_begin(&f);
     f.request.exec.branch = 2;
     f.request.exec.resource = "nowhere";
-    assert_int_equal(rpc_sync(&small, f.calls, &f.request, f.agent, WIRE_ROWS, f.call.deadline_ms, &m, NULL),
-                     TX_OK);
+    assert_int_equal(rpc_sync(&small, f.calls, &f.request, f.agent, f.call.deadline_ms, &m, NULL), TX_OK);
     assert_int_equal(m->rows.code, TX_ENOTFOUND);
     rpc_end(&small);
     /* The second part was already requested. The third may be read together with the answer. */

@@ -254,8 +254,7 @@ static void end_session(const struct player *p)
 
     assert_true(txid_parse(p->id, &id));
     m.heartbeat = (struct wire_heartbeat){.session = id.session, .nonce = id.nonce};
-    assert_int_equal(
-        rpc_sync(&rpc, p->client->rpcs, &m, NULL, WIRE_CLOSED, clock_now_ms() + WAIT_MS, &reply, NULL), TX_OK);
+    assert_int_equal(rpc_sync(&rpc, p->client->rpcs, &m, NULL, clock_now_ms() + WAIT_MS, &reply, NULL), TX_OK);
     rpc_end(&rpc);
 }
 

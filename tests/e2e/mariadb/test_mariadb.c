@@ -221,7 +221,7 @@ TEST(test_binary_value_for_an_old_program)
 
     assert_true(txid_parse(txn_id(t), &m.exec.id));
     assert_int_equal(directory_kit_join(client, &p, until_ms), TX_OK);
-    if (rpc_sync(&rpc, client->rpcs, &m, p.connection, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
+    if (rpc_sync(&rpc, client->rpcs, &m, p.connection, until_ms, &reply, &e) != TX_OK)
         fail_msg("%s", e.msg);
     cur_init(&c, reply->rows.cells, reply->rows.cells_len);
     assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "n");

@@ -122,7 +122,7 @@ TEST(test_clear_text_to_secure_daemons)
 #define FAR "tcp://233.252.0.1:7401"
 #define REFUSED "insecure works only on this machine, and \"" FAR "\" is not a loopback address"
 
-TEST(test_secure_initiators_of_an_insecure_daemon)
+TEST(test_secure_callers_of_an_insecure_daemon)
 {
     char listen[64], path[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE];
     struct tx_client_options options = {.coordinators = listen};

@@ -244,7 +244,7 @@ static int ask_as(tx_client *other, const char *id, const struct wire_message *w
     assert_true(txid_parse(id, &txid));
     m.exec.id = m.type == WIRE_EXEC ? txid : m.exec.id;
     m.finish.id = m.type == WIRE_FINISH ? txid : m.finish.id;
-    rc = rpc_sync(&rpc, other->rpcs, &m, agent_of_any(other), want, clock_now_ms() + SETTLE_MS, &reply, e);
+    rc = rpc_sync(&rpc, other->rpcs, &m, agent_of_any(other), clock_now_ms() + SETTLE_MS, &reply, e);
     if (rc == TX_OK && want == WIRE_ROWS)
         rc = reply->rows.code;
     rpc_end(&rpc);

@@ -160,7 +160,7 @@ TEST(test_slots_and_waiting_times)
     {
         struct rpc rpc;
 
-        assert_int_equal(rpc_start(&rpc, cs, w, &c->message, NULL, WIRE_ERROR, UINT64_MAX - 1, NULL), TX_OK);
+        assert_int_equal(rpc_start(&rpc, cs, w, &c->message, NULL, UINT64_MAX - 1, NULL), TX_OK);
         rpc_end(&rpc);
         expect_trait(c, FREES, rpc.slot == SLOT_NONE);
         assert_int_equal(rpc.extra_ms, c->extra_ms);

@@ -44,14 +44,14 @@ static inline void stepped_receive(struct rpcs *cs, struct waiter *w)
 
 /* Connects first, because without a handshake only a timer makes a call notice its new connection. */
 static inline void stepped_start(struct rpc *c, struct rpcs *cs, const struct wire_message *m,
-                                 struct rpc_server *agent, enum wire_type want)
+                                 struct rpc_server *agent)
 {
     struct waiter *w = rpcs_waiter_take(cs);
 
     assert_non_null(w);
     while (stopped_clock_stands() && !channel_connected(&cs->leader->channel))
         stepped_receive(cs, w);
-    assert_int_equal(rpc_start(c, cs, w, m, agent, want, clock_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
+    assert_int_equal(rpc_start(c, cs, w, m, agent, clock_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
 }
 
 /* Takes what has arrived, and steps the call. Returns true when the call is over. */

@@ -27,9 +27,8 @@ static bool ask_about(unsigned i, enum branch_kind kind)
     m.decide.verdict = VERDICT_COMMIT;
     m.decide.n_branches = 1;
     m.decide.branches = &branch;
-    assert_int_equal(
-        rpc_start(&x.rpcs[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, clock_now_ms() + 60000, NULL),
-        TX_OK);
+    assert_int_equal(rpc_start(&x.rpcs[i], x.client, x.waiters[i], &m, NULL, clock_now_ms() + 60000, NULL),
+                     TX_OK);
     return rpc_has_left(&x.rpcs[i]);
 }
 

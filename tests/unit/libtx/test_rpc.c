@@ -51,7 +51,7 @@ static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *
     int rc;
 
     assert_int_equal(rpcs_new(&cs, coordinators, NULL, e), TX_OK);
-    rc = rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + patience_ms, &reply, e);
+    rc = rpc_sync(&rpc, cs, &m, NULL, clock_now_ms() + patience_ms, &reply, e);
     if (rc == TX_OK)
         assert_int_equal(reply->outcome_is.outcome, 2);
     rpc_end(&rpc);
@@ -59,11 +59,11 @@ static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *
     return rc;
 }
 
-static int ask_one(struct rpcs *cs, const struct wire_message *m, enum wire_type want, struct tx_error *e)
+static int ask_one(struct rpcs *cs, const struct wire_message *m, struct tx_error *e)
 {
     const struct wire_message *reply;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, cs, m, NULL, want, clock_now_ms() + 3000, &reply, e);
+    int rc = rpc_sync(&rpc, cs, m, NULL, clock_now_ms() + 3000, &reply, e);
 
     rpc_end(&rpc);
     return rc;
@@ -128,7 +128,7 @@ static struct rpcs *start_stepped(struct rpc *rpc, const char *coordinators)
 
     stepped_stop_clock();
     assert_int_equal(rpcs_new(&cs, coordinators, NULL, NULL), TX_OK);
-    stepped_start(rpc, cs, &m, NULL, WIRE_OUTCOME_IS);
+    stepped_start(rpc, cs, &m, NULL);
     return cs;
 }
 
@@ -286,7 +286,7 @@ TEST(lets_a_large_message_take_its_time)
     cut_off_start(&c);
     assert_int_equal(rpcs_new(&cs, nowhere, NULL, &e), TX_OK);
     assert_int_equal(rpcs_agent(cs, c.address, NULL, &agent, &e), TX_OK);
-    assert_int_equal(rpc_sync(&rpc, cs, &m, agent, WIRE_ROWS, clock_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
+    assert_int_equal(rpc_sync(&rpc, cs, &m, agent, clock_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
     assert_int_equal(c.connections, 1);
     rpc_end(&rpc);
     rpcs_free(cs);
@@ -353,14 +353,14 @@ TEST(asks_all_when_the_leader_is_gone)
     snprintf(list, sizeof list, "%s,%s,%s,%s,%s,%s", old->address, k[0]->address, nowhere, k[1]->address,
              k[2]->address, k[3]->address);
     assert_int_equal(rpcs_new(&cs, list, NULL, &e), TX_OK);
-    assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     kit_stop(old);
-    assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     /* Two nodes keep redirecting to a dead one. */
     k[2]->answer = NULL;
     k[3]->answer = follow;
     k[3]->arg = k[0]->arg = (void *)nowhere;
-    assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     rpcs_free(cs);
     for (int i = 0; i < 4; i++)
         kit_stop(k[i]);
@@ -375,7 +375,7 @@ static void *many_asks(void *arg)
         const struct wire_message *reply;
         struct rpc rpc;
 
-        if (rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &reply, NULL) != TX_OK ||
+        if (rpc_sync(&rpc, cs, &m, NULL, clock_now_ms() + 10000, &reply, NULL) != TX_OK ||
             reply->outcome_is.outcome != i % 4)
             abort();
         rpc_end(&rpc);
@@ -504,7 +504,7 @@ TEST(keeps_within_the_limit)
     for (uint64_t i = 0; i < MANY; i++) {
         struct wire_message m = question(i + 1);
 
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, clock_now_ms() + 10000, &e), 0);
         if (i == 0)
             rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 100); /* lets the connection come up */
     }
@@ -572,7 +572,7 @@ TEST(a_call_without_a_waiter_needs_no_slot)
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i < OUTSTANDING_LIMIT; i++) {
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, clock_now_ms() + 10000, &e), 0);
         if (i == 0)
             await_sent(&rpcs[0], cs, w);
     }
@@ -580,7 +580,7 @@ TEST(a_call_without_a_waiter_needs_no_slot)
     pthread_mutex_lock(&k->mutex);
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
-    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS,
+    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL,
                                clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
                      0);
     await_asked(k, OUTSTANDING_LIMIT + 1);
@@ -590,7 +590,7 @@ TEST(a_call_without_a_waiter_needs_no_slot)
     rpc_end(&unawaited);
     for (size_t i = 0; i < OUTSTANDING_LIMIT; i++)
         rpc_end(&rpcs[i]);
-    assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &m, &e), TX_OK);
     await_asked(k, OUTSTANDING_LIMIT + 2);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);
@@ -615,12 +615,12 @@ TEST(what_frees_others_waits_for_no_place)
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i <= OUTSTANDING_LIMIT; i++) {
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, clock_now_ms() + 10000, &e), 0);
         if (i == 0)
             await_sent(&rpcs[0], cs, w);
     }
     assert_int_equal(rpcs[OUTSTANDING_LIMIT].state, RPC_QUEUED);
-    assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     assert_int_equal(rpcs[OUTSTANDING_LIMIT].state, RPC_QUEUED);
     for (size_t i = 0; i <= OUTSTANDING_LIMIT; i++)
         rpc_end(&rpcs[i]);
@@ -643,7 +643,7 @@ TEST(a_call_without_a_waiter_is_sent_on_connect)
     kit_silence(k);
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
-    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
+    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, clock_now_ms() + 10000, &e), 0);
     rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 50);
     assert_false(rpc_step(&unawaited));
     kit_listen(k);
@@ -668,19 +668,19 @@ TEST(forgets_who_is_gone)
 
     assert_int_equal(rpcs_new(&cs, first->address, NULL, &e), TX_OK);
     for (int i = 0; i < 3 * COORDINATOR_LIMIT; i++)
-        assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+        assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     pthread_mutex_lock(&first->mutex);
     first->arg = second->address;
     first->answer = follow;
     pthread_mutex_unlock(&first->mutex);
-    assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &m, &e), TX_OK);
     assert_int_equal(second->asked[WIRE_OUTCOME], 1);
     /* The configured node stays, although the second node's list omits it. */
     second->answer = lead_many;
-    assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &beat, &e), TX_OK);
     first->answer = echo;
     kit_stop(second);
-    assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
+    assert_int_equal(ask_one(cs, &m, &e), TX_OK);
     rpcs_free(cs);
     kit_stop(first);
 }

@@ -34,7 +34,7 @@ static void start_decisions(struct rpc *rpcs, size_t n, struct kit *k, struct rp
     for (uint64_t i = 0; i < n; i++) {
         struct wire_message m = decision(i);
 
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_DECIDED, clock_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, clock_now_ms() + 10000, &e), 0);
         while (i == 0 && k->messages == 0 && clock_now_ms() < until) {
             rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 5); /* lets the connection come up */
             (void)rpc_step(&rpcs[0]);

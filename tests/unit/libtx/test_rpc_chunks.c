@@ -133,9 +133,8 @@ static void start(int i, size_t size)
         .type = WIRE_EXEC_BINARY,
         .exec = {.branch = (uint16_t)(i + 1), .number = 1, .resource = "r", .statement = text + LARGE - size}};
 
-    assert_int_equal(
-        rpc_start(&client.rpc[i], client.rpcs, client.waiter, &m, client.server, WIRE_ROWS, UINT64_MAX, NULL),
-        TX_OK);
+    assert_int_equal(rpc_start(&client.rpc[i], client.rpcs, client.waiter, &m, client.server, UINT64_MAX, NULL),
+                     TX_OK);
     while (!rpc_has_left(&client.rpc[i]))
         turn();
 }

@@ -51,8 +51,7 @@ static void ask(unsigned i)
 {
     const struct wire_message m = {.type = WIRE_PAUSE, .pause.token = i + 1};
 
-    assert_int_equal(rpc_start(&x.rpcs[i], x.client, x.waiter, &m, NULL, WIRE_PAUSED, x.deadline_ms, NULL),
-                     TX_OK);
+    assert_int_equal(rpc_start(&x.rpcs[i], x.client, x.waiter, &m, NULL, x.deadline_ms, NULL), TX_OK);
 }
 
 static bool is_copy(const struct channel_message *m, unsigned i, uint8_t version)

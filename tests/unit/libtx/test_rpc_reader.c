@@ -26,7 +26,7 @@ static bool is_readable(const struct waiter *w, int ms)
 
 static void start(struct rpc *c, struct waiter *w)
 {
-    assert_int_equal(rpc_start(c, cs, w, &beat, NULL, WIRE_HEARTBEAT_OK, UINT64_MAX, NULL), TX_OK);
+    assert_int_equal(rpc_start(c, cs, w, &beat, NULL, UINT64_MAX, NULL), TX_OK);
 }
 
 /* Uses no timer, so only the descriptor can announce the answer. */
@@ -44,9 +44,8 @@ static void ask_blocking(void)
     const struct wire_message *reply;
     struct rpc c;
 
-    assert_int_equal(
-        rpc_sync(&c, cs, &beat, NULL, WIRE_HEARTBEAT_OK, clock_now_ms() + (uint64_t)PATIENCE_MS, &reply, NULL),
-        TX_OK);
+    assert_int_equal(rpc_sync(&c, cs, &beat, NULL, clock_now_ms() + (uint64_t)PATIENCE_MS, &reply, NULL),
+                     TX_OK);
     rpc_end(&c);
 }
 

@@ -31,7 +31,7 @@ static void assert_answered(struct rpcs *cs, uint64_t deadline_ms)
     const struct wire_message *reply;
     struct rpc rpc;
 
-    assert_int_equal(rpc_sync(&rpc, cs, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &reply, NULL), TX_OK);
+    assert_int_equal(rpc_sync(&rpc, cs, &beat, NULL, deadline_ms, &reply, NULL), TX_OK);
     rpc_end(&rpc);
 }
 
@@ -52,7 +52,7 @@ TEST(keeps_a_removed_node_while_a_call_waits_for_it)
     is_removed = true;
     w = rpcs_waiter_take(cs);
     assert_non_null(w);
-    assert_int_equal(rpc_start(&rpc, cs, w, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &e), TX_OK);
+    assert_int_equal(rpc_start(&rpc, cs, w, &beat, NULL, deadline_ms, &e), TX_OK);
     assert_answered(cs, deadline_ms);
     assert_int_equal(rpc.state, RPC_UNDER_WAY);
     assert_string_equal(server_address(rpc.at), removed->address);

@@ -80,8 +80,8 @@ static int ask(struct rpcs *cs, struct rpc_server *agent, struct tx_error *e)
     struct wire_message m = request_for(agent);
     const struct wire_message *reply;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS,
-                      clock_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS), &reply, e);
+    int rc = rpc_sync(&rpc, cs, &m, agent, clock_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS),
+                      &reply, e);
 
     rpc_end(&rpc);
     return rc;
@@ -93,7 +93,7 @@ static void ask_until_refused(struct rpc *rpc, struct rpcs *cs, struct rpc_serve
     struct wire_message m = request_for(agent);
     const struct rpc_server *p = agent != NULL ? agent : cs->leader;
 
-    stepped_start(rpc, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS);
+    stepped_start(rpc, cs, &m, agent);
     while (!stepped_turn(rpc) && p->refused_ms == 0)
         ;
 }
@@ -259,7 +259,7 @@ static void beat(struct rpcs *cs)
     struct rpc rpc;
     struct tx_error e;
 
-    assert_int_equal(rpc_sync(&rpc, cs, &m, NULL, WIRE_HEARTBEAT_OK, clock_now_ms() + 5000, &reply, &e), TX_OK);
+    assert_int_equal(rpc_sync(&rpc, cs, &m, NULL, clock_now_ms() + 5000, &reply, &e), TX_OK);
     rpc_end(&rpc);
 }
 

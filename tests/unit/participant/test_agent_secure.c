@@ -216,7 +216,7 @@ static int ask(int client, const struct wire_message *m, enum wire_type want, un
 {
     const struct wire_message *reply;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, x.rpcs[client], m, x.peers[client], want, clock_now_ms() + patience_ms, &reply, e);
+    int rc = rpc_sync(&rpc, x.rpcs[client], m, x.peers[client], clock_now_ms() + patience_ms, &reply, e);
 
     if (rc == TX_OK && want == WIRE_ROWS && reply->rows.code != TX_OK)
         rc = err_set(e, reply->rows.code, "%s", reply->rows.text);
