@@ -1,4 +1,4 @@
-# Assent. `make` builds, `make test` passes all tests, `make demo` shows the main job; `make help` lists the rest.
+# Assent. `make` builds, `make test` passes all tests, `make demo` shows what it does; `make help` lists the rest.
 #
 # Each variant has its own tree under build/: release (what is installed), test (crash points compiled in), asan,
 # tsan, fuzz, cov, wheel (the library inside the Python wheel and the npm package).

@@ -74,7 +74,7 @@ enum commit_branch_state {
  * "Redis commits last"). Rollbacks do not wait. */
 enum commit_order {
     ORDER_FIRST = RANK_WRITER,       /* databases and services are ordered by their enum branch_rank */
-    ORDER_UNKNOWN = RANK_LOCKER + 1, /* the resource is not registered, so it may be of either kind */
+    ORDER_UNKNOWN = RANK_LOCKER + 1, /* an unregistered resource, which may or may not be Redis */
     ORDER_LAST,                      /* Redis */
 };
 

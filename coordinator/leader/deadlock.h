@@ -28,7 +28,7 @@ struct open_txn_branch {
 struct open_txn_view {
     uint64_t age_ms, heard_ms; /* its age at its latest report, and the time of that report */
     const char *label;         /* its business name; may be NULL */
-    const char *reason;        /* why it is a victim; NULL if it is none */
+    const char *reason;        /* why it is a victim; NULL if it is not one */
     size_t n_branches;
     const struct open_txn_branch *branches;
 };

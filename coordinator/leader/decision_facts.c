@@ -1,4 +1,5 @@
-/* decision_facts: writes and parses the line of a decision's text that holds ranks or a cause. */
+/* decision_facts: writes and parses the line in a decision's log record that holds a COMMIT's ranks or an
+ * ABORT's cause. */
 #include "coordinator/leader/decision_facts.h"
 
 #include <stdio.h>

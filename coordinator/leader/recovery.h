@@ -60,8 +60,8 @@ const struct txid *recovery_newest_in(const struct leader *ld, const char *resou
 /* Returns a transaction whose outcome the ledger has forgotten, and whose branch in the resource waits for a
  * check of the server or is finished by an operator's choice. NULL if there is none. */
 const struct txid *recovery_forgotten_in(const struct leader *ld, const char *resource);
-/* Returns whether a branch in the resource waits for another resource's commit. If so, sets *oldest_ms to the
- * age of the oldest branch there that does not. */
+/* Returns whether a branch in `s` must wait until another resource has committed. If so, sets *oldest_ms to the
+ * age of the oldest branch in `s` that is not waiting, or to 0. */
 bool recovery_has_waiting(const struct leader *ld, const struct served_resource *s, uint64_t *oldest_ms);
 
 #endif

@@ -17,7 +17,8 @@ enum { SCRAM_ROUNDS = 4096, SCRAM_SALT_SIZE = 16, SCRAM_KEY_SIZE = crypto_auth_h
 
 /* Settings */
 
-/* The home of the system's agent, or NULL if the agent will run as the user who runs setup. */
+/* Returns the home directory of the user that systemd runs the agent as, or NULL if the agent will run as the
+ * user who runs setup. */
 static const char *agent_home(const struct setup *s)
 {
     const struct passwd *user = s->is_system ? getpwuid(s->agent.uid) : NULL;

@@ -73,7 +73,8 @@ static bool drive_lose(struct exchange *x, const char *why)
     return true;
 }
 
-/* Only the driver can convert an error's text from another encoding. */
+/* Returns whether libtx can itself send on the driver's connection. The connection must be idle, and its
+ * encoding must need no conversion, because only the driver can convert an error's text. */
 static bool drive_can_send(const struct libpq *pq, void *pgconn)
 {
     const char *encoding = pq->parameterStatus(pgconn, "client_encoding");

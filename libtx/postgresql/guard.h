@@ -51,7 +51,7 @@ void guard_begin_sql(const char *gid, unsigned flags, bool shows_fate, char out[
 void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, char out[GUARD_SQL_SIZE]);
 /* Selects the columns as one value, without a guard. */
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);
-/* Turns the output of COPY, which must fit `out`, into the value of its query. */
+/* Removes COPY's escapes from the first line of `output`, which must fit `out`. */
 void guard_unescape_copy(const char *output, char out[CONN_TEXT_SIZE]);
 /* Reads such a value. Returns false if the text has another form. */
 bool guard_read_row(const char *value, struct pg_response *r);

@@ -245,7 +245,8 @@ static bool steps_needs_guard(const struct txn_branch *b)
     return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
-/* Returns whether the command needs a value from a script that the driver cannot return as a row. */
+/* Returns whether the command has both columns to read and a statement to run, but the caller's driver returns
+ * no row from a script of several statements. */
 static bool steps_lacks_row(const struct txn_branch *b)
 {
     const struct pg_command *c = &((const struct steps_link *)b->link)->command;

@@ -65,8 +65,8 @@ bool pg_track_has_ended(const struct pg_track *t);
 /* Returns the transaction's fate, given the connection's present status; BLOCK_UNKNOWN if it is lost.
  * PG_DOUBTFUL: ask the server for PG_MARKER. */
 enum pg_fate pg_track_fate(const struct pg_track *t, enum pg_block status);
-/* Returns the transaction's fate once the server has said whether PG_MARKER names the branch. PG_DOUBTFUL:
- * nobody can find out whose transaction is open. */
+/* Returns what has become of the enlisted transaction. `marked` says whether the server has the branch's name
+ * in PG_MARKER. PG_DOUBTFUL: even so, it is unknown whether the open transaction is the enlisted one. */
 enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
 
 /* Returns PG_OVERRUN in place of PG_ROLLED_BACK if a later command may have committed. */

@@ -52,8 +52,9 @@ enum branch_op {
 };
 
 enum branch_answer {
-    ANSWER_YES,       /* success; for OP_ASK the branch has written, for OP_STATUS it is committed */
-    ANSWER_READ_ONLY, /* the branch has written nothing; for OP_PREPARE it seems so, and is not prepared */
+    ANSWER_YES, /* success; for OP_ASK the branch has written, for OP_STATUS it is committed */
+    /* The branch has written nothing. For OP_PREPARE, the driver saw no write, and has not prepared it. */
+    ANSWER_READ_ONLY,
     /* The server refused, and `cause` says why; for OP_STATUS and OP_COMMIT, the branch is rolled back. */
     ANSWER_NO,
     ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */

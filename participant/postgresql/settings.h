@@ -20,8 +20,9 @@ struct pg_settings {
 /* Reads and checks the settings (see pairs.h), and takes password_file out. Call rm_pg_settings_release() also
  * after an error. TX_EINVAL, TX_ENOMEM. */
 int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e);
-/* Like rm_pg_settings_split(), and reads the password and adds the sslmode that the files imply. Errors as for
- * secret_file_read_password(); an empty password is TX_EINVAL, and so is a file on which libpq would block. */
+/* Like rm_pg_settings_split(), but also reads password_file, and adds the sslmode that the certificate files
+ * imply. Errors as for secret_file_read_password(). TX_EINVAL: the password is empty, or libpq would block on a
+ * file that the settings name. */
 int rm_pg_settings_load(struct pg_settings *s, const char *text, struct tx_error *e);
 /* Returns NULL if the value is missing or empty, or if `options` is NULL. */
 const char *rm_pg_settings_value(const PQconninfoOption *options, const char *keyword);

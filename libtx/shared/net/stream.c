@@ -258,9 +258,9 @@ void stream_check_name(struct stream *s)
         stream_end_check(s);
 }
 
-/* Returns whether the answer is complete enough to prove that the name has lost the current address. An answer
- * of the maximum length may be truncated. IPv4 and IPv6 take separate queries, and the resolver does not report
- * that one of them failed. */
+/* Returns whether a DNS answer without the current address proves that the host has moved. It does not if it
+ * has the maximum length, because it may be truncated. Nor does it if it has no address of the same family:
+ * IPv4 and IPv6 take separate queries, and the resolver does not report that one of them failed. */
 static bool stream_is_answer_conclusive(const struct stream *s, const struct endpoint *answer)
 {
     for (size_t i = 0; i < answer->n; i++) {
