@@ -53,7 +53,7 @@ void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns,
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);
 /* Removes COPY's escapes from the first line of `output`, which must fit `out`. */
 void guard_unescape_copy(const char *output, char out[CONN_TEXT_SIZE]);
-/* Reads such a value. Returns false if the text has another form. */
+/* Splits the value that guard_sql() or guard_row_sql() selects. Returns false if the text has another form. */
 bool guard_read_row(const char *value, struct pg_response *r);
 
 /* Rolls back, and fails with GUARD_SQLSTATE unless that or an earlier rollback has undone the branch. Returns
