@@ -33,7 +33,6 @@ extern "C" {
 #define TX_INTERFACE 2
 #endif
 
-/* Only for programs that took it from an earlier header. */
 #if defined(__GNUC__) && TX_INTERFACE >= 2
 #define TX_LINK_AS(symbol) __asm__(symbol)
 #else
@@ -128,45 +127,35 @@ struct tx_client_options {
     /* end */
 };
 
-/* The function behind the next three, for bindings that cannot call an inline function. `size` is the size of
- * the caller's struct. The library reads no further, and uses the defaults for the rest. If the struct is
- * larger than the library's, the extra bytes must be zero, or the result is TX_EINVAL. `version` is
- * TX_INTERFACE. `connects` is 1 to open the session now, or 0 to leave that to the first use. */
-TX_API TX_MUST_USE int tx_client_create(tx_client **out, const struct tx_client_options *options, size_t size,
-                                        int version, int connects, struct tx_error *error);
-
-/* Programs of 0.3.0 and before call symbols with the next three names. The library still has them, but they
- * read no option after parallel_commit. */
-#if defined(__GNUC__)
-#define TX_INLINE static __inline__ __attribute__((unused)) TX_MUST_USE
-#else
-#define TX_INLINE static inline
-#endif
+/* The symbols of the next three functions end in this suffix, which stands for the struct's layout. */
+/* make manual: suffix, from libtx/client/options.toml */
+#define TX_OPTIONS_SUFFIX ""
+/* end */
 
 /* Opens a session with the coordinator group. On success the caller owns *out and frees it with
  * tx_client_close(). Errors: TX_EINVAL (wrong options, or no identity), TX_EIO, TX_EREFUSED (other users may
  * read the key file; or `insecure` with a coordinator on another machine), TX_EDENIED (no coordinator accepts
  * this program's key, or this program trusts none of them), TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM.
  */
-TX_INLINE int tx_client_open(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
-{
-    return tx_client_create(out, options, sizeof *options, TX_INTERFACE, 1, error);
-}
+TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
+                                      struct tx_error *error) TX_LINK_AS("tx_client_open_2" TX_OPTIONS_SUFFIX);
 
 /* Like tx_client_open(), but for version 2 whatever TX_INTERFACE is. */
-TX_INLINE int tx_client_open_2(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
-{
-    return tx_client_create(out, options, sizeof *options, 2, 1, error);
-}
+TX_API TX_MUST_USE int tx_client_open_2(tx_client **out, const struct tx_client_options *options,
+                                        struct tx_error *error)
+    TX_LINK_AS("tx_client_open_2" TX_OPTIONS_SUFFIX);
 
 /* Like tx_client_open_2(), but needs no coordinator yet: the client opens its session when it is first used. So
  * an outage does not keep the program from starting. Errors: TX_EINVAL, TX_EIO, TX_EREFUSED, TX_ENOMEM. */
-TX_INLINE int tx_client_new(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
-{
-    return tx_client_create(out, options, sizeof *options, 2, 0, error);
-}
+TX_API TX_MUST_USE int tx_client_new(tx_client **out, const struct tx_client_options *options,
+                                     struct tx_error *error) TX_LINK_AS("tx_client_new" TX_OPTIONS_SUFFIX);
 
-#undef TX_INLINE
+/* The function behind the three above, for bindings that have their own copy of the struct. `size` is the size
+ * of that copy. The library reads no further, and uses the defaults for the rest. If the copy is larger than
+ * the library's struct, the extra bytes must be zero, or the result is TX_EINVAL. `version` is TX_INTERFACE.
+ * `connects` is 1 to open the session now, or 0 to leave that to the first use. */
+TX_API TX_MUST_USE int tx_client_create(tx_client **out, const struct tx_client_options *options, size_t size,
+                                        int version, int connects, struct tx_error *error);
 
 /* Ends the session and frees the client. The caller must first free its transactions and snapshots, and release
  * its locks. Waits up to two seconds if coordinators do not answer. `client` may be NULL. */

@@ -7,8 +7,11 @@
 
 #include "libtx/libtx.h"
 
-/* The size of the struct in 0.1.0 to 0.3.0, whose programs pass no size. It never changes. */
-enum { OPTIONS_FIRST_SIZE = offsetof(struct tx_client_options, parallel_commit) + sizeof(int) };
+#define OPTIONS_SIZE_UP_TO(option) \
+    (offsetof(struct tx_client_options, option) + sizeof((struct tx_client_options *)NULL)->option)
+
+/* The size of the struct in 0.1.0 to 0.3.0. It never changes. */
+enum { OPTIONS_FIRST_SIZE = OPTIONS_SIZE_UP_TO(parallel_commit) };
 
 enum option_type {
     OPTION_UNFILLED,     /* the code that uses the option applies its default */

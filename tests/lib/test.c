@@ -24,6 +24,12 @@ static unsigned n_earlier; /* failures before the present test began; 0 while th
 static bool is_closing;    /* stays set if the suite's `close` fails */
 static void *test_state;
 
+_Noreturn static void refuse(const char *mistake)
+{
+    fprintf(stderr, "%s\n", mistake);
+    exit(EXIT_FAILURE);
+}
+
 void test_declare(struct test_declaration *d)
 {
     struct test_declaration **at = &declarations;
@@ -43,10 +49,8 @@ void test_add(const struct test *test)
 {
     if (test->only_if != NULL && !test->only_if())
         return;
-    if (suite.n_tests == SUITE_TEST_LIMIT) {
-        fprintf(stderr, "a suite has more than %d tests\n", SUITE_TEST_LIMIT);
-        exit(EXIT_FAILURE);
-    }
+    if (suite.n_tests == SUITE_TEST_LIMIT)
+        refuse("a suite has more tests than SUITE_TEST_LIMIT");
     suite.tests[suite.n_tests++] = *test;
 }
 
@@ -132,6 +136,8 @@ static const struct test_declaration *gather_suite(const struct test_declaration
             suite.declared = *d->suite;
             is_declared = true;
         } else if (d->servers != NULL) {
+            if (suite.servers.open != NULL)
+                refuse("a suite has two KIT()s; put each after its SUITE()");
             suite.servers = *d->servers;
         } else if (d->add_tests != NULL) {
             d->add_tests();
@@ -148,6 +154,8 @@ static bool run_suite(void)
     static struct CMUnitTest tests[SUITE_TEST_LIMIT];
     bool has_passed;
 
+    if (suite.n_tests == 0)
+        refuse("a suite has no tests");
     for (size_t i = 0; i < suite.n_tests; i++)
         tests[i] =
             (struct CMUnitTest){suite.tests[i].name, call_test, set_up_test, tear_down_test, &suite.tests[i]};

@@ -7,6 +7,17 @@ typedef int create_function(tx_client **, const struct tx_client_options *, stru
 
 static create_function *const functions[] = {tx_client_open, &tx_client_open_2, tx_client_new};
 
+inline int open_with_defaults(tx_client **out)
+{
+    return tx_client_open(out, NULL, NULL);
+}
+
+/* A test double. */
+int tx_client_new(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return tx_client_open_2(out, options, error);
+}
+
 int main(int argc, char **argv)
 {
     struct tx_client_options options;

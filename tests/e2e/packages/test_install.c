@@ -125,15 +125,15 @@ TEST(test_uninstall)
  * suffix. */
 static void assert_exports(const char *library, const char *headers)
 {
-    char *declared = shell(
-        "cd %s/usr/include && sed -n 's/^TX_\\(API\\|INLINE\\) [^(]*[ *]\\(\\w*\\)(.*/\\2/p' %s | sort -u",
-        root, headers);
+    char *declared = shell("cd %s/usr/include && sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s | sort -u",
+                           root, headers);
     char *shared = shell("nm -D --defined-only --without-symbol-versions %s/usr/lib/%s.so | awk '$2 != \"A\" "
+                         "&& !/_options_[0-9]+$/ "
                          "{print $3}' | sort -u",
                          root, library);
-    char *archive =
-        shell("nm -g --defined-only %s/usr/lib/%s.a | awk 'NF == 3 && !/[.]libtx$/ {print $3}' | sort -u", root,
-              library);
+    char *archive = shell("nm -g --defined-only %s/usr/lib/%s.a | awk 'NF == 3 && "
+                          "!/([.]libtx|_options_[0-9]+)$/ {print $3}' | sort -u",
+                          root, library);
 
     assert_non_null(strstr(declared, "txn_commit\n"));
     assert_string_equal(shared, declared);

@@ -17,6 +17,7 @@ from pathlib import Path
 
 TABLE = "libtx/client/options.toml"
 WIDTH = 112
+FIRST_LAYOUT = 10  # the number of options in 0.1.0 to 0.3.0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -153,12 +154,31 @@ def lay_out() -> Iterator[Option | str]:
 
 @region("libtx/libtx.h")
 def fields() -> Iterator[str]:
-    for field in lay_out():
+    for number, field in enumerate(lay_out()):
+        if number == FIRST_LAYOUT:
+            yield "#if defined(__GNUC__) && TX_INTERFACE >= 2 /* the library could not see these otherwise */"
         if isinstance(field, str):
             yield f"    int {field}; /* must be zero */"
         else:
             yield from comment(field.describe("c"), "    /* ", "     * ")
             yield f"    {TYPES[field.type].c}{field.name};"
+    if len(OPTIONS) > FIRST_LAYOUT:
+        yield "#endif"
+
+
+def layout_suffix(count: int) -> str:
+    return f"_options_{count}" if count > FIRST_LAYOUT else ""
+
+
+@region("libtx/libtx.h")
+def suffix() -> Iterator[str]:
+    yield f'#define TX_OPTIONS_SUFFIX "{layout_suffix(len(OPTIONS))}"'
+
+
+@region("libtx/client/option_symbols.c")
+def layouts() -> Iterator[str]:
+    for count in range(FIRST_LAYOUT, len(OPTIONS) + 1):
+        yield f"DEFINE_LAYOUT({layout_suffix(count)}, {OPTIONS[count - 1].name})"
 
 
 @region("libtx/client/options.c")

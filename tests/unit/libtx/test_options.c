@@ -1,29 +1,17 @@
 /* test_options: libtx takes the options of earlier and later releases, and fills in the defaults. */
-
-/* This file calls the library's symbols, not the header's inline functions with the same names. */
-#define tx_client_open inline_open
-#define tx_client_open_2 inline_open_2
-#define tx_client_new inline_new
-#include "libtx/libtx.h"
-#undef tx_client_open
-#undef tx_client_open_2
-#undef tx_client_new
-
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
-
-#include <cmocka.h>
 
 #include "libtx/client/client.h"
 #include "libtx/client/options.h"
 #include "tests/lib/test.h"
 
 typedef int create_function(tx_client **out, const void *options, struct tx_error *error);
-create_function tx_client_open, tx_client_open_2, tx_client_new;
+/* The symbols that programs of 0.1.0 to 0.3.0 call. */
+create_function released_open __asm__("tx_client_open"), released_open_2 __asm__("tx_client_open_2"),
+    released_new __asm__("tx_client_new");
 
 /* The struct of 0.1.0 to 0.3.0. */
 struct released_options {
@@ -64,13 +52,13 @@ static void assert_has_released_options(const tx_client *client)
 
 TEST(test_a_released_struct_is_read_to_its_end_and_no_further)
 {
-    create_function *const symbols[] = {tx_client_open, tx_client_open_2, tx_client_new};
+    create_function *const symbols[] = {released_open, released_open_2, released_new};
     struct released_options *options = place_before_unreadable_page();
     tx_client *client;
     struct tx_error e;
 
     assert_int_equal(sizeof released, OPTIONS_FIRST_SIZE);
-    assert_int_equal(tx_client_new(&client, options, &e), TX_OK);
+    assert_int_equal(released_new(&client, options, &e), TX_OK);
     assert_has_released_options(client);
     tx_client_close(client);
     assert_int_equal(tx_client_create(&client, (void *)options, sizeof *options, 2, 0, &e), TX_OK);
