@@ -336,9 +336,9 @@ static int ask_cancel(tx_client *c, const struct txid *id, const struct app *a)
     return rc;
 }
 
-FIXTURE(bank_of)
+static int bank_of(void **state)
 {
-    assert_int_equal(*state != NULL ? MARIA : PG, 0);
+    return *state != NULL ? MARIA : PG;
 }
 
 static bool has_waiter(void *arg)
@@ -460,6 +460,7 @@ TEST(an_agent_without_the_right_logs_the_remedy)
         kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, remedy[MARIA]);
     }
 }
+TEST_IN_MARIADB(an_agent_without_the_right_logs_the_remedy);
 
 TEST(the_agent_of_another_database_refuses)
 {
@@ -537,4 +538,3 @@ TEST(an_old_coordinator_ends_the_job)
     expect(a, DELEGATION_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
     delegation_cancel(&a->branch, &a->target, 1);
 }
-TEST_IN_MARIADB(an_agent_without_the_right_logs_the_remedy);

@@ -30,12 +30,9 @@ static bool echoes(txn *t, size_t size)
 
 FIXTURE(open_group)
 {
-    struct tx_client_options options = {0};
-
     for (size_t i = 0; i < LARGE; i++)
         text[i] = (char)('a' + i % 23);
-    options.coordinators = world_coordinators(kit.world);
-    assert_int_equal(tx_client_open(&client, &options, NULL), 0);
+    client = kit_default_client(&kit);
 }
 
 FIXTURE(close_group)
