@@ -12,6 +12,7 @@
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/leader.h"
 #include "libtx/shared/protocol/wire_list.h"
+#include "libtx/shared/protocol/wire_table.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
@@ -231,10 +232,7 @@ static uint64_t session_of(const struct wire_message *m)
 
 static bool is_request(const struct wire_message *m)
 {
-    return m->type == WIRE_OPEN_SESSION || m->type == WIRE_DECIDE || m->type == WIRE_HEARTBEAT ||
-           m->type == WIRE_CLOSE_SESSION || m->type == WIRE_OUTCOME || m->type == WIRE_LOCATE ||
-           m->type == WIRE_PULL || m->type == WIRE_LOCK || m->type == WIRE_PAUSE || m->type == WIRE_RESOLVED ||
-           m->type == WIRE_DELEGATION;
+    return wire_is_for_coordinator(m->type) && m->type != WIRE_ADMIN; /* as leader_request() requires */
 }
 
 /* Only the key that opened a session, or another key with the same name, may use the session. */
