@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
 #include "participant/kinds.h"
 #include "tests/lib/test.h"
@@ -103,10 +104,12 @@ TEST(test_contradictions)
     assert_refused("redis", "host=db ssl-key=/k", "write both");
 }
 
+#define NAME(name) #name,
+
 /* Settings that are accepted reach the server, whose errors quote them. So these must be refused. */
 TEST(test_mistakes_never_show_the_password)
 {
-    static const char *const kinds[] = {"postgresql", "mariadb", "mysql", "redis"};
+    static const char *const kinds[] = {KIND_DATABASES(NAME, , )};
     static const char *const before[] = {"host=h",      "port=1",      "user=u",     "dbname=d",
                                          "db=1",        "ssl=on",      "ssl-ca=/c",  "sslmode=require",
                                          "receipts=2d", "passfile=/p", "options=-v", "sslkey=pkcs11:token=a"};
