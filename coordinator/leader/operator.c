@@ -101,7 +101,7 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     enum ledger_status status = ledger_branch_status(ld->ledger, id);
-    struct unprepared_view open;
+    struct unprepared_view open = {0};
     bool has_open = status != STATUS_ABORT && find_open_branch(ld, id, &open);
 
     if (status == STATUS_FOREIGN)
