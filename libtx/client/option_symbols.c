@@ -1,8 +1,8 @@
 /* option_symbols: defines the functions that take a struct tx_client_options but not its size.
  *
  * Each layout that the struct has ever had gets its own symbols, and libtx.h links a program to those of its
- * layout. So the library knows how much it may read, and a program does not start with a library that lacks
- * one of its options. */
+ * layout. So the library knows how much it may read, and a library that lacks one of a program's options
+ * also lacks its symbol. */
 #include "libtx/client/options.h"
 
 #define DEFINE_SYMBOL(name, last_option, version, connects)                                                   \
