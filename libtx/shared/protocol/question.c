@@ -236,6 +236,7 @@ const char *question_read(const cJSON *json, struct agent_question *q)
     for (*q = (struct agent_question){0}; q->kind < QUESTION_UNKNOWN; q->kind++) {
         const struct question_form form = question_form(q->kind);
 
+        assert(form.read != NULL);
         if (json_string(json, form.name) != NULL)
             return form.read(json, form.name, q);
     }

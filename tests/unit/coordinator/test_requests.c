@@ -79,7 +79,8 @@ static const struct request_case {
     {{WIRE_FINISH, .finish = {FINISH_ROLLBACK, ID, 1, "a", NULL}}, NULL, FREES, 0},
 };
 
-#define EACH_CASE(c) for (const struct request_case *c = cases; c < cases + sizeof cases / sizeof *cases; c++)
+#define EACH_CASE(c) \
+    for (const struct request_case *(c) = cases; (c) < cases + sizeof cases / sizeof *cases; (c)++)
 
 static void expect_trait(const struct request_case *c, enum trait trait, bool is_seen)
 {
