@@ -297,6 +297,9 @@ TEST(disk_is_bounded)
     machine_start(&m);
     for (int i = 0; i < 300; i++) {
         commit(&m, 40);
+        /* Commits do not wait for the snapshot's thread, so the log grows for as long as that is delayed. */
+        while (m.r->snapshotting)
+            uv_run(&m.loop, UV_RUN_ONCE);
         replog_get_status(m.r, &s);
         /* The log stays within two snapshot intervals plus the spares, though the test writes 40 intervals. */
         assert_true(s.log_bytes <= 2 * SNAPSHOT + 6 * SEGMENT);
