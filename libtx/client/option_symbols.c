@@ -1,8 +1,8 @@
 /* option_symbols: defines the functions that take a struct tx_client_options but not its size.
  *
  * Each layout that the struct has ever had gets its own symbols, and libtx.h links a program to those of its
- * layout. So the library knows how much it may read, and a library that lacks one of a program's options
- * also lacks its symbol. */
+ * layout. So the library knows the size of the program's struct. With a library that is too old, the program
+ * fails with an undefined symbol. */
 #include "libtx/client/options.h"
 
 #define DEFINE_SYMBOL(name, last_option, version, connects)                                                   \

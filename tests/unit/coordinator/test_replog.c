@@ -297,7 +297,7 @@ TEST(disk_is_bounded)
     machine_start(&m);
     for (int i = 0; i < 300; i++) {
         commit(&m, 40);
-        /* Commits do not wait for the snapshot's thread, so the log grows for as long as that is delayed. */
+        /* Another thread writes the snapshot, and the log shrinks only after that. Wait for it. */
         while (m.r->snapshotting)
             uv_run(&m.loop, UV_RUN_ONCE);
         replog_get_status(m.r, &s);
