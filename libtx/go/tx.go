@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"assent/internal/running"
 	"assent/internal/seam"
 )
 
@@ -44,6 +45,8 @@ type Tx struct {
 	endOnce  sync.Once
 	ending   ending
 
+	isInContext bool // Client.Do runs it
+
 	mu      sync.Mutex
 	halt    error // if not nil, every further call fails with it
 	history history
@@ -70,15 +73,28 @@ type branch struct {
 // An error of work is returned as it is, or wrapped in an *Error if Assent has more to say: that another run can
 // succeed, or that the rollback has failed.
 func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options ...TxOption) error {
-	return findRetryRun(ctx).watch(func() error { return c.transact(ctx, work, options) })
+	t := c.newTx(ctx, options)
+	return t.run(func(context.Context) error { return work(t) })
 }
 
-func (c *Client) transact(ctx context.Context, work func(t *Tx) error, options []TxOption) (err error) {
+func (c *Client) newTx(ctx context.Context, options []TxOption) *Tx {
 	t := &Tx{client: c, ctx: ctx, waits: true}
 	t.gate, t.poolGate = newGate(t, ""), newGate(t, "")
 	for _, option := range options {
 		option.apply(t)
 	}
+	return t
+}
+
+func (t *Tx) run(work func(context.Context) error) error {
+	if err := t.checkNesting(); err != nil {
+		return err
+	}
+	return findRetryRun(t.ctx).watch(func() error { return t.transact(work) })
+}
+
+func (t *Tx) transact(work func(context.Context) error) (err error) {
+	c, ctx := t.client, t.ctx
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -92,7 +108,7 @@ func (c *Client) transact(ctx context.Context, work func(t *Tx) error, options [
 	defer t.watchLimits()()
 	err = errNoReturn
 	defer func() { err = t.end(err) }()
-	return work(t)
+	return running.Run(ctx, t, work)
 }
 
 var errNoReturn = errors.New("the function did not return")

@@ -26,6 +26,24 @@ var (
 	// the pool itself, and pass all of the application's calls through the gate. pool is a pointer.
 	Enlist func(ctx context.Context, tx any, resource string, pool any,
 		open func(context.Context, Gate) (Link, error)) (Link, error)
+
+	// Find returns the *assent.Tx that a call with this context comes from, or nil.
+	Find func(ctx context.Context) (tx any, origin Origin)
+
+	// Forbid keeps an *assent.Tx from committing, because of err. tx may be nil.
+	Forbid func(tx any, resource string, err error)
+)
+
+// An Origin says how a call is related to a transaction.
+type Origin int
+
+const (
+	Unrelated        Origin = iota // there is no transaction
+	LeftOnPurpose                  // the context is from assent.Outside; there is no transaction
+	InContext                      // the context has the transaction, which may be over
+	OwnGoroutine                   // the context has none, but this goroutine is running the transaction's function
+	StartedGoroutine               // the context has none, but that function has started this goroutine and still runs
+	Unidentified                   // like OwnGoroutine, but the transaction is unknown
 )
 
 // Drivers
