@@ -118,6 +118,12 @@ test-go-newest: deps go-newest
 	@GO_VERSIONS=newest PARTS='$(or $(PARTS),tests $(if $(ARGS),,scenarios))' \
 	  tests/tools/in-temporary tests/e2e/go/run $(ARGS)
 
+# The Go module under the ORMs and the job queue of go/libraries/go.mod.
+test-go-libraries: deps go-newest
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
+	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
+	  tests/tools/in-temporary tests/e2e/go/libraries/run $(ARGS)
+
 # The status page, the alert rules and the dashboard
 
 $(B)/tests/e2e/admin/test_prometheus: $(B)/tests/lib/test_e2e.o
@@ -179,6 +185,6 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
-.PHONY: go-newest test-go-newest build-released-programs test-released-programs
+.PHONY: go-newest test-go-newest test-go-libraries build-released-programs test-released-programs
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

@@ -52,11 +52,16 @@ part_scenarios() {
     scenarios postgresql mariadb
 }
 
-# The servers' user may not be able to read the source tree, so MySQL runs from a copy.
-part_mysql() {
+# with_mysql COMMAND… puts MySQL in MariaDB's place. The servers' user may not be able to read the source tree, so MySQL
+# runs from a copy.
+with_mysql() {
     tests/tools/install-deps mysql "$MYSQL" "$MYSQL_PREFIX" || return
     cp -a "$MYSQL_PREFIX/." "$TMPDIR/mysql" && chmod -R a+rX "$TMPDIR/mysql" || return
-    ASSENT_MYSQL=$TMPDIR/mysql scenarios mariadb
+    ASSENT_MYSQL=$TMPDIR/mysql "$@"
+}
+
+part_mysql() {
+    with_mysql scenarios mariadb
 }
 
 # run_parts LANGUAGE [ARGUMENT…] runs PARTS. With arguments, which go to part_tests, the default is only that part.
