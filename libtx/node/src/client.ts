@@ -1,4 +1,5 @@
 import { unlessAborted } from './abort';
+import { readScope } from './ambient';
 import type { Backend, Outcome } from './backend';
 import { AssentError, UsageError } from './errors';
 import { Lock } from './lock';
@@ -43,7 +44,8 @@ export class BaseClient {
     checkOptions(options, TRANSACTION_OPTIONS);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
-    return this.#count(() => traceTransaction(() => new Transaction(this.#backend).run(work, options)));
+    const isNested = readScope().transaction?.guard.isOpen ?? false;
+    return this.#count(() => traceTransaction(() => new Transaction(this.#backend, isNested).run(work, options)));
   }
 
   /** Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant. */

@@ -10,6 +10,7 @@ export class Client extends BaseClient {
   }
 }
 
+export { outside } from './ambient';
 export * from './errors';
 export { retry, type RetryOptions } from './retry';
 export type { Outcome } from './backend';

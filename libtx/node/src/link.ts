@@ -1,7 +1,7 @@
 /** One session of a driver, with what Assent needs from it. */
+import { withoutScope } from './ambient';
 import { UsageError } from './errors';
 import type { Guard } from './guard';
-import { outsideRuns } from './retry';
 import type { Dialect } from './sql';
 
 /** The kinds of `enum tx_reply_kind`. */
@@ -123,7 +123,7 @@ export abstract class Link {
   /** An exception of the application's listeners on the pool must not hide the transaction's outcome. */
   #callPool(call: () => void): void {
     try {
-      outsideRuns(call);
+      withoutScope(call);
     } catch (error) {
       process.emitWarning(`cannot return a connection to its pool: ${String(error)}`, 'AssentWarning');
     }

@@ -1,6 +1,6 @@
 /** The retry loop, and its record of the transactions that each run has begun. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { inScope, readScope } from './ambient';
 import { isFinal, isTemporaryError } from './causes';
 import { AssentError, RolledBackError, UsageError } from './errors';
 import { checkOptions, checkSignal } from './values';
@@ -12,12 +12,12 @@ export interface RetryOptions {
   signal?: AbortSignal;
 }
 
-interface Trace {
+export interface Trace {
   isOpen: boolean;
 }
 
 /** Its size is constant, because a poller may stay in one run for good. */
-interface Run {
+export interface Run {
   state: 'current' | 'replaced' | 'over';
   /** The number of its transactions that are open, or may have committed. */
   unrepeatable: number;
@@ -28,20 +28,16 @@ interface Run {
 }
 
 const FIRST_PAUSE_MS = 20, MAX_PAUSE_MS = 1000;
-const NO_SCOPE = { runs: [], traces: [] };
-
-/** The runs and transactions around the caller. */
-const scopes = new AsyncLocalStorage<{ runs: Run[]; traces: Trace[] }>();
 
 /** Runs a whole transaction, and records its end for each `retry()` around it. */
 export async function traceTransaction<T>(transact: () => Promise<T>): Promise<T> {
-  const { runs, traces } = scopes.getStore() ?? NO_SCOPE, trace: Trace = { isOpen: true };
+  const { runs, traces } = readScope(), trace: Trace = { isOpen: true };
   if (runs.some(isReplaced)) {
     throw new UsageError('retry() has replaced the run that started this work, so a commit could apply it twice. Await it in the run');
   }
   for (const run of runs) run.unrepeatable++;
   try {
-    return await scopes.run({ runs, traces: [...traces.filter(isOpen), trace] }, transact);
+    return await inScope({ runs, traces: [...traces.filter(isOpen), trace] }, transact);
   } catch (error) {
     for (const run of isFinal(error) ? [] : runs) {
       run.unrepeatable--;
@@ -55,12 +51,7 @@ export async function traceTransaction<T>(transact: () => Promise<T>): Promise<T
 
 /** Identifies the transaction whose function has started the caller. */
 export function findOrigin(): object | undefined {
-  return scopes.getStore()?.traces.at(-1);
-}
-
-/** For calls that may open a pool's connection. Its callbacks would belong to the current run for as long as it lives. */
-export function outsideRuns<T>(call: () => T): T {
-  return scopes.run(NO_SCOPE, call);
+  return readScope().traces.at(-1);
 }
 
 function isOpen(trace: Trace): boolean {
@@ -95,12 +86,12 @@ export async function retry<T>(work: () => T | PromiseLike<T>, options: RetryOpt
   const { attempts = 5, signal } = options;
   if (!Number.isInteger(attempts) || attempts < 1) throw new UsageError(`attempts is ${attempts}; pass a whole number from 1 up`);
   checkSignal(signal);
-  const outer = scopes.getStore() ?? NO_SCOPE;
+  const outer = readScope();
   if (outer.traces.some(isOpen)) return work(); // It may write in that transaction, and nothing would undo its first run.
   for (let attempt = 1, pauseMs = FIRST_PAUSE_MS; ; attempt++, pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
     const run: Run = { state: 'current', unrepeatable: 0, errors: new WeakSet(), exhausted: new WeakSet() };
     try {
-      return await scopes.run({ runs: [...dropFinished(outer.runs), run], traces: [] }, work);
+      return await inScope({ ...outer, runs: [...dropFinished(outer.runs), run], traces: [] }, work);
     } catch (error) {
       if (!mayRepeat(run, error)) throw error;
       if (attempt === attempts) {

@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { unlessAborted } from './abort';
+import { withoutScope, withTransaction } from './ambient';
 import type { Backend, BackendTransaction } from './backend';
 import { isFinal } from './causes';
 import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from './errors';
@@ -7,7 +8,6 @@ import { Guard } from './guard';
 import type { Link } from './link';
 import { Lock } from './lock';
 import { type Connection, type Pool, takeLink } from './pools';
-import { outsideRuns } from './retry';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
@@ -24,6 +24,8 @@ const PATIENCE_MS = 2000;
 
 /** What the function of `client.transaction()` works with. Await every call before that function returns. */
 export class Transaction {
+  /** @internal Whether it has begun inside an open transaction. */
+  readonly isNested: boolean;
   readonly #backend: BackendTransaction;
   readonly #guard: Guard;
   readonly #branches = new Map<string, { pool: Pool; connection: Promise<object> }>();
@@ -38,10 +40,16 @@ export class Transaction {
   #id?: string;
 
   /** @internal */
-  constructor(backend: Backend) {
+  constructor(backend: Backend, isNested: boolean) {
+    this.isNested = isNested;
     this.#backend = backend.makeTransaction();
     this.#timeoutMs = backend.timeoutMs;
     this.#guard = new Guard(() => this.#backend.findDeadlock());
+  }
+
+  /** @internal */
+  get guard(): Guard {
+    return this.#guard;
   }
 
   /**
@@ -69,7 +77,7 @@ export class Transaction {
   async #enlist(resource: string, pool: Pool): Promise<object> {
     let link: Link | undefined;
     try {
-      link = await outsideRuns(() => takeLink(pool));
+      link = await withoutScope(() => takeLink(pool));
       this.#guard.checkOpen('t.connect()');
     } catch (error) {
       link?.release();
@@ -187,7 +195,7 @@ export class Transaction {
     let timer: NodeJS.Timeout;
     const result = new Promise<T>((resolve, reject) => {
       timer = setTimeout(() => void this.#expire().catch(reject), this.#timeoutMs).unref();
-      Promise.resolve(work(this)).then(resolve, reject);
+      withTransaction(this, () => work(this)).then(resolve, reject);
     });
     return unlessAborted(result, signal).finally(() => clearTimeout(timer));
   }
