@@ -31,6 +31,8 @@ export interface Backend {
 export interface BackendTransaction {
   begin(name: string | undefined): Promise<void>;
   enlist(resource: string, link: Link): Promise<void>;
+  /** Whether a branch is a transaction of its own, which can have an isolation level. */
+  readonly canIsolate: boolean;
   execute(resource: string, text: string, values: Value[]): Promise<Result>;
   lock(request: LockRequest): Promise<void>;
   requireLock(lock: BackendLock): Promise<void>;

@@ -28,6 +28,13 @@ export function noteDriverError(error: unknown): void {
   if (typeof error === 'object' && error !== null) driverErrors.add(error);
 }
 
+/** For an ORM's error without a `cause`: the driver's error before it. */
+const droppedCauses = new WeakMap<object, unknown>();
+
+export function noteDroppedCause(error: unknown, cause: unknown): void {
+  if (typeof error === 'object' && error !== null) droppedCauses.set(error, cause);
+}
+
 export function isTemporary(sqlstate: string | undefined, number: number | undefined): boolean {
   try {
     return setUpAddon().isTemporary(sqlstate, number ?? 0) === 1;
@@ -58,6 +65,7 @@ export function isFinal(error: unknown): boolean {
 
 /** One temporary error among several is enough, because it makes the statements after it fail too. */
 export function isTemporaryError(error: unknown): boolean {
-  const causes = unwrap(error, inner => inner instanceof AssentError || driverErrors.has(inner));
+  const isKnown = (inner: object) => inner instanceof AssentError || driverErrors.has(inner);
+  const causes = [error, droppedCauses.get(error as object)].flatMap(each => unwrap(each, isKnown));
   return causes.some(cause => (cause instanceof AssentError ? cause.retryable : isTemporaryDriverError(cause)));
 }

@@ -2,12 +2,14 @@ import { unlessAborted } from './abort';
 import { readScope } from './ambient';
 import type { Backend, Outcome } from './backend';
 import { AssentError, UsageError } from './errors';
+import { runHooks } from './hooks';
+import { checkIsolation } from './isolation';
 import { Lock } from './lock';
 import { traceTransaction } from './retry';
 import { Transaction, type TransactionOptions } from './transaction';
 import { checkOptions, checkSignal, checkSwitch, checkText, type LockOptions, makeLockRequest } from './values';
 
-const TRANSACTION_OPTIONS = ['name', 'signal', 'wait'];
+const TRANSACTION_OPTIONS = ['name', 'isolation', 'signal', 'wait'];
 
 /** The garbage collector must not close a client that holds a lock. */
 const heldLocks = new Map<Lock, BaseClient>();
@@ -42,10 +44,15 @@ export class BaseClient {
   async transaction<T>(work: (t: Transaction) => T | PromiseLike<T>, options: TransactionOptions = {}): Promise<T> {
     if (typeof work !== 'function') throw new UsageError('client.transaction() needs a function as its first argument');
     checkOptions(options, TRANSACTION_OPTIONS);
+    checkIsolation(options.isolation);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
     const isNested = readScope().transaction?.guard.isOpen ?? false;
-    return this.#count(() => traceTransaction(() => new Transaction(this.#backend, isNested).run(work, options)));
+    let transaction!: Transaction;
+    const value = await this.#count(() => traceTransaction(() => (transaction = new Transaction(this.#backend, isNested)).run(work, options)));
+    const { hooks } = transaction.guard.history;
+    if (hooks.length > 0) await runHooks(hooks);
+    return value;
   }
 
   /** Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant. */

@@ -1,5 +1,6 @@
 /** Tracks the application's calls in one transaction, so that none of them can outlive it or fail unseen. */
-import { noteDriverError } from './causes';
+import { isTemporaryError, noteDriverError } from './causes';
+import type { Statement } from './connection';
 import { type AssentError, RolledBackError, UsageError } from './errors';
 import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
@@ -12,7 +13,10 @@ const GRACE_MS = 100;
 
 export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
 export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
-const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute() or t.export() after its savepoint. Move that call out of the savepoint';
+const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute(), t.export() or queue.add() after its savepoint. ' +
+  "Move that call out of the savepoint, or out of the ORM's transaction";
+const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCommit() that may belong to other work beside it. ' +
+  "Call afterCommit() after the ORM's transaction has ended";
 
 /** A promise that notices whether anybody waits for it. */
 class Watched<T> extends Promise<T> {
@@ -39,8 +43,7 @@ class Watched<T> extends Promise<T> {
 interface Call {
   readonly what: string;
   readonly link?: Link;
-  /** The first argument of a driver's method. */
-  readonly query?: unknown;
+  readonly statement?: Statement;
   /** Reports an error to the application. */
   readonly fail: (error: unknown) => void;
   error?: unknown;
@@ -48,6 +51,8 @@ interface Call {
 
 export class Guard {
   readonly history = new History();
+  /** A driver's temporary error, unless the program has got past it. An ORM may have replaced it with one of its own. */
+  temporaryError?: unknown;
   #escaped?: Link;
   /** The connection of each unanswered query in which a backslash may hide a COMMIT or ROLLBACK. */
   readonly #suspects: Link[] = [];
@@ -59,6 +64,7 @@ export class Guard {
   #veto?: AssentError;
   /** The veto, if it forbids all further calls too. */
   #ban?: AssentError;
+  #failedLink?: Link;
   #onIdle?: () => void;
 
   constructor(findDeadlock: () => AssentError | undefined) {
@@ -110,17 +116,8 @@ export class Guard {
     return error instanceof UsageError && error === this.#ban?.cause ? this.#ban : error;
   }
 
-  /** Runs a method of a driver. A stream or an emitter would keep a way to the connection that no guard sees. */
-  query(what: string, link: Link, args: unknown[], run: () => Promise<unknown>): Promise<unknown> {
-    const { submit, callback } = Object(args[0]) as Record<string, unknown>;
-    if ([...args, submit, callback].some(argument => typeof argument === 'function')) {
-      throw new UsageError(`${what} returns a promise in a transaction, and takes no callback, cursor or stream. Await it`);
-    }
-    return this.track(what, link, () => this.#screen(what, link, link.readSql(args[0]), run), args[0]);
-  }
-
   /** Runs the query, unless it would end the transaction. */
-  #screen(what: string, link: Link, sql: string, send: () => Promise<unknown>): Promise<unknown> {
+  screen(what: string, link: Link, sql: string, send: () => Promise<unknown>): Promise<unknown> {
     const run = link.dialect === 'postgresql' && mayHideEnd(sql) ? () => this.#runSuspect(link, send) : send;
     const controls = findControls(sql, link.dialect);
     if (controls.length === 0) return run();
@@ -137,7 +134,7 @@ export class Guard {
     return result;
   }
 
-  track<T>(what: string, link: Link | undefined, run: () => Promise<T>, query?: unknown): Promise<T> {
+  track<T>(what: string, link: Link | undefined, run: () => Promise<T>, statement?: Statement): Promise<T> {
     let resolve!: (value: T) => void, reject!: (error: unknown) => void;
     const promise = new Watched<T>((...settle) => ([resolve, reject] = settle));
     const fail = (error: unknown) => {
@@ -145,7 +142,13 @@ export class Guard {
       if (this.#unawaited.has(call)) promise.silence();
       reject(error);
     };
-    const call: Call = { what, link, query, fail };
+    const call: Call = { what, link, statement, fail };
+    const onValue = (value: T) => {
+      if (this.temporaryError && link && link === this.#failedLink && !findControls(statement?.sql ?? '', link.dialect).length) {
+        this.temporaryError = undefined;
+      }
+      if (this.#end(call)) resolve(value);
+    };
     const onError = (error: unknown) => this.#end(call) && fail(this.#explain(call, error));
     this.#unawaited.add(call);
     promise.onAwait = () => this.#unawaited.delete(call);
@@ -153,7 +156,7 @@ export class Guard {
     try {
       this.checkOpen(what);
       this.#running.add(call);
-      run().then(value => this.#end(call) && resolve(value), onError);
+      run().then(onValue, onError);
     } catch (error) {
       this.#end(call);
       fail(error);
@@ -172,12 +175,13 @@ export class Guard {
     return wasRunning && this.isOpen;
   }
 
-  #explain({ what, link, query }: Call, error: unknown): unknown {
+  #explain({ what, link, statement }: Call, error: unknown): unknown {
     noteDriverError(error);
+    if (link?.hasBorrowers && isTemporaryError(error)) [this.temporaryError, this.#failedLink] = [error, link];
     if (!link) return error;
     const fault = link.classify(error);
     if (fault === 'read-only') link.isUnfit = true;
-    if (fault === 'refused end' && mayRollBack(link.readSql(query))) this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
+    if (fault === 'refused end' && mayRollBack(statement?.sql ?? '')) this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
     if (fault === 'timeout') {
       this.veto("the driver's time limit for a query was over", error);
       this.#running.add({ what, link, fail: () => {} }); // so that cancel() cancels it
@@ -188,11 +192,18 @@ export class Guard {
     return deadlock ? Object.assign(deadlock, { cause: error }) : error;
   }
 
+  /** Returns a promise if the only running calls are streams that their readers have left. They end by themselves. */
+  awaitStreams(): Promise<void> | undefined {
+    if (this.#running.size === 0 || [...this.#running].some(call => call.statement?.readStream?.() !== 'closing')) return undefined;
+    return new Promise(resolve => (this.#onIdle = resolve));
+  }
+
   /** Returns the reason why the transaction must not commit now, if there is one. */
   findVeto(): AssentError | undefined {
     for (const call of this.#running) this.veto(`${call.what} was still running when the transaction's function returned. Await it`);
     for (const call of this.#unawaited) this.veto(`${call.what} was not awaited`, call.error);
     if (this.history.hasStrandedWrite) this.veto(HOW_TO_UNDO);
+    if (this.history.hasDoubtfulHook) this.veto(HOW_TO_HOOK);
     return this.#veto;
   }
 

@@ -11,10 +11,13 @@ export class Client extends BaseClient {
 }
 
 export { outside } from './ambient';
+export { attach } from './attach';
 export * from './errors';
+export { afterCommit } from './hooks';
 export { retry, type RetryOptions } from './retry';
 export type { Outcome } from './backend';
 export type { ClientOptions } from './options';
+export type { Isolation } from './isolation';
 export type { Lock } from './lock';
 export type { Connection, Pool } from './pools';
 export type { Transaction, TransactionOptions } from './transaction';

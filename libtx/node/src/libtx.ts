@@ -107,6 +107,7 @@ class LibtxLock implements BackendLock {
 }
 
 class LibtxTransaction implements BackendTransaction {
+  readonly canIsolate = true;
   readonly #txn: Handle<'txn'>;
   /** By the number in libtx's requests. A link that libtx has given up is no longer here. */
   readonly #links = new Map<number, Link>();

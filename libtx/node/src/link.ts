@@ -1,7 +1,8 @@
 /** One session of a driver, with what Assent needs from it. */
 import { withoutScope } from './ambient';
-import { UsageError } from './errors';
+import type { Channel } from './connection';
 import type { Guard } from './guard';
+import type { Source } from './lending';
 import type { Dialect } from './sql';
 
 /** The kinds of `enum tx_reply_kind`. */
@@ -25,29 +26,18 @@ export const CANCEL_TIMEOUT_MS = 5000;
  */
 export type Fault = 'timeout' | 'read-only' | 'refused end';
 
-/** The key is the connections' prototype. With one entry for each connection, V8 would see each wrapper as another class. */
-const knownRefusals = new WeakMap<object, object>();
-
-/** Returns a prototype that refuses each method of a driver's connection. The type of `t.connect()` promises them all. */
-export function refuseMethods(connection: object): object {
-  const kind = Object.getPrototypeOf(connection) as object, refusals: Record<string, () => never> = {};
-  if (knownRefusals.has(kind)) return knownRefusals.get(kind)!;
-  knownRefusals.set(kind, refusals);
-  for (let owner = connection; owner !== Object.prototype && owner; owner = Object.getPrototypeOf(owner) as object) {
-    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
-      if (typeof value !== 'function' || name in refusals || name.startsWith('_')) continue;
-      refusals[name] = () => {
-        throw new UsageError(`${name}() is not available in a transaction. Use query(), or a connection that you take from the pool`);
-      };
-    }
-  }
-  return refusals;
-}
-
 export abstract class Link {
   abstract readonly dialect: Dialect;
   /** The server's number for the session, or 0. */
   abstract readonly backend: number;
+  /** The driver's connection. */
+  abstract readonly raw: object;
+  /** The pool that it has come from. */
+  source!: Source;
+  /** Of the transaction that it serves. */
+  guard?: Guard;
+  /** Whether an attached pool has lent it in that transaction. */
+  hasBorrowers = false;
   /** A broken connection gets no more statements, and is closed instead of returned to its pool. */
   isBroken = false;
   /** An unfit connection serves its transaction to the end. Then it is closed, because it would fail the next one too. */
@@ -61,16 +51,14 @@ export abstract class Link {
   #isClosed = false;
   #onReply?: (reply: Reply) => void;
 
-  /** Returns the connection that the application gets. Its `release()` does nothing. */
-  abstract wrap(guard: Guard): object;
-  /** Returns the text in the first argument of a query. */
-  abstract readSql(query: unknown): string;
+  /** Returns a connection for the application. */
+  abstract wrap(channel: Channel): object;
+  /** Returns the first row as text. Unlike `run()`, it counts as a statement of the application. */
+  abstract readRow(sql: string): Promise<string[] | undefined>;
   abstract classify(error: unknown): Fault | undefined;
   protected abstract send(sql: string, onReply: (reply: Reply) => void): void;
   /** Asks the server, on another connection, to stop the running statement. */
   protected abstract cancel(): Promise<void>;
-  protected abstract close(): void;
-  protected abstract giveBack(): void;
 
   /** Runs one request at a time. It calls `onReply` exactly once, perhaps before it returns. */
   run(sql: string, onReply: (reply: Reply) => void): void {
@@ -100,9 +88,10 @@ export abstract class Link {
   }
 
   release(): void {
-    this.hasWritten = false;
+    this.hasWritten = this.hasBorrowers = false;
+    this.guard = undefined;
     if (this.isBroken || this.isUnfit) this.destroy();
-    else this.#callPool(() => this.giveBack());
+    else this.#callPool(() => this.source.give(this.raw));
   }
 
   destroy(): void {
@@ -120,12 +109,18 @@ export abstract class Link {
     this.destroy();
   }
 
+  protected close(): unknown {
+    return this.source.destroy(this.raw);
+  }
+
   /** An exception of the application's listeners on the pool must not hide the transaction's outcome. */
-  #callPool(call: () => void): void {
+  #callPool(call: () => unknown): void {
+    const warn = (error: unknown) => process.emitWarning(`cannot return a connection to its pool: ${String(error)}`, 'AssentWarning');
     try {
-      withoutScope(call);
+      const result = withoutScope(call);
+      if (result instanceof Promise) result.catch(warn);
     } catch (error) {
-      process.emitWarning(`cannot return a connection to its pool: ${String(error)}`, 'AssentWarning');
+      warn(error);
     }
   }
 }

@@ -1,9 +1,12 @@
 /** mysql2, for MariaDB and MySQL. */
 import { randomUUID } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
+import type { Readable } from 'node:stream';
+import { inScope, readScope } from './ambient';
+import { type Callback, callBack, type Channel, findCallback, refuseMethods } from './connection';
 import { UsageError } from './errors';
 import { type Guard, HOW_TO_END, HOW_TO_NEST } from './guard';
-import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, refuseMethods, type Reply } from './link';
+import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, type Reply } from './link';
 
 type Method = (...args: unknown[]) => unknown;
 
@@ -14,7 +17,7 @@ interface MysqlError extends Error {
 }
 
 /** mysql2's callback connection. Its promise connections wrap one of these. */
-interface Connection extends EventEmitter, Record<'query' | 'escape' | 'escapeId' | 'format', Method> {
+interface Connection extends EventEmitter, Record<'query' | 'execute' | 'escape' | 'escapeId' | 'format', Method> {
   threadId: number;
   config: { queryFormat?: unknown };
   _pool?: { config: { resetOnRelease?: boolean } };
@@ -22,9 +25,17 @@ interface Connection extends EventEmitter, Record<'query' | 'escape' | 'escapeId
   /** Queues every command. One that prepares a statement has its text in `query`. */
   addCommand(command: { sql?: string; query?: string }): unknown;
   promise(): Record<'query' | 'execute', (...args: unknown[]) => Promise<unknown>>;
-  release(): void;
   destroy(): void;
 }
+
+/** What the callback interface returns for a query. */
+interface Command extends EventEmitter {
+  sql: string;
+  onResult?: Callback;
+  stream: (options?: object) => Readable;
+}
+
+type Outcome = [rows?: { affectedRows?: number; changedRows?: number }, fields?: unknown];
 
 const ER_XAER_RMFAIL = 1399;
 /** ER_OPTION_PREVENTS_STATEMENT, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION and ER_READ_ONLY_MODE. */
@@ -48,6 +59,10 @@ function sendPlain(connection: Connection, sql: string, done: (error: MysqlError
   }
 }
 
+function readSql(query: unknown): string {
+  return typeof query === 'string' ? query : ((query as { sql?: string } | undefined)?.sql ?? '');
+}
+
 const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
 const refuseEnd = (guard: Guard, what: string) => guard.track(what, undefined, () => guard.refuse(what, HOW_TO_END));
 
@@ -55,16 +70,22 @@ class MysqlLink extends Link {
   readonly dialect = 'mysql';
   readonly backend: number;
   readonly #promised: ReturnType<Connection['promise']>;
-  readonly #refusals: object;
+  readonly #refusals: Record<'callback' | 'promise', object>;
+  /** For each query without a callback. The driver tells them nothing when it loses the connection. */
+  readonly #onLoss = new Set<(error: Error) => void>();
   /** A lock that the session holds. Its number could be a stranger's, behind a load balancer or after a restart. */
   readonly #tag = `assent.${randomUUID()}`;
 
-  constructor(readonly connection: Connection) {
+  constructor(readonly raw: Connection) {
     super();
+    const connection = raw;
     this.backend = connection.threadId;
     this.#promised = connection.promise();
-    this.#refusals = refuseMethods(this.#promised);
-    connection.on('error', () => (this.isBroken = true));
+    this.#refusals = { callback: refuseMethods(connection), promise: refuseMethods(this.#promised) };
+    connection.on('error', (error: Error) => {
+      this.isBroken = true;
+      for (const report of this.#onLoss) report(error);
+    });
     // libtx would take a branch for empty if it missed a statement, so this also covers the driver's own connection object.
     const addCommand = connection.addCommand.bind(connection);
     connection.addCommand = command => {
@@ -76,35 +97,112 @@ class MysqlLink extends Link {
 
   /** Without the tag, a cancel only closes the socket. */
   takeTag(): void {
-    sendPlain(this.connection, `DO GET_LOCK('${this.#tag}', 0)`, () => {});
+    sendPlain(this.raw, `DO GET_LOCK('${this.#tag}', 0)`, () => {});
   }
 
-  wrap(guard: Guard): object {
-    return Object.assign(Object.create(this.#refusals) as object, {
-      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.#run('query', args)),
-      execute: (...args: unknown[]) => guard.query('execute()', this, args, () => this.#run('execute', args)),
-      escape: (...args: unknown[]) => this.connection.escape(...args),
-      escapeId: (...args: unknown[]) => this.connection.escapeId(...args),
-      format: (...args: unknown[]) => this.connection.format(...args),
+  /** A pool of the promise interface wraps the borrowed connection by itself. */
+  wrap(channel: Channel): object {
+    return channel.isBorrowed ? this.#wrapForCallbacks(channel) : this.#wrapForPromises(channel, this.#wrapForCallbacks(channel));
+  }
+
+  #makeConnection(style: 'callback' | 'promise', channel: Channel): object {
+    return Object.assign(Object.create(this.#refusals[style]) as object, {
+      escape: (...args: unknown[]) => this.raw.escape(...args),
+      escapeId: (...args: unknown[]) => this.raw.escapeId(...args),
+      format: (...args: unknown[]) => this.raw.format(...args),
       threadId: this.backend,
-      beginTransaction: () => guard.track('beginTransaction()', undefined, refuseBegin),
-      commit: () => refuseEnd(guard, 'commit()'),
-      rollback: () => refuseEnd(guard, 'rollback()'),
-      release() {},
-      async [Symbol.asyncDispose]() {},
+      config: this.raw.config,
+      release: () => channel.release(),
+      // The branch outlives its borrower.
+      ...(channel.isBorrowed && { destroy: () => channel.release() }),
     });
   }
 
-  async #run(method: 'query' | 'execute', args: unknown[]): Promise<unknown> {
-    const result = (await this.#promised[method](...args)) as [{ affectedRows?: number; changedRows?: number }];
-    // The affected rows also count those that an UPDATE has only matched, or that SELECT INTO has read.
-    const countsExactly = /^\s*(insert|delete|replace)\b/i.test(this.readSql(args[0]));
-    this.hasWritten ||= !!result[0]?.[countsExactly ? 'affectedRows' : 'changedRows'];
-    return result;
+  #wrapForCallbacks(channel: Channel): object {
+    const control = (sql: string) => (callback?: Callback) => this.#command(channel, 'query', [sql, callback]);
+    const connection: object = Object.assign(this.#makeConnection('callback', channel), {
+      query: (...args: unknown[]) => this.#command(channel, 'query', args),
+      execute: (...args: unknown[]) => this.#command(channel, 'execute', args),
+      beginTransaction: control('START TRANSACTION'),
+      commit: control('COMMIT'),
+      rollback: control('ROLLBACK'),
+      promise: () => this.#wrapForPromises(channel, connection),
+    });
+    return connection;
   }
 
-  readSql(query: unknown): string {
-    return typeof query === 'string' ? query : ((query as { sql?: string } | undefined)?.sql ?? '');
+  #wrapForPromises(channel: Channel, connection: object): object {
+    const guard = this.guard!, { isBorrowed } = channel;
+    const call = (method: 'query' | 'execute', args: unknown[]) => {
+      if (findCallback(args)) return this.#command(channel, method, args);
+      const sql = readSql(args[0]);
+      const send = (replacement?: string) => (replacement ? this.#promised.query(replacement) : this.#promised[method](...args));
+      return channel.submit({ what: `${method}()`, sql, send: text => send(text).then(outcome => this.#note(sql, outcome as Outcome)) });
+    };
+    return Object.assign(this.#makeConnection('promise', channel), {
+      connection,
+      query: (...args: unknown[]) => call('query', args),
+      execute: (...args: unknown[]) => call('execute', args),
+      beginTransaction: () => (isBorrowed ? call('query', ['BEGIN']) : guard.track('beginTransaction()', undefined, refuseBegin)),
+      commit: () => (isBorrowed ? call('query', ['COMMIT']) : refuseEnd(guard, 'commit()')),
+      rollback: () => (isBorrowed ? call('query', ['ROLLBACK']) : refuseEnd(guard, 'rollback()')),
+      [Symbol.asyncDispose]: () => Promise.resolve(channel.release()),
+    });
+  }
+
+  #note(sql: string, outcome: Outcome): Outcome {
+    // The affected rows also count those that an UPDATE has only matched, or that SELECT INTO has read.
+    const countsExactly = /^\s*(insert|delete|replace)\b/i.test(sql);
+    this.hasWritten ||= !!outcome[0]?.[countsExactly ? 'affectedRows' : 'changedRows'];
+    return outcome;
+  }
+
+  /**
+   * Runs a call of the callback interface. The statement may have to wait, or be replaced, so the caller gets an emitter
+   * that repeats the events of the driver's command, in the caller's scope. A pool's `query()` brings that emitter along.
+   */
+  #command(channel: Channel, method: 'query' | 'execute', args: unknown[]): Command {
+    const kind = this.raw.constructor as unknown as { createQuery(...args: unknown[]): Command }, scope = readScope();
+    const isMade = typeof (args[0] as Partial<Command> | undefined)?.stream === 'function';
+    const facade = isMade ? (args[0] as Command) : kind.createQuery(args[0], args[1], args[2], this.raw.config);
+    const { sql, onResult: callback, stream: makeStream } = facade, emit = facade.emit.bind(facade);
+    let stream: Readable | undefined, onLoss: ((error: Error) => void) | undefined;
+    facade.stream = options => (stream = makeStream.call(facade, options));
+
+    const send = (replacement?: string) => new Promise<Outcome>((resolve, reject: (error: Error) => void) => {
+      const onResult = (error: unknown, ...outcome: unknown[]) => (error ? reject(error as Error) : resolve(outcome as Outcome));
+      const relay = (name: string | symbol, ...values: unknown[]) => {
+        if (name === 'error') reject(values[0] as Error);
+        else if (name === 'end' && !callback) resolve([]);
+        // These two events follow when the guard has seen the outcome.
+        return name === 'error' || name === 'end' || inScope(scope, () => emit(name, ...values));
+      };
+      const done = callback && onResult;
+      if (!callback) this.#onLoss.add(onLoss = reject);
+      if (replacement || method === 'execute') {
+        const rest = args.filter(argument => argument !== callback);
+        const command = (replacement ? this.raw.query(replacement, done) : this.raw.execute(...rest, ...(done ? [done] : []))) as Command;
+        Object.assign(facade, { _connection: this.raw }); // Its stream pauses this connection.
+        command.emit = relay;
+      } else {
+        this.raw.query(Object.assign(facade, { onResult: done, emit: relay }));
+      }
+    }).then(outcome => this.#note(sql, outcome));
+
+    const finish = (error: unknown, outcome: Outcome = []) => callBack(() => {
+      if (onLoss) this.#onLoss.delete(onLoss);
+      if (callback) callback(error, ...outcome);
+      else if (error && !stream?.destroyed) emit('error', error);
+      emit('end');
+    });
+    const readStream = () => stream && (stream.destroyed ? 'closing' : 'open');
+    channel.submit({ what: `${method}()`, sql, send, readStream }).then(outcome => finish(null, outcome as Outcome), finish);
+    return facade;
+  }
+
+  readRow(sql: string): Promise<string[] | undefined> {
+    return new Promise((resolve, reject) =>
+      sendPlain(this.raw, sql, (error, rows) => (error ? reject(error) : resolve((rows as string[][])[0]))));
   }
 
   classify(error: unknown): Fault | undefined {
@@ -116,7 +214,7 @@ class MysqlLink extends Link {
   }
 
   protected send(sql: string, onReply: (reply: Reply) => void): void {
-    sendPlain(this.connection, sql, (error, value) => {
+    sendPlain(this.raw, sql, (error, value) => {
       if (error && this.classify(error) === 'read-only') this.isUnfit = true;
       if (error?.sqlMessage !== undefined) return onReply({ kind: ERROR, text: error.sqlMessage, number: error.errno });
       if (error) return onReply({ kind: LOST, text: error.message });
@@ -128,8 +226,8 @@ class MysqlLink extends Link {
   /** The pool may have no connection left, so this opens one with the class that pooled ones extend. */
   protected cancel(): Promise<void> {
     return new Promise(resolve => {
-      const Plain = Object.getPrototypeOf(this.connection.constructor) as new (options: object) => Connection;
-      const killer = new Plain({ config: this.connection.config });
+      const Plain = ('_pool' in this.raw ? Object.getPrototypeOf(this.raw.constructor) : this.raw.constructor) as new (options: object) => Connection;
+      const killer = new Plain({ config: this.raw.config });
       const finish = () => {
         clearTimeout(timer);
         disconnect(killer);
@@ -140,25 +238,16 @@ class MysqlLink extends Link {
     });
   }
 
-  protected close(): void {
-    disconnect(this.connection);
-  }
-
-  protected giveBack(): void {
-    this.connection.release();
+  protected override close(): unknown {
+    disconnect(this.raw);
+    return super.close();
   }
 }
 
 const links = new WeakMap<Connection, MysqlLink>();
 
-export async function takeMysqlLink(pool: { getConnection: Method }): Promise<Link> {
-  const connection = await new Promise<Connection>((resolve, reject) => {
-    // A pool of the promise interface ignores the callback.
-    const promise = pool.getConnection((error: Error | null, taken: Connection) => (error ? reject(error) : resolve(taken))) as
-      | Promise<{ connection: Connection }>
-      | undefined;
-    if (typeof promise?.then === 'function') promise.then(taken => resolve(taken.connection), reject);
-  });
+export function findMysqlLink(raw: object): Link {
+  const connection = raw as Connection;
   const known = links.get(connection), link = known ?? new MysqlLink(connection);
   if (!known) links.set(connection, link);
   if (!known || connection._pool?.config.resetOnRelease) link.takeTag(); // A reset frees the session's locks.

@@ -1,8 +1,10 @@
 /** node-postgres. */
+import type { EventEmitter } from 'node:events';
 import { connect } from 'node:net';
+import { inScope, readScope, type Scope } from './ambient';
+import { type Callback, callBack, type Channel, findCallback, refuseMethods } from './connection';
 import { UsageError } from './errors';
-import type { Guard } from './guard';
-import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, refuseMethods, type Reply } from './link';
+import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, type Reply } from './link';
 
 interface ServerMessage {
   message: string;
@@ -18,14 +20,25 @@ interface PgClient {
   readyForQuery?: boolean;
   pipeline?: boolean;
   connection: {
+    emit: (...event: unknown[]) => boolean;
     on(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
     on(event: 'commandComplete', listener: (message: { text: string }) => void): void;
   };
   query(...args: unknown[]): unknown;
   escapeIdentifier(text: string): string;
   escapeLiteral(text: string): string;
-  release(destroy?: boolean): void;
   on(event: 'error' | 'notice', listener: (message: ServerMessage) => void): void;
+}
+
+/** pg's `Query`, a cursor or a stream. */
+interface Submittable {
+  submit: unknown;
+  text?: string;
+  callback?: Callback;
+  cursor?: Submittable;
+  state?: string;
+  handleError: (error: unknown, connection: unknown) => void;
+  handleReadyForQuery: (connection: unknown) => void;
 }
 
 const CANCEL_REQUEST_CODE = 80877102;
@@ -37,14 +50,20 @@ class PgLink extends Link {
   readonly backend: number;
   readonly #refusals: object;
   #hasWarned = false;
-  #guard?: Guard;
+  /** The connections that get the server's notices, with the scopes that have taken them. */
+  readonly #listeners = new Map<EventEmitter, Scope>();
+  /** The scope for the events and callbacks of cursors and streams. The socket's own has no transaction. */
+  #scope?: Scope;
   #status?: string;
   /** A stray query may be ahead of our request. These tags are ours if its callback runs by the next `readyForQuery`. */
   readonly #unclaimedTags: string[] = [];
   #hasReplied = false;
 
-  constructor(readonly client: PgClient) {
+  constructor(readonly raw: PgClient) {
     super();
+    const client = raw, { connection } = raw, emit = connection.emit.bind(connection);
+    connection.emit = (...event) => (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event));
+    client.on('notice', notice => this.#listeners.forEach((scope, listener) => inScope(scope, () => listener.emit('notice', notice))));
     this.backend = client.processID;
     this.#refusals = refuseMethods(client);
     // The pool does not listen while a client is checked out, so a lost connection would end the process.
@@ -66,25 +85,76 @@ class PgLink extends Link {
 
   #report(tag: string | undefined, status?: string): void {
     this.onResult?.(tag, status);
-    if (tag === 'COMMIT' || status === 'I') this.#guard?.noteEscape(this);
+    if (tag === 'COMMIT' || status === 'I') this.guard?.noteEscape(this);
   }
 
   override get isIdle(): boolean {
-    return this.#status === 'I' && this.client.readyForQuery === true && !this.client.pipeline;
+    return this.#status === 'I' && this.raw.readyForQuery === true && !this.raw.pipeline;
   }
 
-  wrap(guard: Guard): object {
-    this.#guard = guard;
-    return Object.assign(Object.create(this.#refusals) as object, {
-      query: (...args: unknown[]) => guard.query('query()', this, args, () => this.client.query(...args) as Promise<unknown>),
-      escapeIdentifier: (text: string) => this.client.escapeIdentifier(text),
-      escapeLiteral: (text: string) => this.client.escapeLiteral(text),
-      release() {},
+  wrap(channel: Channel): object {
+    const connection = Object.assign(Object.create(this.#refusals) as EventEmitter, {
+      query: (...args: unknown[]) => this.#query(channel, args),
+      escapeIdentifier: (text: string) => this.raw.escapeIdentifier(text),
+      escapeLiteral: (text: string) => this.raw.escapeLiteral(text),
+      processID: this.backend,
+      release: () => {
+        if (channel.isBorrowed) this.#listeners.delete(connection);
+        channel.release();
+      },
     });
+    this.#listeners.set(connection, readScope());
+    return connection;
   }
 
-  readSql(query: unknown): string {
-    return typeof query === 'string' ? query : ((query as { text?: string } | undefined)?.text ?? '');
+  #query(channel: Channel, args: unknown[]): unknown {
+    const config = Object(args[0]) as Submittable;
+    if (typeof config.submit === 'function') return this.#submit(channel, config, findCallback(args));
+    const callback = findCallback(args) ?? config.callback;
+    const query = config.callback ? { ...config, callback: undefined } : args[0], values = args[1] === callback ? undefined : args[1];
+    const result = channel.submit({
+      what: 'query()',
+      sql: typeof query === 'string' ? query : (config.text ?? ''),
+      send: replacement => (replacement ? this.raw.query(replacement) : this.raw.query(query, values)) as Promise<unknown>,
+    });
+    if (!callback) return result;
+    return void result.then(value => callBack(() => callback(null, value)), error => callBack(() => callback(error)));
+  }
+
+  /** The driver reports to the object itself. This listens in, and reports only the errors that keep it from the driver. */
+  #submit(channel: Channel, query: Submittable, callback: Callback | undefined): Submittable {
+    const { handleError, handleReadyForQuery } = query, cursor = query.cursor ?? query, scope = readScope();
+    let isSent = false;
+    query.callback ??= callback;
+    const send = (replacement?: string) => new Promise((resolve, reject: (error: Error) => void) => {
+      if (replacement) cursor.text = replacement;
+      query.handleError = (error, connection) => {
+        reject(error as Error);
+        inScope(scope, () => handleError.call(query, error, connection));
+      };
+      query.handleReadyForQuery = connection => {
+        handleReadyForQuery.call(query, connection);
+        resolve(undefined);
+      };
+      this.#scope = scope;
+      this.raw.query(query);
+      isSent = true;
+    });
+    const readStream = () => (cursor.state === undefined ? undefined : cursor.state === 'done' ? 'closing' : 'open');
+    channel.submit({ what: 'query()', sql: cursor.text ?? '', send, readStream })
+      .catch(error => isSent || callBack(() => handleError.call(query, error, this.raw.connection)));
+    return query;
+  }
+
+  async readRow(text: string): Promise<string[] | undefined> {
+    const { rows } = (await this.raw.query({ text, rowMode: 'array', types: AS_TEXT })) as { rows: string[][] };
+    return rows[0];
+  }
+
+  override release(): void {
+    this.#scope = undefined;
+    this.#listeners.clear();
+    super.release();
   }
 
   classify(error: unknown): Fault | undefined {
@@ -96,7 +166,7 @@ class PgLink extends Link {
   protected send(text: string, onReply: (reply: Reply) => void): void {
     type Rows = { rows: (string | null)[][] };
     this.#hasWarned = false;
-    this.client.query({ text, rowMode: 'array', types: AS_TEXT }, (error: ServerMessage | null, results: Rows | Rows[]) => {
+    this.raw.query({ text, rowMode: 'array', types: AS_TEXT }, (error: ServerMessage | null, results: Rows | Rows[]) => {
       const warned = this.#hasWarned;
       this.#hasReplied = true;
       if (error && this.classify(error) === 'read-only') this.isUnfit = true;
@@ -108,7 +178,7 @@ class PgLink extends Link {
   }
 
   protected cancel(): Promise<void> {
-    const { host, port, processID, secretKey } = this.client;
+    const { host, port, processID, secretKey } = this.raw;
     const request = Buffer.alloc(16);
     [request.length, CANCEL_REQUEST_CODE, processID, secretKey].forEach((n, i) => request.writeInt32BE(n | 0, 4 * i));
     return new Promise(resolve => {
@@ -118,25 +188,13 @@ class PgLink extends Link {
       socket.resume().write(request);
     });
   }
-
-  protected close(): void {
-    this.client.release(true);
-  }
-
-  protected giveBack(): void {
-    this.#guard = undefined;
-    this.client.release();
-  }
 }
 
 const links = new WeakMap<PgClient, PgLink>();
 
-export async function takePgLink(pool: { connect(): Promise<unknown> }): Promise<Link> {
-  const client = (await pool.connect()) as PgClient;
-  if ('native' in client) {
-    client.release();
-    throw new UsageError("pg-native is not supported; use pg's own Pool");
-  }
+export function findPgLink(raw: object): Link {
+  const client = raw as PgClient;
+  if ('native' in client) throw new UsageError("pg-native is not supported; use pg's own Pool");
   if (!links.has(client)) links.set(client, new PgLink(client));
   return links.get(client)!;
 }

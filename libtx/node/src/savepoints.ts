@@ -1,4 +1,8 @@
-/** Follows the program's savepoints, because a return to one on a connection cannot undo the remote writes since then. */
+/**
+ * Follows the program's savepoints, because a return to one on a connection cannot undo the remote writes since then.
+ * It does drop the hooks since then.
+ */
+import type { Hook } from './hooks';
 import type { Link } from './link';
 import { type Control, findControls, isRead, mayBeSeveral } from './sql';
 
@@ -7,6 +11,9 @@ interface Savepoint {
   /** The number of remote writes before it. */
   readonly position: number;
   readonly outer?: Savepoint;
+  /** The number of hooks, and of changes of the sender, when the server had set it. */
+  hookCount: number;
+  turns: number;
 }
 
 interface RemoteWrite {
@@ -16,12 +23,23 @@ interface RemoteWrite {
 }
 
 export class History {
+  readonly hooks: Hook[] = [];
+  /** A rollback has dropped a hook that may come from other work beside the savepoint. */
+  hasDoubtfulHook = false;
+  #sender?: object;
+  #turns = 0;
   readonly #writes: RemoteWrite[] = [];
   /** The latest savepoint of each connection and each remote resource. */
   readonly #latest = new Map<Link | string, Savepoint | undefined>();
 
   get hasStrandedWrite(): boolean {
     return this.#writes.some(({ state }) => state === 'stranded');
+  }
+
+  /** Notes whose statement a connection sends. */
+  noteSender(sender: object): void {
+    if (sender !== this.#sender) this.#turns++;
+    this.#sender = sender;
   }
 
   /** Notes remote work that no savepoint is known to cover. */
@@ -37,7 +55,12 @@ export class History {
       if (control.kind !== 'undo') continue;
       for (const write of this.#writes.slice(named?.position ?? 0)) if (write.state === 'kept') write.state = 'stranded';
     }
-    return run().catch((error: unknown) => {
+    const latest = this.#latest.get(link);
+    return run().then(result => {
+      // Other code has run while the statement was on its way.
+      if (latest && controls.at(-1)?.kind === 'save') latest.hookCount = this.hooks.length;
+      return result;
+    }, (error: unknown) => {
       if (!mayBeSeveral(sql)) this.#latest.set(link, before); // Of several statements, the first may have worked.
       throw error;
     });
@@ -67,10 +90,11 @@ export class History {
     if (!('savepoint' in control)) return undefined;
     let named = this.#latest.get(owner);
     if (control.kind === 'save') {
-      this.#latest.set(owner, { name: control.savepoint, position, outer: named });
+      this.#latest.set(owner, { name: control.savepoint, position, outer: named, hookCount: this.hooks.length, turns: this.#turns });
       return undefined;
     }
     while (named && named.name !== control.savepoint) named = named.outer;
+    if (named && control.kind === 'undo' && this.hooks.splice(named.hookCount).length > 0) this.hasDoubtfulHook ||= named.turns !== this.#turns;
     if (named) this.#latest.set(owner, control.kind === 'undo' ? named : named.outer);
     return named;
   }

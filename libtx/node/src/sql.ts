@@ -4,6 +4,9 @@ export type Dialect = 'postgresql' | 'mysql';
 
 export type Control = { kind: 'begin' | 'end' } | { kind: 'save' | 'release' | 'undo'; savepoint: string };
 
+/** What a borrower asks of its own transaction. Without a savepoint's name, `release` is COMMIT and `undo` is ROLLBACK. */
+export type Request = { kind: 'begin' | 'set'; modes: string } | { kind: 'save' | 'release' | 'undo'; savepoint?: string };
+
 const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release)\b/i;
 /** The longest is ROLLBACK WORK TO SAVEPOINT name. */
 const HEAD_TOKENS = 5;
@@ -93,6 +96,40 @@ function classify(head: string[], dialect: Dialect): Control | undefined {
 /** Assumes the server's default rules for backslashes. */
 export function findControls(text: string, dialect: Dialect): Control[] {
   return KEYWORD.test(text) ? readHeads(text, dialect).flatMap(head => classify(head, dialect) ?? []) : [];
+}
+
+/** Returns the request of a text that has only one statement. */
+export function readRequest(text: string, dialect: Dialect): Request | undefined {
+  if (!KEYWORD.test(text) && !/\btransaction\b/i.test(text)) return undefined;
+  const words: string[] = [];
+  let hasEnded = false;
+  for (const token of readTokens(text, dialect)) {
+    if (token === ';') hasEnded = true;
+    else if (hasEnded) return undefined;
+    else if (token !== ',') words.push(token);
+    if (words.length === 1 && token !== 'set' && !hasEnded && !KEYWORD.test(token)) return undefined;
+  }
+  const control = classify(words.slice(0, HEAD_TOKENS), dialect), [verb, second] = words;
+  if (control && 'savepoint' in control) return control;
+  const rest = words.slice(second === 'work' || second === 'transaction' ? 2 : 1).join(' ');
+  if (control?.kind === 'begin') return { kind: 'begin', modes: rest };
+  if (verb === 'set' && second === 'transaction') return { kind: 'set', modes: rest };
+  if (!control || !/^(and no chain)? ?(no release)?$/.test(rest)) return undefined;
+  return { kind: verb === 'commit' || verb === 'end' ? 'release' : 'undo' };
+}
+
+function readWords(text: string, dialect: Dialect): string {
+  return [...readTokens(text, dialect)].filter(token => /^\w+$/.test(token)).join(' ');
+}
+
+/** Whether the text takes locks that are meant to keep other transactions out. */
+export function locksRows(text: string, dialect: Dialect): boolean {
+  return /\bfor (no key |key )?(update|share)\b|\block in share mode\b|^lock |advisory_xact_lock/.test(readWords(text, dialect));
+}
+
+/** Whether the text may change rows that exist. */
+export function changesRows(text: string, dialect: Dialect): boolean {
+  return /\b(update|delete|merge|call)\b|^replace /.test(readWords(text, dialect));
 }
 
 /** Whether PostgreSQL would end the transaction if a backslash escapes a quote, as with standard_conforming_strings = off. */

@@ -70,6 +70,10 @@ class StandInTransaction implements BackendTransaction {
 
   constructor(readonly backend: StandIn) {}
 
+  get canIsolate(): boolean {
+    return !this.backend.join;
+  }
+
   async begin(): Promise<void> {
     outcomes.set(this.#id, 'pending');
   }

@@ -2,17 +2,22 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { unlessAborted } from './abort';
 import { withoutScope, withTransaction } from './ambient';
 import type { Backend, BackendTransaction } from './backend';
-import { isFinal } from './causes';
+import { isFinal, noteDroppedCause } from './causes';
 import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from './errors';
 import { Guard } from './guard';
-import type { Link } from './link';
+import { type Isolation, setIsolation } from './isolation';
+import { Lender } from './lender';
+import { type Source, takeLink } from './lending';
+import { type Link, LOST, OK } from './link';
 import { Lock } from './lock';
-import { type Connection, type Pool, takeLink } from './pools';
+import { type Connection, findSource, type Pool } from './pools';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
 
 export interface TransactionOptions {
   /** A label for `txadmin` and the logs. */
   name?: string;
+  /** For each connection. The default is the session's own level. */
+  isolation?: Isolation;
   /** Cancels the work and rolls back. It has no effect once the commit has begun. */
   signal?: AbortSignal;
   /** With `false`, the call returns as soon as the outcome is certain. The changes become visible a moment later. */
@@ -28,10 +33,13 @@ export class Transaction {
   readonly isNested: boolean;
   readonly #backend: BackendTransaction;
   readonly #guard: Guard;
-  readonly #branches = new Map<string, { pool: Pool; connection: Promise<object> }>();
+  readonly #branches = new Map<string, { source: Source; lender: Promise<Lender> }>();
+  /** With their resources. */
+  readonly #lenders = new Map<Lender, string>();
   /** With their resources. */
   readonly #links = new Map<Link, string>();
   readonly #timeoutMs: number;
+  #isolation?: Isolation;
   #isExpired = false;
   /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
   #lastCall: Promise<unknown> = Promise.resolve();
@@ -63,22 +71,30 @@ export class Transaction {
 
   /** Takes a connection from the pool, as the branch on `resource`. A second call returns the same connection. */
   connect<P extends Pool>(resource: string, pool: P): Promise<Connection<P>> {
-    return this.#guard.track('t.connect()', undefined, () => {
-      let branch = this.#branches.get(checkText('the resource', resource));
-      if (!branch) {
-        branch = { pool, connection: this.#takeTurn(() => this.#enlist(resource, pool)) };
-        this.#branches.set(resource, branch);
-      }
-      if (branch.pool !== pool) throw new UsageError(`t.connect(): ${resource} has a connection of another pool already`);
-      return branch.connection as Promise<Connection<P>>;
-    });
+    return this.#guard.track('t.connect()', undefined, () =>
+      this.#findLender('t.connect()', checkText('the resource', resource), findSource(pool)).then(({ own }) => own as Connection<P>));
   }
 
-  async #enlist(resource: string, pool: Pool): Promise<object> {
+  /** @internal Returns one more connection on the branch, for an attached pool. */
+  borrow(what: string, resource: string, source: Source): Promise<object> {
+    return this.#guard.track(what, undefined, () => this.#findLender(what, resource, source).then(lender => lender.lend()));
+  }
+
+  #findLender(what: string, resource: string, source: Source): Promise<Lender> {
+    let branch = this.#branches.get(resource);
+    if (!branch) {
+      branch = { source, lender: this.#takeTurn(() => this.#enlist(what, resource, source)) };
+      this.#branches.set(resource, branch);
+    }
+    if (branch.source !== source) throw new UsageError(`${what}: ${resource} has a connection of another pool already. Use one pool for it`);
+    return branch.lender;
+  }
+
+  async #enlist(what: string, resource: string, source: Source): Promise<Lender> {
     let link: Link | undefined;
     try {
-      link = await withoutScope(() => takeLink(pool));
-      this.#guard.checkOpen('t.connect()');
+      link = await withoutScope(() => takeLink(source));
+      this.#guard.checkOpen(what);
     } catch (error) {
       link?.release();
       this.#branches.delete(resource);
@@ -86,13 +102,28 @@ export class Transaction {
     }
     this.#links.set(link, resource);
     try {
-      await (this.#operation = this.#backend.enlist(resource, link));
+      await (this.#operation = this.#beginBranch(resource, link));
     } catch (error) {
       link.destroy(); // It may be in somebody's forgotten transaction.
       this.#branches.delete(resource);
       throw error;
     }
-    return link.wrap(this.#guard);
+    const lender = new Lender(this.#guard, link, this.#isolation);
+    this.#lenders.set(lender, resource);
+    return lender;
+  }
+
+  /** MariaDB and MySQL take the level before the transaction begins, and PostgreSQL after it. */
+  #beginBranch(resource: string, link: Link): Promise<void> {
+    const enlist = () => this.#backend.enlist(resource, link);
+    if (!this.#isolation || !this.#backend.canIsolate) return enlist();
+    const sql = setIsolation(this.#isolation);
+    const isolate = () => new Promise<void>((resolve, reject) => link.run(sql, ({ kind, text, sqlstate, number }) => {
+      if (kind === OK) return resolve();
+      const error = new RolledBackError(`${resource}: cannot set the isolation level: ${text}`);
+      reject(Object.assign(error, { resource, sqlstate, number, retryable: kind === LOST }));
+    }));
+    return link.dialect === 'mysql' ? isolate().then(enlist) : enlist().then(async () => void (await link.readRow(sql)));
   }
 
   /** Has the resource's agent execute a statement, or a command of Redis. */
@@ -100,6 +131,9 @@ export class Transaction {
     return this.#guard.track('t.execute()', undefined, () => {
       checkText('the resource', resource);
       checkText('the statement', text);
+      if (this.#isolation && /\s/.test(text)) {
+        throw new UsageError('t.execute(): the option `isolation` does not reach an agent\'s session. Use a connection, or leave it out');
+      }
       const values = encodeValues(parameters);
       const run = () => this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values)));
       return this.#guard.history.followRemote(resource, text, run) as Promise<Result<Row>>;
@@ -156,20 +190,25 @@ export class Transaction {
   }
 
   /** @internal */
-  async run<T>(work: (t: Transaction) => T | PromiseLike<T>, { name, signal, wait }: TransactionOptions): Promise<T> {
+  async run<T>(work: (t: Transaction) => T | PromiseLike<T>, { name, isolation, signal, wait }: TransactionOptions): Promise<T> {
+    this.#isolation = isolation;
     try {
       await this.#begin(name, signal);
       let value: T;
       try {
         value = await this.#runInTime(work, signal);
         signal?.throwIfAborted();
+        this.#guard.findVeto(); // A running call is the better explanation.
+        for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
         const veto = this.#guard.findVeto();
         if (veto) throw this.#label(veto);
       } catch (error) {
-        throw await this.#rollBack(this.#guard.replaceRefusal(error), signal);
+        const reported = await this.#rollBack(this.#guard.replaceRefusal(error), signal);
+        noteDroppedCause(reported, this.#guard.temporaryError);
+        throw reported;
       }
       this.#guard.close();
-      await this.#commit(wait ?? true);
+      await this.#commit((wait ?? true) || this.#guard.history.hooks.length > 0); // A hook must see the changes.
       return value;
     } finally {
       this.#guard.close();
@@ -195,7 +234,11 @@ export class Transaction {
     let timer: NodeJS.Timeout;
     const result = new Promise<T>((resolve, reject) => {
       timer = setTimeout(() => void this.#expire().catch(reject), this.#timeoutMs).unref();
-      withTransaction(this, () => work(this)).then(resolve, reject);
+      withTransaction(this, () => work(this)).then(value => {
+        const streams = this.#guard.awaitStreams();
+        if (streams) void streams.then(() => resolve(value));
+        else resolve(value);
+      }, reject);
     });
     return unlessAborted(result, signal).finally(() => clearTimeout(timer));
   }

@@ -6,7 +6,6 @@ import { pipeline } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HazardError, HeuristicError, UsageError } from 'assent';
-import pg from 'pg';
 import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient, makeGate, until } from './banks.mjs';
 
 const client = makeClient({ transactionTimeoutMs: 3_600_000 });
@@ -87,19 +86,10 @@ for (const bank of [bankA, bankM]) {
     assert.match((await warned)[0].message, /the transaction is over/);
   });
 
-  test(`${driver}: callbacks and streams are refused`, () =>
-    assertChange([bank], 10, [1], () =>
-      deposit(connection => {
-        const sql = add(10, 5), callback = assert.fail;
-        for (const args of [[sql, callback], [sql, [], callback], [{ text: sql, sql, callback }], [new pg.Query(sql)]]) {
-          assert.throws(() => connection.query(...args), /returns a promise/);
-        }
-      })));
-
   test(`${driver}: the driver's other methods are refused`, () =>
     assertChange([bank], 10, [1], () =>
       deposit(connection => {
-        for (const name of ['end', 'connect', 'on', ...(bank === bankM ? ['destroy', 'changeUser', 'prepare'] : ['setTypeParser'])]) {
+        for (const name of ['end', 'connect', ...(bank === bankM ? ['destroy', 'changeUser', 'prepare'] : ['setTypeParser'])]) {
           assert.throws(() => connection[name](), { name: 'UsageError', message: new RegExp(`^${name}\\(\\).*Use query`) });
         }
       })));

@@ -1,0 +1,28 @@
+import { UsageError } from './errors';
+import { attachPool } from './pools';
+import { checkText } from './values';
+
+/** Changes `target` in place, or returns `false` if it is of another kind. */
+type Adapter = (resource: string, target: object) => boolean;
+
+const ADAPTERS: Adapter[] = [
+  attachPool,
+];
+
+const resources = new WeakMap<object, string>();
+
+/**
+ * Makes `target` take part as `resource` in whichever transaction is current, and returns it. Outside of a transaction it
+ * works as before.
+ */
+export function attach<T extends object>(resource: string, target: T): T {
+  checkText('the resource', resource);
+  const known = resources.get(target);
+  if (known === resource) return target;
+  if (known !== undefined) throw new UsageError(`attach(): this is attached as ${known} already, and cannot be ${resource} too`);
+  if (Object(target) !== target || !ADAPTERS.some(adapter => adapter(resource, target))) {
+    throw new UsageError('attach() needs a pool of pg or mysql2, or an ORM or queue that the manual names');
+  }
+  resources.set(target, resource);
+  return target;
+}
