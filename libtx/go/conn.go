@@ -22,10 +22,12 @@ type Conn struct {
 }
 
 // Conn takes a connection from db, and begins the transaction's branch on resource there. A second call for the
-// resource returns the same Conn. The transaction's end returns the connection to db.
+// resource returns the same Conn. The transaction's end returns the connection to db. A handle from Open shares
+// the branch, and may be passed as db.
 //
 // If db limits its connections, take them from the pools in the same order everywhere.
 func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, error) {
+	db = unwrapDB(db)
 	link, err := seam.Enlist(ctx, t, resource, db, func(ctx context.Context, g seam.Gate) (seam.Link, error) {
 		link, err := openSQLLink(ctx, db)
 		if err != nil {
@@ -33,6 +35,10 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 		}
 		link.gate = g.(*gate)
 		link.gate.front = &Conn{link: link, gate: link.gate}
+		if err := link.presetIsolation(ctx, t.isolation); err != nil {
+			link.Release(true)
+			return nil, err
+		}
 		return link, nil
 	})
 	if err != nil {
@@ -43,7 +49,7 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 
 // ExecContext is like that of sql.Tx.
 func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	return c.gate.exec(ctx, query, func(ctx context.Context) (sql.Result, error) {
+	return frontConn{Conn: c}.passage(query).exec(ctx, func(ctx context.Context) (sql.Result, error) {
 		return c.link.conn.ExecContext(ctx, query, args...)
 	})
 }

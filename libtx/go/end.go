@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -61,7 +62,7 @@ func (t *Tx) finish(wantsCommit, isAbort bool) {
 		}
 	}
 	t.ending.deadlock = t.txn.Check()
-	t.ending.triedCommit = t.collectVetoes() && wantsCommit && t.stop(t.history.checkRemoteCalls()) == nil
+	t.ending.triedCommit = t.collectVetoes() && wantsCommit && t.stop(t.checkHistory()) == nil
 
 	t.gate.lock <- struct{}{} // ID reads the backend under this lock.
 	defer func() { <-t.gate.lock }()
@@ -115,6 +116,15 @@ func (t *Tx) collectVetoes() bool {
 	return t.veto.err == nil
 }
 
+func (t *Tx) checkHistory() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.history.checkNested(); err != nil {
+		return err
+	}
+	return t.history.checkRemoteCalls()
+}
+
 // end returns the result of Transact.
 func (t *Tx) end(workErr error) error {
 	t.endOnce.Do(func() { t.finish(workErr == nil, t.ctx.Err() != nil) })
@@ -124,7 +134,7 @@ func (t *Tx) end(workErr error) error {
 		}
 	}
 	t.mu.Lock()
-	veto, refusal, halt := t.veto, t.refusal, t.halt
+	veto, refusal, conflict, halt := t.veto, t.refusal, t.conflict, t.halt
 	t.halt = nil // Later calls get errOver.
 	t.mu.Unlock()
 	if t.ending.triedCommit {
@@ -145,6 +155,9 @@ func (t *Tx) end(workErr error) error {
 		cause = failure{err: halt}
 	}
 	err := t.chooseError(workErr, cause)
+	if t.isInContext {
+		err = t.restoreCause(err, conflict, veto)
+	}
 	if own, ok := halt.(*Error); ok {
 		return t.explainHalt(own, workErr, err)
 	}
@@ -180,6 +193,23 @@ func (t *Tx) chooseError(workErr error, cause failure) error {
 		return workErr
 	}
 	return rolledBack
+}
+
+// restoreCause makes err retryable if the transaction has met a temporary error. An ORM may have dropped that cause,
+// or have replaced it with the error of its own rollback.
+func (t *Tx) restoreCause(err error, causes ...failure) error {
+	var own *Error
+	if errors.As(err, &own) && (own.Retryable || own.Code != ErrRolledBack) || t.ctx.Err() != nil {
+		return err
+	}
+	for _, cause := range causes {
+		if e := t.explainRollback(cause); e.Retryable {
+			e.Message += " after " + strings.TrimPrefix(cause.err.Error(), "assent: ")
+			e.Err = err
+			return e
+		}
+	}
+	return err
 }
 
 func describeIgnored(resource string) string {

@@ -9,11 +9,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"io"
-	"reflect"
 	"sync"
-
-	"assent/internal/seam"
 )
 
 var (
@@ -32,7 +28,7 @@ func (c *Conn) openFront(ctx context.Context) *sql.DB {
 		return deadFront
 	}
 	if c.front == nil {
-		c.front = sql.OpenDB(frontConn{c})
+		c.front = sql.OpenDB(frontConn{Conn: c})
 	}
 	return c.front
 }
@@ -46,8 +42,17 @@ func (c *Conn) closeFront() {
 	}
 }
 
-// frontConn is the front's connector, driver and connection. It has no state, so the front may open any number.
-type frontConn struct{ *Conn }
+// frontConn is the front's connector, driver and connection. It has no state, so the front may open any number. It is
+// also a handle's target inside a transaction.
+type frontConn struct {
+	*Conn
+	isRouted bool      // a handle uses it, so its rows make way for other statements
+	owner    *nestedTx // or nil
+}
+
+func (f frontConn) passage(text string) statements {
+	return statements{gate: f.gate, texts: []string{text}, owner: f.owner}
+}
 
 func (f frontConn) Connect(context.Context) (driver.Conn, error) { return f.Open("") }
 func (f frontConn) Driver() driver.Driver                        { return f }
@@ -84,6 +89,13 @@ func restoreArguments(values []driver.NamedValue) []any {
 	return args
 }
 
+func (f frontConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	result, err := f.passage(query).exec(ctx, func(ctx context.Context) (sql.Result, error) {
+		return f.link.conn.ExecContext(ctx, query, restoreArguments(args)...)
+	})
+	return result, hideBadConn(err)
+}
+
 func (f frontConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	return f.openRows(ctx, query, func(ctx context.Context) (*sql.Rows, error) {
 		return f.link.conn.QueryContext(ctx, query, restoreArguments(args)...)
@@ -100,14 +112,18 @@ func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stm
 }
 
 type frontStmt struct {
+	contextOnly
 	conn frontConn
 	text string
 	stmt *sql.Stmt
 }
 
-func (frontStmt) NumInput() int                              { return -1 }
-func (frontStmt) Exec([]driver.Value) (driver.Result, error) { return nil, driver.ErrSkip }
-func (frontStmt) Query([]driver.Value) (driver.Rows, error)  { return nil, driver.ErrSkip }
+// contextOnly has the methods of a driver.Stmt that only takes calls with a context, and does not count arguments.
+type contextOnly struct{}
+
+func (contextOnly) NumInput() int                              { return -1 }
+func (contextOnly) Exec([]driver.Value) (driver.Result, error) { return nil, driver.ErrSkip }
+func (contextOnly) Query([]driver.Value) (driver.Rows, error)  { return nil, driver.ErrSkip }
 
 // Close leaves the real statement to the link, because the connection may be busy now.
 func (s frontStmt) Close() error {
@@ -116,7 +132,7 @@ func (s frontStmt) Close() error {
 }
 
 func (s frontStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	result, err := s.conn.gate.exec(ctx, s.text, func(ctx context.Context) (sql.Result, error) {
+	result, err := s.conn.passage(s.text).exec(ctx, func(ctx context.Context) (sql.Result, error) {
 		return s.stmt.ExecContext(ctx, restoreArguments(args)...)
 	})
 	return result, hideBadConn(err)
@@ -128,87 +144,19 @@ func (s frontStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (
 	})
 }
 
-type frontRows struct {
-	stream  seam.Stream
-	rows    *sql.Rows
-	columns []*sql.ColumnType
-	count   int64 // the rows so far
-	hasNext bool  // rows has already advanced to another result set
-}
-
 func (f frontConn) openRows(ctx context.Context, text string,
 	query func(context.Context) (*sql.Rows, error)) (driver.Rows, error) {
-	var r frontRows
+	r := &frontRows{}
 	var err error
-	r.stream, err = f.gate.For(text).Open(ctx, func(ctx context.Context) (func() error, error) {
-		if r.rows, err = query(ctx); err != nil {
+	r.stream, err = f.passage(text).Open(ctx, func(ctx context.Context) (func() error, error) {
+		rows, err := query(ctx)
+		if err != nil {
 			return nil, err
 		}
-		r.columns, _ = r.rows.ColumnTypes() // It fails only if the rows have failed, and Next reports that.
-		return func() error { f.gate.NoteRows(text, r.count); return closeRows(r.rows) }, nil
-	})
-	return &r, hideBadConn(err)
-}
-
-func closeRows(rows *sql.Rows) error {
-	if err := rows.Close(); err != nil {
-		return err
-	}
-	return rows.Err()
-}
-
-func (r *frontRows) Next(values []driver.Value) error {
-	hasRow := false
-	err := r.stream.Do(func() error {
-		if r.hasNext {
-			return nil
+		if r.start(rows); f.isRouted {
+			f.gate.buffer = r.buffer
 		}
-		if hasRow = r.rows.Next(); !hasRow {
-			r.hasNext = r.rows.Err() == nil && r.rows.NextResultSet()
-			return r.rows.Err()
-		}
-		r.count++
-		targets := make([]any, len(values))
-		for i := range values {
-			targets[i] = (*any)(&values[i])
-		}
-		return r.rows.Scan(targets...)
+		return func() error { f.gate.NoteRows(text, r.count); return closeRows(rows) }, nil
 	})
-	if err == nil && !hasRow {
-		return io.EOF
-	}
-	return err
-}
-
-func (r *frontRows) HasNextResultSet() bool { return r.hasNext }
-
-func (r *frontRows) NextResultSet() error {
-	hasSet := false
-	err := r.stream.Do(func() error {
-		hasSet, r.hasNext = r.hasNext || r.rows.NextResultSet(), false
-		r.columns, _ = r.rows.ColumnTypes()
-		return r.rows.Err()
-	})
-	if err == nil && !hasSet {
-		return io.EOF
-	}
-	return err
-}
-
-func (r *frontRows) Columns() []string {
-	names := make([]string, len(r.columns))
-	for i, column := range r.columns {
-		names[i] = column.Name()
-	}
-	return names
-}
-
-func (r *frontRows) Close() error                            { return r.stream.Close() }
-func (r *frontRows) ColumnTypeDatabaseTypeName(i int) string { return r.columns[i].DatabaseTypeName() }
-func (r *frontRows) ColumnTypeLength(i int) (int64, bool)    { return r.columns[i].Length() }
-func (r *frontRows) ColumnTypeNullable(i int) (bool, bool)   { return r.columns[i].Nullable() }
-func (r *frontRows) ColumnTypeScanType(i int) reflect.Type   { return r.columns[i].ScanType() }
-
-func (r *frontRows) ColumnTypePrecisionScale(i int) (int64, int64, bool) {
-	return r.columns[i].DecimalSize()
+	return r, hideBadConn(err)
 }

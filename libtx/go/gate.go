@@ -15,8 +15,9 @@ type gate struct {
 	link        seam.Link // nil for the transaction's own gate
 	kind        seam.Kind
 	front       *Conn         // nil unless the link is of database/sql
-	lock        chan struct{} // a mutex whose wait a context can end: full while held. It guards the next three fields
+	lock        chan struct{} // a mutex whose wait a context can end: full while held. It guards the next four fields
 	stream      *stream       // the open result
+	buffer      func() error  // reads the rest of that result into memory; nil if it cannot
 	hasWritten  bool          // a statement's result has shown a write
 	hasPanicked bool          // a call has panicked
 
@@ -31,6 +32,8 @@ type stream struct {
 	ctx    context.Context // the application's
 	cancel context.CancelFunc
 	finish func() error
+
+	isBuffered bool // it has left the connection, and can still be read; needs the gate's lock
 }
 
 func newGate(t *Tx, resource string) *gate {
@@ -38,7 +41,7 @@ func newGate(t *Tx, resource string) *gate {
 }
 
 func errOver() error {
-	return invalid("the transaction is over; use it and its connections only inside the function of Transact")
+	return invalid("the transaction is over; use it and its connections only inside the function of Do or Transact")
 }
 
 func (g *gate) explainSeal() error {
@@ -110,8 +113,8 @@ func (g *gate) Do(ctx context.Context, call func(context.Context) error) error {
 func (g *gate) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
 	s := &stream{gate: g, ctx: ctx}
 	return s, g.pass(ctx, func() (err error) {
-		if g.stream != nil {
-			return invalid("%s: the rows of an earlier query are still open; close them first", g.resource)
+		if err := g.makeWay(); err != nil {
+			return err
 		}
 		for _, c := range [...]context.Context{ctx, g.tx.ctx} {
 			if err := c.Err(); err != nil {
@@ -138,10 +141,31 @@ func (g *gate) Open(ctx context.Context, call func(context.Context) (func() erro
 	})
 }
 
+// makeWay frees the connection from an open result. An error in that result forbids the commit, because its reader may
+// never get that far.
+func (g *gate) makeWay() error {
+	s := g.stream
+	if s == nil {
+		return nil
+	}
+	if g.buffer == nil {
+		return invalid("%s: the rows of an earlier query are still open; close them first", g.resource)
+	}
+	s.isBuffered = true
+	err := g.noteError(s.ctx, g.buffer())
+	if closeErr := s.closeLocked(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		g.tx.forbidCommit(g.resource, err)
+	}
+	return err
+}
+
 func (s *stream) Do(call func() error) error {
 	isClosed := false
 	err := s.gate.pass(s.ctx, func() error {
-		if isClosed = s.gate.stream != s; isClosed {
+		if isClosed = s.gate.stream != s && !s.isBuffered; isClosed {
 			return nil
 		}
 		return call()
@@ -166,7 +190,7 @@ func (s *stream) closeLocked() error {
 		return nil
 	}
 	defer s.cancel()
-	s.gate.stream = nil
+	s.gate.stream, s.gate.buffer = nil, nil
 	return s.gate.noteError(s.ctx, s.finish())
 }
 

@@ -22,8 +22,9 @@ type sqlLink struct {
 	pgxConn  any            // nil unless the driver is pgx
 	pgConn   pgxlink.PgConn // likewise
 	isPQ     bool
-	isMySQL  bool // the driver is go-sql-driver
-	isSoiled bool // it must not return to the pool
+	isMySQL  bool   // the driver is go-sql-driver
+	isSoiled bool   // it must not return to the pool
+	ownLevel string // the session's isolation level, while it has another; it must not return then either
 
 	mu         sync.Mutex
 	statements map[*sql.Stmt]bool // true: the program has closed it
@@ -205,7 +206,7 @@ func (l *sqlLink) Release(mustClose bool) {
 		}()
 		return
 	}
-	if mustClose || l.isSoiled {
+	if mustClose || l.isSoiled || l.ownLevel != "" {
 		_ = l.conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	_ = l.conn.Close()

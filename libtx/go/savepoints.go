@@ -6,6 +6,9 @@ import "assent/internal/sqltext"
 // it has left behind. It needs Tx.mu.
 type history struct {
 	calls     int // numbers the remote calls
+	nestedTxs int // numbers the nested transactions
+	lastHook  int // numbers the hooks
+	hooks     []hook
 	resources []*resourceHistory
 }
 
@@ -14,12 +17,17 @@ type resourceHistory struct {
 	savepoints []savepoint // the oldest first
 	failure    error       // MariaDB and MySQL: the first error that no savepoint has undone
 	calls      []remoteCall
+	open       []*nestedTx
 }
 
 type savepoint struct {
-	name    string
-	calls   int   // history.calls when it was set
-	failure error // the resource's failure when it was set
+	name     string
+	calls    int       // history.calls when it was set
+	failure  error     // the resource's failure when it was set
+	lastHook int       // history.lastHook when it was set
+	owner    *nestedTx // the one that has set it, or nil
+	isShared bool      // work has followed that is not the owner's
+	isOwn    bool      // the goroutine of the transaction's function has set it
 }
 
 type remoteCall struct {
@@ -47,12 +55,13 @@ func (r *resourceHistory) find(name string) (int, savepoint) {
 	return -1, savepoint{failure: r.failure}
 }
 
-// apply updates the savepoints, and returns the one that the effect names.
-func (r *resourceHistory) apply(effect sqltext.Effect, calls int) savepoint {
+// apply updates the savepoints, and returns the one that the effect names. A new one is a copy of start.
+func (r *resourceHistory) apply(effect sqltext.Effect, start savepoint) savepoint {
 	i, found := r.find(effect.Name)
 	switch {
 	case effect.Verb == sqltext.Savepoint:
-		r.savepoints = append(r.savepoints, savepoint{effect.Name, calls, r.failure})
+		start.name, start.failure = effect.Name, r.failure
+		r.savepoints = append(r.savepoints, start)
 	case effect.Verb == sqltext.RollbackTo && i >= 0:
 		r.savepoints = r.savepoints[:i+1]
 	case effect.Verb == sqltext.Release && i >= 0:
@@ -61,15 +70,15 @@ func (r *resourceHistory) apply(effect sqltext.Effect, calls int) savepoint {
 	return found
 }
 
-// noteStatements notes a call on a connection, which began after this many remote calls. If it has failed, any of its
-// statements may or may not have run, so it assumes whichever is more likely to forbid the commit.
-func (h *history) noteStatements(resource string, effects []sqltext.Effect, calls int, hasFailed bool) {
+// noteStatements notes a call on a connection, which began at start. If it has failed, any of its statements may or may
+// not have run, so it assumes whichever is more likely to forbid the commit. It returns an error if work is lost.
+func (h *history) noteStatements(resource string, effects []sqltext.Effect, start savepoint, hasFailed bool) (lost error) {
 	r := h.of(resource)
 	for _, effect := range effects {
-		since := calls
+		since := start
 		if hasFailed {
 			if i, older := r.find(effect.Name); i >= 0 {
-				since = older.calls
+				since.calls, since.lastHook, since.isShared = older.calls, older.lastHook, older.isShared
 			}
 		}
 		if target := r.apply(effect, since); effect.Verb == sqltext.RollbackTo {
@@ -77,8 +86,15 @@ func (h *history) noteStatements(resource string, effects []sqltext.Effect, call
 			if !hasFailed {
 				r.failure = target.failure
 			}
+			if lost == nil {
+				lost = r.checkOwner(start.owner, target)
+			}
+			if lost == nil {
+				lost = h.dropHooks(resource, target)
+			}
 		}
 	}
+	return lost
 }
 
 func (h *history) markUndone(resource string, target savepoint) {
@@ -95,7 +111,7 @@ func (h *history) noteRemote(resource string, effects []sqltext.Effect) {
 	if len(effects) != 1 || effects[0].Verb == sqltext.End {
 		h.calls++
 		r.calls = append(r.calls, remoteCall{number: h.calls})
-	} else if target := r.apply(effects[0], h.calls); effects[0].Verb == sqltext.RollbackTo && target.name != "" {
+	} else if target := r.apply(effects[0], savepoint{calls: h.calls}); effects[0].Verb == sqltext.RollbackTo && target.name != "" {
 		for len(r.calls) > 0 && r.calls[len(r.calls)-1].number > target.calls {
 			r.calls = r.calls[:len(r.calls)-1]
 		}
@@ -118,8 +134,8 @@ func (h *history) checkRemoteCalls() error {
 		for _, call := range r.calls {
 			if call.undoneOn != "" {
 				return &Error{Code: ErrRolledBack, Resource: r.name, Message: "rolled back, because ROLLBACK TO on " +
-					call.undoneOn + " cannot undo a remote call on " + r.name + "; call Tx.Exec and Tx.Export " +
-					"before the savepoint, or after its end"}
+					call.undoneOn + " cannot undo a remote call on " + r.name + "; call Tx.Exec and Tx.Export, " +
+					"and enqueue tasks, before the savepoint or after its end"}
 			}
 		}
 	}

@@ -17,9 +17,10 @@ const numberRefusedInBranch = 1399
 type statements struct {
 	gate  *gate
 	texts []string
+	owner *nestedTx // or nil
 }
 
-func (g *gate) For(texts ...string) seam.Passage { return statements{g, texts} }
+func (g *gate) For(texts ...string) seam.Passage { return statements{gate: g, texts: texts} }
 
 func (g *gate) NoteRows(text string, n int64) {
 	g.hasWritten = g.hasWritten || n > 0 && sqltext.IsWrite(text, g.kind == seam.MySQL)
@@ -44,9 +45,10 @@ func (g *gate) announce(ctx context.Context, texts []string) error {
 }
 
 // exec runs an ExecContext of database/sql.
-func (g *gate) exec(ctx context.Context, text string, call func(context.Context) (sql.Result, error)) (sql.Result, error) {
+func (s statements) exec(ctx context.Context, call func(context.Context) (sql.Result, error)) (sql.Result, error) {
 	var result sql.Result
-	err := g.For(text).Do(ctx, func(ctx context.Context) (err error) {
+	g, text := s.gate, s.texts[0]
+	err := s.Do(ctx, func(ctx context.Context) (err error) {
 		if result, err = call(ctx); err == nil && sqltext.IsWrite(text, g.kind == seam.MySQL) {
 			n, _ := result.RowsAffected()
 			g.hasWritten = g.hasWritten || n > 0
@@ -62,24 +64,39 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 }
 
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
-	return s.gate.Open(ctx, func(ctx context.Context) (func() error, error) {
-		effects, err := s.scan(ctx)
-		if err == nil {
-			err = s.gate.announce(ctx, s.texts)
+	return s.gate.Open(ctx, func(ctx context.Context) (func() error, error) { return s.run(ctx, call) })
+}
+
+// run is Open inside the gate.
+func (s statements) run(ctx context.Context, call func(context.Context) (func() error, error)) (func() error, error) {
+	effects, err := s.scan(ctx)
+	if err == nil {
+		err = s.gate.announce(ctx, s.texts)
+	}
+	if err != nil {
+		return nil, err
+	}
+	start := s.noteStart(effects)
+	finish, err := call(ctx)
+	if err != nil || finish == nil {
+		return nil, s.noteResult(effects, start, err)
+	}
+	return func() error { return s.noteResult(effects, start, finish()) }, nil
+}
+
+// noteStart returns what a savepoint of this call must remember.
+func (s statements) noteStart(effects []sqltext.Effect) savepoint {
+	t, text := s.gate.tx, s.texts[0]
+	isOwn := len(effects) > 0 && effects[0].Verb != sqltext.Release && t.isOwnGoroutine()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.history.of(s.gate.resource); len(r.open) > 0 {
+		isControl := len(effects) == 1 && !strings.Contains(strings.TrimRight(text, "; \n"), ";")
+		if len(s.texts) > 1 || !isControl && !sqltext.IsLockFreeRead(text) {
+			r.noteWork(s.owner)
 		}
-		if err != nil {
-			return nil, err
-		}
-		t := s.gate.tx
-		t.mu.Lock()
-		calls := t.history.calls
-		t.mu.Unlock()
-		finish, err := call(ctx)
-		if err != nil || finish == nil {
-			return nil, s.noteResult(effects, calls, err)
-		}
-		return func() error { return s.noteResult(effects, calls, finish()) }, nil
-	})
+	}
+	return savepoint{calls: t.history.calls, lastHook: t.history.lastHook, owner: s.owner, isOwn: isOwn}
 }
 
 // scan stops the transaction if a statement would end it.
@@ -127,7 +144,7 @@ func (s statements) refuse(cause error) error {
 }
 
 // noteResult also looks for an end that the text has hidden, as a procedure or a pgx.QueryRewriter can.
-func (s statements) noteResult(effects []sqltext.Effect, calls int, err error) error {
+func (s statements) noteResult(effects []sqltext.Effect, start savepoint, err error) error {
 	t, resource := s.gate.tx, s.gate.resource
 	found, isServers := findServerError(err)
 	if found.number == numberRefusedInBranch && !sqltext.ImpliesCommit(s.texts[0]) && !t.confirmConflict(resource) {
@@ -140,8 +157,12 @@ func (s statements) noteResult(effects []sqltext.Effect, calls int, err error) e
 			"transaction on " + resource + ", and may have committed it; " + leaveTheEndToTransact}
 		return t.halt
 	}
-	if len(effects) > 0 {
-		t.history.noteStatements(resource, effects, calls, err != nil)
+	if err == nil && len(effects) == 0 && t.conflict.resource == resource {
+		t.conflict = failure{}
+	}
+	if lost := t.history.noteStatements(resource, effects, start, err != nil); lost != nil && t.halt == nil {
+		t.halt = lost
+		return lost
 	}
 	return err
 }

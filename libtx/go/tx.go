@@ -2,6 +2,7 @@ package assent
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"reflect"
@@ -12,7 +13,7 @@ import (
 	"assent/internal/seam"
 )
 
-// A TxOption is an option of Client.Transact.
+// A TxOption is an option of Client.Do and Client.Transact.
 type TxOption struct{ apply func(*Tx) }
 
 // Name labels the transaction for people, such as "checkout 4711". txadmin and the logs show the first 63 bytes.
@@ -25,7 +26,7 @@ func NoWait() TxOption {
 	return TxOption{func(t *Tx) { t.waits = false }}
 }
 
-// A Tx is a transaction. It is valid only inside the function that Client.Transact calls.
+// A Tx is a transaction. It is valid only inside the function that Client.Do or Client.Transact calls.
 //
 // An error of a Tx or its connections forbids the commit, so it cannot be overlooked. The exceptions are ErrLocked,
 // a server's error that the program undoes with ROLLBACK TO SAVEPOINT, DDL or BEGIN that MariaDB or MySQL refuses,
@@ -33,25 +34,27 @@ func NoWait() TxOption {
 //
 // A statement that would end the transaction, such as COMMIT, fails with ErrRolledBack, and so does every later call.
 type Tx struct {
-	client   *Client
-	ctx      context.Context
-	name     string
-	waits    bool
-	txn      seam.Txn
-	gate     *gate
-	poolGate *gate     // for taking connections; the end does not wait for it, because a login may ignore its context
-	branches []*branch // changes only while the locks of both gates are held
-	deadline time.Time
-	endOnce  sync.Once
-	ending   ending
+	client    *Client
+	ctx       context.Context
+	name      string
+	waits     bool
+	isolation sql.IsolationLevel
+	txn       seam.Txn
+	gate      *gate
+	poolGate  *gate     // for taking connections; the end does not wait for it, because a login may ignore its context
+	branches  []*branch // changes only while the locks of both gates are held
+	deadline  time.Time
+	endOnce   sync.Once
+	ending    ending
 
 	isInContext bool // Client.Do runs it
 
-	mu      sync.Mutex
-	halt    error // if not nil, every further call fails with it
-	history history
-	veto    failure // the first error that forbids the commit
-	refusal failure // a server's latest error that is not just the result of an earlier one
+	mu       sync.Mutex
+	halt     error // if not nil, every further call fails with it
+	history  history
+	veto     failure // the first error that forbids the commit
+	refusal  failure // a server's latest error that is not just the result of an earlier one
+	conflict failure // a server's latest temporary error, until a statement succeeds on its resource
 }
 
 type failure struct {
@@ -90,7 +93,14 @@ func (t *Tx) run(work func(context.Context) error) error {
 	if err := t.checkNesting(); err != nil {
 		return err
 	}
-	return findRetryRun(t.ctx).watch(func() error { return t.transact(work) })
+	if err := checkIsolation(t.isolation); err != nil {
+		return err
+	}
+	err := findRetryRun(t.ctx).watch(func() error { return t.transact(work) })
+	if err == nil {
+		t.runHooks()
+	}
+	return err
 }
 
 func (t *Tx) transact(work func(context.Context) error) (err error) {
@@ -158,7 +168,9 @@ func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
 	case isServers: // A savepoint can undo it. PostgreSQL keeps track of that itself.
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.refusal = failure{resource, err}
+		if t.refusal = (failure{resource, err}); t.client.backend.IsTemporary(found.sqlstate, found.number) {
+			t.conflict = t.refusal
+		}
 		if r := t.history.of(resource); found.sqlstate == "" && r.failure == nil {
 			r.failure = err
 		}
@@ -197,6 +209,7 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 			g.link = link
 			if g.kind, err = t.txn.Enlist(ctx, resource, link); err == nil {
 				t.branches = append(t.branches, &branch{g, pool})
+				err = g.setIsolation(ctx)
 			}
 			return err
 		})

@@ -145,6 +145,19 @@ func IsRead(text string) bool {
 	return lexer{rest: text}.isRead() && lexer{rest: text, isMySQL: true}.isRead()
 }
 
+// IsLockFreeRead is IsRead for a query that also locks no rows.
+func IsLockFreeRead(text string) bool {
+	if !IsRead(text) {
+		return false
+	}
+	for l := (lexer{rest: text}); l.rest != ""; {
+		if token := l.next(); isOneOf(token, "FOR") && l.accept("UPDATE", "SHARE", "NO", "KEY") || isOneOf(token, "LOCK") && l.accept("IN") {
+			return false
+		}
+	}
+	return true
+}
+
 func (l lexer) isRead() bool {
 	hasWith := l.accept("WITH")
 	if !hasWith && !l.accept("SELECT", "SHOW") {

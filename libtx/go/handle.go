@@ -1,0 +1,254 @@
+package assent
+
+// A handle is an sql.DB whose connections are only routers. Each call goes to the branch of the context's transaction,
+// or else to a connection of the program's pool, which the router keeps until database/sql takes the router back.
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"strings"
+	"sync"
+
+	"assent/internal/seam"
+	"assent/internal/sqltext"
+)
+
+const maxIdleRouters = 1024
+
+// An OpenOption is an option of Open.
+type OpenOption struct{ apply func(*handle) }
+
+// Strict makes a handle refuse all but plain reads, unless the context is from Client.Do or Outside. That also stops a
+// goroutine which is older than the transaction, and works for it without its context.
+func Strict() OpenOption {
+	return OpenOption{func(h *handle) { h.isStrict = true }}
+}
+
+// Open returns a handle for an ORM, or any other code that takes an *sql.DB. A call whose context is from Client.Do
+// runs in that transaction's branch on resource, and BeginTx then sets a savepoint. Other calls go to db.
+//
+// A call that lacks the context fails with ErrInvalid and forbids the commit, if it comes from the transaction's
+// function or from a goroutine that this has started. Use Outside for a call that must commit by itself.
+//
+// Set the pool's limits and read its statistics on db. Closing the handle closes db.
+func Open(resource string, db *sql.DB, options ...OpenOption) *sql.DB {
+	if db == nil {
+		panic("assent: Open got a nil *sql.DB")
+	}
+	h := &handle{resource: resource, db: unwrapDB(db)}
+	for _, option := range options {
+		option.apply(h)
+	}
+	h.outer = sql.OpenDB(h)
+	h.outer.SetMaxIdleConns(maxIdleRouters)
+	pools.Store(h.outer, h.db)
+	return h.outer
+}
+
+var pools sync.Map // the program's pool for each open handle
+
+func unwrapDB(db *sql.DB) *sql.DB {
+	if inner, ok := pools.Load(db); ok {
+		return inner.(*sql.DB)
+	}
+	return db
+}
+
+// handle implements driver.Connector.
+type handle struct {
+	resource   string
+	db, outer  *sql.DB
+	isStrict   bool
+	statements poolStatements
+}
+
+func (h *handle) Connect(context.Context) (driver.Conn, error) { return &router{handle: h}, nil }
+func (h *handle) Driver() driver.Driver                        { return h.db.Driver() }
+
+func (h *handle) Close() error {
+	pools.Delete(h.outer)
+	return h.db.Close()
+}
+
+// A target executes a router's calls. It is comparable.
+type target interface {
+	driver.ExecerContext
+	driver.QueryerContext
+	driver.ConnPrepareContext
+}
+
+// A router is lent for one call, or for the life of an sql.Tx or sql.Conn. database/sql calls it under a lock.
+type router struct {
+	handle *handle
+	loans  int // how many have ended
+	loan
+}
+
+// The first call of a loan decides whether it belongs to a transaction or to a pooled connection.
+type loan struct {
+	tx     *Tx
+	nested *nestedTx
+
+	pooled        *sql.Conn
+	plainTx       *sql.Tx
+	prepared      map[*routedStmt]bool // those with a statement on pooled
+	leftOnPurpose bool
+}
+
+// findTx returns the transaction that a call belongs to, or nil. It refuses a call that might commit alone by mistake.
+func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
+	resource := r.handle.resource
+	if r.tx != nil {
+		other, isSet := ctx.Value(txKey{}).(*Tx)
+		if !isSet || other == r.tx || other == nil && r.nested != nil {
+			return r.tx, nil
+		}
+		return nil, r.tx.reject(resource, other.reject(resource, invalid("%s: this sql.Tx or sql.Conn belongs to a "+
+			"transaction other than the context's; get a new one with this context", resource)))
+	}
+	switch t, origin := findTx(ctx); {
+	case origin == seam.InContext && r.pooled != nil:
+		return nil, t.reject(resource, invalid("%s: this sql.Tx or sql.Conn began outside of the transaction, and "+
+			"would commit without it; get it inside the function of Do, with that function's context", resource))
+	case origin == seam.InContext:
+		return t, nil
+	case origin == seam.LeftOnPurpose, r.leftOnPurpose:
+		r.leftOnPurpose = true
+	case origin != seam.Unrelated:
+		return nil, t.reject(resource, invalid("%s: a call inside a transaction lacks its context, and would commit "+
+			"without it; pass the context from Client.Do, or assent.Outside(ctx) to leave the transaction", resource))
+	case r.handle.isStrict && !isHarmless(query):
+		return nil, invalid("%s: the handle is strict, and the context has no transaction; pass the context from "+
+			"Client.Do, or assent.Outside(ctx)", resource)
+	}
+	return nil, nil
+}
+
+// isHarmless includes the query that ORMs send at their start, with a context of their own.
+func isHarmless(query string) bool {
+	return sqltext.IsLockFreeRead(query) || strings.EqualFold(query, "SELECT version()")
+}
+
+func (r *router) route(ctx context.Context, query string) (target, error) {
+	t, err := r.findTx(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	return r.reach(ctx, t)
+}
+
+// reach returns the branch of t, or the pooled connection if t is nil.
+func (r *router) reach(ctx context.Context, t *Tx) (_ target, err error) {
+	switch {
+	case r.nested != nil:
+		return r.nested.front, nil
+	case t != nil:
+		r.tx = t
+		conn, err := t.Conn(ctx, r.handle.resource, r.handle.db)
+		return frontConn{Conn: conn, isRouted: true}, hideBadConn(err)
+	case r.plainTx != nil:
+		return plainConn{r.plainTx}, nil
+	case r.pooled == nil:
+		r.pooled, err = r.handle.db.Conn(ctx)
+	}
+	return plainConn{r.pooled}, err
+}
+
+// check prepares for the repetition that follows driver.ErrBadConn. database/sql makes its last attempt on a new
+// connection, but a new router would get just another stale one. A ping leaves a live one at the top of the pool.
+func (r *router) check(ctx context.Context, err error) error {
+	if r.pooled != nil && r.plainTx == nil && errors.Is(err, driver.ErrBadConn) {
+		_ = r.pooled.Close()
+		_ = r.handle.db.PingContext(ctx)
+	}
+	return err
+}
+
+func (r *router) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	to, err := r.route(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	result, err := to.ExecContext(ctx, query, args)
+	return result, r.check(ctx, err)
+}
+
+func (r *router) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	to, err := r.route(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := to.QueryContext(ctx, query, args)
+	return rows, r.check(ctx, err)
+}
+
+func (r *router) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	if r.nested != nil || r.plainTx != nil {
+		return nil, r.tx.reject(r.handle.resource, invalid("%s: this sql.Conn has an open sql.Tx; end it first", r.handle.resource))
+	}
+	to, err := r.route(ctx, "BEGIN")
+	if err != nil {
+		return nil, err
+	}
+	wanted := sql.TxOptions{Isolation: sql.IsolationLevel(options.Isolation), ReadOnly: options.ReadOnly}
+	if front, ok := to.(frontConn); ok {
+		r.nested, err = beginNested(ctx, front, wanted)
+		return routedTx{r, r.nested}, hideBadConn(err)
+	}
+	r.plainTx, err = r.pooled.BeginTx(ctx, &wanted)
+	return routedTx{r, r.plainTx}, r.check(ctx, err)
+}
+
+// Ping writes nothing, so it needs no transaction.
+func (r *router) Ping(ctx context.Context) error {
+	t := r.tx
+	if t == nil && r.pooled == nil {
+		t = FromContext(ctx)
+	}
+	to, err := r.reach(ctx, t)
+	if err != nil {
+		return err
+	}
+	if front, ok := to.(frontConn); ok {
+		return hideBadConn(front.gate.Do(ctx, front.link.conn.PingContext))
+	}
+	return r.check(ctx, r.pooled.PingContext(ctx))
+}
+
+// IsValid ends the loan: database/sql calls it whenever it takes a connection back.
+func (r *router) IsValid() bool {
+	for s := range r.prepared {
+		_ = s.unbind()
+	}
+	if r.pooled != nil {
+		_ = r.pooled.Close()
+	}
+	r.loan = loan{}
+	r.loans++
+	return true
+}
+
+func (r *router) Close() error {
+	r.IsValid()
+	return nil
+}
+
+func (*router) ResetSession(context.Context) error       { return nil }
+func (*router) CheckNamedValue(*driver.NamedValue) error { return nil }
+func (*router) Begin() (driver.Tx, error)                { return nil, driver.ErrSkip }
+func (*router) Prepare(string) (driver.Stmt, error)      { return nil, driver.ErrSkip }
+
+type routedTx struct {
+	router *router
+	tx     driver.Tx
+}
+
+func (x routedTx) Commit() error   { return x.end(x.tx.Commit) }
+func (x routedTx) Rollback() error { return x.end(x.tx.Rollback) }
+
+func (x routedTx) end(end func() error) error {
+	x.router.nested, x.router.plainTx = nil, nil
+	return end()
+}

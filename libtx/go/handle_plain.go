@@ -1,0 +1,57 @@
+package assent
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+)
+
+// plainConn is the target of a handle outside of transactions.
+type plainConn struct {
+	conn interface { // an *sql.Conn or *sql.Tx
+		ExecContext(context.Context, string, ...any) (sql.Result, error)
+		QueryContext(context.Context, string, ...any) (*sql.Rows, error)
+		PrepareContext(context.Context, string) (*sql.Stmt, error)
+	}
+}
+
+func (p plainConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return p.conn.ExecContext(ctx, query, restoreArguments(args)...)
+}
+
+func (p plainConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return wrapPlainRows(p.conn.QueryContext(ctx, query, restoreArguments(args)...))
+}
+
+func (p plainConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	stmt, err := p.conn.PrepareContext(ctx, query)
+	return plainStmt{stmt: stmt}, err
+}
+
+type plainStmt struct {
+	contextOnly
+	stmt *sql.Stmt
+}
+
+func (s plainStmt) Close() error { return s.stmt.Close() }
+
+func (s plainStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return s.stmt.ExecContext(ctx, restoreArguments(args)...)
+}
+
+func (s plainStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return wrapPlainRows(s.stmt.QueryContext(ctx, restoreArguments(args)...))
+}
+
+func wrapPlainRows(rows *sql.Rows, err error) (driver.Rows, error) {
+	if err != nil {
+		return nil, err
+	}
+	r := &frontRows{stream: plainStream{rows}}
+	r.start(rows)
+	return r, nil
+}
+
+type plainStream struct{ *sql.Rows }
+
+func (plainStream) Do(call func() error) error { return call() }

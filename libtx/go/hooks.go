@@ -1,0 +1,56 @@
+package assent
+
+import (
+	"context"
+
+	"assent/internal/seam"
+)
+
+type hook struct {
+	run    func(context.Context)
+	number int
+	isOwn  bool // the goroutine of the transaction's function has added it
+}
+
+// AfterCommit adds a function that runs once the transaction is known to be committed, before Do or Transact returns.
+// The functions run in their order, with a context that is outside of the transaction. They are lost if the process dies.
+//
+// A rollback to an earlier savepoint, such as that of an ORM's transaction, drops the function. If another goroutine
+// has set that savepoint or added the function, it is unknown whether they belong together, so nothing commits.
+func (t *Tx) AfterCommit(run func(ctx context.Context)) error {
+	isOwn := t.isOwnGoroutine()
+	return t.gate.Do(t.ctx, func(context.Context) error {
+		if run == nil {
+			return invalid("AfterCommit got a nil function")
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.history.lastHook++
+		t.history.hooks = append(t.history.hooks, hook{run, t.history.lastHook, isOwn})
+		return nil
+	})
+}
+
+func (t *Tx) isOwnGoroutine() bool {
+	found, origin := findRunningTx()
+	return found == t && origin == seam.OwnGoroutine || origin == seam.Unidentified
+}
+
+func (t *Tx) runHooks() {
+	for _, h := range t.history.hooks {
+		h.run(Outside(t.ctx))
+	}
+}
+
+// dropHooks removes the hooks that are newer than a savepoint.
+func (h *history) dropHooks(resource string, target savepoint) error {
+	for n := len(h.hooks); n > 0 && h.hooks[n-1].number > target.lastHook; n-- {
+		if !target.isOwn || !h.hooks[n-1].isOwn {
+			return &Error{Code: ErrRolledBack, Resource: resource, Message: "rolled back, because it is unknown " +
+				"whether a rollback to a savepoint on " + resource + " covers a function of AfterCommit; with several " +
+				"goroutines, call AfterCommit while no savepoint or sql.Tx is open"}
+		}
+		h.hooks = h.hooks[:n-1]
+	}
+	return nil
+}
