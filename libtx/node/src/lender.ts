@@ -29,9 +29,13 @@ export class Lender {
   readonly #link: Link;
   readonly #nesting: Nesting;
   readonly #waiting: Job[] = [];
+  /** Stands for the holder of `t.connect()`'s connection, whose statements run as they are. */
+  readonly #owner: Borrower = {};
+  /** The unfinished statements that may have a cursor or stream, with their senders. */
+  readonly #streams = new Map<Statement, Borrower>();
   /** The borrowers that have neither sent a statement nor released their connection. */
   readonly #unused = new Set<Borrower>();
-  #running?: Job;
+  #isBusy = false;
   #timer?: NodeJS.Timeout;
   #own?: object;
 
@@ -44,10 +48,9 @@ export class Lender {
 
   /** The connection of `t.connect()`. */
   get own(): object {
-    const owner: Borrower = {};
     return (this.#own ??= this.#link.wrap({
       isBorrowed: false,
-      submit: statement => this.#guard.track(statement.what, this.#link, () => this.#nesting.pass(owner, statement), statement),
+      submit: statement => this.#submit(this.#owner, statement),
       release() {},
     }));
   }
@@ -59,7 +62,7 @@ export class Lender {
     this.#unused.add(borrower);
     const channel: Channel = {
       isBorrowed: true,
-      submit: statement => this.#guard.track(statement.what, this.#link, () => this.#enqueue(borrower, statement), statement),
+      submit: statement => this.#submit(borrower, statement),
       release: () => void this.#unused.delete(borrower),
     };
     return this.#link.wrap(channel);
@@ -71,17 +74,28 @@ export class Lender {
     if (this.#unused.size > 0) this.#guard.veto(`a connection to ${resource} was taken, but neither used nor released. Await its work`);
   }
 
+  #submit(borrower: Borrower, statement: Statement): Promise<unknown> {
+    return this.#guard.track(statement.what, this.#link, () => {
+      const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#nesting.pass(borrower, statement);
+      if (!statement.readStream) return result;
+      this.#streams.set(statement, borrower);
+      return result.finally(() => this.#streams.delete(statement));
+    }, statement);
+  }
+
   #enqueue(borrower: Borrower, statement: Statement): Promise<unknown> {
-    const { transaction } = readScope();
+    const { transaction } = readScope(), isOwner = borrower === this.#owner;
     this.#unused.delete(borrower);
     // Code without a scope may be a callback that has lost it, and its connection says where it belongs.
-    if (transaction !== undefined && transaction?.guard !== this.#guard) {
+    if (!isOwner && transaction !== undefined && transaction?.guard !== this.#guard) {
       throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here`);
     }
-    if (this.#running && this.#running.borrower !== borrower && this.#running.statement.readStream?.() === 'open') {
+    // The reader may be waiting for this statement, which would wait for the reader.
+    for (const [{ readStream }, reader] of this.#streams) {
+      if (reader === borrower || readStream?.() !== 'open') continue;
       throw new UsageError(`${statement.what}: a cursor or stream occupies the transaction's only connection. Read it to its end first`);
     }
-    const request = readRequest(statement.sql, this.#link.dialect);
+    const request = isOwner ? undefined : readRequest(statement.sql, this.#link.dialect);
     return new Promise((resolve, reject) => {
       this.#waiting.push({ borrower, statement, request, calledAt: ++this.#nesting.clock, resolve, reject });
       this.#advance();
@@ -89,7 +103,7 @@ export class Lender {
   }
 
   #advance(): void {
-    if (this.#running || this.#waiting.length === 0) return;
+    if (this.#isBusy || this.#waiting.length === 0) return;
     const open = this.#guard.isOpen ? this.#nesting.innermost : undefined;
     if (!open) return this.#start(this.#waiting[0]);
     const begins = new Map<Borrower, Job>();
@@ -107,16 +121,18 @@ export class Lender {
   #start(job: Job): void {
     clearTimeout(this.#timer);
     this.#waiting.splice(this.#waiting.indexOf(job), 1);
-    this.#running = job;
+    this.#isBusy = true;
     const finish = (settle: (outcome: unknown) => void, outcome: unknown) => {
-      this.#running = undefined;
+      this.#isBusy = false;
       settle(outcome);
       this.#advance();
     };
     const fail = (error: unknown) => finish(job.reject, error);
     try {
       this.#guard.checkOpen(job.statement.what);
-      this.#nesting.run(job.borrower, job.statement, job.request).then(value => finish(job.resolve, value), fail);
+      const { borrower, statement, request } = job;
+      const result = borrower === this.#owner ? this.#nesting.pass(borrower, statement) : this.#nesting.run(borrower, statement, request);
+      result.then(value => finish(job.resolve, value), fail);
     } catch (error) {
       queueMicrotask(() => fail(error));
     }

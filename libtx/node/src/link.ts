@@ -54,7 +54,7 @@ export abstract class Link {
   /** Returns a connection for the application. */
   abstract wrap(channel: Channel): object;
   /** Returns the first row as text. Unlike `run()`, it counts as a statement of the application. */
-  abstract readRow(sql: string): Promise<string[] | undefined>;
+  abstract readRow(sql: string): Promise<string[]>;
   abstract classify(error: unknown): Fault | undefined;
   protected abstract send(sql: string, onReply: (reply: Reply) => void): void;
   /** Asks the server, on another connection, to stop the running statement. */

@@ -195,12 +195,12 @@ class MysqlLink extends Link {
       else if (error && !stream?.destroyed) emit('error', error);
       emit('end');
     });
-    const readStream = () => stream && (stream.destroyed ? 'closing' : 'open');
+    const readStream = callback ? undefined : () => stream && (stream.destroyed ? 'closing' : 'open');
     channel.submit({ what: `${method}()`, sql, send, readStream }).then(outcome => finish(null, outcome as Outcome), finish);
     return facade;
   }
 
-  readRow(sql: string): Promise<string[] | undefined> {
+  readRow(sql: string): Promise<string[]> {
     return new Promise((resolve, reject) =>
       sendPlain(this.raw, sql, (error, rows) => (error ? reject(error) : resolve((rows as string[][])[0]))));
   }

@@ -95,7 +95,7 @@ export class Nesting {
     };
     if ('modes' in request) {
       owner.hasTriedToBegin = true;
-      await checkModes(request.modes, async () => this.isolation ?? (await this.link.readRow(READ_ISOLATION[this.link.dialect]))!.at(-1)!);
+      await checkModes(request.modes, async () => this.isolation ?? (await this.link.readRow(READ_ISOLATION[this.link.dialect])).at(-1)!);
       if (request.kind === 'set') return send();
       if (this.#find(owner, undefined) >= 0) throw new UsageError('BEGIN: the connection has begun a transaction already. Use SAVEPOINT');
       return this.#open(owner, undefined, send);

@@ -146,7 +146,7 @@ class PgLink extends Link {
     return query;
   }
 
-  async readRow(text: string): Promise<string[] | undefined> {
+  async readRow(text: string): Promise<string[]> {
     const { rows } = (await this.raw.query({ text, rowMode: 'array', types: AS_TEXT })) as { rows: string[][] };
     return rows[0];
   }

@@ -123,7 +123,7 @@ export class Transaction {
       const error = new RolledBackError(`${resource}: cannot set the isolation level: ${text}`);
       reject(Object.assign(error, { resource, sqlstate, number, retryable: kind === LOST }));
     }));
-    return link.dialect === 'mysql' ? isolate().then(enlist) : enlist().then(async () => void (await link.readRow(sql)));
+    return link.dialect === 'mysql' ? isolate().then(enlist) : enlist().then(isolate);
   }
 
   /** Has the resource's agent execute a statement, or a command of Redis. */

@@ -1,11 +1,13 @@
 // Compares a transfer through Assent with hand-written two-phase commit plus a journal, in the same driver.
+// With --compare=attach: an attached pool with t.connect(), and outside of a transaction with a bare pool.
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 import { Client } from 'assent';
 import { Journal } from './journal.mjs';
-import { DRIVERS, MAX_CLIENTS, byHand, inParallel, inTurn, readBalances, throughAssent } from './transfers.mjs';
+import { DRIVERS, MAX_CLIENTS, byHand, inParallel, inTurn, readBalances, throughAssent, throughAttached, unprotected } from './transfers.mjs';
 
 const USAGE = `options, with their defaults:
+  --compare=hand       or attach
   --drivers=pg,mysql2  the drivers to compare
   --clients=1,32       the numbers of transactions at once, up to ${MAX_CLIENTS}
   --rounds=7           each runs all variants, in a new order
@@ -15,9 +17,10 @@ function parseOptions() {
   const defaults = [...USAGE.matchAll(/--(\w+)=(\S+)/g)].map(([, name, value]) => [name, { type: 'string', default: value }]);
   try {
     const { values } = parseArgs({ options: Object.fromEntries(defaults) });
-    const options = { drivers: values.drivers.split(','), clients: values.clients.split(',').map(Number),
+    const options = { compare: values.compare, drivers: values.drivers.split(','), clients: values.clients.split(',').map(Number),
       rounds: Number(values.rounds), seconds: Number(values.seconds) };
     assert(options.drivers.every(name => Object.hasOwn(DRIVERS, name)) && options.rounds >= 1 && options.seconds > 0);
+    assert(['hand', 'attach'].includes(options.compare));
     assert(options.clients.every(clients => clients >= 1 && clients <= MAX_CLIENTS));
     return options;
   } catch {
@@ -73,12 +76,22 @@ function formatRow([ours, ...others]) {
 
 const options = parseOptions();
 const client = new Client(), journal = new Journal();
-const transfers = [throughAssent.bind(null, client), ...[inTurn, inParallel].map(onBoth => byHand.bind(null, journal, onBoth))];
-const rows = options.clients.flatMap(clients => options.drivers.map(name =>
-  transfers.map(transfer => ({ name, driver: DRIVERS[name], clients, transfer, results: [] }))));
 
-await measure(rows.flat(), options);
-console.log('| clients | driver | by hand, tx/s | Assent, tx/s | Assent : by hand | by hand, CPU ms | Assent, CPU ms |');
-console.log(['|--:|---|--:|--:|--:|--:|--:|', ...rows.map(formatRow)].join('\n'));
+/** Each table has the names of the base and of its subject, then the subject's transfer and those of the base. */
+const tables = {
+  hand: [['by hand', 'Assent', throughAssent.bind(null, client), ...[inTurn, inParallel].map(onBoth => byHand.bind(null, journal, onBoth))]],
+  attach: [
+    ['t.connect()', 'attached', throughAttached.bind(null, client), throughAssent.bind(null, client)],
+    ['bare pool', 'attached, outside', unprotected.bind(null, 'attached'), unprotected.bind(null, 'pools')],
+  ],
+};
+
+for (const [base, ours, ...transfers] of tables[options.compare]) {
+  const rows = options.clients.flatMap(clients => options.drivers.map(name =>
+    transfers.map(transfer => ({ name, driver: DRIVERS[name], clients, transfer, results: [] }))));
+  await measure(rows.flat(), options);
+  console.log(`| clients | driver | ${base}, tx/s | ${ours}, tx/s | ${ours} : ${base} | ${base}, CPU ms | ${ours}, CPU ms |`);
+  console.log(['|--:|---|--:|--:|--:|--:|--:|', ...rows.map(formatRow)].join('\n'));
+}
 await client.close();
-await Promise.all(Object.values(DRIVERS).flatMap(driver => driver.pools).map(pool => pool.end()));
+await Promise.all(Object.values(DRIVERS).flatMap(driver => [...driver.pools, ...driver.attached]).map(pool => pool.end()));

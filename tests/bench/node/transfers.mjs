@@ -1,4 +1,5 @@
 // One transfer in each driver: through Assent, and by hand. Both use the same pools, statements and default settings.
+import { attach } from 'assent';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 
@@ -15,7 +16,7 @@ const openMariadb = port => mysql.createPool({ ...LOGIN, host: '127.0.0.1', port
 export const DRIVERS = {
   pg: {
     resources: ['bank_a', 'bank_b'],
-    pools: [process.env.STAGE_BANK_A, process.env.STAGE_BANK_B].map(openPostgresql),
+    open: () => [process.env.STAGE_BANK_A, process.env.STAGE_BANK_B].map(openPostgresql),
     connect: pool => pool.connect(),
     rows: result => result.rows,
     update: 'UPDATE accounts SET balance = balance + $1 WHERE id = $2',
@@ -23,13 +24,18 @@ export const DRIVERS = {
   },
   mysql2: {
     resources: ['bank_m', 'bank_n'],
-    pools: [process.env.STAGE_BANK_M_PORT, process.env.STAGE_BANK_N_PORT].map(openMariadb),
+    open: () => [process.env.STAGE_BANK_M_PORT, process.env.STAGE_BANK_N_PORT].map(openMariadb),
     connect: pool => pool.getConnection(),
     rows: result => result[0],
     update: 'UPDATE accounts SET balance = balance + ? WHERE id = ?',
     steps: gid => [`XA START '${gid}'`, `BEGIN NOT ATOMIC XA END '${gid}'; XA PREPARE '${gid}'; END`, `XA COMMIT '${gid}'`],
   },
 };
+
+for (const driver of Object.values(DRIVERS)) {
+  driver.pools = driver.open();
+  driver.attached = driver.open().map((pool, i) => attach(driver.resources[i], pool));
+}
 
 async function update(driver, a, b, account) {
   await a.query(driver.update, [-1, account]);
@@ -41,6 +47,11 @@ export function throughAssent(client, driver, account) {
   return client.transaction(async t =>
     update(driver, await t.connect(resources[0], pools[0]), await t.connect(resources[1], pools[1]), account));
 }
+
+export const throughAttached = (client, driver, account) => client.transaction(() => update(driver, ...driver.attached, account));
+
+/** Without a transaction. `kind` is 'pools' or 'attached'. */
+export const unprotected = (kind, driver, account) => update(driver, ...driver[kind], account);
 
 export async function inTurn(a, b, sql) {
   await a.query(sql);

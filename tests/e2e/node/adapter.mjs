@@ -1,20 +1,31 @@
-// adapter.mjs pg|mysql2 [testing]: runs the commands of ../drivers/README.md with the package's public interface.
+// adapter.mjs pg|mysql2 [testing|attached]: runs the commands of ../drivers/README.md with the package's public interface.
+import { AsyncResource } from 'node:async_hooks';
 import { createInterface } from 'node:readline';
-import { AssentError, Client, DeadlockError } from 'assent';
+import { AssentError, attach, Client, DeadlockError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 
 const TX_ESTATEMENT = -16, TX_EIO = -3;
 const isPg = process.argv[2] === 'pg';
+const isAttached = process.argv[3] === 'attached';
 const rollback = new Error('rollback');
 
 /** By resource: a pool of one connection, and the driver's own connection in it. */
 const banks = new Map();
-let client, t, connections, end, ended, wait = true, countdown;
+let client, t, scope, connections, end, ended, wait = true, countdown;
 
 function failWith(code, kept = AssentError) {
   return error => Promise.reject(error instanceof kept ? error : Object.assign(new AssentError(error.message), { code }));
+}
+
+const take = pool => (isPg ? pool.connect() : pool.getConnection());
+
+/** A scenario may leave a branch without any statement, and a borrower must then release its connection. */
+async function borrow(pool) {
+  const connection = await take(pool);
+  connection.release();
+  return connection;
 }
 
 const commands = {
@@ -29,7 +40,8 @@ const commands = {
     const pool = isPg ? new pg.Pool({ ...options, max: 1, idleTimeoutMillis: 0 }) : mysql.createPool({ ...options, connectionLimit: 1 });
     const bank = { pool };
     pool.on('error', () => {}).on('acquire', raw => (bank.raw = raw));
-    (await (isPg ? pool.connect() : pool.getConnection())).release();
+    if (isAttached) attach(resource, pool);
+    (await take(pool)).release();
     banks.set(resource, bank);
   },
 
@@ -40,7 +52,10 @@ const commands = {
   async begin(...resources) {
     connections = new Map();
     t = await new Promise((resolve, reject) => {
-      const work = begun => new Promise((commit, fail) => resolve(begun, (end = { commit, fail })));
+      const work = begun => new Promise((commit, fail) => {
+        [end, scope] = [{ commit, fail }, new AsyncResource('transaction')];
+        resolve(begun);
+      });
       ended = client.transaction(work, { wait });
       ended.catch(reject);
     });
@@ -49,7 +64,9 @@ const commands = {
   },
 
   async enlist(resource) {
-    connections.set(resource, await t.connect(resource, banks.get(resource).pool).catch(failWith(TX_EIO)));
+    const { pool } = banks.get(resource);
+    const taken = isAttached ? scope.runInAsyncScope(() => borrow(pool)) : t.connect(resource, pool);
+    connections.set(resource, await taken.catch(failWith(TX_EIO)));
   },
 
   async sql(resource, ...words) {

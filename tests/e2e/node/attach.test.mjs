@@ -104,6 +104,13 @@ for (const bank of [bankA, bankM]) {
     }
   });
 
+  check("a write on t.connect()'s connection counts even while the savepoint is on its way", 0, () =>
+    assert.rejects(client.transaction(async t => {
+      const own = await t.connect(resource, pool), c = await take();
+      await Promise.all([c.query('BEGIN'), deposit(1, own)]);
+      await c.query('ROLLBACK');
+    }), rolledBack(/also undone work/)));
+
   check('a write after another borrower has passed the row locks is refused', 0, () =>
     assert.rejects(client.transaction(() => transact(async c => {
       await c.query(`SELECT balance FROM accounts WHERE id = ${ID} FOR UPDATE`);

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { retry } from 'assent';
 import { add, assertChange, bankA, bankM, makeClient } from './banks.mjs';
 import { settings } from './settings.mjs';
-import { accountsA, accountsM } from './tables.mjs';
+import { accountsA } from './tables.mjs';
 
 const assertTransfer = action => assertChange([bankA, bankM], 1, [-10, 10], action);
 
@@ -18,7 +18,6 @@ const given = {
   pgPool: bankA.pool,
   mysqlPool: bankM.pool,
   accountsA,
-  accountsM,
   async transfer(t) {
     for (const [bank, amount] of [[bankA, -10], [bankM, 10]]) await (await t.connect(bank.resource, bank.pool)).query(add(1, amount));
   },

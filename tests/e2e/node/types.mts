@@ -1,5 +1,5 @@
 // The compiler checks this file: a transaction's connections have their drivers' types.
-import type { Client } from 'assent';
+import { attach, type Client, outside } from 'assent';
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2';
 import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres';
 import type * as callbacks from 'mysql2';
@@ -7,6 +7,10 @@ import type * as promises from 'mysql2/promise';
 import type pg from 'pg';
 
 declare function help(a: pg.PoolClient, ...others: promises.PoolConnection[]): Promise<void>;
+
+export function checkAttach(a: pg.Pool, b: promises.Pool, c: callbacks.Pool): Promise<[pg.Pool, promises.Pool, callbacks.Pool]> {
+  return outside(() => [attach('a', a), attach('b', b), attach('c', c)]);
+}
 
 export function check(client: Client, a: pg.Pool, b: promises.Pool, c: callbacks.Pool, single: pg.Client): Promise<number> {
   return client.transaction(async t => {
