@@ -1,12 +1,15 @@
 package e2e
 
 import (
+	"debug/elf"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 )
+
+const staticBuild = `go build -tags netgo,osusergo -ldflags '-extldflags "-static -lsodium"' -o app`
 
 func run(t *testing.T, folder string, command ...string) string {
 	t.Helper()
@@ -50,4 +53,21 @@ func TestModuleOutsideTheCheckoutUsesTheInstalledLibrary(t *testing.T) {
 	if libraries := run(t, app, "ldd", "app"); !strings.Contains(libraries, prefix+"/lib/libtx-core.so.0") {
 		t.Errorf("the program does not use the installed library:\n%s", libraries)
 	}
+
+	t.Run("static", func(t *testing.T) {
+		run(t, app, "sh", "-c", staticBuild)
+		program, err := elf.Open(filepath.Join(app, "app"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer program.Close()
+		if program.Section(".interp") != nil || program.Section(".dynamic") != nil {
+			t.Error("the program needs the dynamic linker")
+		}
+		// The linker warns about getaddrinfo, so the coordinator gets a host name.
+		t.Setenv("ASSENT_COORDINATORS", strings.ReplaceAll(os.Getenv("ASSENT_COORDINATORS"), "127.0.0.1", "localhost"))
+		if output := run(t, app, "./app"); output != "-10 10 <nil>\n" {
+			t.Errorf("the transfer printed %q", output)
+		}
+	})
 }
