@@ -109,6 +109,21 @@ build-go: deps go-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-s
 test-node test-go: test-%: build-%
 	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/$*/run $(ARGS)
 
+# The npm package under the ORMs and the job queue of node/libraries/package.json, which need a newer Node than Debian's.
+# The packages are installed outside of tests/, where the linters would find them.
+NODE_NEWEST ?= build/node-newest
+build/node-libraries/node_modules/.package-lock.json: $(addprefix tests/e2e/node/libraries/,package.json package-lock.json)
+	$(Q)mkdir -p build/node-libraries && cp $^ build/node-libraries && cd build/node-libraries && \
+	  PATH=$(abspath $(NODE_NEWEST))/bin:$$PATH npm ci --ignore-scripts --no-audit --no-fund --prefer-offline >&2
+build-node-libraries: build-node
+	@tests/tools/install-deps node-newest $(abspath $(NODE_NEWEST))
+	@$(MAKE) --no-print-directory -s build/node-libraries/node_modules/.package-lock.json
+	@ln -sfn ../../.. build/node-libraries/node_modules/assent
+	@ln -sfn ../../../../build/node-libraries/node_modules tests/e2e/node/libraries/node_modules
+test-node-libraries: build-node-libraries
+	@PATH=$(abspath $(NODE_NEWEST))/bin:$$PATH MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' \
+	  tests/tools/in-temporary tests/e2e/node/libraries/run $(ARGS)
+
 # The Go module with the Go in PATH and the drivers of go/newest/go.mod, above all pgx 5.
 go-newest:
 	@cd tests/e2e/go/newest && go list -m >/dev/null || \
@@ -185,6 +200,7 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
+.PHONY: build-node-libraries test-node-libraries
 .PHONY: go-newest test-go-newest test-go-libraries build-released-programs test-released-programs
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image
