@@ -35,9 +35,10 @@ void setup_put_pair(FILE *f, const char *keyword, const char *value)
 
 static bool is_relative_file(const char *keyword, const char *value)
 {
-    static const char *const files[] = {"passfile", "unix_socket", "ssl-ca",        "ssl-cert",
-                                        "ssl-key",  "sslrootcert", "sslcert",       "sslkey",
-                                        "sslcrl",   "sslcrldir",   "password_file", "sentinel_password_file"};
+    static const char *const files[] = {"passfile",    "unix_socket", "ssl-ca",        "ssl-cert",
+                                        "ssl-key",     "sslrootcert", "sslcert",       "sslkey",
+                                        "sslcrl",      "sslcrldir",   "password_file", "sentinel_password_file",
+                                        "scripts_file"};
 
     /* @ begins an abstract socket's name, : follows an OpenSSL engine's, and "system" is OpenSSL's own store.
      */

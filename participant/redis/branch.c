@@ -11,8 +11,7 @@ struct redis_branch {
     LIST_ENTRY(redis_branch) link;
     struct redis_rm *rm; /* NULL once the resource is closing */
     char gid[GID_SIZE];
-    struct redis_words commands;
-    unsigned n_commands;
+    struct redis_commands commands;
     uint64_t began_ms;             /* when it began by the server's clock, erring early; 0: not known yet */
     char server[REDIS_TOKEN_SIZE]; /* the server that its evidence names; "": it has no evidence */
     void (*lost)(void *arg, const char *why);
@@ -45,10 +44,11 @@ static void redis_branch_release(struct redis_branch *b)
     if (--b->references > 0)
         return;
     if (b->rm != NULL) {
-        b->rm->branch_bytes -= b->commands.bytes.len;
+        b->rm->branch_bytes -= b->commands.words.bytes.len;
         LIST_REMOVE(b, link);
     }
-    buf_release(&b->commands.bytes);
+    buf_release(&b->commands.words.bytes);
+    buf_release(&b->commands.digests);
     free(b);
 }
 
@@ -100,13 +100,13 @@ static void redis_collected(void *arg, const redisReply *none, const char *error
     redis_branch_release(b);
 }
 
-static int redis_check_size(const struct redis_branch *b, unsigned n_commands, size_t added_bytes,
-                            struct tx_error *e)
+static int redis_check_size(const struct redis_branch *b, size_t added_bytes, struct tx_error *e)
 {
-    size_t n_arguments = b->commands.n - 2 * (size_t)n_commands; /* a command also has a count and a name */
+    const struct redis_commands *c = &b->commands;
+    size_t n_arguments = c->words.n - 2 * (size_t)c->n; /* a command also has a count and a name */
 
-    if (n_commands > REDIS_COMMAND_LIMIT || n_arguments > REDIS_BRANCH_ARGUMENT_LIMIT ||
-        b->commands.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
+    if (c->n > REDIS_COMMAND_LIMIT || n_arguments > REDIS_BRANCH_ARGUMENT_LIMIT ||
+        c->words.bytes.len > REDIS_BRANCH_BYTES_LIMIT)
         return err_set(e, TX_EREFUSED,
                        "a branch in Redis holds at most %d commands, %d arguments and %d MiB; split the "
                        "transaction, or keep large data in the database",
@@ -122,20 +122,22 @@ int redis_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm
                       struct tx_error *e)
 {
     struct redis_branch *b = (struct redis_branch *)branch;
-    size_t n = b->commands.n, size = b->commands.bytes.len;
-    unsigned n_commands = b->n_commands;
-    int rc = redis_put_statement(&b->commands, b->rm->settings.db, s, &n_commands, e);
+    struct redis_commands *c = &b->commands;
+    const struct redis_commands before = *c; /* only its counts stay valid */
+    int rc = redis_put_statement(c, &b->rm->settings, s, e);
+    size_t added_bytes = c->words.bytes.len - before.words.bytes.len;
 
     if (rc == TX_OK)
-        rc = redis_check_size(b, n_commands, b->commands.bytes.len - size, e);
+        rc = redis_check_size(b, added_bytes, e);
     if (rc != TX_OK) {
-        b->commands.n = n;
-        b->commands.bytes.len = size;
-        b->commands.bytes.failed = false;
+        c->n = before.n;
+        c->words.n = before.words.n;
+        c->words.bytes.len = before.words.bytes.len;
+        c->digests.len = before.digests.len;
+        c->words.bytes.failed = c->digests.failed = false;
         return rc;
     }
-    b->n_commands = n_commands;
-    b->rm->branch_bytes += b->commands.bytes.len - size;
+    b->rm->branch_bytes += added_bytes;
     b->exec.done = done;
     b->exec.arg = arg;
     redis_await_up(b->rm, redis_collected, redis_branch_hold(branch));
@@ -206,7 +208,7 @@ static void redis_branch_send(void *arg, const redisReply *none, const char *err
     redis_put_text(&w, b->gid);
     redis_put_number(&w, b->began_ms);
     redis_put_text(&w, b->server);
-    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands, b->replied, b);
+    redis_send(b->rm, REDIS_FIT_SERVER, &w, &b->commands.words, b->replied, b);
 }
 
 /* Runs prepare.lua. If the resource is down, nothing is sent, so the outcome is certain. */

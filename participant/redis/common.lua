@@ -1,13 +1,13 @@
 -- common: the start of every script. Times are the server's, in ms. The keys are assent:RESOURCE:NAME.
-local META = KEYS[1]     -- hash: format; cutoff, the time of the newest deleted receipt; see also check.lua
+local META = KEYS[1]     -- hash: format; cutoff, the time of the newest deleted receipt; script:DIGEST; see check.lua
 local PREPARED = KEYS[2] -- hash: gid -> time
 local COMMANDS = KEYS[3] -- hash: gid -> an array of commands, each an array of words, in MessagePack
 local RECEIPTS = KEYS[4] -- hash: gid -> "TIME STATE [TEXT]"
 local EXPIRY = KEYS[5]   -- list: the gids of the receipts, oldest first
-local FORMAT = '1'
+local FORMAT, FORMAT_WITH_SCRIPTS = '1', '2' -- the first branch with a script raises it, for good
 
 local meta = redis.call('HMGET', META, 'format', 'cutoff', 'server')
-if meta[1] and meta[1] ~= FORMAT then
+if meta[1] and meta[1] ~= FORMAT and meta[1] ~= FORMAT_WITH_SCRIPTS then
   return redis.error_reply('ERR ' .. META .. ' has format ' .. meta[1] .. '; upgrade this agent')
 end
 local cutoff, server = tonumber(meta[2]) or 0, meta[3] or ''
@@ -39,40 +39,24 @@ local function write_receipt(gid, state)
   redis.pcall('HDEL', COMMANDS, gid) -- a commit in one phase has not seen this key's type
 end
 
-local function describe(i, command, problem)
-  local text = string.format('command %d (%s %s): ', i, command[1], string.sub(command[2], 1, 60))
-  return (string.gsub(string.sub(text .. problem, 1, 200), '[^ -~]', '?'))
+-- Returns a command's first key or its channel, or the digest of a script that has no keys.
+local function key_of(command)
+  return command[1] == 'EVAL' and command[3] ~= '0' and command[4] or command[2]
 end
 
--- Returns the error of a reply from redis.pcall(), or nil.
-local function error_of(reply)
-  return type(reply) == 'table' and reply.err or nil
-end
-
-local function find_forbidden(commands)
-  for i, command in ipairs(commands) do
-    if not redis.acl_check_cmd(unpack(command)) then
-      return describe(i, command, "the ACL of the agent's user forbids it; change that with ACL SETUSER")
+-- Returns whether the ACL allows a command, or nil if the server does not know it.
+-- Some servers raise an error for a wrong number of arguments, so this tries fewer until it gets an answer. It must
+-- begin with many: Valkey 9.1 does not count them, and can crash when it looks for the keys of a short command.
+local function is_allowed(command)
+  if command == 'eval' then -- it runs this script
+    return true
+  end
+  local words = {string.match(command, '^%a+'), string.match(command, '|(%a+)') or META, META, META, META}
+  for n = #words, 1, -1 do
+    local ok, allowed = pcall(redis.acl_check_cmd, unpack(words, 1, n))
+    if ok then
+      return allowed
     end
   end
-end
-
--- Redis undoes nothing after an error. So the receipt comes first, and no command can run twice.
-local function apply(gid, commands)
-  local failures, first = 0, nil
-  write_receipt(gid, 'committed')
-  for i, command in ipairs(commands) do
-    local problem = error_of(redis.pcall(unpack(command)))
-    if problem then
-      failures, first = failures + 1, first or describe(i, command, problem)
-    end
-  end
-  if failures == 0 then
-    return {'committed', ''}
-  end
-  local state = failures == #commands and 'failed' or 'partial'
-  local text = string.format('%d of %d commands failed, first %s', failures, #commands, first)
-  redis.call('HSET', RECEIPTS, gid, digits(now) .. ' ' .. state .. ' ' .. text)
-  return {state, text}
 end
 

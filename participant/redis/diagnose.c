@@ -70,6 +70,24 @@ static void redis_report_rights(cJSON *answer, const struct redis_settings *s, c
     rm_report_finding(answer, *needed != '\0' ? "error" : "warning", "rights", text, remedy);
 }
 
+static void redis_report_scripts(cJSON *answer, const struct redis_settings *s)
+{
+    char text[REDIS_FINDING_SIZE];
+    struct tx_error e;
+    unsigned n;
+
+    if (s->scripts_file == NULL)
+        return;
+    if (redis_count_allowed(s, &n, &e) != TX_OK) {
+        rm_report_finding(
+            answer, "error", "scripts", e.msg,
+            "correct that file on the agent's machine; until then the agent refuses every script");
+        return;
+    }
+    snprintf(text, sizeof text, "scripts_file allows %u script%s", n, n == 1 ? "" : "s");
+    rm_report_finding(answer, "ok", "scripts", text, NULL);
+}
+
 static void redis_report_memory(cJSON *answer, const char *info)
 {
     char field[32], text[REDIS_FINDING_SIZE];
@@ -127,6 +145,7 @@ static void redis_diagnosed(void *arg, const redisReply *reply, const char *erro
         rm_report_finding(answer, "ok", "connection", "the server is a primary", NULL);
         redis_report_durability(answer, &d->rm->settings);
         redis_report_rights(answer, &d->rm->settings, reply);
+        redis_report_scripts(answer, &d->rm->settings);
         redis_report_memory(answer, redis_text_at(reply, DIAGNOSED_INFO));
         redis_report_replicas(answer, redis_text_at(reply, DIAGNOSED_INFO));
         rm_report_finding(answer, "ok", "restore points", "restore points and snapshots leave Redis out", NULL);

@@ -4,22 +4,6 @@
 local OLD_MS, NAMED = 3600000, 10
 local prefix = ARGV[1]
 
--- Some servers raise an error for a wrong number of arguments, so this tries fewer until it gets an answer. It must
--- begin with many: Valkey 9.1 does not count them, and can crash when it looks for the keys of a short command.
-local function is_allowed(command)
-  if command == 'eval' then -- it runs this script
-    return true
-  end
-  local words = {string.match(command, '^%a+'), string.match(command, '|(%a+)') or META, META, META, META}
-  for n = #words, 1, -1 do
-    local ok, allowed = pcall(redis.acl_check_cmd, unpack(words, 1, n))
-    if ok then
-      return allowed
-    end
-  end
-  return false
-end
-
 local function find_missing(commands)
   local missing = {}
   for command in string.gmatch(string.lower(commands), '[%a|]+') do

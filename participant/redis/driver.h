@@ -7,6 +7,7 @@
  *   replicas.c     whether a reply would survive their failover
  *   fitness.c      whether the server is safe to prepare branches on
  *   commands.c     the commands that a branch may contain
+ *   allowed.c      the scripts that the operator allows in a branch
  *   branch.c       running branches, which exist only in the agent's memory
  *   prepared.c     finishing and listing prepared branches
  *   lineage.c      whether the server has the resource's commits
@@ -40,6 +41,8 @@ enum {
     REDIS_BRANCH_ARGUMENT_LIMIT = 200000,
     REDIS_ARGUMENT_LIMIT = 4000,            /* of one command; Lua can pass fewer than 8000 to a function */
     REDIS_RESOURCE_BYTES_LIMIT = 256 << 20, /* all running branches of a resource */
+    REDIS_BRANCH_SCRIPT_LIMIT = 64,         /* different scripts */
+    REDIS_DIGEST_SIZE = 65,                 /* a SHA-256 in hex */
     REDIS_TOKEN_SIZE = 11,                  /* a random id as text */
 };
 
@@ -212,17 +215,30 @@ void redis_make_token(char out[REDIS_TOKEN_SIZE]);
 
 /* Commands: commands.c */
 
-/* Appends the statement's commands to a branch's words, each as the number of its words and then the words, and
- * counts them in `n_commands`. The statement PIPELINE has any number of commands in that form as its values.
- * Among them, SELECT only checks that it names `db`.
+/* What a running branch has collected. Initialize it with zeros. */
+struct redis_commands {
+    struct redis_words words; /* in the form that prepare.lua takes */
+    unsigned n;
+    struct buf digests; /* of the scripts whose source is among the words, each in REDIS_DIGEST_SIZE bytes */
+};
+
+/* Appends the statement's commands. The statement PIPELINE has any number of commands as its values, each as
+ * the number of its words and then the words. Among them, SELECT only checks that it names the resource's `db`.
  *
  * TX_EREFUSED: a branch cannot contain it; TX_ENOMEM. After an error the caller must remove what was appended.
  */
-int redis_put_statement(struct redis_words *w, unsigned db, const struct rm_statement *s, unsigned *n_commands,
-                        struct tx_error *e);
+int redis_put_statement(struct redis_commands *to, const struct redis_settings *settings,
+                        const struct rm_statement *s, struct tx_error *e);
 
 /* Writes the names of all commands, each followed by a blank. */
 void redis_name_commands(char *out, size_t size);
+
+/* allowed.c. TX_EREFUSED: scripts_file cannot be read, or has a wrong line. */
+
+/* It is also TX_EREFUSED if the file does not list this digest, or the resource has no such file. */
+int redis_check_allowed(const struct redis_settings *s, const char *digest, struct tx_error *e);
+/* The resource must have a scripts_file. */
+int redis_count_allowed(const struct redis_settings *s, unsigned *n_scripts, struct tx_error *e);
 
 /* The functions of struct rm_ops: branch.c */
 

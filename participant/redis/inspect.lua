@@ -17,6 +17,6 @@ local commands = packed and cmsgpack.unpack(packed) or {}
 local reply = {state, digits(#commands)}
 for i = 1, math.min(#commands, limit) do
   reply[#reply + 1] = commands[i][1]
-  reply[#reply + 1] = escape(commands[i][2])
+  reply[#reply + 1] = escape(key_of(commands[i]))
 end
 return reply

@@ -1,9 +1,9 @@
 -- prepare: votes on a branch, and then stores or applies it.
 -- Arguments: 'prepare' or 'commit', the gid, when the branch began, the id of the only server that may take it
--- or '', and for each command the number of its words and the words.
+-- or '', and for each command the number of its words and the words. A script's words are EVAL, its digest, its
+-- source ('' if an earlier command has it), and the arguments of Redis's EVAL.
 -- Reply: the branch's state or 'refused', and a text. 'temporary' follows if a retry can succeed.
 local action, gid, began, only_server = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARGV[4]
-local KEY_STEP = {DEL = 1, UNLINK = 1, MSET = 2}
 local SHRINKS = {LREM = 1, LTRIM = 1, SREM = 1, HDEL = 1, ZREM = 1, ZREMRANGEBYSCORE = 1, ZREMRANGEBYRANK = 1,
                  ZREMRANGEBYLEX = 1}
 local NUMBER_SIZE = 5120 -- Redis reads no longer text as a number
@@ -55,7 +55,7 @@ end
 -- Makes the command's stand-in, with the field, score or expiry on which the command depends.
 local function copy_operands(command)
   local name, key = command[1], command[2]
-  if name == 'PUBLISH' or KEY_STEP[name] then
+  if name == 'PUBLISH' or name == 'EVAL' or KEY_STEP[name] then
     return
   end
   local s = get_stand_in(key)
@@ -87,6 +87,11 @@ local function rehearse(command)
       if stand_ins[command[i]] then
         scratch(name, stand_ins[command[i]].name, unpack(command, i + 1, i + step - 1))
       end
+    end
+  elseif name == 'EVAL' then
+    -- Its keys and their data are unknown, so it cannot run on stand-ins. A stored source has compiled before.
+    if action == 'commit' or redis.call('HEXISTS', META, 'script:' .. command[2]) == 0 then
+      compile(command[2])
     end
   elseif name ~= 'PUBLISH' then
     local stand_in = stand_ins[command[2]].name
@@ -128,7 +133,12 @@ end
 local commands, i = {}, 5
 while i <= #ARGV do
   local n = tonumber(ARGV[i])
-  commands[#commands + 1] = {unpack(ARGV, i + 1, i + n)}
+  local command = {unpack(ARGV, i + 1, i + n)}
+  if command[1] == 'EVAL' then
+    local source = table.remove(command, 3)
+    sources[command[2]] = sources[command[2]] or source
+  end
+  commands[#commands + 1] = command
   i = i + n + 1
 end
 local problem = find_forbidden(commands) or find_failure(commands)
@@ -137,6 +147,12 @@ if problem then
 elseif action == 'commit' then
   now = math.max(now, began)
   return apply(gid, commands)
+end
+-- Sources are large and few, so they stay, and the server logs each only once.
+for digest, source in pairs(sources) do
+  if redis.call('HEXISTS', META, 'script:' .. digest) == 0 then
+    redis.call('HSET', META, 'format', FORMAT_WITH_SCRIPTS, 'script:' .. digest, source)
+  end
 end
 redis.call('HSET', COMMANDS, gid, cmsgpack.pack(commands))
 redis.call('HSET', PREPARED, gid, digits(now))

@@ -13,6 +13,11 @@
     "+zremrangebyscore +hmset +hsetnx +hincrby +hincrbyfloat +setnx +setex +psetex +mset +append +incr +decr " \
     "+incrby +decrby +incrbyfloat +expire +pexpire +expireat +pexpireat +persist +unlink +publish"
 
-#define REDIS_RIGHTS "~* &* +evalsha +select +wait +config|get " REDIS_SCRIPT_RIGHTS " " REDIS_BRANCH_RIGHTS
+/* The other commands in the scripts of BullMQ and asynq. The vote checks them, and doctor does not. */
+#define REDIS_QUEUE_RIGHTS "+exists +llen +lrange +lpos +scard +zrange +zrevrangebyscore"
+
+#define REDIS_RIGHTS                                                                        \
+    "~* &* +evalsha +select +wait +config|get " REDIS_SCRIPT_RIGHTS " " REDIS_BRANCH_RIGHTS \
+    " " REDIS_QUEUE_RIGHTS
 
 #endif

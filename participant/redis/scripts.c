@@ -10,25 +10,24 @@
 
 #include "participant/redis/driver.h"
 
-/* A script is a line of flags, common.lua and its own file. The server checks the flags before it begins, so a
- * full server refuses a script either as a whole or not at all. */
-#define REDIS_SCRIPT(name, flags)                          \
-    __asm__(".pushsection .rodata\n"                       \
-            ".globl redis_" name "_lua\n"                  \
-            ".hidden redis_" name "_lua\n"                 \
-            "redis_" name "_lua:\n"                        \
-            ".ascii \"#!lua flags=" flags "\\n\"\n"        \
-            ".incbin \"participant/redis/common.lua\"\n"   \
-            ".incbin \"participant/redis/" name ".lua\"\n" \
-            ".byte 0\n"                                    \
-            ".popsection")
+#define REDIS_FILE(name) ".incbin \"participant/redis/" name ".lua\"\n"
 
-REDIS_SCRIPT("check", "no-cluster,allow-oom");
-REDIS_SCRIPT("prepare", "no-cluster");
-REDIS_SCRIPT("finish", "no-cluster,allow-oom");
-REDIS_SCRIPT("read", "no-cluster,no-writes");
-REDIS_SCRIPT("inspect", "no-cluster,no-writes");
-REDIS_SCRIPT("diagnose", "no-cluster,no-writes");
+/* A script is a line of flags, common.lua, other files that it needs, and its own. The server checks the flags
+ * before it begins, so a full server refuses a script either as a whole or not at all. */
+#define REDIS_SCRIPT(name, flags, files)                                                                    \
+    __asm__(".pushsection .rodata\n"                                                                        \
+            ".globl redis_" name "_lua\n"                                                                   \
+            ".hidden redis_" name "_lua\n"                                                                  \
+            "redis_" name "_lua:\n"                                                                         \
+            ".ascii \"#!lua flags=" flags "\\n\"\n" REDIS_FILE("common") files REDIS_FILE(name) ".byte 0\n" \
+                                                                                                ".popsection")
+
+REDIS_SCRIPT("check", "no-cluster,allow-oom", "");
+REDIS_SCRIPT("prepare", "no-cluster", REDIS_FILE("apply"));
+REDIS_SCRIPT("finish", "no-cluster,allow-oom", REDIS_FILE("apply"));
+REDIS_SCRIPT("read", "no-cluster,no-writes", "");
+REDIS_SCRIPT("inspect", "no-cluster,no-writes", "");
+REDIS_SCRIPT("diagnose", "no-cluster,no-writes", "");
 
 struct redis_words redis_script(const struct redis_rm *rm, const char *script)
 {

@@ -90,6 +90,7 @@ static int redis_settings_store(struct redis_settings *s, const struct pairs *p,
         {.name = "sentinel_user", .type = CONF_STRING, .target = &s->sentinel_user},
         {.name = "sentinel_password_file", .type = CONF_STRING, .target = &s->sentinel_password_file},
         {.name = "assume_durable", .type = CONF_BOOL, .target = &s->assume_durable},
+        {.name = "scripts_file", .type = CONF_STRING, .target = &s->scripts_file},
         RECEIPTS_KEYWORD(s),
         TLS_KEYWORDS(s),
         {.name = NULL},
@@ -142,6 +143,7 @@ void redis_settings_release(struct redis_settings *s)
     free(s->ssl_ca);
     free(s->ssl_cert);
     free(s->ssl_key);
+    free(s->scripts_file);
     free(s->sentinel_list);
     free(s->master_name);
     free(s->sentinel_user);

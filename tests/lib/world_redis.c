@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -352,4 +353,34 @@ bool world_redis_says(struct world_server *s, const char *command, const char *p
 
     free(text);
     return yes;
+}
+
+static const char *name_scripts_file(const struct world_server *s, char out[WORLD_PATH_SIZE])
+{
+    snprintf(out, WORLD_PATH_SIZE, "%s/%s.scripts", world_dir(s->world), s->name);
+    return out;
+}
+
+const char *world_redis_scripts_file(struct world_server *s, char out[WORLD_PATH_SIZE])
+{
+    FILE *f = fopen(name_scripts_file(s, out), "we");
+
+    if (f == NULL || fclose(f) != 0)
+        world_fail(s->world, "cannot create %s", out);
+    world_redis_resource(s, "host=127.0.0.1 port=%u scripts_file=%s", world_server_port(s), out);
+    return out;
+}
+
+void world_redis_allow(struct world_server *s, const char *source)
+{
+    unsigned char hash[crypto_hash_sha256_BYTES];
+    char digest[2 * sizeof hash + 1], path[WORLD_PATH_SIZE];
+    FILE *f = fopen(name_scripts_file(s, path), "ae");
+
+    crypto_hash_sha256(hash, (const unsigned char *)source, strlen(source));
+    if (f == NULL)
+        world_fail(s->world, "cannot open %s", path);
+    fprintf(f, "%s\n", sodium_bin2hex(digest, sizeof digest, hash, sizeof hash));
+    if (fclose(f) != 0)
+        world_fail(s->world, "cannot write %s", path);
 }

@@ -23,6 +23,10 @@ void world_redis_configure(struct world_server *s, const char *format, ...)
 /* Replaces the resource's settings, "host=127.0.0.1 port=…", for the agents that are defined from now on. */
 void world_redis_resource(struct world_server *s, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Gives the resource an empty scripts_file, in the same way. Writes its path to `out` and returns it. */
+const char *world_redis_scripts_file(struct world_server *s, char out[WORLD_PATH_SIZE]);
+/* Appends a script's digest to that file. */
+void world_redis_allow(struct world_server *s, const char *source);
 /* Writes the path of the server's socket to `out` and returns it. */
 const char *world_redis_socket(const struct world_server *s, char out[WORLD_PATH_SIZE]);
 

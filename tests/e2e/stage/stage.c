@@ -64,7 +64,9 @@ static void start_stock(struct world *w)
 static void start_jobs(struct world *w, const char *const *agent_flags)
 {
     struct world_server *redis = world_redis_new(w, "jobs", NULL);
+    char scripts[WORLD_PATH_SIZE];
 
+    setenv("STAGE_SCRIPTS_FILE", world_redis_scripts_file(redis, scripts), 1);
     export_number("STAGE_JOBS_PORT", world_server_port(redis));
     world_process_start_ready(world_agent_new(w, "agent_jobs", &redis, 1, agent_flags), NULL);
 }
