@@ -157,11 +157,13 @@ func (r *router) reach(ctx context.Context, t *Tx) (_ target, err error) {
 }
 
 // check prepares for the repetition that follows driver.ErrBadConn. database/sql makes its last attempt on a new
-// connection, but a new router would get just another stale one. A ping leaves a live one at the top of the pool.
+// connection, but a new router would get just another stale one. Pings use those up, and repeat no write.
 func (r *router) check(ctx context.Context, err error) error {
 	if r.pooled != nil && r.plainTx == nil && errors.Is(err, driver.ErrBadConn) {
 		_ = r.pooled.Close()
-		_ = r.handle.db.PingContext(ctx)
+		db := r.handle.db
+		for n := db.Stats().Idle; n > 0 && errors.Is(db.PingContext(ctx), driver.ErrBadConn); n-- {
+		}
 	}
 	return err
 }

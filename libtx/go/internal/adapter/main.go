@@ -99,7 +99,8 @@ func addStrayLinks() {
 }
 
 // serveTransaction answers `begin`, and all later commands except the one that ends the transaction.
-func serveTransaction(t *assent.Tx, pools map[string]pool, resources []string) error {
+func serveTransaction(ctx context.Context, pools map[string]pool, resources []string) error {
+	t := assent.FromContext(ctx)
 	branches := map[string]execute{}
 	for command, words := "enlist", resources; ; command, words = read() {
 		var text string
@@ -163,7 +164,7 @@ func main() {
 		case "plan":
 			options = append(options, assent.NoWait())
 		case "begin":
-			err = client.Transact(ctx, func(t *assent.Tx) error { return serveTransaction(t, pools, words) }, options...)
+			err = client.Do(ctx, func(ctx context.Context) error { return serveTransaction(ctx, pools, words) }, options...)
 			if options = nil; err == errRollback {
 				err = nil
 			}

@@ -1,0 +1,154 @@
+package tests
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"testing"
+
+	"assent"
+	"assent/assenttest"
+)
+
+// play runs steps such as "a:begin a:write db:read a:rollback", in which each letter is an sql.Tx. It ignores their errors.
+func (s handleScene) play(ctx context.Context, steps string) {
+	texts := map[string]string{"write": bonus, "read": balance, "lock": balance + " FOR UPDATE", "fail": failing,
+		"save": "SAVEPOINT p", "undo": "ROLLBACK TO SAVEPOINT p"}
+	txs := map[string]*sql.Tx{}
+	for _, step := range strings.Fields(steps) {
+		switch who, what, _ := strings.Cut(step, ":"); {
+		case what == "begin":
+			txs[who] = must(s.db.BeginTx(ctx, nil))
+		case what == "commit":
+			_ = txs[who].Commit()
+		case what == "rollback":
+			_ = txs[who].Rollback()
+		case who == "db":
+			_, _ = s.db.ExecContext(ctx, texts[what])
+		case who == "conn":
+			_, _ = s.bank.conn(assent.FromContext(ctx)).ExecContext(ctx, texts[what])
+		case who == "redis":
+			must(assent.FromContext(ctx).Exec(ctx, "jobs", "LPUSH", "nested", 1))
+		default:
+			_, _ = txs[who].Exec(texts[what])
+		}
+	}
+}
+
+func TestNestedTransactions(t *testing.T) {
+	const refused = -1
+	withHandles(t, func(t *testing.T, s handleScene) {
+		transfers, bonuses := 0, 0
+		for steps, want := range map[string]int{
+			"a:begin a:write a:commit":                                       1,
+			"a:begin a:write a:rollback db:write":                            1,
+			"a:begin a:write a:fail a:rollback db:write":                     1,
+			"a:begin a:write a:save a:write a:fail a:undo a:commit":          1,
+			"a:begin a:write db:read a:rollback":                             0,
+			"a:begin b:begin a:write b:write a:commit b:commit db:write":     3,
+			"a:begin a:write b:begin a:commit b:write b:rollback":            1,
+			"a:begin a:write b:begin a:rollback b:write b:commit":            1,
+			"a:begin b:begin a:read b:write a:rollback b:commit":             1,
+			"a:begin a:read db:write a:rollback":                             1,
+			"db:save a:begin a:write a:commit db:undo":                       0,
+			"a:begin a:write b:begin b:write b:commit a:rollback":            refused,
+			"a:begin b:begin b:write a:write a:commit b:rollback":            refused,
+			"a:begin a:write b:begin a:rollback b:write b:rollback":          refused,
+			"a:begin a:write db:write a:rollback":                            refused,
+			"a:begin a:write conn:write a:rollback":                          refused,
+			"a:begin a:write db:lock a:rollback":                             refused,
+			"a:begin b:begin a:save b:write a:undo a:commit b:commit":        refused,
+			"a:begin b:begin a:save a:write b:save a:undo a:commit b:commit": refused,
+			"db:save a:begin a:write db:undo a:commit":                       refused,
+			"a:begin redis:write a:rollback":                                 refused,
+			"a:begin a:write a:fail a:commit":                                refused,
+			"a:begin a:write":                                                refused,
+		} {
+			err := s.do(ctx, func(ctx context.Context) error { s.play(ctx, steps); return nil })
+			if (err != nil) != (want == refused) {
+				t.Fatalf("%s: got the error %v", steps, err)
+			} else if err != nil {
+				is(t, err, assent.ErrRolledBack)
+			} else {
+				transfers, bonuses = transfers+1, bonuses+want
+			}
+			s.expectTransfers(transfers)
+			s.expectBonuses(bonuses)
+		}
+	})
+}
+
+func TestNestedTransactionsOfManyGoroutines(t *testing.T) {
+	withHandles(t, func(t *testing.T, s handleScene) {
+		is(t, s.do(ctx, func(ctx context.Context) error {
+			return inParallel(16, func() error {
+				s.play(ctx, "a:begin a:write a:read a:commit b:begin b:read b:rollback")
+				return nil
+			})
+		}), nil)
+		s.expectBonuses(16)
+	})
+}
+
+func TestNestedTransactionWhoseContextEnds(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	is(t, s.do(ctx, func(ctx context.Context) error {
+		short, cancel := context.WithCancel(ctx)
+		s.play(short, "a:begin a:write")
+		cancel()
+		until(t, "database/sql rolls back", func() bool { return s.db.Stats().InUse == 0 })
+		return nil
+	}), assent.ErrRolledBack, context.Canceled)
+	s.expectTransfers(0)
+}
+
+func TestNestedTransactionHasNoOptions(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	for _, options := range []sql.TxOptions{{ReadOnly: true}, {Isolation: sql.LevelSerializable}} {
+		options := options
+		is(t, s.do(ctx, func(ctx context.Context) error {
+			is(t, second(s.db.BeginTx(ctx, &options)), assent.ErrInvalid)
+			return nil
+		}, assent.Isolation(sql.LevelRepeatableRead)), assent.ErrRolledBack)
+	}
+}
+
+func TestAfterCommit(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	calls := ""
+	add := func(ctx context.Context, name string) error {
+		return assent.FromContext(ctx).AfterCommit(func(ctx context.Context) {
+			calls += name + scan[string](s.db.QueryRowContext(ctx, balance)) + " "
+		})
+	}
+	var late context.Context
+	is(t, s.do(ctx, func(ctx context.Context) error {
+		late = ctx
+		is(t, add(ctx, "first"), nil)
+		tx := must(s.db.BeginTx(ctx, nil))
+		is(t, add(ctx, "dropped"), nil)
+		is(t, tx.Rollback(), nil)
+		tx = must(s.db.BeginTx(ctx, nil))
+		is(t, add(ctx, "second"), nil)
+		must(tx.Exec("SAVEPOINT p"))
+		is(t, add(ctx, "dropped"), nil)
+		must(tx.Exec("ROLLBACK TO SAVEPOINT p"))
+		return tx.Commit()
+	}), nil)
+	is(t, add(late, "late"), assent.ErrInvalid)
+
+	says(t, s.do(ctx, func(ctx context.Context) error {
+		tx := must(s.db.BeginTx(ctx, nil))
+		is(t, <-inBackground(func() error { return add(ctx, "unclear") }), nil)
+		_ = tx.Rollback()
+		return nil
+	}), "AfterCommit")
+
+	fake := assenttest.New(t)
+	s.client = fake.Client
+	for _, failure := range []assenttest.Failure{assenttest.RolledBack, assenttest.InDoubtCommitted} {
+		fake.FailNextCommit(failure)
+		says(t, s.do(ctx, func(ctx context.Context) error { return add(ctx, "failed") }), "the test has asked")
+	}
+	equal(t, calls, "first990 second990 ")
+}
