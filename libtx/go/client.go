@@ -1,11 +1,9 @@
 // Package assent commits a transaction in several databases, or in none.
 //
-//	err := client.Transact(ctx, func(t *assent.Tx) error {
-//		a, err := t.Conn(ctx, "bank_a", dbA)
-//		if err != nil {
-//			return err
-//		}
-//		_, err = a.ExecContext(ctx, "UPDATE accounts SET balance = balance - 10 WHERE id = 1")
+//	orders := assent.Open("orders", db) // an *sql.DB for any ORM
+//
+//	err := client.Do(ctx, func(ctx context.Context) error {
+//		_, err := orders.ExecContext(ctx, "UPDATE accounts SET balance = balance - 10 WHERE id = 1")
 //		…
 //	})
 //

@@ -135,7 +135,7 @@ func (g *gate) findEffects(ctx context.Context, text string) []sqltext.Effect {
 	return append(effects, escaped...)
 }
 
-const leaveTheEndToTransact = "return nil from the function of Transact to commit, or an error to roll back"
+const leaveTheEndToTransact = "return nil from the function of Do or Transact to commit, or an error to roll back"
 
 func (s statements) refuse(cause error) error {
 	return s.gate.tx.stop(&Error{Code: ErrRolledBack, Resource: s.gate.resource, Err: cause,

@@ -2,11 +2,13 @@ package tests
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -45,6 +47,40 @@ func TestManualShowsTestedCode(t *testing.T) {
 			t.Errorf("no test runs this code of docs/go.md:\n%s", block[1])
 		}
 	}
+}
+
+var cache sync.Map
+
+func placeOrder(ctx context.Context, db *sql.DB) error {
+	tx := must(db.BeginTx(ctx, nil))
+	must(tx.Exec(debit))
+	return tx.Commit()
+}
+
+func bill(ctx context.Context, db *sql.DB) error {
+	must(db.ExecContext(ctx, credit))
+	return assent.FromContext(ctx).AfterCommit(func(ctx context.Context) { cache.Delete("orders") })
+}
+
+func TestManualHandles(t *testing.T) {
+	s := scene{t, newClient(t, assent.Options{}), openBank(t, "pgx", "bank_a"), openBank(t, "mysql", "bank_m")}
+	client, dbA, dbM := s.client, s.bank.db, s.other.db
+	cache.Store("orders", 0)
+
+	orders := assent.Open("bank_a", dbA) // an *sql.DB for GORM, bun, sqlx, ent or sqlc
+	billing := assent.Open("bank_m", dbM)
+
+	err := client.Do(ctx, func(ctx context.Context) error {
+		if err := placeOrder(ctx, orders); err != nil { // may begin an sql.Tx of its own
+			return err
+		}
+		return bill(ctx, billing)
+	})
+
+	is(t, err, nil)
+	s.expectTransfers(1)
+	_, isCached := cache.Load("orders")
+	equal(t, isCached, false)
 }
 
 // Queries is shaped like the code that sqlc generates.
