@@ -1,0 +1,74 @@
+package orms
+
+import (
+	"context"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"gorm.io/gorm"
+
+	"assent"
+	"assent/libraries/internal/stage"
+	"assent/libraries/orms/ent"
+)
+
+func TestManualShowsTestedCode(t *testing.T) {
+	read := func(path string) string { return string(must(os.ReadFile(path))) }
+	tested := read("libraries_test.go") + read("manual_test.go")
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(os.Getenv("ASSENT_ROOT")+"/docs/go-orms.md"), -1)
+	if len(blocks) == 0 {
+		t.Error("docs/go-orms.md has no code")
+	}
+	for _, block := range blocks {
+		for line := range strings.Lines(block[1]) {
+			if code, _, _ := strings.Cut(line, "//"); !strings.Contains(tested, strings.TrimSpace(code)) {
+				t.Errorf("no test runs this line of docs/go-orms.md: %s", line)
+			}
+		}
+	}
+}
+
+func TestManualGORM(t *testing.T) {
+	s, pool := newScene(t, libraries[0], "bank_a"), stage.OpenDB(t, "bank_a")
+	ctx, client := background, s.client
+
+	orders := assent.Open("bank_a", pool)
+	db := openGORM(orders, false).(gormStore).db
+	err := client.Do(ctx, func(ctx context.Context) error {
+		return db.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+			return tx.Create(&Account{ID: 101}).Error
+		})
+	})
+	s.is(err, nil)
+	s.expect(0, 101)
+}
+
+func TestSetLocalOutlastsTheTransactionOfTheLibrary(t *testing.T) {
+	s := newScene(t, libraries[0], "bank_a")
+	setting := func(ctx context.Context) (value string) {
+		s.is(s.db.(gormStore).db.WithContext(ctx).Raw("SHOW lock_timeout").Scan(&value).Error, nil)
+		return value
+	}
+	s.is(s.do(func(ctx context.Context) error {
+		s.is(s.db.transaction(ctx, nil, func(tx store) error { return tx.(gormStore).db.Exec("SET LOCAL lock_timeout = '7s'").Error }), nil)
+		s.equal(setting(ctx), "7s")
+		return nil
+	}), nil)
+	s.equal(setting(background), "0")
+}
+
+func TestEntRunsItsCommitHookAtTheSavepoint(t *testing.T) {
+	s, calls := newScene(t, library{"ent", openEnt}, "bank_a"), 0
+	s.is(s.do(func(ctx context.Context) error {
+		tx := must(s.db.(entStore).db.Tx(ctx))
+		tx.OnCommit(func(next ent.Committer) ent.Committer {
+			calls++
+			return next
+		})
+		s.is(tx.Commit(), nil)
+		return errUser
+	}), errUser)
+	s.equal(calls, 1)
+}
