@@ -1,4 +1,5 @@
-// Bench compares a transfer through Assent with hand-written two-phase commit plus a journal, in the same driver.
+// Bench compares a transfer through Assent with hand-written two-phase commit plus a journal, in the same driver. It
+// also measures what a handle of assent.Open adds.
 package main
 
 import (
@@ -27,16 +28,18 @@ var (
 
 type variant struct {
 	*banks
-	clients  int
-	transfer func(account int)
-	rates    []float64 // transfers a second, in each round
-	cpuMs    []float64 // this process's time for a transfer
+	clients   int
+	transfer  func(account int)
+	rates     []float64 // transfers a second, in each round
+	cpuMs     []float64 // this process's time for a transfer
+	onlyReads bool
 }
 
 // row is one line of the table.
 type row struct {
 	driver                   string
 	ours, inTurn, inParallel *variant
+	handle                   *handleRow // nil without database/sql
 }
 
 func check(err error) {
@@ -73,8 +76,10 @@ func (v *variant) run() (rate, cpuMs float64) {
 	running.Wait()
 	elapsed, cpu, total := time.Since(start), readCPUMs()-cpuAtStart, 0.0
 	for i, count := range counts {
-		balances[0][i+1] -= count
-		balances[1][i+1] += count
+		if !v.onlyReads {
+			balances[0][i+1] -= count
+			balances[1][i+1] += count
+		}
 		total += float64(count)
 	}
 	if !reflect.DeepEqual(v.readBalances(), balances) {
@@ -87,6 +92,9 @@ func measure(rows []row) {
 	var variants []*variant
 	for _, r := range rows {
 		variants = append(variants, r.ours, r.inTurn, r.inParallel)
+		if h := r.handle; h != nil {
+			variants = append(variants, h.byHandle, h.readOfPool, h.readOfHandle)
+		}
 	}
 	order := rand.New(rand.NewSource(time.Now().UnixNano()))
 	log.Print("warming up")
@@ -109,17 +117,22 @@ func median(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
+// ratioTo returns the median of the rounds' ratios.
+func (v *variant) ratioTo(base *variant) float64 {
+	var ratios []float64
+	for round, rate := range v.rates {
+		ratios = append(ratios, rate/base.rates[round])
+	}
+	return median(ratios)
+}
+
 func (r row) print() {
 	base := r.inTurn
 	if median(r.inParallel.rates) > median(base.rates) {
 		base = r.inParallel
 	}
-	var ratios []float64
-	for round, rate := range r.ours.rates {
-		ratios = append(ratios, rate/base.rates[round])
-	}
 	fmt.Printf("| %2d | %-7s | %4.0f | %4.0f | %.2f | %.2f | %.2f |\n", base.clients, r.driver,
-		median(base.rates), median(r.ours.rates), median(ratios), median(base.cpuMs), median(r.ours.cpuMs))
+		median(base.rates), median(r.ours.rates), r.ours.ratioTo(base), median(base.cpuMs), median(r.ours.cpuMs))
 }
 
 func makeRows(client *assent.Client) (rows []row) {
@@ -135,10 +148,14 @@ func makeRows(client *assent.Client) (rows []row) {
 			}
 			b := opened[driver]
 			with := func(transfer func(int)) *variant { return &variant{banks: b, clients: clients, transfer: transfer} }
-			rows = append(rows, row{driver,
+			r := row{driver,
 				with(func(account int) { b.throughAssent(client, account) }),
 				with(func(account int) { b.byHand(j, inTurn, account) }),
-				with(func(account int) { b.byHand(j, inParallel, account) })})
+				with(func(account int) { b.byHand(j, inParallel, account) }), nil}
+			if driver != "pgxpool" {
+				r.handle = newHandleRow(client, r)
+			}
+			rows = append(rows, r)
 		}
 	}
 	return rows
@@ -160,4 +177,5 @@ func main() {
 	for _, r := range rows {
 		r.print()
 	}
+	printHandleRows(rows)
 }

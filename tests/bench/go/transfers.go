@@ -58,11 +58,11 @@ func (p pgxPool) acquire() (conn, func()) {
 
 // banks are two servers, as one driver sees them. Assent and the hand-written code use the same pools and statements.
 type banks struct {
-	resources [2]string
-	pools     [2]pool
-	readers   [2]*sql.DB
-	update    string
-	steps     func(gid string) (begin, prepare, commit string)
+	resources    [2]string
+	pools        [2]pool
+	readers      [2]*sql.DB
+	update, read string
+	steps        func(gid string) (begin, prepare, commit string)
 }
 
 func postgresqlSteps(gid string) (begin, prepare, commit string) {
@@ -79,11 +79,13 @@ func openBanks(driver string) *banks {
 		log.Fatalf("there is no driver %q; choose from pgxpool, pgx, pq, mysql", driver)
 	}
 	b := &banks{resources: [2]string{"bank_a", "bank_b"}, steps: postgresqlSteps,
-		update: "UPDATE accounts SET balance = balance + $1 WHERE id = $2"}
+		update: "UPDATE accounts SET balance = balance + $1 WHERE id = $2",
+		read:   "SELECT balance FROM accounts WHERE id = $1"}
 	format, variables := "%s sslmode=disable", [2]string{"STAGE_BANK_A", "STAGE_BANK_B"}
 	if driver == "mysql" {
 		b = &banks{resources: [2]string{"bank_m", "bank_n"}, steps: mariadbSteps,
-			update: "UPDATE accounts SET balance = balance + ? WHERE id = ?"}
+			update: "UPDATE accounts SET balance = balance + ? WHERE id = ?",
+			read:   "SELECT balance FROM accounts WHERE id = ?"}
 		format, variables = "app@tcp(127.0.0.1:%s)/bank", [2]string{"STAGE_BANK_M_PORT", "STAGE_BANK_N_PORT"}
 	}
 	for i, variable := range variables {
