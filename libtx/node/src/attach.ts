@@ -1,3 +1,4 @@
+import { attachQueue } from './bullmq';
 import { UsageError } from './errors';
 import { attachPool } from './pools';
 import { checkText } from './values';
@@ -7,6 +8,7 @@ type Adapter = (resource: string, target: object) => boolean;
 
 const ADAPTERS: Adapter[] = [
   attachPool,
+  attachQueue,
 ];
 
 const resources = new WeakMap<object, string>();

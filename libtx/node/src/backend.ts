@@ -48,6 +48,8 @@ export interface BackendTransaction {
   readId(): string;
   commitLast(resource: string): void;
   export(resource: string): string;
+  /** Only the stand-in has this. It has no agent, so it calls `send` after the databases have committed. */
+  sendAtCommit?(send: () => Promise<void>): void;
 }
 
 export interface BackendLock {

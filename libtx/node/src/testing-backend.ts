@@ -62,6 +62,7 @@ class StandInTransaction implements BackendTransaction {
   readonly #last = new Set<string>();
   readonly #begunMs = performance.now();
   readonly #commands: RedisCommand[] = [];
+  readonly #senders: (() => Promise<void>)[] = [];
   /** Its own, then those of required locks. */
   readonly #owners = [new Owner()];
   readonly #interrupt = new AbortController();
@@ -110,6 +111,10 @@ class StandInTransaction implements BackendTransaction {
     this.#add(resource, 'Redis');
     this.#commands.push([resource, text, ...values.map(({ data }) => decodeValue(data)!)]);
     return { rows: [], columns: [], affected: 0 };
+  }
+
+  sendAtCommit(send: () => Promise<void>): void {
+    this.#senders.push(send);
   }
 
   async lock(request: LockRequest): Promise<void> {
@@ -167,6 +172,11 @@ class StandInTransaction implements BackendTransaction {
     }
     outcomes.set(this.#id, 'committed');
     this.backend.redisCommands.push(...this.#commands);
+    try {
+      for (const send of this.#senders) await send();
+    } catch (cause) {
+      throw new HazardError(`assent/testing has committed, but could not add a job: ${(cause as Error).message}`, { cause });
+    }
   }
 
   async rollback(): Promise<void> {

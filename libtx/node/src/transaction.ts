@@ -169,6 +169,11 @@ export class Transaction {
     this.#backend.commitLast(checkText('the resource', resource));
   }
 
+  /** @internal With the client for tests, `send` does the work of the last `execute()`. */
+  sendAtCommit(send: () => Promise<void>): void {
+    this.#backend.sendAtCommit?.(send);
+  }
+
   /** Forbids the commit if a lock's arguments are refused. libtx does so for the errors that it sees. */
   #protect(what: string, run: () => Promise<void>): Promise<void> {
     return this.#guard.track(what, undefined, async () => {

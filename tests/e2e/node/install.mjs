@@ -118,6 +118,10 @@ test('TypeScript finds the types for both kinds of module', () => {
   for (const file of files) assertTransfer(packed(), file.replace('ts', 'js'));
 });
 
+test('npx finds assent-scripts, which asks for BullMQ', () => {
+  assert.match(run(packed(), ['npx', '--no', 'assent-scripts'], {}, { fails: true }), /assent-scripts: cannot read the scripts of bullmq/);
+});
+
 test('import and require get the same classes', () => {
   for (const entry of ['assent', 'assent/testing']) {
     const script = `const required = require('${entry}'), names = Object.keys(required);

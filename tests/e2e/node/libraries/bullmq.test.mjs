@@ -1,0 +1,270 @@
+// BullMQ's queues in a transaction, and the code of docs/node-queues.md.
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { describe, test } from 'node:test';
+import { attach, InDoubtError, outside, RolledBackError } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
+import { drizzle } from 'drizzle-orm/node-postgres';
+import { createClient } from 'redis';
+import { add, assertChange, bankA, makeClient, makeGate, txadmin } from '../banks.mjs';
+import { allowScripts, connection, printScripts } from './queues.mjs';
+
+const client = makeClient();
+const pool = attach('bank_a', bankA.makePool());
+const lines = (await printScripts()) + (await printScripts('bullmq5'));
+allowScripts(lines);
+
+const undo = new Error('undo');
+const rollBack = (work, on = client) => assert.rejects(on.transaction(async t => Promise.reject(await work(t).then(() => undo))), undo);
+const assertDebit = (amount, action) => assertChange([bankA], 1, [0 - amount], action);
+const debit = () => pool.query(add(1, -10));
+const listNames = async (queue, state = 'waiting') => (await queue.getJobs([state], 0, -1, true)).map(job => job.name);
+
+for (const name of ['bullmq', 'bullmq5']) {
+  const { createNodeRedisClient, FlowProducer, Job, Queue, Worker } = await import(name);
+
+  describe(name, () => {
+    function closeAfter(context, closable) {
+      context.after(() => closable.close());
+      return closable;
+    }
+    const makeQueue = (context, options) => attach('jobs', closeAfter(context, new Queue(randomUUID(), { connection, ...options })));
+
+    /** Returns the next jobs, in the order in which an ordinary worker completes them. */
+    async function work(queue, count) {
+      const jobs = [], gate = makeGate(), worker = new Worker(queue.name, async () => {}, { connection });
+      worker.on('completed', job => jobs.push(job) === count && gate.open());
+      await gate.opened;
+      await worker.close();
+      return jobs;
+    }
+
+    test('a job is queued by the commit, and has the id that add() returned', async context => {
+      const queue = makeQueue(context);
+      let job;
+      await assertDebit(10, () => client.transaction(async () => {
+        await debit();
+        job = await queue.add('mail', { text: 'grüße\0' }, { attempts: 3 });
+        assert.equal(await queue.count(), 0);
+      }));
+      const [done] = await work(queue, 1);
+      assert.deepEqual([done.id, done.data, done.opts.attempts], [job.id, { text: 'grüße\0' }, 3]);
+      assert.equal(await job.getState(), 'completed');
+    });
+
+    test('a rollback leaves no job', async context => {
+      const queue = makeQueue(context);
+      await rollBack(async () => {
+        await queue.add('one', {});
+        await queue.addBulk([{ name: 'two' }]);
+        await Job.create(queue, 'three', {});
+      });
+      assert.equal(await queue.count(), 0);
+    });
+
+    test('outside of a transaction, Redis numbers the jobs and every call works', async context => {
+      const queue = makeQueue(context);
+      const [first] = await queue.addBulk([{ name: 'first' }]);
+      await rollBack(async () => assert.equal((await outside(() => queue.add('second', {}))).id, '2'));
+      await first.remove();
+      assert.deepEqual([first.id, await listNames(queue)], ['1', ['second']]);
+    });
+
+    test('order, priorities and delays are kept', async context => {
+      const queue = makeQueue(context);
+      await client.transaction(async () => {
+        await queue.addBulk([
+          { name: 'low', opts: { priority: 9 } }, { name: 'a' }, { name: 'b' }, { name: 'high', opts: { priority: 1 } },
+          { name: 'tomorrow', opts: { delay: 86_400_000 } }, { name: 'c' },
+        ]);
+        await queue.add('d', {});
+        await queue.add('urgent', {}, { lifo: true });
+      });
+      assert.deepEqual((await work(queue, 7)).map(job => job.name), ['urgent', 'a', 'b', 'c', 'd', 'high', 'low']);
+      assert.deepEqual(await listNames(queue, 'delayed'), ['tomorrow']);
+      await client.transaction(() => queue.add('soon', {}, { delay: 20 }));
+      assert.equal((await work(queue, 1))[0].name, 'soon');
+    });
+
+    test('BullMQ drops duplicates, also those of concurrent transactions', async context => {
+      const queue = makeQueue(context);
+      await Promise.all([1, 2, 3].map(() => client.transaction(async () => {
+        assert.equal((await queue.add('by id', {}, { jobId: 'order-1' })).id, 'order-1');
+        await queue.add('by id', {}, { jobId: 'order-1' });
+        await queue.add('by key', {}, { deduplication: { id: 'key' } });
+      })));
+      assert.deepEqual(await listNames(queue), ['by id', 'by key']);
+    });
+
+    test('concurrent transactions keep their own jobs', async context => {
+      const queue = makeQueue(context), names = ['0', '1', '2', '3', '4', '5'];
+      await Promise.all(names.map(each => (each % 2 ? rollBack : client.transaction.bind(client))(() => queue.add(each, {}))));
+      assert.deepEqual((await listNames(queue)).sort(), ['0', '2', '4']);
+    });
+
+    test('a large addBulk() keeps its order', async context => {
+      const queue = makeQueue(context), bulk = Array.from({ length: 5000 }, (_, i) => ({ name: `${i}`, data: 'x'.repeat(i < 30 ? 100_000 : 10) }));
+      const jobs = await client.transaction(() => queue.addBulk(bulk));
+      assert.deepEqual(await queue.getRanges(['waiting'], 0, -1, true), jobs.map(job => job.id));
+    });
+
+    test('an addBulk() that is too large commits no part, even if its error is caught', async context => {
+      const queue = makeQueue(context), bulk = [{ name: 'small' }, { name: 'huge', data: 'x'.repeat(17 << 20) }];
+      await assert.rejects(client.transaction(() => assert.rejects(queue.addBulk(bulk))), RolledBackError);
+      assert.equal(await queue.count(), 0);
+    });
+
+    test('a flow takes part', async context => {
+      const queue = makeQueue(context), flows = attach('jobs', closeAfter(context, new FlowProducer({ connection })));
+      const flow = { name: 'parent', queueName: queue.name, children: [{ name: 'child', queueName: queue.name }] };
+      await rollBack(() => flows.addBulk([flow]));
+      assert.equal(await queue.count(), 0);
+      const { job, children } = await client.transaction(() => flows.add(flow));
+      assert.deepEqual((await work(queue, 2)).map(({ id }) => id), [children[0].job.id, job.id]);
+    });
+
+    test("BullMQ's code for a missing parent makes the commit a hazard, and the other jobs are queued", async context => {
+      const queue = makeQueue(context), parent = { id: 'missing', queue: queue.qualifiedName };
+      const error = await client.transaction(async () => {
+        await debit();
+        await queue.addBulk([{ name: 'orphan', opts: { parent } }, { name: 'other' }]);
+      }).then(assert.fail, failure => failure);
+      assert.equal(error.name, 'HazardError');
+      assert.match(await txadmin('show', error.transactionId), /addStandardJob of BullMQ has failed with the code -5/);
+      await txadmin('forget', error.transactionId, '--yes');
+      assert.deepEqual(await listNames(queue), ['other']);
+    });
+
+    test('other writes are refused by name, and reads work', async context => {
+      const queue = makeQueue(context), job = await queue.add('old', { n: 1 }), redis = await (queue.backend ?? queue).client;
+      const writes = {
+        pause: () => queue.pause(),
+        removeJob: () => job.remove(),
+        drain: () => queue.drain(),
+        cleanJobsInSet: () => queue.clean(0, 0, 'wait'),
+        addJobScheduler: () => queue.upsertJobScheduler('often', { every: 1000 }),
+        hset: () => queue.setGlobalConcurrency(1),
+        updateData: () => job.updateData({ n: 2 }),
+        addLog: () => job.log('text'),
+        del: async () => redis.multi().hgetall('key').del(queue.toKey('wait')).exec(),
+      };
+      await client.transaction(async () => {
+        for (const [what, write] of Object.entries(writes)) {
+          await assert.rejects(write, { name: 'UsageError', message: new RegExp(`^jobs: BullMQ's ${what} cannot take part`) });
+        }
+        assert.deepEqual((await queue.getJob(job.id)).data, { n: 1 });
+        assert.deepEqual([await listNames(queue), await job.getState(), await queue.isPaused()], [['old'], 'waiting', false]);
+        assert.deepEqual(await queue.getJobLogs(job.id), { logs: [], count: 0 });
+        assert.deepEqual([await queue.getJobSchedulers(), await queue.getGlobalConcurrency()], [[], null]);
+        for (const read of ['getJobCounts', 'getWorkers', 'isMaxed', 'getRateLimitTtl', 'getVersion', 'getMeta']) await queue[read]();
+        for (const read of ['getDependencies', 'getDependenciesCount', 'getChildrenValues', 'isWaiting']) await job[read]();
+      });
+    });
+
+    test('a queue can be made and closed inside a transaction', async context => {
+      const { name: queueName } = await client.transaction(async () => {
+        const queue = makeQueue(context, { streams: { events: { maxLen: 7 } } });
+        await queue.add('first', {});
+        assert.equal((await queue.getMeta()).maxLenEvents, 7);
+        await queue.close();
+        return queue;
+      });
+      assert.deepEqual(await listNames(closeAfter(context, new Queue(queueName, { connection }))), ['first']);
+    });
+
+    test('an add() that is late, not awaited or in a nested transaction queues nothing', async context => {
+      const queue = makeQueue(context), gate = makeGate();
+      const { late } = await client.transaction(() => ({ late: gate.opened.then(() => queue.add('late', {})) }));
+      gate.open();
+      await assert.rejects(late, { name: 'UsageError', message: /^queue.add\(\): the transaction is over/ });
+      await assert.rejects(client.transaction(() => void queue.add('unawaited', {})), { name: 'RolledBackError', message: /queue.add\(\)/ });
+      await assert.rejects(client.transaction(() => client.transaction(() => queue.add('nested', {}))), /inside another one/);
+      assert.equal(await queue.count(), 0);
+    });
+
+    test("an ORM's transaction that rolls back past a job forbids the commit", async context => {
+      const queue = makeQueue(context), db = drizzle(pool);
+      const fail = inside => assert.rejects(db.transaction(async tx => Promise.reject(await inside(tx).then(() => undo))), undo);
+      await assert.rejects(client.transaction(() => fail(() => queue.add('undone', {}))), { name: 'RolledBackError', message: /queue.add\(\)/ });
+      await client.transaction(async () => {
+        await db.transaction(() => queue.add('kept', {}));
+        await fail(tx => tx.execute(add(1, -10)));
+      });
+      assert.deepEqual(await listNames(queue), ['kept']);
+    });
+
+    test('a script that is not allowed is named, and nothing commits', async context => {
+      const queue = makeQueue(context);
+      allowScripts(lines.replace(/.*addDelayedJob.*\n/g, ''));
+      context.after(() => allowScripts(lines));
+      await assertDebit(0, () => assert.rejects(client.transaction(async () => {
+        await debit();
+        await queue.add('allowed', {});
+        const error = await queue.add('refused', {}, { delay: 1 }).then(assert.fail, failure => failure);
+        assert.equal(error.name, 'RefusedError');
+        assert.ok(lines.split('\n').includes(/"(\w+ BullMQ addDelayedJob:.*?)"/.exec(error.message)[1]));
+      }), RolledBackError));
+      assert.equal(await queue.count(), 0);
+    });
+
+    test("the queue's db must be the resource's, with ioredis and with node-redis", async context => {
+      for (const db of [0, 1]) {
+        const url = `redis://${connection.host}:${connection.port}/${db}`, nodeRedis = createClient({ url });
+        for (const each of [{ ...connection, db }, { url }, createNodeRedisClient(nodeRedis)]) {
+          const queue = makeQueue(context, { connection: each }), added = client.transaction(() => queue.addBulk([{ name: 'job' }]));
+          await (db === 0 ? added : assert.rejects(added, { name: 'RefusedError', message: /db/ }));
+          assert.equal(await queue.count(), 1 - db);
+        }
+        context.after(() => nodeRedis.isOpen && nodeRedis.destroy());
+      }
+    });
+
+    test('attach() refuses a queue that lacks a private name, and a worker', async context => {
+      const queue = closeAfter(context, new Queue(randomUUID(), { connection }));
+      await queue.waitUntilReady();
+      Object.assign(queue.backend ?? queue.scripts, { addJobToTransaction: undefined, addJob: undefined });
+      assert.throws(() => attach('jobs', queue), { name: 'UsageError', message: /private names/ });
+      const worker = closeAfter(context, new Worker(queue.name, async () => {}, { connection }));
+      await once(worker, 'ready');
+      assert.throws(() => attach('jobs', worker), { name: 'UsageError' });
+    });
+
+    test('the client for tests adds the jobs after its commit', async context => {
+      const queue = makeQueue(context), testing = new TestingClient();
+      await rollBack(() => queue.add('undone', {}), testing);
+      testing.failNextCommit(RolledBackError);
+      await assert.rejects(testing.transaction(() => queue.add('failed', {})), RolledBackError);
+      const job = await testing.transaction(async () => {
+        await queue.addBulk([{ name: 'bulk' }]);
+        assert.equal(await queue.count(), 0);
+        return queue.add('single', {});
+      });
+      assert.equal((await queue.getJob(job.id)).name, 'single');
+      testing.failNextCommit(InDoubtError, { committed: true });
+      await assert.rejects(testing.transaction(() => queue.add('in doubt', {})), InDoubtError);
+      assert.deepEqual(await listNames(queue), ['bulk', 'single', 'in doubt']);
+      const parent = { id: 'missing', queue: queue.qualifiedName };
+      await assert.rejects(testing.transaction(() => queue.add('orphan', {}, { parent })), { name: 'HazardError', message: /-5/ });
+    });
+  });
+}
+
+test('assent-scripts prints five lines, or says what is wrong', async () => {
+  assert.match(await printScripts(), /^([0-9a-f]{64} BullMQ \w+:[\d.]+\n){5}$/);
+  await assert.rejects(printScripts('pg'), { code: 1, stdout: '', stderr: /no script that adds a job/ });
+  await assert.rejects(printScripts('--help'), { code: 2, stderr: /^usage/ });
+});
+
+test('the code of the manual', async () => {
+  const blocks = [...readFileSync(new URL('../../../../docs/node-queues.md', import.meta.url), 'utf8').matchAll(/^```js.*?\n(.*?)^```$/gms)];
+  const { Queue } = await import('bullmq'), given = { attach, Queue, client, connection, pool };
+  assert.equal(blocks.length, 1);
+  const run = new Function(...Object.keys(given), `return (async () => {\n${blocks[0][1].replace(/^import .*/gm, '')}})();`);
+  await assertDebit(10, () => run(...Object.values(given)));
+  const mail = new Queue('mail', { connection }), names = await listNames(mail);
+  await mail.obliterate();
+  await mail.close();
+  assert.deepEqual(names, ['receipt']);
+});
