@@ -50,6 +50,16 @@ func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Resu
 	return Result{Columns: result.Columns, Rows: result.Rows, Affected: result.Affected}, err
 }
 
+func init() {
+	seam.AskServer = func(ctx context.Context, tx any, call func(context.Context) error) error {
+		t := tx.(*Tx)
+		if _, isRecorder := t.client.backend.(seam.Recorder); isRecorder {
+			call = func(context.Context) error { return nil }
+		}
+		return t.gate.Do(ctx, call)
+	}
+}
+
 // noteRemote does not know the resource's kind. MySQL's rules also read PostgreSQL's savepoints.
 func (t *Tx) noteRemote(resource, text string) {
 	effects := sqltext.Scan(text, true)

@@ -56,3 +56,6 @@ func (backend) IsTemporary(sqlstate string, number int) bool {
 }
 
 func (backend) Close() {}
+
+// OnlyRecords makes the backend a seam.Recorder.
+func (backend) OnlyRecords() {}

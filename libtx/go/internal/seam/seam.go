@@ -27,6 +27,10 @@ var (
 	Enlist func(ctx context.Context, tx any, resource string, pool any,
 		open func(context.Context, Gate) (Link, error)) (Link, error)
 
+	// AskServer runs a call on the program's own client of a remote resource, under the rules for every call of an
+	// *assent.Tx. It skips the call if the backend is a Recorder.
+	AskServer func(ctx context.Context, tx any, call func(context.Context) error) error
+
 	// Find returns the *assent.Tx that a call with this context comes from, or nil.
 	Find func(ctx context.Context) (tx any, origin Origin)
 
@@ -156,6 +160,9 @@ type Backend interface {
 	// Close is called once, after every transaction has ended and every lock is released.
 	Close()
 }
+
+// A Recorder is a backend that only records remote statements, so their resources need no server.
+type Recorder interface{ OnlyRecords() }
 
 // A Txn is a backend's transaction. Check, Announce and NoteTag may be called at any time, the others one at a time.
 type Txn interface {
