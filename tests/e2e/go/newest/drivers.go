@@ -2,6 +2,7 @@
 package newest
 
 import (
+	_ "assent/assentasynq"
 	_ "assent/assentpgx"
 	_ "assent/assentpgx4"
 
