@@ -200,6 +200,15 @@ func TestClientOfAnotherDatabase(t *testing.T) {
 	s.is(s.failEnqueue("the resource has db=0"), assent.ErrRefused)
 }
 
+func TestScriptThatFailsAtTheCommit(t *testing.T) {
+	s := newScene(t)
+	must(s.rdb.Set(t.Context(), "asynq:{default}:pending", "no list", 0).Result())
+	err := s.debit(func(ctx context.Context) error { return s.enqueue(ctx, "a") })
+	s.is(err, assent.ErrHazard)
+	must(s.rdb.Del(t.Context(), "asynq:{default}:pending").Result())
+	s.expect(1)
+}
+
 func (s scene) connectToNothing() *redis.Client {
 	return s.connect(&redis.Options{Network: "unix", Addr: s.TempDir() + "/none", MaxRetries: -1, DialerRetries: 1})
 }
