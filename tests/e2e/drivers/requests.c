@@ -66,10 +66,13 @@ static const struct price {
     {"mysql2",             "mysql",      { 9,        0,        0,        0,        0}},
     /* Go */
     {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
+    {"pgx_handle",         "postgresql", { 4,        0,        1,        1,        0}},
     {"pgxpool",            "postgresql", { 4,        0,        0,        1,        0}},
     {"pq",                 "postgresql", { 4,        0,        1,        1,        0}},
     {"mysql",              "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql_handle",       "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysql",              "mysql",      { 9,        0,        0,        0,        0}},
+    {"mysql_handle",       "mysql",      { 9,        0,        0,        0,        0}},
     /* clang-format on */
 };
 

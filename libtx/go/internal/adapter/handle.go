@@ -28,13 +28,14 @@ type handlePool struct {
 	handle *sql.DB
 }
 
-// enlist pings, because a handle enlists at its first use.
-func (p *handlePool) enlist(ctx context.Context, _ *assent.Tx, resource string) (execute, error) {
+// enlist begins the branch at once, as the scenarios expect. The handle must find it in the context.
+func (p *handlePool) enlist(ctx context.Context, t *assent.Tx, resource string) (execute, error) {
 	if p.handle == nil {
 		p.handle = assent.Open(resource, p.db)
 	}
+	_, err := t.Conn(ctx, resource, p.handle)
 	return func(statement string) error {
 		_, err := p.handle.ExecContext(ctx, statement)
 		return err
-	}, p.handle.PingContext(ctx)
+	}, err
 }

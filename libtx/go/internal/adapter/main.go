@@ -132,6 +132,12 @@ func serveTransaction(ctx context.Context, pools map[string]pool, resources []st
 	}
 }
 
+// isPlainRollback includes the error with which Do reports that a retry can succeed.
+func isPlainRollback(err error) bool {
+	var e *assent.Error
+	return errors.Is(err, errRollback) && (!errors.As(err, &e) || e.Code == assent.ErrRolledBack)
+}
+
 // endlessTest lasts as long as the process.
 type endlessTest struct{ testing.TB }
 
@@ -165,7 +171,7 @@ func main() {
 			options = append(options, assent.NoWait())
 		case "begin":
 			err = client.Do(ctx, func(ctx context.Context) error { return serveTransaction(ctx, pools, words) }, options...)
-			if options = nil; err == errRollback {
+			if options = nil; isPlainRollback(err) {
 				err = nil
 			}
 		case "strayed":
