@@ -1,0 +1,1 @@
+../../../../../../libtx/go/internal/adapter/sql.go
