@@ -62,8 +62,11 @@ static const struct price {
     {"pymysql",            "mysql",      { 9,        0,        0,        0,        0}},
     /* Node */
     {"pg",                 "postgresql", { 4,        0,        0,        0,        0}},
+    {"pg_attached",        "postgresql", { 4,        0,        0,        0,        0}},
     {"mysql2",             "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql2_attached",    "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysql2",             "mysql",      { 9,        0,        0,        0,        0}},
+    {"mysql2_attached",    "mysql",      { 9,        0,        0,        0,        0}},
     /* Go */
     {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
     {"pgx_handle",         "postgresql", { 4,        0,        1,        1,        0}},
