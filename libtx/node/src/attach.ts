@@ -1,13 +1,18 @@
 import { attachQueue } from './bullmq';
 import { UsageError } from './errors';
-import { attachPool } from './pools';
+import { attachKnex, attachSequelize, attachTypeorm } from './orms';
+import { attachPoolWithoutPrisma, attachPrisma } from './prisma';
 import { checkText } from './values';
 
 /** Changes `target` in place, or returns `false` if it is of another kind. */
 type Adapter = (resource: string, target: object) => boolean;
 
 const ADAPTERS: Adapter[] = [
-  attachPool,
+  attachPoolWithoutPrisma,
+  attachKnex,
+  attachSequelize,
+  attachTypeorm,
+  attachPrisma,
   attachQueue,
 ];
 

@@ -1,4 +1,5 @@
 /** Makes a pool lend the current transaction's branch. The pool may be a driver's, or an ORM's own. */
+import { EventEmitter } from 'node:events';
 import { findTransaction, readScope, withoutScope } from './ambient';
 import { findCallback } from './connection';
 import { UsageError } from './errors';
@@ -49,7 +50,10 @@ export function raiseFence<Raw extends object>(raw: Raw, dialect: Dialect): Raw 
       const error = new UsageError(`${name}(): the connection was taken outside of the transaction, so the statement would commit by ` +
         'itself. Take the connection inside the transaction, or use it in outside()');
       const callback = findCallback(args);
-      if (callback) return process.nextTick(callback, error);
+      if (callback) {
+        process.nextTick(callback, error);
+        return dialect === 'mysql' ? new EventEmitter() : undefined; // mysql2 returns its command.
+      }
       if (dialect === 'postgresql' && !(Object(args[0]) as Methods).submit) return Promise.reject(error);
       throw error;
     };

@@ -127,6 +127,13 @@ class MysqlLink extends Link {
       commit: control('COMMIT'),
       rollback: control('ROLLBACK'),
       promise: () => this.#wrapForPromises(channel, connection),
+      // On a pool's connection, end() is an old name for release(). Drizzle's iterator calls it.
+      ...(channel.isBorrowed && {
+        end(callback?: Callback) {
+          channel.release();
+          callback?.(null);
+        },
+      }),
     });
     return connection;
   }

@@ -1,0 +1,98 @@
+/** The ORMs that make their own pool: Knex, Sequelize and TypeORM. The types are structural, so that the package depends on none. */
+import { UsageError } from './errors';
+import { attachSource } from './lending';
+import type { Dialect } from './sql';
+
+/** pg's `Client`, or mysql2's connection. */
+interface Raw {
+  end(callback: () => void): unknown;
+  /** Only if it is from the driver's pool. */
+  release: (destroy?: unknown) => void;
+}
+
+/** Refuses a release of the ORM that lacks one of the methods that its adapter replaces or calls. */
+export function checkMethods(orm: string, owner: unknown, ...names: string[]): void {
+  const missing = names.find(name => typeof (Object(owner) as Record<string, unknown>)[name] !== 'function');
+  if (missing) throw new UsageError(`attach(): this release of ${orm} has no ${missing}(). Use a release that Assent's manual names`);
+}
+
+function findDialect(orm: string, driver: string, known: Record<string, Dialect | undefined>): Dialect {
+  const dialect = known[driver];
+  if (dialect) return dialect;
+  throw new UsageError(`attach(): ${orm} is set up for "${driver}". Use one of: ${Object.keys(known).join(', ')}`);
+}
+
+interface KnexClient {
+  driverName: string;
+  transacting?: boolean;
+  acquireConnection: () => Promise<Raw>;
+  releaseConnection: (connection: Raw) => Promise<void>;
+}
+
+export function attachKnex(resource: string, target: object): boolean {
+  const { client, queryBuilder } = target as { client?: KnexClient; queryBuilder?: unknown };
+  if (typeof target !== 'function' || !client || !queryBuilder) return false;
+  if (client.transacting) throw new UsageError('attach() needs the Knex instance, not one of its transactions');
+  const dialect = findDialect('Knex', client.driverName, { pg: 'postgresql', mysql2: 'mysql' });
+  checkMethods('Knex', client, 'acquireConnection', 'releaseConnection');
+  const take = client.acquireConnection.bind(client), give = client.releaseConnection.bind(client);
+  const destroy = (raw: Raw) => {
+    raw.end(() => {});
+    return give(Object.assign(raw, { __knex__disposed: 'closed by Assent' })); // The pool drops a connection with this mark.
+  };
+  const pool = attachSource(resource, { dialect, take, give, destroy });
+  client.acquireConnection = () => pool.borrow(take);
+  client.releaseConnection = async connection => pool.giveBack(connection, () => give(connection));
+  return true;
+}
+
+interface Sequelize {
+  getDialect(): string;
+  connectionManager: {
+    getConnection: (options?: object) => Promise<Raw>;
+    releaseConnection: (connection: Raw) => unknown;
+    destroyConnection: (connection: Raw) => Promise<void>;
+  };
+}
+
+export function attachSequelize(resource: string, target: object): boolean {
+  if (!('getQueryInterface' in target)) return false;
+  checkMethods('Sequelize', target, 'getDialect');
+  const sequelize = target as unknown as Sequelize, manager = sequelize.connectionManager;
+  const dialect = findDialect('Sequelize', sequelize.getDialect(), { postgres: 'postgresql', mysql: 'mysql' });
+  checkMethods('Sequelize', manager, 'getConnection', 'releaseConnection', 'destroyConnection');
+  const take = manager.getConnection.bind(manager), give = manager.releaseConnection.bind(manager);
+  const destroy = manager.destroyConnection.bind(manager);
+  const pool = attachSource(resource, { dialect, take: () => take({ useMaster: true }), give, destroy: raw => destroy(raw).catch(() => {}) });
+  manager.getConnection = options => pool.borrow(() => take(options));
+  manager.releaseConnection = connection => pool.giveBack(connection, () => give(connection));
+  manager.destroyConnection = async connection => pool.giveBack(connection, () => destroy(connection));
+  return true;
+}
+
+const TYPEORM_METHODS = ['obtainMasterConnection', 'obtainSlaveConnection'] as const;
+
+interface DataSource {
+  options: { type: string };
+  /** On PostgreSQL a connection comes with the function that releases it. */
+  driver: Record<(typeof TYPEORM_METHODS)[number], () => Promise<Raw | [Raw, Raw['release']]>>;
+}
+
+/** A data source has its pools only from `initialize()` to `destroy()`, so this changes its driver. */
+export function attachTypeorm(resource: string, target: object): boolean {
+  if (!('createQueryRunner' in target && 'driver' in target)) return false;
+  const { options, driver } = target as unknown as DataSource;
+  const dialect = findDialect('TypeORM', options.type, { postgres: 'postgresql', mysql: 'mysql', mariadb: 'mysql' });
+  checkMethods('TypeORM', driver, ...TYPEORM_METHODS);
+  const isPg = dialect === 'postgresql';
+  const takes = TYPEORM_METHODS.map(name => {
+    const obtain = driver[name].bind(driver);
+    return () => obtain().then(taken => (Array.isArray(taken) ? taken[0] : taken));
+  });
+  // A closed connection of mysql2 leaves its pool by itself.
+  const pool = attachSource(resource, { dialect, take: takes[0], give: raw => raw.release(), destroy: raw => isPg && raw.release(true) });
+  TYPEORM_METHODS.forEach((name, i) => {
+    driver[name] = () => pool.borrow(takes[i]).then(connection => (isPg ? [connection, connection.release] : connection));
+  });
+  return true;
+}

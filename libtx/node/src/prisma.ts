@@ -1,0 +1,88 @@
+/**
+ * Prisma 7. It collects the `findUnique()` and `$transaction([…])` calls of one tick, and sends them all from the first
+ * caller's context. A write could so land in another transaction, or in none. Prisma 8 has no such batcher.
+ */
+import type { EventEmitter } from 'node:events';
+import { readScope } from './ambient';
+import { UsageError } from './errors';
+import { checkMethods } from './orms';
+import { attachPool } from './pools';
+
+interface Batcher {
+  options: object;
+  constructor: new (options: object) => Batcher;
+}
+
+interface Adapter {
+  adapterName: string;
+  externalPool?: EventEmitter | null;
+  connect: () => Promise<unknown>;
+}
+
+interface PrismaClient {
+  _engineConfig?: { adapter?: Adapter };
+  _requestHandler?: { dataloader?: Batcher };
+}
+
+const BARE_POOL = 'Prisma 7 uses the pool, and would mix the queries of different transactions. Pass the PrismaClient to attach() instead';
+
+/** The request handlers of the attached clients. A client that `$extends()` returns shares that of its origin. */
+const handlers = new WeakSet<object>();
+const watchedPools = new WeakSet<object>();
+let isAttachedClientConnecting = false;
+
+/** Prisma's adapter shows itself to a pool only by the error listener that it adds when it connects. */
+const isPrismaListener = (listener: unknown) => String(listener).includes('onPoolError');
+
+function refuseFurtherClients(pool: EventEmitter): void {
+  if (watchedPools.has(pool)) return;
+  watchedPools.add(pool);
+  pool.on('newListener', (event, listener) => {
+    if (event === 'error' && !isAttachedClientConnecting && isPrismaListener(listener)) throw new UsageError(BARE_POOL);
+  });
+}
+
+/** Like `attachPool()`, but the pool refuses a Prisma client that is not attached itself. */
+export function attachPoolWithoutPrisma(resource: string, target: object): boolean {
+  const pool = target as EventEmitter, isPg = 'totalCount' in target && typeof pool.listeners === 'function';
+  if (isPg && !watchedPools.has(pool) && pool.listeners('error').some(isPrismaListener)) throw new UsageError(`attach(): ${BARE_POOL}`);
+  if (!attachPool(resource, target)) return false;
+  if (isPg) refuseFurtherClients(pool);
+  return true;
+}
+
+function separateBatches(handler: object, shared: Batcher): void {
+  const batchers = new WeakMap<object, Batcher>();
+  const get = () => {
+    const { transaction } = readScope();
+    if (!transaction) return shared;
+    if (!batchers.has(transaction)) batchers.set(transaction, new shared.constructor(shared.options));
+    return batchers.get(transaction);
+  };
+  Object.defineProperty(handler, 'dataloader', { get });
+}
+
+export function attachPrisma(resource: string, target: object): boolean {
+  if (!('$transaction' in target)) return false;
+  const { _engineConfig, _requestHandler: handler } = target as PrismaClient, adapter = _engineConfig?.adapter;
+  if (adapter?.adapterName !== '@prisma/adapter-pg' || !adapter.externalPool) {
+    throw new UsageError("attach(): Prisma 7 takes part only on PostgreSQL, with a pool of pg. Give it the adapter new PrismaPg(new pg.Pool(…))");
+  }
+  checkMethods('Prisma', handler?.dataloader, 'request', 'dispatchBatches');
+  checkMethods('Prisma', handler!.dataloader!.options, 'batchBy');
+  attachPool(resource, adapter.externalPool);
+  if (handlers.has(handler!)) return true;
+  handlers.add(handler!);
+  refuseFurtherClients(adapter.externalPool);
+  separateBatches(handler!, handler!.dataloader!);
+  const connect = adapter.connect.bind(adapter);
+  adapter.connect = () => {
+    isAttachedClientConnecting = true;
+    try {
+      return connect();
+    } finally {
+      isAttachedClientConnecting = false;
+    }
+  };
+  return true;
+}
