@@ -290,6 +290,7 @@ make clean            remove build/ and node_modules/
 
 docs/contributing.md describes the longer checks:
   test-python test-python-newest test-node test-go test-go-newest test-upgrade
+  test-node-libraries test-go-libraries
   test-postgresql test-mysql test-valkey test-page test-monitoring
   test-chart test-deb test-image test-kubernetes test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
