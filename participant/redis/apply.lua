@@ -10,7 +10,7 @@ end
 
 -- Returns the error of a reply from redis.pcall(), or nil.
 local function error_of(reply)
-  return type(reply) == 'table' and reply.err or nil
+  return type(reply) == 'table' and rawget(reply, 'err') or nil
 end
 
 local function get_source(digest)
@@ -38,7 +38,7 @@ end
 local function compile(digest)
   if not functions[digest] then
     local source = get_source(digest) or error('its source is missing from ' .. META, 0)
-    local body, problem = loadstring('local KEYS, ARGV, redis = ...; local server = redis; ' .. source, '=source')
+    local body, problem = loadstring('local KEYS, ARGV, redis, server, _G = ...; ' .. source, '=source')
     functions[digest] = body or error(problem, 0)
   end
   return functions[digest]
@@ -47,8 +47,9 @@ end
 local function run_script(command)
   local last_key = 3 + command[3]
   local api = {call = confine(redis.call), pcall = confine(redis.pcall), set_repl = false, setresp = false}
-  return compile(command[2])({unpack(command, 4, last_key)}, {unpack(command, last_key + 1)},
-                             setmetatable(api, {__index = redis}))
+  local g = {KEYS = {unpack(command, 4, last_key)}, ARGV = {unpack(command, last_key + 1)}, redis = api, server = api}
+  setmetatable(api, {__index = redis})
+  return compile(command[2])(g.KEYS, g.ARGV, api, api, setmetatable(g, {__index = _G}))
 end
 
 -- Returns the command's error, or nil.
@@ -57,19 +58,23 @@ local function run(command)
     return error_of(redis.pcall(unpack(command)))
   end
   local ok, reply = pcall(run_script, command)
-  reply = error_of(reply) or not ok and tostring(reply)
-  return reply and tostring(reply) or nil
+  local problem = error_of(reply)
+  if problem or not ok then
+    problem = problem or reply
+    return type(problem) == 'string' and problem or 'it failed with a ' .. type(problem) -- tostring() could raise
+  end
 end
 
 -- Returns a command that the ACL forbids, among those that the source names, as in redis.call("GET", key).
 local function find_forbidden_call(source)
-  local seen, _, at = {}, string.find(source, 'call(', 1, true)
+  local seen = {[''] = true, publish = true, spublish = true} -- the ACL judges these by their channel
+  local _, at = string.find(source, 'call(', 1, true)
   while at do
-    local name = string.match(source, '^%s*["\'](%a+)["\']', at + 1)
-    if name and not seen[name] then
+    local name = string.lower(string.match(source, '^%s*["\'](%a+)["\']', at + 1) or '')
+    if not seen[name] then
       seen[name] = true
-      if is_allowed(string.lower(name)) == false then
-        return string.lower(name)
+      if is_allowed(name) == false then
+        return name
       end
     end
     _, at = string.find(source, 'call(', at, true)

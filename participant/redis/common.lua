@@ -4,7 +4,7 @@ local PREPARED = KEYS[2] -- hash: gid -> time
 local COMMANDS = KEYS[3] -- hash: gid -> an array of commands, each an array of words, in MessagePack
 local RECEIPTS = KEYS[4] -- hash: gid -> "TIME STATE [TEXT]"
 local EXPIRY = KEYS[5]   -- list: the gids of the receipts, oldest first
-local FORMAT, FORMAT_WITH_SCRIPTS = '1', '2' -- the first branch with a script raises it, for good
+local FORMAT, FORMAT_WITH_SCRIPTS = '1', '2' -- the first branch with a script raises it
 
 local meta = redis.call('HMGET', META, 'format', 'cutoff', 'server')
 if meta[1] and meta[1] ~= FORMAT and meta[1] ~= FORMAT_WITH_SCRIPTS then

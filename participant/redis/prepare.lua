@@ -150,7 +150,7 @@ elseif action == 'commit' then
 end
 -- Sources are large and few, so they stay, and the server logs each only once.
 for digest, source in pairs(sources) do
-  if redis.call('HEXISTS', META, 'script:' .. digest) == 0 then
+  if meta[1] ~= FORMAT_WITH_SCRIPTS or redis.call('HEXISTS', META, 'script:' .. digest) == 0 then
     redis.call('HSET', META, 'format', FORMAT_WITH_SCRIPTS, 'script:' .. digest, source)
   end
 end

@@ -114,6 +114,15 @@ TEST(test_a_commit_in_one_phase_keeps_the_old_format)
     expect_reply(server, "HGET assent:jobs:meta format", "1");
 }
 
+TEST(test_a_script_raises_the_format_again_after_a_downgrade)
+{
+    for (unsigned i = 1; i <= 2; i++) {
+        world_redis_do(server, "HSET assent:jobs:meta format 1");
+        assert_int_equal(vote(begin_script(gid(i), WORLD_ARGS("return 1", "0"))), RM_DONE);
+        expect_reply(server, "HGET assent:jobs:meta format", "2");
+    }
+}
+
 TEST(test_only_a_listed_script_is_taken)
 {
     struct rm_branch *b = begin(&jobs, gid(1), "INCR n");
@@ -217,7 +226,8 @@ TEST(test_the_vote_checks_the_syntax_and_the_rights)
 {
     assert_int_equal(vote(begin_script(gid(1), WORLD_ARGS("return (", "0"))), RM_REFUSED);
     expect_text("source:1:");
-    world_redis_do(server, "ACL SETUSER narrow on >secret ~assent:* ~ids ~mail +@all -exists");
+    world_redis_do(server,
+                   "ACL SETUSER narrow on >secret ~assent:* ~ids ~mail resetchannels &events +@all -exists");
     reopen_with_file("user=narrow password=secret");
     assert_int_equal(vote(begin_script(gid(2), WORLD_ARGS(PUSH, "2", "ids", "other", "a"))), RM_REFUSED);
     expect_text("the ACL");
@@ -226,8 +236,10 @@ TEST(test_the_vote_checks_the_syntax_and_the_rights)
                           WORLD_ARGS("local rcall = redis.call; return rcall( \"EXISTS\", 'ids')", "0"))),
         RM_REFUSED);
     expect_text("lacks +exists");
-    assert_int_equal(vote(begin_script(gid(4), WORLD_ARGS("-- call('me')\n" PUSH, "2", "ids", "mail", "a"))),
-                     RM_DONE);
+    assert_int_equal(
+        vote(begin_script(gid(4), WORLD_ARGS("redis.call('PUBLISH', 'events', 1) -- call('me')\n" PUSH, "2",
+                                             "ids", "mail", "a"))),
+        RM_DONE);
 }
 
 TEST(test_a_script_that_fails_is_a_hazard_and_the_branch_goes_on)
@@ -236,9 +248,10 @@ TEST(test_a_script_that_fails_is_a_hazard_and_the_branch_goes_on)
         {"redis.call('LPUSH', KEYS[1], 'x')", "WRONGTYPE"},
         {"return redis.pcall('LPUSH', KEYS[1], 'x')", "WRONGTYPE"},
         {"return redis.error_reply('no parent')", "no parent"},
-        {"error(false)", "false"},
+        {"error(false)", "with a boolean"},
+        {"return setmetatable({err = {}}, {__index = error, __tostring = error})", "with a table"},
         {"return nil + 1", "arithmetic"},
-        {"redis.call('select', 1)", "cannot SELECT"},
+        {"_G.redis.call('select', 1)", "cannot SELECT"},
         {"redis.set_repl(redis.REPL_NONE)", "set_repl"},
         {"redis.pcall('DEL', 'other', 'assent:jobs:receipts')", "belong to Assent"},
     };
