@@ -63,6 +63,15 @@ function readSql(query: unknown): string {
   return typeof query === 'string' ? query : ((query as { sql?: string } | undefined)?.sql ?? '');
 }
 
+const streams = new WeakMap<object, Readable>();
+
+/** Remembers the stream that the caller makes of a command. A pool's `query()` returns its command before a connection sees it. */
+export function watchStream(query: object): object {
+  const command = query as Command, makeStream = command.stream.bind(command);
+  command.stream = options => streams.set(command, makeStream(options)).get(command)!;
+  return command;
+}
+
 const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
 const refuseEnd = (guard: Guard, what: string) => guard.track(what, undefined, () => guard.refuse(what, HOW_TO_END));
 
@@ -172,9 +181,9 @@ class MysqlLink extends Link {
     const kind = this.raw.constructor as unknown as { createQuery(...args: unknown[]): Command }, scope = readScope();
     const isMade = typeof (args[0] as Partial<Command> | undefined)?.stream === 'function';
     const facade = isMade ? (args[0] as Command) : kind.createQuery(args[0], args[1], args[2], this.raw.config);
-    const { sql, onResult: callback, stream: makeStream } = facade, emit = facade.emit.bind(facade);
-    let stream: Readable | undefined, onLoss: ((error: Error) => void) | undefined;
-    facade.stream = options => (stream = makeStream.call(facade, options));
+    const { sql, onResult: callback } = facade, emit = facade.emit.bind(facade);
+    let onLoss: ((error: Error) => void) | undefined;
+    if (!callback) watchStream(facade);
 
     const send = (replacement?: string) => new Promise<Outcome>((resolve, reject: (error: Error) => void) => {
       const onResult = (error: unknown, ...outcome: unknown[]) => (error ? reject(error as Error) : resolve(outcome as Outcome));
@@ -199,10 +208,10 @@ class MysqlLink extends Link {
     const finish = (error: unknown, outcome: Outcome = []) => callBack(() => {
       if (onLoss) this.#onLoss.delete(onLoss);
       if (callback) callback(error, ...outcome);
-      else if (error && !stream?.destroyed) emit('error', error);
+      else if (error && !streams.get(facade)?.destroyed) emit('error', error);
       emit('end');
     });
-    const readStream = callback ? undefined : () => stream && (stream.destroyed ? 'closing' : 'open');
+    const readStream = callback ? undefined : () => streams.get(facade) && (streams.get(facade)!.destroyed ? 'closing' : 'open');
     channel.submit({ what: `${method}()`, sql, send, readStream }).then(outcome => finish(null, outcome as Outcome), finish);
     return facade;
   }

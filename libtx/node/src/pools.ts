@@ -3,6 +3,7 @@ import { inScope, readScope, withoutScope } from './ambient';
 import { type Callback, callBack } from './connection';
 import { UsageError } from './errors';
 import { borrowBranch, raiseFence, type Source } from './lending';
+import { watchStream } from './mysql2';
 
 /** pg's `Pool`. */
 export interface PgPool {
@@ -42,6 +43,7 @@ interface PgCore {
 interface MysqlCore {
   getConnection: (callback: Callback) => void;
   releaseConnection: (connection: unknown) => void;
+  query: (...args: unknown[]) => object;
 }
 
 const sources = new WeakMap<object, Source<Pooled>>();
@@ -98,6 +100,8 @@ function attachPg(pool: PgCore, borrow: () => Promise<Pooled> | undefined): void
 /** The pool's `query()` and `execute()` call its `getConnection()`. So does the pool itself, for a waiter. */
 function attachMysql(pool: MysqlCore, borrow: () => Promise<Pooled> | undefined): void {
   const getConnection = pool.getConnection.bind(pool), releaseConnection = pool.releaseConnection.bind(pool);
+  const query = pool.query.bind(pool);
+  pool.query = (...args) => (readScope().transaction ? watchStream(query(...args)) : query(...args));
   pool.getConnection = callback => {
     const borrowed = borrow(), scope = readScope();
     if (borrowed) return void borrowed.then(connection => callBack(() => callback(null, connection)), error => callBack(() => callback(error)));

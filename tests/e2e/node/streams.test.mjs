@@ -74,3 +74,14 @@ for (const bank of [bankA, bankM]) {
     }
   }
 }
+
+test("mysql2: a stream of the pool's own query() refuses other borrowers, and can be left early", () =>
+  assertChange([bankM], ID, [1], async () => {
+    const pool = attach(bankM.resource, bankM.makePool());
+    const read = onRow => client.transaction(async () => {
+      await pool.query(add(ID, 1));
+      for await (const row of pool.pool.query(MANY).stream()) if (await onRow(row)) break;
+    });
+    await assert.rejects(read(() => pool.query('SELECT 1')), /Read it to its end first/);
+    await read(() => true);
+  }));
