@@ -124,7 +124,10 @@ export class Guard {
     if (controls.some(({ kind }) => kind === 'end')) this.refuse(what, HOW_TO_END);
     if (controls.some(({ kind }) => kind === 'begin')) throw new UsageError(`${what}: ${HOW_TO_NEST}`);
     if (controls.some(({ kind }) => kind === 'undo')) link.hasWritten = false;
-    return this.history.followQuery(link, sql, controls, run);
+    const result = this.history.followQuery(link, sql, controls, run);
+    // The answer to another resource's call may come inside the savepoint, and its caller may then add a hook.
+    for (const call of this.#running) if (call.link !== link) this.history.noteSender(call);
+    return result;
   }
 
   #runSuspect(link: Link, run: () => Promise<unknown>): Promise<unknown> {

@@ -9,7 +9,7 @@ import { UsageError } from './errors';
 import type { Guard } from './guard';
 import { checkModes, type Isolation, READ_ISOLATION } from './isolation';
 import type { Link } from './link';
-import { changesRows, findControls, isRead, locksRows, type Request } from './sql';
+import { changesRows, findControls, isRead, locksRows, type Request, returnsRows } from './sql';
 
 /** The holder of one connection. */
 export interface Borrower {
@@ -25,8 +25,12 @@ export interface Mark {
   readonly savepoint: string;
   readonly openedAt: number;
   coversOthers?: boolean;
-  /** held: the owner has locked rows in order to read them. passed: then another borrower has locked or changed rows. */
-  rowLocks?: 'held' | 'passed';
+  /**
+   * taken: the owner has changed rows, which locks them.
+   * held: it has locked rows in order to read them, or has read after a change.
+   * passed: then another borrower has locked or changed rows.
+   */
+  rowLocks?: 'taken' | 'held' | 'passed';
 }
 
 /** In PostgreSQL it fails after a failed statement, as RELEASE would. It takes no snapshot. */
@@ -65,15 +69,16 @@ export class Nesting {
   }
 
   #noteWork(owner: Borrower, what: string, sql: string): void {
-    const { dialect } = this.link, writes = !isRead(sql), locks = locksRows(sql, dialect);
+    const { dialect } = this.link, writes = !isRead(sql), locks = locksRows(sql, dialect), changes = writes && changesRows(sql, dialect);
     for (const mark of this.#marks) {
       if (mark.owner !== owner) {
-        mark.coversOthers ||= writes;
-        if (mark.rowLocks && (locks || changesRows(sql, dialect))) mark.rowLocks = 'passed';
+        mark.coversOthers ||= writes || locks; // A rollback frees the locks too.
+        if (mark.rowLocks === 'held' && (locks || changes)) mark.rowLocks = 'passed';
       } else if (mark.rowLocks === 'passed' && writes) {
         this.guard.refuse(what, `other work has shared the connection of an ORM's transaction, and passed its row locks. ${HOW_TO_SEPARATE}`);
-      } else if (locks) {
-        mark.rowLocks ??= 'held';
+      } else if (mark.rowLocks !== 'passed') {
+        if (changes) mark.rowLocks ??= 'taken';
+        if (locks || (mark.rowLocks === 'taken' && (!writes || returnsRows(sql, dialect)))) mark.rowLocks = 'held';
       }
     }
   }

@@ -132,6 +132,11 @@ export function changesRows(text: string, dialect: Dialect): boolean {
   return /\b(update|delete|merge|call)\b|^replace /.test(readWords(text, dialect));
 }
 
+/** Whether the text shows rows to its sender. */
+export function returnsRows(text: string, dialect: Dialect): boolean {
+  return /^select |\breturning\b/.test(readWords(text, dialect));
+}
+
 /** Whether PostgreSQL would end the transaction if a backslash escapes a quote, as with standard_conforming_strings = off. */
 export function mayHideEnd(text: string): boolean {
   return text.includes("\\'") && findControls(text.replace(/\\['\\]/g, '__'), 'postgresql').some(({ kind }) => kind === 'end');

@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { afterCommit, attach, InDoubtError, outside, retry, RolledBackError, UsageError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
-import { add, assertChange, bankA, bankM, makeClient, makeGate } from './banks.mjs';
+import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate } from './banks.mjs';
 
 const ID = 71;
+const READ = `SELECT balance FROM accounts WHERE id = ${ID}`;
 const client = makeClient();
 const mishap = new Error('mishap');
 const fail = () => Promise.reject(mishap);
@@ -78,7 +79,7 @@ for (const bank of [bankA, bankM]) {
   check('concurrent inner transactions take turns', 3, () =>
     client.transaction(async () => {
       const increment = async c => {
-        const balance = await bank.value(`SELECT balance FROM accounts WHERE id = ${ID} FOR UPDATE`, c);
+        const balance = await bank.value(`${READ} FOR UPDATE`, c);
         await c.query(`UPDATE accounts SET balance = ${balance + 1} WHERE id = ${ID}`);
       };
       await Promise.all([transact(increment), undone(increment), transact(increment), transact(increment)]);
@@ -111,12 +112,20 @@ for (const bank of [bankA, bankM]) {
       await c.query('ROLLBACK');
     }), rolledBack(/also undone work/)));
 
-  check('a write after another borrower has passed the row locks is refused', 0, () =>
-    assert.rejects(client.transaction(() => transact(async c => {
-      await c.query(`SELECT balance FROM accounts WHERE id = ${ID} FOR UPDATE`);
+  check("a rollback that frees another borrower's row locks forbids the commit", 0, () =>
+    assert.rejects(client.transaction(() => undone(() => pool.query(`${READ} FOR UPDATE`))), rolledBack(/also undone work/)));
+
+  check('a write after another borrower has passed the row locks is refused, if they have protected a read', 3, async () => {
+    const overlap = statements => client.transaction(() => transact(async c => {
+      for (const sql of statements) await c.query(sql);
       await transact(other => deposit(1, other));
       await deposit(1, c);
-    })), rolledBack(/passed its row locks/)));
+    }));
+    for (const statements of [[`${READ} FOR UPDATE`], [add(ID, 1), READ], ...(isPg ? [[`${add(ID, 1)} RETURNING balance`]] : [])]) {
+      await assert.rejects(overlap(statements), rolledBack(/passed its row locks/));
+    }
+    await overlap([READ, add(ID, 1)]);
+  });
 
   check('unfinished work forbids the commit', 0, async () => {
     const leftovers = [
@@ -175,7 +184,7 @@ for (const bank of [bankA, bankM]) {
     });
     await client.transaction(() => ask('isolation level serializable, read write'), { isolation: 'serializable' });
     const seesChange = isolation => client.transaction(async () => {
-      const read = () => bank.value(`SELECT balance FROM accounts WHERE id = ${ID}`, pool), before = await read();
+      const read = () => bank.value(READ, pool), before = await read();
       await deposit(1, bank.admin);
       return (await read()) !== before;
     }, { isolation });
@@ -208,6 +217,16 @@ for (const bank of [bankA, bankM]) {
   test(`${driver}: a rollback that may have dropped the hook of other work forbids the commit`, () =>
     assert.rejects(client.transaction(() => undone(() => pool.query('SELECT 1').then(() => afterCommit(() => {})))), rolledBack(/afterCommit/)));
 
+  test(`${driver}: so does one that may have dropped the hook of an earlier query on another resource`, async () => {
+    const holder = await bankB.pool.connect();
+    await holder.query(`BEGIN; ${add(ID, 1)}`);
+    await assert.rejects(client.transaction(async t => {
+      const other = await t.connect(bankB.resource, bankB.pool);
+      const hooked = other.query(add(ID, 1)).then(() => afterCommit(() => {}));
+      await undone(() => outside(() => holder.query('ROLLBACK')).then(() => hooked));
+    }).finally(() => holder.release()), rolledBack(/afterCommit/));
+  });
+
   check('the client for tests takes attached pools, and runs no hook without a certain commit', 1, async () => {
     const testing = new TestingClient({ unsafeOutsideTests: true });
     let hooks = 0;
@@ -224,7 +243,7 @@ for (const bank of [bankA, bankM]) {
     const single = attach(resource, bank.makePool({}, 1)), testing = new TestingClient({ unsafeOutsideTests: true, join: true });
     await single.query('BEGIN');
     await testing.transaction(() => deposit(1, single), { isolation: 'serializable' });
-    assert.equal(await bank.value(`SELECT balance FROM accounts WHERE id = ${ID}`, single), (await bank.balance(ID)) + 1);
+    assert.equal(await bank.value(READ, single), (await bank.balance(ID)) + 1);
     await single.query('ROLLBACK');
   });
 }
