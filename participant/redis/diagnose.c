@@ -85,7 +85,8 @@ static void redis_report_scripts(cJSON *answer, const struct redis_settings *s)
         return;
     }
     snprintf(text, sizeof text, "scripts_file allows %u script%s", n, n == 1 ? "" : "s");
-    rm_report_finding(answer, "ok", "scripts", text, NULL);
+    rm_report_finding(answer, n > 0 ? "ok" : "warning", "scripts", text,
+                      n > 0 ? NULL : "add the SHA-256 of each script to that file, or remove the setting");
 }
 
 static void redis_report_memory(cJSON *answer, const char *info)

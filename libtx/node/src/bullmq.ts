@@ -125,7 +125,7 @@ class Screen {
         await t.execute(this.resource, 'PIPELINE', values);
       } catch (error) {
         if (error instanceof RefusedError && error.message.includes(script.digest)) {
-          error.message += `. The missing line is "${formatLine(script)}"; \`npx assent-scripts\` prints all of them`;
+          error.message += `. The missing line is "${formatLine(script)}"; \`npx --no assent-scripts\` prints all of them`;
         }
         t.guard.veto(`${this.resource} has not taken a job: ${(error as Error).message}`, error); // It may have half of a flow.
         throw error;
@@ -169,7 +169,8 @@ export function attachQueue(resource: string, queue: object): boolean {
   const canChooseIds = backend ? backend.addJobToTransaction : sender ? sender.addJob && sender.queue : 'getFlow' in queue;
   const scripts = connection?.loadCommands && loadScripts(connection, connection.packageVersion);
   if (!connection || !scripts?.size || typeof client?.runCommand !== 'function' || !canChooseIds) {
-    throw new UsageError(`attach(): the queue for ${resource} lacks the private names that Assent relies on. Use BullMQ 5.81 to 6.9 with Redis`);
+    throw new UsageError(`attach(): the queue for ${resource} has no Redis client, or lacks the private names that Assent relies on. ` +
+      'Install ioredis, and use BullMQ 5.81 to 6.9');
   }
   if (findDb(client) === undefined) {
     throw new UsageError(`attach(): cannot tell which \`db\` the queue for ${resource} uses. Connect it with ioredis or node-redis, and to no cluster`);

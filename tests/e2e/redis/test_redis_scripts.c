@@ -195,6 +195,9 @@ TEST(test_doctor_reads_the_list)
 {
     ops->diagnose(jobs.rm, "", on_report, "scripts_file allows 1 script\"");
     assert_true(await_answer());
+    write_list("#\n", 2);
+    ops->diagnose(jobs.rm, "", on_report, "or remove the setting");
+    assert_true(await_answer());
     assert_int_equal(remove(path), 0);
     ops->diagnose(jobs.rm, "", on_report, "scripts_file: cannot open");
     assert_true(await_answer());
