@@ -17,6 +17,7 @@ type hook struct {
 //
 // A rollback to an earlier savepoint, such as that of an ORM's transaction, drops the function. If another goroutine
 // has set that savepoint or added the function, it is unknown whether they belong together, so nothing commits.
+// The same holds if other code has written to the resource while that sql.Tx was open.
 func (t *Tx) AfterCommit(run func(ctx context.Context)) error {
 	isOwn := t.isOwnGoroutine()
 	return t.gate.Do(t.ctx, func(context.Context) error {
@@ -45,10 +46,10 @@ func (t *Tx) runHooks() {
 // dropHooks removes the hooks that are newer than a savepoint.
 func (h *history) dropHooks(resource string, target savepoint) error {
 	for n := len(h.hooks); n > 0 && h.hooks[n-1].number > target.lastHook; n-- {
-		if !target.isOwn || !h.hooks[n-1].isOwn {
+		if target.isShared || !target.isOwn || !h.hooks[n-1].isOwn {
 			return &Error{Code: ErrRolledBack, Resource: resource, Message: "rolled back, because it is unknown " +
-				"whether a rollback to a savepoint on " + resource + " covers a function of AfterCommit; with several " +
-				"goroutines, call AfterCommit while no savepoint or sql.Tx is open"}
+				"whether a rollback to a savepoint on " + resource + " covers a function of AfterCommit; call AfterCommit " +
+				"while no savepoint or sql.Tx is open"}
 		}
 		h.hooks = h.hooks[:n-1]
 	}

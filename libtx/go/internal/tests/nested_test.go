@@ -152,3 +152,13 @@ func TestAfterCommit(t *testing.T) {
 	}
 	equal(t, calls, "first990 second990 ")
 }
+
+func TestAfterCommitOfAWriteThatARollbackSpares(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	says(t, s.do(ctx, func(ctx context.Context) error {
+		defer must(s.db.BeginTx(ctx, nil)).Rollback()
+		must(s.db.ExecContext(ctx, bonus))
+		return assent.FromContext(ctx).AfterCommit(func(context.Context) {})
+	}), "AfterCommit")
+	s.expectBonuses(0)
+}
