@@ -65,6 +65,8 @@ func findRunningTx() (*Tx, seam.Origin) {
 		return t, seam.StartedGoroutine
 	case isOwn:
 		return nil, seam.Unidentified
+	case value == running.Ended:
+		return nil, seam.LateGoroutine
 	}
 	return nil, seam.Unrelated
 }

@@ -30,9 +30,11 @@ func Strict() OpenOption {
 // runs in that transaction's branch on resource, and BeginTx then sets a savepoint. Other calls go to db.
 //
 // A call that lacks the context fails with ErrInvalid and forbids the commit, if it comes from the transaction's
-// function or from a goroutine that this has started. Use Outside for a call that must commit by itself.
+// function or from a goroutine that this has started. After the function's end, such a goroutine can only read. Use
+// Outside for a call that must commit by itself.
 //
-// Set the pool's limits and read its statistics on db. Closing the handle closes db.
+// Set the pool's limits and read its statistics on db: the handle passes on only SetMaxOpenConns. Closing the handle
+// closes db.
 func Open(resource string, db *sql.DB, options ...OpenOption) *sql.DB {
 	if db == nil {
 		panic("assent: Open got a nil *sql.DB")
@@ -116,6 +118,11 @@ func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 		return t, nil
 	case origin == seam.LeftOnPurpose, r.leftOnPurpose:
 		r.leftOnPurpose = true
+	case origin == seam.LateGoroutine:
+		if !isHarmless(query) {
+			return nil, invalid("%s: this goroutine is left from a transaction that is over, and the call would commit "+
+				"without it; wait for the goroutine inside the function of Do, or pass assent.Outside(ctx)", resource)
+		}
 	case origin != seam.Unrelated:
 		return nil, t.reject(resource, invalid("%s: a call inside a transaction lacks its context, and would commit "+
 			"without it; pass the context from Client.Do, or assent.Outside(ctx) to leave the transaction", resource))

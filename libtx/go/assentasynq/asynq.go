@@ -43,8 +43,8 @@ type router struct {
 func (r router) findTx(ctx context.Context) (*assent.Tx, error) {
 	found, origin := seam.Find(ctx)
 	t, _ := found.(*assent.Tx)
-	if origin == seam.StartedGoroutine || origin == seam.Unidentified {
-		return nil, r.refuse(t, assent.ErrInvalid, "cannot tell whether the task belongs to the open transaction; "+
+	if origin == seam.StartedGoroutine || origin == seam.LateGoroutine || origin == seam.Unidentified {
+		return nil, r.refuse(t, assent.ErrInvalid, "cannot tell whether the task belongs to a transaction; "+
 			"call EnqueueContext with the context of Client.Do, or with assent.Outside(ctx) to queue the task at once")
 	}
 	return t, nil

@@ -108,14 +108,18 @@ func isInsideCall() bool {
 	}
 }
 
-// Find returns the value of the innermost open Run that has led to this call, or nil. isOwn says that this goroutine
-// is itself inside Run. The value is nil even then, if the program has replaced the labels.
+// Ended takes the place of the value of a Run that has returned.
+var Ended any = ended{}
+
+type ended struct{}
+
+// Find returns the value of the innermost Run that has led to this call, or nil. isOwn says that this goroutine is
+// itself inside Run. The value is nil even then, if the program has replaced the labels.
 func Find() (value any, isOwn bool) {
-	if open.Load() == 0 {
-		return nil, false
+	if text, ok := pprof.Label(readLabels(), labelKey); ok && text == labelText {
+		if value, ok = byText.Load(addressOf(text)); !ok {
+			value = Ended
+		}
 	}
-	if text, ok := pprof.Label(readLabels(), labelKey); ok {
-		value, _ = byText.Load(addressOf(text))
-	}
-	return value, isInsideCall()
+	return value, open.Load() > 0 && isInsideCall()
 }

@@ -47,6 +47,7 @@ const (
 	InContext                      // the context has the transaction, which may be over
 	OwnGoroutine                   // the context has none, but this goroutine is running the transaction's function
 	StartedGoroutine               // the context has none, but that function has started this goroutine and still runs
+	LateGoroutine                  // like StartedGoroutine, but the function has returned; there is no transaction
 	Unidentified                   // like OwnGoroutine, but the transaction is unknown
 )
 

@@ -391,6 +391,26 @@ func TestHandleRefusesLateCalls(t *testing.T) {
 	s.expectBonuses(1)
 }
 
+func TestHandleRefusesALateGoroutine(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	ended := make(chan bool)
+	var late <-chan error
+	same(t, s.do(ctx, func(context.Context) error {
+		late = inBackground(func() error {
+			<-ended
+			is(t, second(s.db.Exec(bonus)), assent.ErrInvalid)
+			is(t, second(s.db.Begin()), assent.ErrInvalid)
+			equal(t, scan[int](s.db.QueryRow(balance)), 1000)
+			is(t, s.do(ctx, succeed), nil)
+			return second(s.db.ExecContext(assent.Outside(ctx), bonus))
+		})
+		return errUser
+	}), errUser)
+	close(ended)
+	is(t, <-late, nil)
+	s.expectBonuses(1)
+}
+
 func TestHandleRefusesAForeignTxOrConn(t *testing.T) {
 	s := newHandleScene(newScene(t, "pgx"))
 	type executor interface {

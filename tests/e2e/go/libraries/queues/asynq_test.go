@@ -158,6 +158,18 @@ func TestLateEnqueueIsRefused(t *testing.T) {
 	s.expect(1, "pending:a")
 }
 
+func TestEnqueueOfALateGoroutineIsRefused(t *testing.T) {
+	s := newScene(t)
+	ended, result := make(chan bool), make(chan error)
+	s.is(s.debit(func(context.Context) error {
+		go func() { <-ended; result <- s.enqueue(context.Background(), "a") }()
+		return errUser
+	}), errUser)
+	close(ended)
+	s.says(<-result, "call EnqueueContext")
+	s.expect(0)
+}
+
 func TestTransactionOfAnORM(t *testing.T) {
 	s := newScene(t)
 	db := must(gorm.Open(postgres.New(postgres.Config{Conn: s.db})))
