@@ -15,6 +15,7 @@ import (
 type Conn struct {
 	link *sqlLink
 	gate *gate
+	kept map[string]*sql.Stmt // by their text; used only inside the gate
 
 	mu     sync.Mutex
 	isOver bool

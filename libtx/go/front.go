@@ -9,6 +9,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"strings"
 	"sync"
 )
 
@@ -105,17 +106,38 @@ func (f frontConn) QueryContext(ctx context.Context, query string, args []driver
 func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	s := frontStmt{conn: f, text: query}
 	err := f.gate.Do(ctx, func(ctx context.Context) (err error) {
-		s.stmt, err = f.link.prepare(ctx, query)
+		if s.stmt, s.isKept = f.kept[query]; s.isKept {
+			return nil
+		}
+		if s.stmt, err = f.link.prepare(ctx, query); err == nil && f.isRouted {
+			s.isKept = f.keep(query, s.stmt)
+		}
 		return err
 	})
 	return s, hideBadConn(err)
 }
 
+const maxKeptStatements = 64
+
+// keep saves a handle's statement until the transaction ends, because each call prepares it for a new router. A COPY
+// of lib/pq can run only once.
+func (c *Conn) keep(query string, stmt *sql.Stmt) bool {
+	if len(c.kept) == maxKeptStatements || len(query) >= len("COPY") && strings.EqualFold(query[:len("COPY")], "COPY") {
+		return false
+	}
+	if c.kept == nil {
+		c.kept = map[string]*sql.Stmt{}
+	}
+	c.kept[query] = stmt
+	return true
+}
+
 type frontStmt struct {
 	contextOnly
-	conn frontConn
-	text string
-	stmt *sql.Stmt
+	conn   frontConn
+	text   string
+	stmt   *sql.Stmt
+	isKept bool
 }
 
 // contextOnly has the methods of a driver.Stmt that only takes calls with a context, and does not count arguments.
@@ -127,7 +149,9 @@ func (contextOnly) Query([]driver.Value) (driver.Rows, error)  { return nil, dri
 
 // Close leaves the real statement to the link, because the connection may be busy now.
 func (s frontStmt) Close() error {
-	s.conn.link.retire(s.stmt)
+	if !s.isKept {
+		s.conn.link.retire(s.stmt)
+	}
 	return nil
 }
 

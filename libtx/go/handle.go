@@ -66,8 +66,22 @@ type handle struct {
 	statements poolStatements
 }
 
-func (h *handle) Connect(context.Context) (driver.Conn, error) { return &router{handle: h}, nil }
-func (h *handle) Driver() driver.Driver                        { return h.db.Driver() }
+func (h *handle) Driver() driver.Driver { return h.db.Driver() }
+
+func (h *handle) Connect(context.Context) (driver.Conn, error) {
+	h.moveLimit()
+	return &router{handle: h}, nil
+}
+
+// moveLimit gives the handle's SetMaxOpenConns to the pool. A transaction needs a router for each call, and a limit on
+// routers would let those who wait for its rows take them all.
+func (h *handle) moveLimit() {
+	if limit := h.outer.Stats().MaxOpenConnections; limit > 0 {
+		h.db.SetMaxOpenConns(limit)
+		h.outer.SetMaxOpenConns(0)
+		h.outer.SetMaxIdleConns(maxIdleRouters)
+	}
+}
 
 func (h *handle) Close() error {
 	pools.Delete(h.outer)
@@ -227,7 +241,11 @@ func (r *router) Ping(ctx context.Context) error {
 }
 
 // IsValid ends the loan: database/sql calls it whenever it takes a connection back.
+//
+// A router that has served a transaction is not lent again. Result.RowsAffected and Stmt.Close take its lock later, and
+// the next borrower would hold that lock while it waits for one of the transaction's rows.
 func (r *router) IsValid() bool {
+	isReusable := r.tx == nil
 	for s := range r.prepared {
 		_ = s.unbind()
 	}
@@ -236,7 +254,7 @@ func (r *router) IsValid() bool {
 	}
 	r.loan = loan{}
 	r.loans++
-	return true
+	return isReusable
 }
 
 func (r *router) Close() error {
@@ -244,7 +262,11 @@ func (r *router) Close() error {
 	return nil
 }
 
-func (*router) ResetSession(context.Context) error       { return nil }
+func (r *router) ResetSession(context.Context) error {
+	r.handle.moveLimit()
+	return nil
+}
+
 func (*router) CheckNamedValue(*driver.NamedValue) error { return nil }
 func (*router) Begin() (driver.Tx, error)                { return nil, driver.ErrSkip }
 func (*router) Prepare(string) (driver.Stmt, error)      { return nil, driver.ErrSkip }

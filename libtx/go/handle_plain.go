@@ -16,8 +16,24 @@ type plainConn struct {
 }
 
 func (p plainConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return p.conn.ExecContext(ctx, query, restoreArguments(args)...)
+	result, err := p.conn.ExecContext(ctx, query, restoreArguments(args)...)
+	if err != nil {
+		return nil, err
+	}
+	var copied plainResult
+	copied.id, copied.idErr = result.LastInsertId()
+	copied.rows, copied.rowsErr = result.RowsAffected()
+	return copied, nil
 }
+
+// A plainResult is a copy. The original would wait for the connection's next borrower, and block the router meanwhile.
+type plainResult struct {
+	id, rows       int64
+	idErr, rowsErr error
+}
+
+func (r plainResult) LastInsertId() (int64, error) { return r.id, r.idErr }
+func (r plainResult) RowsAffected() (int64, error) { return r.rows, r.rowsErr }
 
 func (p plainConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	return wrapPlainRows(p.conn.QueryContext(ctx, query, restoreArguments(args)...))

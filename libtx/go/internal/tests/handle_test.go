@@ -193,6 +193,28 @@ func TestHandleStatementFollowsEachContext(t *testing.T) {
 	})
 }
 
+func TestHandlePreparesOnceInATransaction(t *testing.T) {
+	s := newHandleScene(newScene(t, "pq"))
+	is(t, s.do(ctx, func(ctx context.Context) error {
+		stmt := must(s.db.PrepareContext(ctx, bonus))
+		const names = "SELECT string_agg(name, ' ') FROM pg_prepared_statements"
+		before := scan[string](s.db.QueryRowContext(ctx, names))
+		must(stmt.ExecContext(ctx))
+		must(stmt.ExecContext(ctx))
+		equal(t, scan[string](s.db.QueryRowContext(ctx, names)), before)
+
+		for _, id := range []int{5001, 5002} {
+			tx := must(s.db.BeginTx(ctx, nil))
+			load := must(tx.Prepare(pq.CopyIn("accounts", "id", "balance")))
+			must(load.Exec(id, 0))
+			must(load.Exec())
+			is(t, tx.Rollback(), nil)
+		}
+		return nil
+	}), nil)
+	s.expectBonuses(2)
+}
+
 // inAndOutside runs a check on the pool's own connection and on a branch.
 func (s handleScene) inAndOutside(check func(context.Context)) {
 	check(ctx)
@@ -278,6 +300,45 @@ func inParallel(n int, work func() error) (last error) {
 		}
 	}
 	return last
+}
+
+// startRival runs a transaction that debits, and returns once that waits for the row. It needs PostgreSQL.
+func (s handleScene) startRival() <-chan error {
+	result := inBackground(func() error {
+		return s.client.Do(assent.Outside(ctx), func(ctx context.Context) error { return second(s.db.ExecContext(ctx, debit)) })
+	})
+	until(s.T, "the rival waits", func() bool { return s.bank.ask("SELECT count(*) FROM pg_locks WHERE NOT granted") == 1 })
+	return result
+}
+
+func TestHandleResultDoesNotWaitForARival(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	var rival <-chan error
+	is(t, s.client.Do(ctx, func(ctx context.Context) error {
+		stmt := must(s.db.PrepareContext(ctx, debit))
+		result := must(stmt.ExecContext(ctx))
+		rival = s.startRival()
+		equal(t, must(result.RowsAffected()), 1)
+		return stmt.Close()
+	}), nil)
+	is(t, <-rival, nil)
+}
+
+func TestHandlePassesItsLimitToThePool(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	s.db.SetMaxOpenConns(2)
+	var rival <-chan error
+	is(t, s.client.Do(ctx, func(ctx context.Context) error {
+		must(s.db.ExecContext(ctx, debit))
+		rival = s.startRival()
+		tx := must(s.db.BeginTx(ctx, nil))
+		if _, err := s.db.ExecContext(ctx, bonus); err != nil {
+			return err
+		}
+		return tx.Commit()
+	}), nil)
+	is(t, <-rival, nil)
+	equal(t, s.bank.db.Stats().MaxOpenConnections, 2)
 }
 
 func TestHandleReportsRowsThatItCannotBuffer(t *testing.T) {
