@@ -1,6 +1,7 @@
 /** node-postgres. */
 import type { EventEmitter } from 'node:events';
 import { connect } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { inScope, readScope, type Scope } from './ambient';
 import { type Callback, callBack, type Channel, findCallback, refuseMethods } from './connection';
 import { UsageError } from './errors';
@@ -31,7 +32,7 @@ interface PgClient {
 }
 
 /** pg's `Query`, a cursor or a stream. */
-interface Submittable {
+interface Submittable extends Partial<Pick<Duplex, 'destroyed' | 'readableEnded' | 'writableEnded'>> {
   submit: unknown;
   text?: string;
   callback?: Callback;
@@ -44,6 +45,12 @@ interface Submittable {
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
 const READ_ONLY_SQL_TRANSACTION = '25006';
+
+/** A cursor has a `state`, and the stream of a COPY has only Node's flags. */
+function readStreamState({ state, destroyed, readableEnded, writableEnded }: Submittable): 'open' | 'closing' | undefined {
+  if (state === undefined && destroyed === undefined) return undefined;
+  return state === 'done' || destroyed || readableEnded || writableEnded ? 'closing' : 'open';
+}
 
 class PgLink extends Link {
   readonly dialect = 'postgresql';
@@ -140,8 +147,7 @@ class PgLink extends Link {
       this.raw.query(query);
       isSent = true;
     });
-    const readStream = () => (cursor.state === undefined ? undefined : cursor.state === 'done' ? 'closing' : 'open');
-    channel.submit({ what: 'query()', sql: cursor.text ?? '', send, readStream })
+    channel.submit({ what: 'query()', sql: cursor.text ?? '', send, readStream: () => readStreamState(cursor) })
       .catch(error => isSent || callBack(() => handleError.call(query, error, this.raw.connection)));
     return query;
   }

@@ -1,9 +1,11 @@
 // Callbacks, cursors and streams, on the connections of t.connect() and of attached pools.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { pipeline } from 'node:stream/promises';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { attach, retry, RolledBackError } from 'assent';
+import copy from 'pg-copy-streams';
 import Cursor from 'pg-cursor';
 import QueryStream from 'pg-query-stream';
 import { add, assertChange, bankA, bankM, makeClient } from './banks.mjs';
@@ -65,6 +67,18 @@ for (const bank of [bankA, bankM]) {
           await new Promise(resolve => cursor.close(() => resolve(pool.query(add(ID, 1)))));
           throw mishap;
         }), mishap));
+
+      check('COPY takes part, and refuses other borrowers until its end', 1, async () => {
+        const load = (c, rows) => pipeline(rows, c.query(copy.from('COPY accounts (id, balance) FROM STDIN')));
+        await assert.rejects(transact(c => load(c, async function* () {
+          yield `900072\t${(await pool.query('SELECT 1')).rowCount}\n`;
+        })), /Read it to its end first/);
+        await transact(async c => {
+          await load(c, ['900072\t1\n']);
+          await pool.query(add(ID, (await pool.query('DELETE FROM accounts WHERE id = 900072')).rowCount));
+          await c.query(copy.to(`COPY (${MANY}) TO STDOUT`)).toArray();
+        });
+      });
     } else {
       check('execute() takes a callback, and has a stream', 1, () =>
         transact(async ({ connection }) => {
