@@ -22,11 +22,31 @@ function findDialect(orm: string, driver: string, known: Record<string, Dialect 
   throw new UsageError(`attach(): ${orm} is set up for "${driver}". Use one of: ${Object.keys(known).join(', ')}`);
 }
 
+interface KnexPool {
+  acquire: () => { promise: Promise<Raw> };
+  release: (connection: Raw) => boolean;
+}
+
 interface KnexClient {
   driverName: string;
   transacting?: boolean;
+  /** Missing before `initialize()` and after `destroy()`. */
+  pool?: KnexPool;
   acquireConnection: () => Promise<Raw>;
   releaseConnection: (connection: Raw) => Promise<void>;
+}
+
+type Lending = ReturnType<typeof attachSource<Raw>>;
+
+const knexPools = new WeakMap<KnexPool, { resource: string; lending: Lending }>();
+
+/** A clone from `withUserParams()` has a copy of the client, and shares only the pool. So an earlier one takes part through that. */
+function attachKnexPool(resource: string, pool: KnexPool, lending: Lending): void {
+  checkMethods('Knex', pool, 'acquire', 'release');
+  const acquire = pool.acquire.bind(pool), release = pool.release.bind(pool);
+  pool.acquire = () => ({ promise: lending.borrow(() => acquire().promise) });
+  pool.release = connection => lending.giveBack(connection, () => release(connection)) ?? true;
+  knexPools.set(pool, { resource, lending });
 }
 
 export function attachKnex(resource: string, target: object): boolean {
@@ -35,14 +55,21 @@ export function attachKnex(resource: string, target: object): boolean {
   if (client.transacting) throw new UsageError('attach() needs the Knex instance, not one of its transactions');
   const dialect = findDialect('Knex', client.driverName, { pg: 'postgresql', mysql2: 'mysql' });
   checkMethods('Knex', client, 'acquireConnection', 'releaseConnection');
+  const { pool } = client, known = pool && knexPools.get(pool);
+  // Knex wraps a driver's pool in a plain object, which each clone copies.
+  if (pool?.constructor === Object) throw new UsageError("attach(): Knex uses a driver's pool as connectionPool. Pass that pool to attach() instead");
+  if (known && known.resource !== resource) {
+    throw new UsageError(`attach(): Knex's pool is attached as ${known.resource} already, and cannot be ${resource} too`);
+  }
   const take = client.acquireConnection.bind(client), give = client.releaseConnection.bind(client);
   const destroy = (raw: Raw) => {
     raw.end(() => {});
     return give(Object.assign(raw, { __knex__disposed: 'closed by Assent' })); // The pool drops a connection with this mark.
   };
-  const pool = attachSource(resource, { dialect, take, give, destroy });
-  client.acquireConnection = () => pool.borrow(take);
-  client.releaseConnection = async connection => pool.giveBack(connection, () => give(connection));
+  const lending = known?.lending ?? attachSource(resource, { dialect, take, give, destroy });
+  if (pool && !known) attachKnexPool(resource, pool, lending);
+  client.acquireConnection = () => lending.borrow(take);
+  client.releaseConnection = async connection => lending.giveBack(connection, () => give(connection));
   return true;
 }
 

@@ -9,7 +9,7 @@ import knex from 'knex';
 import { sql } from 'kysely';
 import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
-import { bankA, bankB, makeClient, makeGate } from '../banks.mjs';
+import { bankA, bankB, bankM, makeClient, makeGate } from '../banks.mjs';
 import { settings } from '../settings.mjs';
 import { createNotes, readNotes } from './notes.mjs';
 import { contract, makePool, makePrisma7, openOrm } from './orms.mjs';
@@ -20,8 +20,8 @@ const { host, port } = settings('bank_a');
 const url = `postgres://app@localhost:${port}/bank?host=${encodeURIComponent(host)}`;
 const INSERT = 'INSERT INTO notes VALUES (1)';
 
-await Promise.all([bankA, bankB].map(createNotes));
-beforeEach(() => Promise.all([bankA, bankB].map(({ admin }) => admin.query('DELETE FROM notes'))));
+await Promise.all([bankA, bankB, bankM].map(createNotes));
+beforeEach(() => Promise.all([bankA, bankB, bankM].map(({ admin }) => admin.query('DELETE FROM notes'))));
 
 const thenFail = work => assert.rejects(client.transaction(async () => {
   await work();
@@ -95,6 +95,40 @@ test('attach() refuses other drivers, and releases without the methods that it n
   await db.transaction(async trx => refuse(trx, /not one of its transactions/));
   await db.destroy();
 });
+
+for (const bank of [bankA, bankM]) {
+  test(`Knex's clones from before attach() take part, on ${bank.driver}`, async t => {
+    const root = knex({ client: bank.driver, connection: settings(bank.resource) });
+    const [clone, other] = [root.withUserParams({}), root.withUserParams({})];
+    t.after(() => root.destroy());
+    attach(bank.resource, root);
+    const insert = (db, id) => db('notes').insert({ id });
+    const write = async () => {
+      await insert(clone, 1);
+      await clone.transaction(trx => insert(trx, 2));
+      await insert(root, 3);
+      await insert(other, 4);
+    };
+    await thenFail(write);
+    assert.deepEqual(await readNotes(bank), []);
+    assert.throws(() => attach('bank_b', other), { name: 'UsageError', message: /attached as bank_. already/ });
+    attach(bank.resource, other);
+    await client.transaction(write);
+    await clone.transaction(trx => assert.rejects(client.transaction(() => insert(trx, 5)), /taken outside of the transaction/));
+    await insert(clone, 6);
+    assert.deepEqual(await readNotes(bank), [1, 2, 3, 4, 6]);
+  });
+
+  test(`Knex with a pool of ${bank.driver} takes part through that pool`, async () => {
+    const pool = makePool(bank), root = knex({ client: bank.driver, connectionPool: pool }), clone = root.withUserParams({});
+    assert.throws(() => attach(bank.resource, root), { name: 'UsageError', message: /Pass that pool to attach\(\)/ });
+    attach(bank.resource, pool);
+    const write = () => clone.transaction(trx => trx.raw(INSERT));
+    await thenFail(write);
+    await client.transaction(write);
+    assert.deepEqual(await readNotes(bank), [1]);
+  });
+}
 
 test('with replicas, a transaction reads from the primary', async t => {
   const [primary, replica] = ['bank_a', 'bank_b'].map(name => ({ ...settings(name), username: 'app' }));
