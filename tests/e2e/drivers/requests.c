@@ -67,6 +67,18 @@ static const struct price {
     {"mysql2_attached",    "mariadb",    { 4,        0,        0,        0,        0}},
     {"mysql2",             "mysql",      { 9,        0,        0,        0,        0}},
     {"mysql2_attached",    "mysql",      { 9,        0,        0,        0,        0}},
+    /* Node's ORMs */
+    {"pg_drizzle",         "postgresql", { 4,        0,        0,        0,        0}},
+    {"pg_knex",            "postgresql", { 4,        0,        0,        0,        0}},
+    {"pg_kysely",          "postgresql", { 4,        0,        0,        0,        0}},
+    {"pg_prisma7",         "postgresql", { 4,        0,        0,        0,        0}},
+    {"pg_sequelize",       "postgresql", { 4,        0,        0,        0,        0}},
+    {"pg_typeorm",         "postgresql", { 4,        0,        0,        0,        0}},
+    {"mysql2_drizzle",     "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql2_knex",        "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql2_kysely",      "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql2_sequelize",   "mariadb",    { 4,        0,        0,        0,        0}},
+    {"mysql2_typeorm",     "mariadb",    { 4,        0,        0,        0,        0}},
     /* Go */
     {"pgx",                "postgresql", { 4,        0,        1,        1,        0}},
     {"pgx_handle",         "postgresql", { 4,        0,        1,        1,        0}},

@@ -15,6 +15,7 @@ enum trait {
     TRAIT_BLIND = 64,          /* it uses the steps, and passes on any SQL of the application */
     TRAIT_TESTING = 128,       /* it uses a testing client */
     TRAIT_STRICT = 256,        /* it forbids the commit after an error, unless a savepoint has undone that */
+    TRAIT_ORM = 512,           /* it sends each statement through an ORM, which borrows a connection for it */
     TRAIT_NOTES = 4096,        /* like TRAIT_BLIND, but it calls tx_conn_note_result() */
     TRAIT_COUNTS = 16384,      /* it has TX_RAISES_ERRORS, but not TX_ANNOUNCES */
     TRAIT_VOUCHES = 32768, /* it has TXN_CHECKS_ERRORS */

@@ -96,11 +96,25 @@ FIXTURE(tear_down)
     harness_settle();
 }
 
+static const char *find_orm_exclusion(const struct scenario *s)
+{
+    static const char *const use_savepoints[] = {"savepoint", "savepoint_after_failure", "lost_after_savepoint",
+                                                 "pooled_savepoint_after_failure"};
+
+    for (size_t i = 0; i < sizeof use_savepoints / sizeof *use_savepoints; i++) {
+        if (strcmp(s->name, use_savepoints[i]) == 0)
+            return "each statement has its own connection, which cannot roll back to another's savepoint";
+    }
+    return s->is_warm ? "it repeats a scenario for libtx's shortcuts, and an ORM takes long to load" : NULL;
+}
+
 /* Returns why the scenario does not apply, or NULL. */
 static const char *find_exclusion(const struct scenario *s, unsigned traits)
 {
     if (s->needs_daemons && (traits & TRAIT_TESTING) != 0)
         return "a testing client has no daemons";
+    if ((traits & TRAIT_ORM) != 0 && find_orm_exclusion(s) != NULL)
+        return find_orm_exclusion(s);
     return s->exclusion != NULL && (s->exclusion->traits & traits) != 0 ? s->exclusion->reason : NULL;
 }
 
@@ -132,6 +146,8 @@ static unsigned parse_kind(const char *kind)
         {"mariadb-raising", TRAIT_MARIADB | TRAIT_RAISES_ERRORS},
         {"postgresql-testing", TRAIT_POSTGRESQL | TRAIT_TESTING},
         {"mariadb-testing", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_TESTING},
+        {"postgresql-orm", TRAIT_POSTGRESQL | TRAIT_ORM},
+        {"mariadb-orm", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_ORM},
         {"mariadb-strict", TRAIT_MARIADB | TRAIT_STRICT},
         {"mariadb-strict-testing", TRAIT_MARIADB | TRAIT_STRICT | TRAIT_TESTING},
     };

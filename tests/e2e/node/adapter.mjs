@@ -1,17 +1,18 @@
-// adapter.mjs pg|mysql2 [testing|attached]: runs the commands of ../drivers/README.md with the package's public interface.
+// adapter.mjs pg|mysql2 [testing|attached [ORM]]: runs the commands of ../drivers/README.md with the package's public interface.
 import { AsyncResource } from 'node:async_hooks';
 import { createInterface } from 'node:readline';
 import { AssentError, attach, Client, DeadlockError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
-import mysql from 'mysql2/promise';
-import pg from 'pg';
 
 const TX_ESTATEMENT = -16, TX_EIO = -3;
 const isPg = process.argv[2] === 'pg';
 const isAttached = process.argv[3] === 'attached';
+const orm = process.argv[4];
+const { ORMS, loadDriver } = orm ? await import('./libraries/raw-sql.mjs') : { loadDriver: name => import(name) };
+const { default: driver } = await loadDriver(isPg ? 'pg' : 'mysql2/promise');
 const rollback = new Error('rollback');
 
-/** By resource: a pool of one connection, and the driver's own connection in it. */
+/** By resource: a pool of one connection or an ORM, and as `raw` the driver's own connection in it. */
 const banks = new Map();
 let client, t, scope, connections, end, ended, wait = true, countdown;
 
@@ -19,13 +20,22 @@ function failWith(code, kept = AssentError) {
   return error => Promise.reject(error instanceof kept ? error : Object.assign(new AssentError(error.message), { code }));
 }
 
-const take = pool => (isPg ? pool.connect() : pool.getConnection());
+/** An ORM may wrap a deadlock's error. */
+const unwrap = error => (error instanceof DeadlockError ? error : error && unwrap(error.driverError ?? error.parent ?? error.cause));
 
-/** A scenario may leave a branch without any statement, and a borrower must then release its connection. */
-async function borrow(pool) {
-  const connection = await take(pool);
-  connection.release();
-  return connection;
+function openPool(options, onConnection) {
+  const pool = isPg ? new driver.Pool({ ...options, max: 1, idleTimeoutMillis: 0 }) : driver.createPool({ ...options, connectionLimit: 1 });
+  pool.on('error', () => {}).on('acquire', onConnection);
+  return {
+    pool,
+    /** A scenario may leave a branch without any statement, and a borrower must then release its connection. */
+    async borrow() {
+      const connection = await (isPg ? pool.connect() : pool.getConnection());
+      connection.release();
+      return connection;
+    },
+    close: () => pool.end(),
+  };
 }
 
 const commands = {
@@ -35,13 +45,12 @@ const commands = {
   },
 
   async connect(resource, port) {
-    await banks.get(resource)?.pool.end().catch(() => {});
+    await banks.get(resource)?.close().catch(() => {});
     const options = { host: '127.0.0.1', port: Number(port), user: 'app', database: 'bank' };
-    const pool = isPg ? new pg.Pool({ ...options, max: 1, idleTimeoutMillis: 0 }) : mysql.createPool({ ...options, connectionLimit: 1 });
-    const bank = { pool };
-    pool.on('error', () => {}).on('acquire', raw => (bank.raw = raw));
-    if (isAttached) attach(resource, pool);
-    (await take(pool)).release();
+    const bank = {}, onConnection = raw => void (bank.raw = raw), open = () => openPool(options, onConnection);
+    Object.assign(bank, orm ? await ORMS[orm]({ resource, isPg, options, onConnection, openPool: open }) : open());
+    if (isAttached && !orm) attach(resource, bank.pool);
+    await bank.borrow();
     banks.set(resource, bank);
   },
 
@@ -64,13 +73,15 @@ const commands = {
   },
 
   async enlist(resource) {
-    const { pool } = banks.get(resource);
-    const taken = isAttached ? scope.runInAsyncScope(() => borrow(pool)) : t.connect(resource, pool);
+    const { pool, borrow } = banks.get(resource);
+    const taken = isAttached ? scope.runInAsyncScope(borrow) : t.connect(resource, pool);
     connections.set(resource, await taken.catch(failWith(TX_EIO)));
   },
 
   async sql(resource, ...words) {
-    await connections.get(resource).query(words.join(' ')).catch(failWith(TX_ESTATEMENT, DeadlockError));
+    const sql = words.join(' ');
+    const result = orm ? scope.runInAsyncScope(async () => await banks.get(resource).query(sql)) : connections.get(resource).query(sql);
+    await result.catch(error => Promise.reject(unwrap(error) ?? error)).catch(failWith(TX_ESTATEMENT, DeadlockError));
   },
 
   last: resource => t.commitLast(resource),
@@ -114,5 +125,5 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log(error.code, error.message.replace(/\s+/g, ' ').slice(0, 200));
   }
 }
-await Promise.allSettled([client?.close(), ...Array.from(banks.values(), ({ pool }) => pool.end())]);
+await Promise.allSettled([client?.close(), ...Array.from(banks.values(), bank => bank.close())]);
 process.stdin.destroy();
