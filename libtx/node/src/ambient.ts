@@ -50,6 +50,16 @@ export function findTransaction(what: string): Transaction | undefined {
   return transaction;
 }
 
+/** The resources that are attached with `strict`. */
+export const strictResources = new Set<string>();
+
+/** Code without a transaction may have lost it on the way. A strict resource serves it only in `outside()`. */
+export function checkIntent(what: string, resource: string): void {
+  if (!strictResources.has(resource) || readScope().transaction !== undefined) return;
+  throw new UsageError(`${what}: ${resource} is strict, and this code is in no transaction. If a callback has lost it, wrap that in ` +
+    'AsyncResource.bind(). To act without a transaction, use outside()');
+}
+
 /** Runs `work` outside of the current transaction. Attached pools and queues then act at once, and no rollback undoes that. */
 export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
   if (typeof work !== 'function') throw new UsageError('outside() needs a function; write outside(() => …)');

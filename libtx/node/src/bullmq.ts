@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { findTransaction, readScope } from './ambient';
+import { checkIntent, findTransaction, readScope } from './ambient';
 import { type Call, formatLine, loadScripts, makeStatements, type Script, type ScriptLoader } from './bullmq-scripts';
 import { RefusedError, UsageError } from './errors';
 import type { Parameter } from './values';
@@ -153,9 +153,14 @@ function chooseIds(owner: Methods, method: string, idPosition: number): void {
 }
 
 /** BullMQ awaits other things before it sends. The guard must see the call at once, in case nobody awaits it. */
-function trackCalls(queue: Methods, method: string): void {
+function trackCalls(resource: string, queue: Methods, method: string): void {
   const add = queue[method];
   queue[method] = function (...args) {
+    try {
+      checkIntent(`queue.${method}()`, resource);
+    } catch (error) {
+      return Promise.reject(error as Error);
+    }
     const t = readScope().transaction, run = () => add.apply(this, args) as Promise<unknown>;
     return t ? t.guard.track(`queue.${method}()`, undefined, run) : run();
   };
@@ -186,6 +191,6 @@ export function attachQueue(resource: string, queue: object): boolean {
     sender.queue.client = ready;
     chooseIds(sender as object as Methods, 'addJob', 3);
   }
-  for (const method of ['add', 'addBulk']) trackCalls(queue as Methods, method);
+  for (const method of ['add', 'addBulk']) trackCalls(resource, queue as Methods, method);
   return true;
 }

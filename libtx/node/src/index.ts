@@ -11,7 +11,7 @@ export class Client extends BaseClient {
 }
 
 export { outside } from './ambient';
-export { attach } from './attach';
+export { attach, type AttachOptions } from './attach';
 export * from './errors';
 export { afterCommit } from './hooks';
 export { retry, type RetryOptions } from './retry';

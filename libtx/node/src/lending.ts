@@ -1,6 +1,6 @@
 /** Makes a pool lend the current transaction's branch. The pool may be a driver's, or an ORM's own. */
 import { EventEmitter } from 'node:events';
-import { findTransaction, readScope, withoutScope } from './ambient';
+import { checkIntent, findTransaction, readScope, withoutScope } from './ambient';
 import { findCallback } from './connection';
 import { UsageError } from './errors';
 import type { Link } from './link';
@@ -65,6 +65,7 @@ export function raiseFence<Raw extends object>(raw: Raw, dialect: Dialect): Raw 
 export function borrowBranch(resource: string, source: Source): Promise<object> | undefined {
   const what = `a query on ${resource}`;
   try {
+    checkIntent(what, resource);
     return findTransaction(what)?.borrow(what, resource, source);
   } catch (error) {
     return Promise.reject(error as Error);

@@ -1,5 +1,5 @@
 /** The drivers' pools. The types are structural, so that the package depends on no driver. */
-import { inScope, readScope, withoutScope } from './ambient';
+import { inScope, outside, readScope, withoutScope } from './ambient';
 import { type Callback, callBack } from './connection';
 import { UsageError } from './errors';
 import { borrowBranch, raiseFence, type Source } from './lending';
@@ -102,10 +102,14 @@ function attachMysql(pool: MysqlCore, borrow: () => Promise<Pooled> | undefined)
   const getConnection = pool.getConnection.bind(pool), releaseConnection = pool.releaseConnection.bind(pool);
   const query = pool.query.bind(pool);
   pool.query = (...args) => (readScope().transaction ? watchStream(query(...args)) : query(...args));
+  const waiters = new WeakSet<Callback>();
   pool.getConnection = callback => {
+    if (waiters.has(callback)) return withoutScope(() => getConnection(callback));
     const borrowed = borrow(), scope = readScope();
     if (borrowed) return void borrowed.then(connection => callBack(() => callback(null, connection)), error => callBack(() => callback(error)));
-    withoutScope(() => getConnection((error, raw) => inScope(scope, () => callback(error, raw && raiseFence(raw, 'mysql')))));
+    const waiter: Callback = (error, raw) => inScope(scope, () => callback(error, raw && raiseFence(raw, 'mysql')));
+    waiters.add(waiter);
+    withoutScope(() => getConnection(waiter));
   };
   pool.releaseConnection = connection => {
     const { _pool, release } = connection as Pooled & { _pool?: unknown };
@@ -122,6 +126,8 @@ export function attachPool(resource: string, pool: object): boolean {
   if (known === resource) return true;
   if (known !== undefined) throw new UsageError(`attach(): the pool is attached as ${known} already, and cannot be ${resource} too`);
   resources.set(source, resource);
+  const take = source.take.bind(source);
+  source.take = () => outside(take); // It calls the method that is replaced below.
   const borrow = () => borrowBranch(resource, source) as Promise<Pooled> | undefined;
   if ('getConnection' in core) attachMysql(core, borrow);
   else attachPg(core, borrow);
