@@ -42,12 +42,31 @@ function refuseFurtherClients(pool: EventEmitter): void {
   });
 }
 
+/**
+ * Prisma 8 notes when the pool has released each connection. It pings one that it has never seen, and refuses all of those once
+ * a ping has failed. A borrowed connection is always new, so only Prisma's listener is told that it has just been in use.
+ */
+function introduceBorrowed(pool: EventEmitter & { connect: (...args: unknown[]) => Promise<object> | undefined }): void {
+  const connect = pool.connect.bind(pool);
+  pool.connect = (...args) => {
+    const result = connect(...args);
+    if (!readScope().transaction || pool.listenerCount('release') === 0) return result;
+    return result?.then(connection => {
+      const listeners = pool.listeners('release') as ((error: undefined, connection: object) => void)[];
+      for (const listener of listeners) if (String(listener).includes('lastUsed')) listener(undefined, connection);
+      return connection;
+    });
+  };
+}
+
 /** Like `attachPool()`, but the pool refuses a Prisma client that is not attached itself. */
 export function attachPoolWithoutPrisma(resource: string, target: object): boolean {
   const pool = target as EventEmitter, isPg = 'totalCount' in target && typeof pool.listeners === 'function';
   if (isPg && !watchedPools.has(pool) && pool.listeners('error').some(isPrismaListener)) throw new UsageError(`attach(): ${BARE_POOL}`);
   if (!attachPool(resource, target)) return false;
-  if (isPg) refuseFurtherClients(pool);
+  if (!isPg || watchedPools.has(pool)) return true;
+  introduceBorrowed(pool as Parameters<typeof introduceBorrowed>[0]);
+  refuseFurtherClients(pool);
   return true;
 }
 

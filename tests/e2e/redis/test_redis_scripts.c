@@ -162,9 +162,9 @@ TEST(test_a_refused_statement_leaves_no_trace_of_its_source)
 
 TEST(test_the_list_is_read_as_people_save_it)
 {
-#define FILE_CASE(bytes, problem)        \
-    {                                    \
-        bytes, sizeof bytes - 1, problem \
+#define FILE_CASE(bytes, problem)             \
+    {                                         \
+        (bytes), sizeof(bytes) - 1, (problem) \
     }
     static const struct {
         const char *bytes;

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { beforeEach, test } from 'node:test';
 import { PrismaPg } from '@prisma/adapter-pg';
 import prisma7 from '@prisma/client';
+import postgres from '@prisma/orm-postgres/runtime';
 import { attach, outside } from 'assent';
 import knex from 'knex';
 import { sql } from 'kysely';
@@ -67,6 +68,18 @@ test("Prisma 7's batches of one tick stay in their transactions", async () => {
   };
   await Promise.all([thenFail(() => batch(1)), client.transaction(() => batch(2)), batch(3)]);
   assert.deepEqual(await readNotes(bankA), [2, 3]);
+});
+
+test('Prisma 8 works again after a branch has lost its connection', async () => {
+  const pool = attach('bank_a', makePool(bankA)), db = postgres({ contract, pg: pool });
+  const insert = id => db.orm.public.Note.create({ id });
+  await assert.rejects(client.transaction(async () => {
+    await insert(1);
+    await assert.rejects(pool.query('SELECT pg_terminate_backend(pg_backend_pid())'));
+    await insert(2);
+  }));
+  await client.transaction(() => insert(3));
+  assert.deepEqual(await readNotes(bankA), [3]);
 });
 
 test('a pool refuses Prisma 7 unless its client is attached, whichever comes first', async () => {
