@@ -120,9 +120,9 @@ func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stm
 const maxKeptStatements = 64
 
 // keep saves a handle's statement until the transaction ends, because each call prepares it for a new router. A COPY
-// of lib/pq can run only once.
+// of lib/pq can run only once, and a comment may precede it.
 func (c *Conn) keep(query string, stmt *sql.Stmt) bool {
-	if len(c.kept) == maxKeptStatements || len(query) >= len("COPY") && strings.EqualFold(query[:len("COPY")], "COPY") {
+	if len(c.kept) == maxKeptStatements || strings.Contains(strings.ToUpper(query), "COPY") {
 		return false
 	}
 	if c.kept == nil {

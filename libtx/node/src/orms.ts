@@ -1,4 +1,5 @@
 /** The ORMs that make their own pool: Knex, Sequelize and TypeORM. The types are structural, so that the package depends on none. */
+import { outside } from './ambient';
 import { UsageError } from './errors';
 import { attachSource } from './lending';
 import type { Dialect } from './sql';
@@ -61,7 +62,8 @@ export function attachKnex(resource: string, target: object): boolean {
   if (known && known.resource !== resource) {
     throw new UsageError(`attach(): Knex's pool is attached as ${known.resource} already, and cannot be ${resource} too`);
   }
-  const take = client.acquireConnection.bind(client), give = client.releaseConnection.bind(client);
+  const acquire = client.acquireConnection.bind(client), give = client.releaseConnection.bind(client);
+  const take = () => outside(acquire); // It passes the pool, which is attached too.
   const destroy = (raw: Raw) => {
     raw.end(() => {});
     return give(Object.assign(raw, { __knex__disposed: 'closed by Assent' })); // The pool drops a connection with this mark.

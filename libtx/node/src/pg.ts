@@ -49,7 +49,8 @@ const READ_ONLY_SQL_TRANSACTION = '25006';
 /** A cursor has a `state`, and the stream of a COPY has only Node's flags. */
 function readStreamState({ state, destroyed, readableEnded, writableEnded }: Submittable): 'open' | 'closing' | undefined {
   if (state === undefined && destroyed === undefined) return undefined;
-  return state === 'done' || destroyed || readableEnded || writableEnded ? 'closing' : 'open';
+  const isCopyTo = state === undefined && writableEnded === undefined; // Destroying it does not end the COPY.
+  return state === 'done' || (destroyed && !isCopyTo) || readableEnded || writableEnded ? 'closing' : 'open';
 }
 
 class PgLink extends Link {

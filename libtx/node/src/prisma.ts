@@ -71,10 +71,10 @@ export function attachPoolWithoutPrisma(resource: string, target: object): boole
 }
 
 function separateBatches(handler: object, shared: Batcher): void {
-  const batchers = new WeakMap<object, Batcher>();
+  const batchers = new WeakMap<object, Batcher>(), forOutside = new shared.constructor(shared.options);
   const get = () => {
     const { transaction } = readScope();
-    if (!transaction) return shared;
+    if (!transaction) return transaction === null ? forOutside : shared; // A strict resource tells these apart.
     if (!batchers.has(transaction)) batchers.set(transaction, new shared.constructor(shared.options));
     return batchers.get(transaction);
   };

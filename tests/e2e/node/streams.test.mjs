@@ -68,6 +68,14 @@ for (const bank of [bankA, bankM]) {
           throw mishap;
         }), mishap));
 
+      check('an abandoned COPY TO rolls back', 0, () =>
+        assert.rejects(transact(async c => {
+          const stream = c.query(copy.to('COPY (SELECT generate_series(1, 1000000)) TO STDOUT')).on('error', () => {});
+          await once(stream, 'readable');
+          stream.destroy();
+          await pool.query(add(ID, 1));
+        }), /Read it to its end first/));
+
       check('COPY takes part, and refuses other borrowers until its end', 1, async () => {
         const load = (c, rows) => pipeline(rows, c.query(copy.from('COPY accounts (id, balance) FROM STDIN')));
         await assert.rejects(transact(c => load(c, async function* () {

@@ -6,7 +6,7 @@ import { attach, outside } from 'assent';
 import { Queue } from 'bullmq';
 import { bankA, bankM, makeClient } from '../banks.mjs';
 import { createNotes, readNotes } from './notes.mjs';
-import { listOrms, makePool, openOrm } from './orms.mjs';
+import { listOrms, makePool, makePrisma7, openOrm } from './orms.mjs';
 import { allowScripts, connection, printScripts } from './queues.mjs';
 
 const client = makeClient();
@@ -25,6 +25,16 @@ for (const bank of [bankA, bankM]) {
     });
   }
 }
+
+test('Prisma 7 does not send a call without a transaction along with one from outside()', async () => {
+  await bankA.pool.query('DELETE FROM notes');
+  const db = attach('bank_a', makePrisma7(makePool(bankA)), { strict: true });
+  const insert = id => db.$transaction([db.note.create({ data: { id } })]);
+  await outside(() => insert(1));
+  const results = await Promise.allSettled([outside(() => insert(2)), insert(3)]);
+  assert.deepEqual(results.map(({ status }) => status), ['fulfilled', 'rejected']);
+  assert.deepEqual(await readNotes(bankA), [1, 2]);
+});
 
 test('BullMQ adds jobs only in a transaction or in outside()', async context => {
   allowScripts(await printScripts());
