@@ -18,7 +18,7 @@ enum trait {
     TRAIT_ORM = 512,           /* it sends each statement through an ORM, which borrows a connection for it */
     TRAIT_NOTES = 4096,        /* like TRAIT_BLIND, but it calls tx_conn_note_result() */
     TRAIT_COUNTS = 16384,      /* it has TX_RAISES_ERRORS, but not TX_ANNOUNCES */
-    TRAIT_VOUCHES = 32768, /* it has TXN_CHECKS_ERRORS */
+    TRAIT_VOUCHES = 32768,     /* it has TXN_CHECKS_ERRORS */
 };
 
 /* What a scenario gets: two programs that are not started yet, with the same banks. */
