@@ -20,8 +20,8 @@ const maxIdleRouters = 1024
 // An OpenOption is an option of Open.
 type OpenOption struct{ apply func(*handle) }
 
-// Strict makes a handle refuse all but plain reads, unless the context is from Client.Do or Outside. That also stops a
-// goroutine which is older than the transaction, and works for it without its context.
+// Strict makes a handle require a context from Client.Do or Outside, except for plain reads. Use it to catch a
+// forgotten context in goroutines that started before the transaction, such as a pool of workers.
 func Strict() OpenOption {
 	return OpenOption{func(h *handle) { h.isStrict = true }}
 }
@@ -177,8 +177,8 @@ func (r *router) reach(ctx context.Context, t *Tx) (_ target, err error) {
 	return plainConn{r.pooled}, err
 }
 
-// check prepares for the repetition that follows driver.ErrBadConn. database/sql makes its last attempt on a new
-// connection, but a new router would get just another stale one. Pings use those up, and repeat no write.
+// check removes the pool's dead connections after driver.ErrBadConn, by pinging them. database/sql retries the call on
+// a new router, which would otherwise take another dead connection from the pool.
 func (r *router) check(ctx context.Context, err error) error {
 	if r.pooled != nil && r.plainTx == nil && errors.Is(err, driver.ErrBadConn) {
 		_ = r.pooled.Close()
@@ -240,7 +240,7 @@ func (r *router) Ping(ctx context.Context) error {
 	return r.check(ctx, r.pooled.PingContext(ctx))
 }
 
-// IsValid ends the loan: database/sql calls it whenever it takes a connection back.
+// IsValid frees what the router has borrowed. database/sql calls it each time the program is done with the router.
 //
 // A router that has served a transaction is not lent again. Result.RowsAffected and Stmt.Close take its lock later, and
 // the next borrower would hold that lock while it waits for one of the transaction's rows.

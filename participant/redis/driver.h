@@ -219,7 +219,7 @@ void redis_make_token(char out[REDIS_TOKEN_SIZE]);
 struct redis_commands {
     struct redis_words words; /* in the form that prepare.lua takes */
     unsigned n;
-    struct buf digests; /* of the scripts whose source is among the words, each in REDIS_DIGEST_SIZE bytes */
+    struct buf digests; /* one for each source that `words` contains, in REDIS_DIGEST_SIZE bytes */
 };
 
 /* Appends the statement's commands. The statement PIPELINE has any number of commands as its values, each as

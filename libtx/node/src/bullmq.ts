@@ -1,8 +1,8 @@
 /**
  * Makes a Queue or FlowProducer of BullMQ 5 or 6 take part in the current transaction.
  *
- * Every command of a queue and of its jobs passes the client that the queue's connection hands out. We put a screen before that
- * client. In a transaction it diverts the scripts that add jobs, passes reads, and refuses whatever else it sees.
+ * A queue and its jobs send every command through one Redis client, which `Screen` wraps. In a transaction, it sends the scripts
+ * that add jobs to the agent, lets reads through, and refuses all other commands.
  */
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
