@@ -1,5 +1,5 @@
 /* settings: txcoordd's configuration, from its file and its command line. Only main.c reads it, and gives each
- * part what it needs. docs/configuration.md describes each setting.
+ * part what it needs. docs/reference/configuration.md describes each setting.
  */
 #ifndef ASSENT_SETTINGS_H
 #define ASSENT_SETTINGS_H

@@ -23,8 +23,8 @@
  * The journal also records which branches have committed, so that a repeated commit gets the same answer. (A
  * service that runs for years would write its state to a new file from time to time.)
  *
- * examples/order.c is an application that calls this service. docs/participant.md says what each callback must
- * do. */
+ * examples/order.c is an application that calls this service. docs/guide/participant.md says what each callback
+ * must do. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -99,7 +99,7 @@ static struct branch *find_branch(const char *name)
 
 /* Returns a free entry; if there is none, reuses that of the oldest committed branch. After that, the service
  * no longer recognizes a duplicate request of the old branch. A service with thousands of requests a day needs
- * a larger table and must forget by age, as docs/participant.md says. */
+ * a larger table and must forget by age, as docs/guide/participant.md says. */
 static struct branch *new_branch(const char *name)
 {
     static unsigned long count;

@@ -11,7 +11,7 @@
  * A branch is "active" from its first join until it is prepared or rolled back.
  *
  * What must be durable at each step (X/Open CAE Specification C193, chapter 2; Gray & Reuter, "Transaction
- * Processing", chapter 10; more in docs/participant.md):
+ * Processing", chapter 10; more in docs/guide/participant.md):
  *   before prepare returns TX_OK     all that commit and rollback need, under the branch's name
  *   before commit returns TX_OK      the effect, and the fact that this branch is committed
  *   before rollback returns TX_OK    the removal of everything that the branch did
@@ -155,7 +155,8 @@ TX_API void tx_participant_dispatch(tx_participant *p);
  * and after a restart while the branch is prepared. But only the service knows whether a branch is committed.
  * So do the work only if the service does not know the branch, or knows it as active. If it has prepared or
  * committed the branch, the request is a duplicate, and the service must refuse it. For this it must remember
- * committed branches for a day (as long as the coordinators' --retention); docs/participant.md explains why.
+ * committed branches for a day (as long as the coordinators' --retention); docs/guide/participant.md explains
+ * why.
  *
  * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was used before.
  * TX_EROLLBACK: the branch is over, or the service has lost an earlier request of it in a restart; do not do

@@ -1,5 +1,5 @@
 /* restore_point: leads all databases through one attempt at a restore point or a snapshot
- * (docs/restore-points.md).
+ * (docs/operations/restore-points.md).
  *
  *   check each database ─▶ pause commits ─▶ mark each log, or export each snapshot ─▶ resume commits ─▶ answer
  *

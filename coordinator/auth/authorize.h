@@ -1,7 +1,7 @@
 /* authorize: which roles may send which request, and which sessions a client may use.
  *
  * It has no state and does no I/O. The coordinator checks every request here before it acts on it.
- * wire_table.h gives the roles of each request, and docs/security.md repeats them for users. */
+ * wire_table.h gives the roles of each request, and docs/reference/security.md repeats them for users. */
 #ifndef ASSENT_AUTH_AUTHORIZE_H
 #define ASSENT_AUTH_AUTHORIZE_H
 

@@ -70,8 +70,8 @@ enum commit_branch_state {
     BRANCH_DONE,            /* the branch is finished, as decided or heuristically */
 };
 
-/* A branch commits only when all branches that come earlier in this order are finished (docs/architecture.md,
- * "Redis commits last"). Rollbacks do not wait. */
+/* A branch commits only when all branches that come earlier in this order are finished
+ * (docs/internals/architecture.md, "Redis commits last"). Rollbacks do not wait. */
 enum commit_order {
     ORDER_FIRST = RANK_WRITER,       /* databases and services are ordered by their enum branch_rank */
     ORDER_UNKNOWN = RANK_LOCKER + 1, /* an unregistered resource, which may or may not be Redis */

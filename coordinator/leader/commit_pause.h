@@ -1,6 +1,6 @@
 /* commit_pause: the leader briefly delays COMMIT decisions and staged records, so that the caller can take
  * snapshots or make restore points of the same moment in several databases. Votes, aborts and the finishing of
- * decided branches go on. docs/architecture.md explains why that is correct.
+ * decided branches go on. docs/internals/architecture.md explains why that is correct.
  *
  *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the caller visits every database
  *     ─▶ commit_pause_release() ─▶ PAUSE_CONFIRMED

@@ -1,5 +1,5 @@
 /* joins: admits services to their callers' transactions, and gives each join its branch numbers
- * (docs/architecture.md, "Calls to services").
+ * (docs/internals/architecture.md, "Calls to services").
  *
  * Joins are not logged. Instead, a leader takes a join term of its own from the ledger before it admits the
  * first one, and the branch numbers depend on that term (call_context.h). */

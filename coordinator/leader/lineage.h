@@ -1,5 +1,5 @@
-/* lineage: whether a resource's server has the commits that the group has finished there (docs/architecture.md,
- * "A server that lacks commits").
+/* lineage: whether a resource's server has the commits that the group has finished there
+ * (docs/internals/architecture.md, "A server that lacks commits").
  *
  * The record of a COMMIT is dropped when its branches are committed. An old primary or a restored copy may
  * still have such a branch prepared, and presumed abort would roll it back. So the ledger keeps a position for

@@ -1,5 +1,5 @@
-/* parallel_commit: staged transactions (docs/architecture.md, "Parallel commit"), and how they get a verdict if
- * their client says nothing.
+/* parallel_commit: staged transactions (docs/internals/architecture.md, "Parallel commit"), and how they get a
+ * verdict if their client says nothing.
  *
  * A staged transaction is committed as soon as all its branches are prepared. Until then it may still be
  * aborted. Its client is the first to know, and reports it. If the session ends, or the transaction's timeout

@@ -1,5 +1,5 @@
-/* primary: which server is a resource's primary, and so which agents get its work (docs/architecture.md, "The
- * right server").
+/* primary: which server is a resource's primary, and so which agents get its work
+ * (docs/internals/architecture.md, "The right server").
  *
  * An agent reports the server that it reaches, and waits for a verdict (standing.h). Services, and agents older
  * than 0.4.0, report none, and need no verdict. */

@@ -1,5 +1,5 @@
-/* recovery: decides what happens to the prepared branches that agents' scans discover (docs/architecture.md,
- * "Recovery"). */
+/* recovery: decides what happens to the prepared branches that agents' scans discover
+ * (docs/internals/architecture.md, "Recovery"). */
 #ifndef ASSENT_LEADER_RECOVERY_H
 #define ASSENT_LEADER_RECOVERY_H
 

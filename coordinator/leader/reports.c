@@ -139,7 +139,8 @@ static void end_hazard(struct leader *ld, const struct wire_report *r, enum heur
 }
 
 /* Handles a finished branch. If it ended against the decision, the outcome is heuristic. If an operator made
- * the decision, the outcome always counts as heuristic and stays visible (docs/architecture.md, "Recovery"). */
+ * the decision, the outcome always counts as heuristic and stays visible (docs/internals/architecture.md,
+ * "Recovery"). */
 static void take_finished(struct leader *ld, const struct known_agent *a, const struct wire_report *r,
                           enum verdict as)
 {

@@ -1,4 +1,4 @@
-/* routes: which of a resource's agents gets a task (docs/architecture.md, "Several agents"). */
+/* routes: which of a resource's agents gets a task (docs/internals/architecture.md, "Several agents"). */
 #ifndef ASSENT_LEADER_ROUTES_H
 #define ASSENT_LEADER_ROUTES_H
 

@@ -5,11 +5,11 @@
  * A decision is a write-once register: the first RECORD_DECIDE of a transaction wins, and every later one
  * returns the first. Before that, the register may say STAGED, which is no decision yet: the transaction is
  * committed as soon as all its branches are prepared. So that record stays until a decision replaces it, even
- * if the session ends or the client acknowledges it (docs/architecture.md, "Parallel commit").
+ * if the session ends or the client acknowledges it (docs/internals/architecture.md, "Parallel commit").
  *
  * The record of a decision is removed when every branch is finished (RECORD_END), the client has acknowledged
  * it, and no heuristic outcome waits for an operator. So the ledger's size depends on what is in flight, not
- * on history (docs/architecture.md, "A decision is a write-once register in the log").
+ * on history (docs/internals/architecture.md, "A decision is a write-once register in the log").
  *
  * Only `leader` changes the ledger; everybody else reads it.
  */
@@ -140,7 +140,7 @@ enum ledger_status {
     STATUS_LOST,
 };
 
-/* Returns what must happen to a prepared branch that a scan has discovered (docs/architecture.md,
+/* Returns what must happen to a prepared branch that a scan has discovered (docs/internals/architecture.md,
  * "Recovery"). */
 enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id);
 /* ◆ Returns whether the decision is a COMMIT that lacks this branch, such as that of a duplicate request to a

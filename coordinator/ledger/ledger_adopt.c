@@ -18,8 +18,8 @@ enum { RESTORE_PER_MS_BITS = 12 };
  *
  * Such a restore begins a new timeline in PostgreSQL. An agent then trusts evidence only if its LSN is before
  * the fork, and the evidence of a branch that recovery discovered has none. But a branch with a COMMIT in this
- * ledger was prepared before the point (docs/architecture.md). So its evidence gets the lowest LSN. The agent
- * still checks the server, the timeline's ancestry and the xid's status.
+ * ledger was prepared before the point (docs/internals/architecture.md). So its evidence gets the lowest LSN.
+ * The agent still checks the server, the timeline's ancestry and the xid's status.
  */
 
 /* If the branch's evidence lacks an LSN, builds new evidence with the lowest LSN in `text`, and returns

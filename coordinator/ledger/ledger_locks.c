@@ -1,5 +1,5 @@
 /* ledger_locks: grants, queues, breaks and releases named locks, and detects deadlocks among their waiters
- * (docs/architecture.md, "Locks").
+ * (docs/internals/architecture.md, "Locks").
  *
  * There is no record type for releasing a lock. A locker with a decision ends when all its branches are
  * finished. Any other locker ends when it can no longer commit: its client has acknowledged its number, or its

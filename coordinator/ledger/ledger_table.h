@@ -142,8 +142,8 @@ bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence)
  * is in the lost log. */
 bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e);
 
-/* These say whether a record or a session can be removed without changing any answer (docs/architecture.md,
- * "A decision is a write-once register in the log"). */
+/* These say whether a record or a session can be removed without changing any answer
+ * (docs/internals/architecture.md, "A decision is a write-once register in the log"). */
 bool ledger_decision_may_go(const struct decision_entry *e);
 bool ledger_session_may_go(const struct session_entry *s);
 /* Removes those of the session's records that are no longer needed, and then possibly the session. Call it

@@ -176,7 +176,8 @@ static void warn_new_group(const struct replog *r, const char *data_dir)
              "group=%016" PRIx64
              " data_dir=%s text=\"the data directory was empty, so a new group begins here. "
              "If this coordinator has run before, its data is lost or its disk is not mounted: stop it, and "
-             "mount the disk or restore a txadmin backup (backup.md), never an old copy of the directory\"",
+             "mount the disk or restore a txadmin backup (operations/backup.md), never an old copy of the "
+             "directory\"",
              r->identity.group, data_dir);
 }
 

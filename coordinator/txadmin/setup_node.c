@@ -91,7 +91,7 @@ static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
     if (*value != '\0' || setup_has_file(s, "keys"))
         return err_set(e, TX_EREFUSED,
                        "%s was configured by hand, so setup leaves it alone. To add a database, see "
-                       "databases.md in the manual",
+                       "operations/resources.md in the manual",
                        s->directory);
     return TX_OK;
 }
@@ -104,9 +104,10 @@ static int refuse_lost_key(const struct setup *s, const char *settings, const ch
 
     if (rc != TX_OK || *identity != '\0' || !setup_has_file(s, "keys") || setup_has_file(s, key))
         return rc;
-    return err_set(e, TX_EREFUSED,
-                   "%s/%s is missing. Restore it, or see \"After a purge\" in install.md in the manual",
-                   s->directory, key);
+    return err_set(
+        e, TX_EREFUSED,
+        "%s/%s is missing. Restore it, or see \"After a purge\" in operations/install.md in the manual",
+        s->directory, key);
 }
 
 int setup_open_node(struct setup *s, struct tx_error *e)

@@ -94,7 +94,7 @@ static const struct command commands[] = {
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
     {"backup", "FILE", 1, 1, "previous salvage ", "save the group's state to a file", cmd_backup,
      "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
-     "the backup are missing then, so read the manual's backup.md before you restore.\n"
+     "the backup are missing then, so read the manual's operations/backup.md before you restore.\n"
      "It needs a leader, and refuses to replace a newer backup or one of another group.\n"
      "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
     {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
@@ -106,7 +106,7 @@ static const struct command commands[] = {
      "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
      "With --dir=-, the new point's two files go to standard output as a tar archive.\n"
      "After setup --directory DIR, the default of --dir is DIR/restore-points.\n"
-     "Redis is always left out. The manual's restore-points.md describes the restore."},
+     "Redis is always left out. The manual's operations/restore-points.md describes the restore."},
     {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
      "read or dump all PostgreSQL databases as of one moment", cmd_snapshot,
      "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"

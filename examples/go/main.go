@@ -2,7 +2,7 @@
 //
 //	go run . 'host=… dbname=…' 'user@tcp(host:port)/database'
 //
-// Copy it into a module of your own, as docs/go.md describes. It needs the key, daemons and tables that mariadb.c lists,
+// Copy it into a module of your own, as docs/guide/go.md describes. It needs the key, daemons and tables that mariadb.c lists,
 // with the resources bank_a and bank_m. Expected output:
 //
 //	committed: moved 10

@@ -1,4 +1,4 @@
-# Scrapes one Assent group and loads its alert rules. See docs/monitoring.md.
+# Scrapes one Assent group and loads its alert rules. See docs/operations/monitoring.md.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s

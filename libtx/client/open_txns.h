@@ -1,6 +1,6 @@
 /* open_txns: a client's open transactions. The session's background thread reports their names in heartbeats.
- * For deadlock detection (docs/deadlocks.md) it also reports the old ones, and marks those that the leader
- * names as victims.
+ * For deadlock detection (docs/guide/deadlocks.md) it also reports the old ones, and marks those that the
+ * leader names as victims.
  *
  * ◆ The leader only nominates a victim. The client sets `victim` under a mutex, and commit and rollback
  * take that mutex first. So either txn_commit() sees `victim` and rolls back, or the request is ignored. This

@@ -1,6 +1,6 @@
 /* commit_order: the order in which a transaction's branches end, so that a lock in one database protects the
- * writes in another (docs/architecture.md, "The order of commits"). Also PHASE_YIELD, in which the client lets
- * agents commit first. */
+ * writes in another (docs/internals/architecture.md, "The order of commits"). Also PHASE_YIELD, in which the
+ * client lets agents commit first. */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_ORDER_H
 #define ASSENT_LIBTX_TXN_COMMIT_ORDER_H
 

@@ -1,7 +1,7 @@
 /* parallel_commit: the coordinator logs the transaction as staged while its branches prepare.
  * A transaction that is staged and has all branches prepared is committed. So the log's forced write overlaps
  * with those of the databases. Recovery can draw the same conclusion later from the log and the databases
- * (docs/architecture.md, "Parallel commit").
+ * (docs/internals/architecture.md, "Parallel commit").
  *
  * Two rules follow:
  * - A lost vote does not mean "no". Recovery may find the branch prepared and decide to commit. So the

@@ -1,5 +1,5 @@
 /* recovery: scans a resource for prepared branches, and asks the coordinator about those that should have
- * been finished by now (docs/architecture.md, "Recovery").
+ * been finished by now (docs/internals/architecture.md, "Recovery").
  *
  * A scan reads one page at a time, so that memory does not grow with the number of branches in doubt. It reads
  * the next page when the coordinator has received the reports about the one before, and the agent has finished

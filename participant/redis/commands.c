@@ -238,7 +238,7 @@ static int redis_put_command(struct redis_commands *to, const struct redis_setti
         return err_set(
             e, TX_EREFUSED,
             "\"%.40s\" is not possible in a transaction, which only collects the write commands listed "
-            "in docs/redis.md; send it on a connection of your own",
+            "in docs/guide/jobs.md; send it on a connection of your own",
             s->text);
     rc = redis_check_arity(c, s->n_values, e);
     if (rc != TX_OK)

@@ -31,7 +31,7 @@ static const struct rm_remedy redis_remedies[] = {
                           ". Then add assume_durable=yes (txadmin resource alter)"},
     {"CONFIG SET",
      "the server needs " REDIS_DURABLE_SETTINGS ". Use CONFIG SET for each, and then CONFIG REWRITE"},
-    {"ACL", "run txadmin setup for this resource, or give the user the ACL rules in redis.md"},
+    {"ACL", "run txadmin setup for this resource, or give the user the ACL rules in docs/operations/redis.md"},
     {"password", "put the user's password into the agent's password_file. If the server has restarted, check "
                  "that it still has the user: ACL SETUSER lasts only with ACL SAVE or CONFIG REWRITE"},
     {"connect", "start the server, or correct the settings (txadmin resource alter)"},

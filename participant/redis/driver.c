@@ -41,7 +41,7 @@ static void redis_close(struct rm *handle, void (*closed)(void *arg), void *arg)
 
 const struct rm_ops rm_redis_ops = {
     .kind = "redis",
-    .by_hand = "docs/redis.md",
+    .by_hand = "docs/operations/redis.md",
     .open = redis_open,
     .close = redis_close,
     .resume = redis_resume,

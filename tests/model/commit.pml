@@ -1,4 +1,4 @@
-/* The commit protocol of docs/architecture.md: one transaction of one session, its branches, and everything that can
+/* The commit protocol of docs/internals/architecture.md: one transaction of one session, its branches, and everything that can
  * happen to it. README.md says what is left out and why; `check` runs every configuration.
  *
  *   -DN=2|3       branches

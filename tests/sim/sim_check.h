@@ -1,5 +1,5 @@
-/* sim_check: checks the guarantees (docs/guarantees.md) whenever a branch changes in its resource, an application
- * gets an answer, a record is applied, or a leader hands out work.
+/* sim_check: checks the guarantees (docs/reference/guarantees.md) whenever a branch changes in its resource, an
+ * application gets an answer, a record is applied, or a leader hands out work.
  */
 #ifndef ASSENT_SIM_CHECK_H
 #define ASSENT_SIM_CHECK_H

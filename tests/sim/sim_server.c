@@ -533,7 +533,7 @@ void server_drop(struct server_request *r)
 }
 
 /* A staged branch is missing on a wrong server. If the leader cannot know that the server is wrong, that may
- * split the transaction (docs/guarantees.md), so such a host gives no answer. */
+ * split the transaction (docs/reference/guarantees.md), so such a host gives no answer. */
 static void send_to_host(struct server_request *r)
 {
     if (r->op == SERVER_LIST) {

@@ -1,6 +1,6 @@
-/* soak_verdict: checks the guarantees (docs/guarantees.md) at the end of a soak run, when everything is up
- * again. It compares the clients' own records, the receipts in the banks and the coordinators' answers. See
- * soak.h.
+/* soak_verdict: checks the guarantees (docs/reference/guarantees.md) at the end of a soak run, when everything
+ * is up again. It compares the clients' own records, the receipts in the banks and the coordinators' answers.
+ * See soak.h.
  */
 #include <cjson/cJSON.h>
 #include <signal.h>

@@ -61,7 +61,7 @@ run-memcheck: all $(MEMCHECKED) $(B)/tests/e2e/test_orderly
 	for t in $(MEMCHECKED); do check $$t $(VALGRIND) $$t; done; \
 	check $(B)/tests/e2e/test_orderly env ASSENT_UNDER="$(VALGRIND)" $(B)/tests/e2e/test_orderly
 
-# Branch coverage of the protocol's core by the unit tests and the simulator: see docs/contributing.md.
+# Branch coverage of the protocol's core by the unit tests and the simulator: see docs/internals/contributing.md.
 PURE := coordinator/leader/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/branch.c \
         $(filter-out %/backup.c,$(wildcard coordinator/ledger/*.c)) \
         $(wildcard libtx/shared/protocol/*.c libtx/shared/net/handshake*.c libtx/shared/db/postgresql.c)
@@ -98,7 +98,7 @@ model:
 model-full:
 	@tests/tools/install-deps model && MODEL_SECONDS=3600 MODEL_MEMORY_MB=12000 tests/model/check --full
 
-# Runs the main correctness checks and prints one result per line: see docs/guarantees.md.
+# Runs the main correctness checks and prints one result per line: see docs/reference/guarantees.md.
 proof: deps
 	@tests/tools/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
 	@tests/tools/prove

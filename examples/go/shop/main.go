@@ -4,8 +4,8 @@
 //	DATABASE_URL=postgres://… REDIS_URL=redis://… LISTEN=localhost:8080 go run .
 //	curl -d item=teapot localhost:8080/orders
 //
-// Copy it into a module of your own, as docs/go.md describes. It needs the resources bank_a and jobs, and an agent that
-// allows asynq's scripts; see docs/go-queues.md.
+// Copy it into a module of your own, as docs/guide/go.md describes. It needs the resources bank_a and jobs, and an agent that
+// allows asynq's scripts; see docs/guide/go-queues.md.
 package main
 
 import (

@@ -1,4 +1,4 @@
-# The manual for this chart is docs/kubernetes.md. No value is a secret: keys and passwords come from existing Secrets.
+# The manual for this chart is docs/operations/kubernetes.md. No value is a secret: keys and passwords come from existing Secrets.
 
 # For a parent chart's "condition: assent.enabled". It has no default, which would override the parent's tags.
 # enabled: true
@@ -35,7 +35,7 @@ coordinators:
   spread:
     nodes: preferred
     zones: preferred
-  # Further settings of txcoordd; see docs/configuration.md.
+  # Further settings of txcoordd; see docs/reference/configuration.md.
   settings:
     election: 1s
   env: [] # further variables, as in a container's "env"

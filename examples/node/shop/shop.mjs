@@ -1,6 +1,6 @@
 // A shop that charges an account in one database, stores the order in another, and queues the receipt: all three, or none.
 //
-// It needs the daemons, keys and tables of docs/tutorial.md, the Redis resource `jobs` (docs/node-queues.md), and in bank_b:
+// It needs the daemons, keys and tables of docs/operations/tutorial.md, the Redis resource `jobs` (docs/guide/node-queues.md), and in bank_b:
 //
 //     CREATE TABLE orders (id serial PRIMARY KEY, item text NOT NULL, price integer NOT NULL);
 //

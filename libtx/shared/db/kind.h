@@ -41,7 +41,8 @@ struct resource_kind {
     const struct mariadb_dialect *dialect; /* NULL unless the server speaks MariaDB's protocol */
     enum kind_errors errors;
 
-    /* Its branches commit after all others of their transaction (docs/architecture.md, "Redis commits last").
+    /* Its branches commit after all others of their transaction (docs/internals/architecture.md, "Redis commits
+     * last").
      */
     bool commits_last;
     bool has_snapshots, has_restore_points;

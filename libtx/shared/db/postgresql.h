@@ -148,8 +148,8 @@ enum pg_xact pg_xact_read(const char *sqlstate, const char *status);
 enum pg_xact pg_xact_one_phase_outcome(enum pg_xact status, const char *then, const char *now);
 
 /* A text that identifies the backend that works in a branch of a staged transaction
- * (docs/architecture.md, "Parallel commit"). Before an agent can resolve such a branch, it must end this
- * backend, because the backend may still prepare the branch.
+ * (docs/internals/architecture.md, "Parallel commit"). Before an agent can resolve such a branch, it must end
+ * this backend, because the backend may still prepare the branch.
  *
  * A pid alone is not enough, because the system reuses pids. So the text also contains the backend's start time
  * in microseconds. The server itself creates and compares the text, with the same expression. The time is a

@@ -1,5 +1,5 @@
-/* call_context: the text that lets a service join its caller's transaction (docs/architecture.md, "Calls to
- * services"). The caller signs it, and the leader verifies it.
+/* call_context: the text that lets a service join its caller's transaction (docs/internals/architecture.md,
+ * "Calls to services"). The caller signs it, and the leader verifies it.
  *
  *   assent-call1:<transaction>:<signer>:<call>:<term>:<expires, ms>:<service>:<signature>
  */

@@ -44,7 +44,7 @@ enum {
 #define TEXT_UNKNOWN_COMMAND "verb that this coordinator knows" /* the end of a longer text */
 
 /* VERDICT_STAGED is not a decision yet. It is used in parallel commit, where a transaction is committed as soon
- * as it is staged and all its branches are prepared (docs/architecture.md, "Parallel commit"). */
+ * as it is staged and all its branches are prepared (docs/internals/architecture.md, "Parallel commit"). */
 enum verdict { VERDICT_NONE, VERDICT_COMMIT, VERDICT_ABORT, VERDICT_STAGED };
 
 /* Who proposed the decision in the log. */
@@ -63,7 +63,7 @@ enum branch_kind { BRANCH_DIRECT, BRANCH_REMOTE };
  * XA_HEURRB, XA_HEURHAZ). */
 enum heuristic { HEURISTIC_NONE, HEURISTIC_COMMIT, HEURISTIC_ROLLBACK, HEURISTIC_HAZARD };
 
-/* A branch commits after those of a lower rank (docs/architecture.md, "The order of commits"). */
+/* A branch commits after those of a lower rank (docs/internals/architecture.md, "The order of commits"). */
 enum branch_rank {
     RANK_WRITER,
     RANK_MARKED, /* the application has passed it to txn_commit_last() */

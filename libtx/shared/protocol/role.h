@@ -1,4 +1,4 @@
-/* role: the roles of a key, as a bit mask. docs/security.md lists what each role may do. */
+/* role: the roles of a key, as a bit mask. docs/reference/security.md lists what each role may do. */
 #ifndef ASSENT_PROTOCOL_ROLE_H
 #define ASSENT_PROTOCOL_ROLE_H
 

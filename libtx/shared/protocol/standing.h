@@ -1,5 +1,5 @@
 /* standing: which server an agent reaches for a resource, and what the leader allows it to do there
- * (docs/architecture.md, "The right server"). Pure. */
+ * (docs/internals/architecture.md, "The right server"). Pure. */
 #ifndef ASSENT_PROTOCOL_STANDING_H
 #define ASSENT_PROTOCOL_STANDING_H
 

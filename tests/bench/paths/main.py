@@ -26,7 +26,7 @@ def parse_options() -> argparse.Namespace:
                                      epilog="The paths are: " + ", ".join(sorted(path.name for path in PATHS)))
     extent = parser.add_mutually_exclusive_group()
     extent.add_argument("--paths", type=select_paths, default=PATHS, help="only these, such as node,go.pgx")
-    extent.add_argument("--publish", action="store_true", help="also update the README and docs/speed.md")
+    extent.add_argument("--publish", action="store_true", help="also update the README and the manual")
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--rounds", type=int, default=5, help="each runs every path and baseline (default: 5)")
     length.add_argument("--short", action="store_true", help="one round, and hardly any warm-up for Bitronix")
@@ -47,9 +47,9 @@ def replace_table(page: str, name: str, table: str) -> None:
 
 def publish(report: Report) -> None:
     replace_table("README.md", "summary", report.tabulate_summary())
-    replace_table("docs/speed.md", "paths", report.tabulate_paths())
-    replace_table("docs/speed.md", "delays", report.tabulate_delays())
-    shutil.copyfile(PICTURE, "docs/bench.svg")
+    replace_table("docs/reference/speed.md", "paths", report.tabulate_paths())
+    replace_table("docs/reference/speed.md", "delays", report.tabulate_delays())
+    shutil.copyfile(PICTURE, "docs/reference/bench.svg")
     shutil.copyfile(RESULTS, "tests/bench/bench.json")
 
 

@@ -205,8 +205,8 @@ SUITE(.set_up = begin_work);
 
 TEST(test_add_and_rotate_a_key)
 {
-    follow("docs/keys.md", "## Add a key", 1);
-    follow("docs/keys.md", "## Rotate a key", 1);
+    follow("docs/operations/keys.md", "## Add a key", 1);
+    follow("docs/operations/keys.md", "## Rotate a key", 1);
     assert_int_equal(open_as("billing"), TX_EDENIED);
     assert_int_equal(open_as("billing-2"), TX_OK);
     end_work();
@@ -219,7 +219,7 @@ TEST(test_rotate_node_by_node)
     static const unsigned order[] = {2, 3, 1};
 
     for (size_t i = 0; i < NODES; i++) {
-        follow("docs/keys.md", "## Rotate a coordinator's key", order[i]);
+        follow("docs/operations/keys.md", "## Rotate a coordinator's key", order[i]);
         assert_at_work();
     }
     end_work();
@@ -285,7 +285,7 @@ TEST(test_the_last_operators_key_is_lost)
     char path[WORLD_PATH_SIZE];
 
     for (unsigned id = 1; id <= NODES; id++) {
-        follow("docs/keys.md", "## Replace a lost operator key", id);
+        follow("docs/operations/keys.md", "## Replace a lost operator key", id);
         kit_await_admin(&kit, WORLD_ARGS("key", "list", "--identity", world_identity(kit.world, "ops2", path)),
                         0, "ops2");
         assert_int_equal(unlink(path), 0); /* loses the new key for the next round */
@@ -314,7 +314,7 @@ TEST(test_who_has_not_heard_of_a_key)
 
 TEST(test_restart_one_after_the_other)
 {
-    follow("docs/groups.md", "## Restart the nodes", 1);
+    follow("docs/operations/groups.md", "## Restart the nodes", 1);
     end_work();
 }
 
@@ -322,7 +322,7 @@ static void restore_group(void)
 {
     for (unsigned id = 1; id <= NODES; id++)
         world_process_kill(kit.node[id]);
-    follow("docs/backup.md", "Start one node from the backup", 1);
+    follow("docs/operations/backup.md", "Start one node from the backup", 1);
     for (unsigned id = 2; id <= NODES; id++) {
         world_node_wipe(kit.world, id);
         world_node_add(kit.world, kit.node[id], id);
@@ -352,7 +352,7 @@ TEST(test_nodes_move)
 /* All nodes lose their data. */
 TEST(test_restore_from_a_backup)
 {
-    follow("docs/backup.md", "## Take a backup", 1);
+    follow("docs/operations/backup.md", "## Take a backup", 1);
     assert_at_work();
     restore_group();
 }
@@ -375,7 +375,7 @@ TEST(test_a_node_has_lost_its_data)
 {
     world_process_kill(kit.node[2]);
     world_node_wipe(kit.world, 2);
-    follow("docs/groups.md", "## Rejoin a node that lost its data", 1);
+    follow("docs/operations/groups.md", "## Rejoin a node that lost its data", 1);
     await_all();
     end_work();
 }
@@ -385,7 +385,7 @@ TEST(test_a_node_is_dead_for_good)
     world_process_kill(kit.node[2]);
     kit_new_node(&kit, 4, true);
     world_process_start(kit.node[4], NULL);
-    follow("docs/groups.md", "## Replace a dead node", 1);
+    follow("docs/operations/groups.md", "## Replace a dead node", 1);
     await_all();
     end_work();
 }

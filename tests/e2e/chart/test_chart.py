@@ -193,7 +193,7 @@ def test_the_package_has_the_chart_and_no_stray_file(tmp_path):
     with tarfile.open(next(tmp_path.glob("*.tgz"))) as package:
         assert set(package.getnames()) == {str(f.relative_to(CHART.parent))
                                            for f in CHART.rglob("*") if f.is_file()}
-        assert b"docs/kubernetes.md" in package.extractfile("assent/README.md").read()
+        assert b"docs/operations/kubernetes.md" in package.extractfile("assent/README.md").read()
 
 
 def test_empty_lists_of_peers_admit_nobody():

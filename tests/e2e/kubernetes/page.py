@@ -1,4 +1,4 @@
-"""Runs the commands of docs/kubernetes.md as they are printed."""
+"""Runs the commands of docs/operations/kubernetes.md as they are printed."""
 
 import os
 import pathlib
@@ -12,7 +12,7 @@ class Page:
     def __init__(self, **variables):
         self.variables = variables
         self.unused = {}  # the blocks that have not run, by heading and number
-        text = pathlib.Path("docs/kubernetes.md").read_text()
+        text = pathlib.Path("docs/operations/kubernetes.md").read_text()
         heading, number = "", 0
         for match in re.finditer(r"^## ([^\n]+)|^```sh\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
             heading, number = (match[1], 0) if match[1] else (heading, number + 1)

@@ -1,4 +1,4 @@
-// wrapFetch(), and the code of docs/node-services.md.
+// wrapFetch(), and the code of docs/guide/node-services.md.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { attach, outside, retry, UsageError, wrapFetch } from 'assent';
@@ -67,7 +67,7 @@ test('an unawaited request forbids the commit, and a late one is not sent', asyn
 });
 
 test('the blocks of the manual move 10 each', async () => {
-  const [service, ...callers] = readBlocks('docs/node-services.md'), app = makeApp();
+  const [service, ...callers] = readBlocks('docs/guide/node-services.md'), app = makeApp();
   const given = { app, client, pgPool: pool, mysqlPool: attach('bank_m', bankM.makePool()), stockUrl: await listen(app) };
   await runBlock(service.code, given);
   for (const { code } of callers) await assertChange([bankA, bankM], 1, [-10, 10], () => runBlock(code, given));

@@ -1,4 +1,4 @@
-// The example and each `js run` block of docs/node.md must move 10 from bank_a to bank_m.
+// The example and each `js run` block of docs/guide/node.md must move 10 from bank_a to bank_m.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
@@ -23,7 +23,7 @@ const given = {
   },
 };
 
-for (const { code, heading } of readBlocks('docs/node.md')) {
+for (const { code, heading } of readBlocks('docs/guide/node.md')) {
   test(`the block under "${heading}"`, () => assertTransfer(() => runBlock(code, given)));
 }
 

@@ -1,5 +1,5 @@
-/* test_pg_facts: the behavior of PostgreSQL that Assent relies on (docs/databases.md), in plain SQL. If a new
- * server version behaves differently, the failing test names the assumption that no longer holds.
+/* test_pg_facts: the behavior of PostgreSQL that Assent relies on (docs/operations/postgresql.md), in plain
+ * SQL. If a new server version behaves differently, the failing test names the assumption that no longer holds.
  */
 #include <stdio.h>
 #include <stdlib.h>

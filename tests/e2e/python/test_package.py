@@ -14,7 +14,7 @@ from banks import BUILD, MOVED, ROOT, ask_stock, balances, python, run
 
 MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
-BLOCKS = {f"{page}-{number}": block for page in ("README.md", "docs/python.md") for number, block
+BLOCKS = {f"{page}-{number}": block for page in ("README.md", "docs/guide/python.md") for number, block
           in enumerate(re.findall(r"^```python run\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S), 1)
           if '"jobs"' not in block}  # test_redis_queues.py runs those
 
@@ -75,4 +75,4 @@ def test_the_manuals_figures_are_the_measured_ones(monkeypatch):
     report = Report(PATHS, json.loads((ROOT / "tests/bench/bench.json").read_text()))
     assert report.tabulate_summary() in (ROOT / "README.md").read_text()
     for table in report.tabulate_paths(), report.tabulate_delays():
-        assert table in (ROOT / "docs/speed.md").read_text()
+        assert table in (ROOT / "docs/reference/speed.md").read_text()

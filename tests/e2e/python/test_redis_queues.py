@@ -31,7 +31,7 @@ from web import running
 
 site = django_site.site
 HERE = pathlib.Path(__file__).parent
-BLOCKS = {f"{page.name}-{number}": block for page in sorted(ROOT.glob("docs/*.md")) for number, block
+BLOCKS = {f"{page.name}-{number}": block for page in sorted(ROOT.glob("docs/*/*.md")) for number, block
           in enumerate(re.findall(r"^```python run\n(.*?)^```", page.read_text(), re.M | re.S), 1)
           if '"jobs"' in block}
 KILLED = """

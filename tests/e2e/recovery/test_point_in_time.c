@@ -1,6 +1,6 @@
 /* test_point_in_time: takes restore points under load, and restores the databases and the ledger to each of
- * them, as docs/restore-points.md describes. PostgreSQL recovers from its WAL archive, MariaDB or MySQL from
- * its binary log, with the commands that the page prints. */
+ * them, as docs/operations/restore-points.md describes. PostgreSQL recovers from its WAL archive, MariaDB or
+ * MySQL from its binary log, with the commands that the page prints. */
 #include <unistd.h>
 
 #include "tests/lib/manual.h"
@@ -100,10 +100,12 @@ static void follow(const char *heading, struct world_server *s, const char *gtid
     snprintf(logs, sizeof logs, "%s/mysql-logs", dir);
     snprintf(owner, sizeof owner, "%u", geteuid() == 0 ? kit.world->server_uid : geteuid());
     snprintf(port, sizeof port, "%u", world_port(kit.world));
-    manual_follow(
-        &(struct manual){
-            .world = kit.world, .page = "docs/restore-points.md", .words = words, .act = act, .arg = s},
-        heading);
+    manual_follow(&(struct manual){.world = kit.world,
+                                   .page = "docs/operations/restore-points.md",
+                                   .words = words,
+                                   .act = act,
+                                   .arg = s},
+                  heading);
 }
 
 /* The same for MySQL. */
@@ -129,10 +131,12 @@ static void follow_mysql(const char *heading, struct world_server *s, const char
     snprintf(binlog, sizeof binlog, "%s/binlog", kit.bank[1]->data);
     if (access(backup, F_OK) != 0)
         world_server_directory(kit.world, backup);
-    manual_follow(
-        &(struct manual){
-            .world = kit.world, .page = "docs/restore-points.md", .words = words, .act = act, .arg = s},
-        heading);
+    manual_follow(&(struct manual){.world = kit.world,
+                                   .page = "docs/operations/restore-points.md",
+                                   .words = words,
+                                   .act = act,
+                                   .arg = s},
+                  heading);
 }
 
 /* Backups */

@@ -1,5 +1,6 @@
 /* test_survivor: two of three nodes are lost, and the third has restarted. The tests run in order: they follow
- * docs/backup.md from the last good backup to a restored group of three. No step may destroy that backup. */
+ * docs/operations/backup.md from the last good backup to a restored group of three. No step may destroy that
+ * backup. */
 #include <stdio.h>
 #include <string.h>
 
@@ -55,7 +56,8 @@ static void follow(const char *heading, const char *backup)
                                           "tcp://10.0.0.3:7401", world_node_address(kit.world, SURVIVOR));
 
     manual_follow(
-        &(struct manual){.world = kit.world, .page = "docs/backup.md", .words = words, .act = run_systemctl},
+        &(struct manual){
+            .world = kit.world, .page = "docs/operations/backup.md", .words = words, .act = run_systemctl},
         heading);
 }
 

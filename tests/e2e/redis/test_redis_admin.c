@@ -157,7 +157,7 @@ TEST(test_missing_rights)
 TEST(test_the_acl_rules_of_the_manual_suffice)
 {
     char path[WORLD_PATH_SIZE], line[WORLD_LINE_SIZE], rules[256] = "";
-    FILE *page = fopen(world_program(kit.world, "../../docs/redis.md", path), "re");
+    FILE *page = fopen(world_program(kit.world, "../../docs/operations/redis.md", path), "re");
 
     assert_non_null(page);
     while (rules[0] == '\0' && fgets(line, sizeof line, page) != NULL)

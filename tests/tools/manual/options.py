@@ -362,12 +362,12 @@ def markdown_table(heading: str, language: str, name_of: Callable[[Option], str]
         yield f"| `{name_of(option)}` | {meaning} | {option.describe_default(language)} |"
 
 
-@region("docs/python.md")
+@region("docs/guide/python.md")
 def markdown() -> Iterator[str]:
     return markdown_table("argument", "python", lambda option: option.name)
 
 
-@region("docs/java.md")
+@region("docs/guide/java.md")
 def java_markdown() -> Iterator[str]:
     return markdown_table("option", "java", lambda option: option.java_name)
 

@@ -1,5 +1,5 @@
-/* test_ledger_staged: staged records (docs/architecture.md, "Parallel commit"). The application may already
- * have got TX_OK, so only the client, an operator or an inspection can abort a staged transaction. */
+/* test_ledger_staged: staged records (docs/internals/architecture.md, "Parallel commit"). The application may
+ * already have got TX_OK, so only the client, an operator or an inspection can abort a staged transaction. */
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_situation.h"
 

@@ -186,7 +186,7 @@ static bool lists(const char *cell, const char *word)
 static unsigned documented_roles(enum wire_type type, bool *is_owned)
 {
     char name[32], line[1024], requests[256], roles[64], condition[512];
-    FILE *manual = fopen("docs/security.md", "r");
+    FILE *manual = fopen("docs/reference/security.md", "r");
     unsigned found = 0;
 
     assert_non_null(manual);
@@ -218,7 +218,7 @@ TEST(test_the_manual_has_every_request)
         enum wire_type type = senders[i].message.type;
 
         if (documented_roles(type, &is_owned) != (senders[i].to_coordinator | senders[i].to_agent))
-            fail_msg("docs/security.md has other roles for %s", wire_type_name(type));
+            fail_msg("docs/reference/security.md has other roles for %s", wire_type_name(type));
     }
     EACH_CASE(c)
     {

@@ -40,11 +40,11 @@ func TestManualShowsTestedCode(t *testing.T) {
 	read := func(path string) string { return string(must(os.ReadFile(os.Getenv("ASSENT_ROOT") + "/" + path))) }
 	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	tested := squeeze(read("examples/go/main.go") + read("libtx/go/internal/tests/manual_test.go"))
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("docs/go.md"), -1)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("docs/guide/go.md"), -1)
 	equal(t, len(blocks) > 0, true)
 	for _, block := range blocks {
 		if !strings.Contains(tested, squeeze(block[1])) {
-			t.Errorf("no test runs this code of docs/go.md:\n%s", block[1])
+			t.Errorf("no test runs this code of docs/guide/go.md:\n%s", block[1])
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// BullMQ's queues in a transaction, and the code of docs/node-queues.md.
+// BullMQ's queues in a transaction, and the code of docs/guide/node-queues.md.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -258,7 +258,7 @@ test('assent-scripts prints five lines, or says what is wrong', async () => {
 });
 
 test('the code of the manual', async () => {
-  const blocks = [...readFileSync(new URL('../../../../docs/node-queues.md', import.meta.url), 'utf8').matchAll(/^```js.*?\n(.*?)^```$/gms)];
+  const blocks = [...readFileSync(new URL('../../../../docs/guide/node-queues.md', import.meta.url), 'utf8').matchAll(/^```js.*?\n(.*?)^```$/gms)];
   const { Queue } = await import('bullmq'), given = { attach, Queue, client, connection, pool };
   assert.equal(blocks.length, 1);
   const run = new Function(...Object.keys(given), `return (async () => {\n${blocks[0][1].replace(/^import .*/gm, '')}})();`);

@@ -1,4 +1,4 @@
-// What docs/node-orms.md says of single ORMs, and the set-ups that attach() refuses.
+// What docs/guide/node-orms.md says of single ORMs, and the set-ups that attach() refuses.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { beforeEach, test } from 'node:test';
@@ -40,7 +40,7 @@ const USES = {
   'Prisma 7': [db => db.$extends({}).note.create({ data: { id: 1 } })],
 };
 
-const page = readFileSync('docs/node-orms.md', 'utf8');
+const page = readFileSync('docs/guide/node-orms.md', 'utf8');
 const blocks = [...page.matchAll(/^### (.*?)\n\n```js run\n(.*?)^```$/gms)];
 
 test('the page has no code that is not run', () => assert.equal(blocks.length, page.match(/^```[jt]s/gm).length));
