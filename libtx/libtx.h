@@ -274,6 +274,21 @@ TX_API enum tx_result tx_result_of(int code);
  * already over. TX_ENOMEM: nothing was done. */
 TX_API int txn_rollback(txn *t, struct tx_error *error);
 
+/* How a transaction has ended, for a span or a log line. Later releases may add fields at the end. */
+struct tx_trace {
+    const char *id;        /* as from txn_id(): "" if the coordinator has no record of it */
+    const char *resources; /* their names, separated by commas */
+    /* "committed", "rolled_back", "in_doubt", "heuristic" or "hazard"; "prepared" after a service's yes vote */
+    const char *outcome;
+    uint64_t prepare_us; /* checking and preparing the application's own connections */
+    uint64_t decide_us;  /* waiting for the decision, or for the commit of the only branch that wrote */
+    uint64_t finish_us;  /* committing or rolling back the branches */
+};
+
+/* Describes a transaction that is over. Sends no message. Pass sizeof *trace as `size`. The texts are valid
+ * until txn_free(). TX_EINVAL: the transaction is still open; TX_ENOMEM. */
+TX_API TX_MUST_USE int txn_trace(txn *t, struct tx_trace *trace, size_t size);
+
 /* Frees the handle. If the transaction is not over, rolls it back first. `t` may be NULL. */
 TX_API void txn_free(txn *t);
 

@@ -49,8 +49,16 @@ void commit_observe(void (*observer)(enum commit_phase phase))
     commit_observer = observer;
 }
 
+static enum trace_phase commit_traced_phase(enum commit_phase phase)
+{
+    if (phase <= PHASE_STAGE)
+        return TRACE_PREPARE;
+    return phase <= PHASE_DECIDE || phase == PHASE_EXPLAIN ? TRACE_DECIDE : TRACE_FINISH;
+}
+
 void commit_enter(struct commit *c, enum commit_phase phase)
 {
+    trace_enter(&c->txn->trace, commit_traced_phase(phase));
     if (commit_observer != NULL)
         commit_observer(phase);
     if (phase != PHASE_DECIDE)

@@ -7,6 +7,7 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/txn/branch.h"
 #include "libtx/txn/call.h"
+#include "libtx/txn/trace.h"
 
 #define BRANCH_LIMIT_TEXT "a transaction has at most %d branches; use fewer resources in it"
 
@@ -39,6 +40,7 @@ struct txn {
      * call txn_check(). */
     struct tx_cause cause;
     atomic_int bare_code;
+    struct trace trace;
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
 };

@@ -72,6 +72,7 @@ int txn_end_finish(struct txn *t, struct txn_end *end, struct tx_error *e)
         rc = join_write_vote(end->commit, rc, e);
     else
         txn_end_count(t->client, end, rc);
+    trace_end(&t->trace, rc, end->commits, t->join != NULL);
     free(end->commit);
     end->commit = NULL;
     return end->commits && rc == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? txn_check(t, e) : rc;
@@ -159,5 +160,6 @@ void txn_free(txn *t)
     steps_free(t);
     calls_free(&t->calls);
     join_free(t->join);
+    trace_release(&t->trace);
     free(t);
 }
