@@ -200,20 +200,10 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
               -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/packaging/$(1).pc.in
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
-# These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* tests/*/README.md tests/*/*/README.md) \
-          tests/bench/bench.json $(if $(wildcard examples),$(shell find examples \( -name __pycache__ -o -name target \) -prune -o -type f -print))
-# OLD:NEW for each page that an earlier release installed. Its path stays, as a link.
-MOVED_PAGES := packages.md:install.md setup.md:install.md sizing.md:operations.md resources.md:databases.md \
-               metrics.md:monitoring.md status-page.md:monitoring.md proof.md:guarantees.md testing.md:contributing.md \
-               bench.json:../tests/bench/bench.json
-# FOLDER:OLD. The README of tests/FOLDER is also installed in tests/OLD, where release 0.2.0 has it.
-MOVED_READMES := e2e/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
-	  "$(ROOT)/share/man/man3" "$(ROOT)/share/man/man8" "$(ROOT)/share/assent/sql" "$(ROOT)/share/doc" \
-	  "$(ROOT)/lib/systemd/system" "$(ROOT)/lib/sysusers.d"
+	  "$(ROOT)/share/assent/sql" "$(ROOT)/lib/systemd/system" "$(ROOT)/lib/sysusers.d"
 	install -m755 $(B)/txcoordd $(B)/txagentd "$(ROOT)/sbin"
 	install -m755 $(B)/txadmin $(B)/txbench "$(ROOT)/bin"
 	install -m755 $(B)/libtx.so.0 $(B)/libtx-core.so.0 "$(ROOT)/lib"
@@ -222,14 +212,6 @@ install: all
 	install -m644 libtx/libtx.h libtx/libtx_*.h "$(ROOT)/include"
 	$(call pc_file,libtx) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx.pc"
 	$(call pc_file,libtx-core) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx-core.pc"
-	for page in $(notdir $(wildcard docs/man/*)); do \
-	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
-	for file in $(MANUAL); do mode=644; [ ! -x $$file ] || mode=755; \
-	  install -D -m$$mode $$file "$(ROOT)/share/assent/$$file" || exit; done
-	for page in $(MOVED_PAGES); do ln -sf $${page#*:} "$(ROOT)/share/assent/docs/$${page%:*}" || exit; done
-	for move in $(MOVED_READMES); do old="$(ROOT)/share/assent/tests/$${move#*:}"; \
-	  install -d "$$old" && ln -sf ../$${move%:*}/README.md "$$old" || exit; done
-	ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
 	for file in $(COMPLETIONS); do install -D -m644 libtx/packaging/completion.bash "$(ROOT)/$$file" || exit; done
 	install -m644 sql/* "$(ROOT)/share/assent/sql"
 	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
@@ -239,11 +221,9 @@ install: all
 # Removes the installed files, but no directory that other software may use.
 uninstall:
 	cd "$(ROOT)" && rm -f sbin/txcoordd sbin/txagentd bin/txadmin bin/txbench $(COMPLETIONS) \
-	  $(foreach l,libtx libtx-core,lib/$(l).so lib/$(l).so.0 lib/$(l).a lib/pkgconfig/$(l).pc) share/doc/assent \
+	  $(foreach l,libtx libtx-core,lib/$(l).so lib/$(l).so.0 lib/$(l).a lib/pkgconfig/$(l).pc) \
 	  $(patsubst %,lib/systemd/system/%,$(notdir $(UNIT_FILES))) lib/sysusers.d/assent.conf \
-	  $(patsubst libtx/%,include/%,$(wildcard libtx/libtx.h libtx/libtx_*.h)) \
-	  $(patsubst docs/man/%,share/man/man3/%,$(wildcard docs/man/*.3)) \
-	  $(patsubst docs/man/%,share/man/man8/%,$(wildcard docs/man/*.8)) && rm -rf share/assent
+	  $(patsubst libtx/%,include/%,$(wildcard libtx/libtx.h libtx/libtx_*.h)) && rm -rf share/assent
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig
 
 PYTHON ?= /usr/bin/python3
@@ -292,7 +272,8 @@ systemd-score:
 clean:
 	rm -rf build node_modules
 
-include $(wildcard tests/tests.mk)
+# The Python package's source archive and the image's build have none of these.
+include $(wildcard docs/docs.mk tests/tests.mk)
 
 define HELP
 make                  build the programs and the library, in build/release

@@ -79,7 +79,7 @@ TEST(test_files)
         "usr/share/man/man8/txcoordd.8",
         "usr/lib/systemd/system/txcoordd.service",
         "usr/lib/systemd/system/txagentd.service",
-        "usr/share/doc/assent/tutorial.md",
+        "usr/share/doc/assent/operations/tutorial.md",
         "usr/share/assent/examples/txcoordd.conf",
         "usr/share/assent/examples/txagentd.conf",
         "usr/lib/sysusers.d/assent.conf",
@@ -96,15 +96,15 @@ TEST(test_files)
 TEST(test_man_pages_name_installed_files)
 {
     free(shell("cd %s && ! grep -r /usr/local usr/share/man && "
-               "paths=$(grep -rhoE 'usr/share/[a-z/._-]+' usr/share/man) && ls -dL $paths",
+               "paths=$(cat usr/share/man/*/* | tr -d '\\\\:' | grep -oE 'usr/share/[a-z/._-]+[a-z]') && "
+               "ls -dL $paths",
                root));
 }
 
-TEST(test_pages_of_earlier_releases_stay_readable)
+TEST(test_paths_of_earlier_releases_stay_readable)
 {
-    free(shell("cd %s/usr/share/doc/assent && ls -L bench.json bench.svg "
-               "packages.md setup.md sizing.md resources.md metrics.md status-page.md proof.md testing.md",
-               root));
+    free(shell("cd %s/usr/share && paths=$(grep -v '^#' %s/tests/e2e/packages/released-paths) && ls -L $paths",
+               root, source));
 }
 
 /* No file may be left, even if the path contains a space. */

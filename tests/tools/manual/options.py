@@ -358,7 +358,7 @@ def jni_assignments() -> Iterator[str]:
 def markdown_table(heading: str, language: str, name_of: Callable[[Option], str]) -> Iterator[str]:
     yield from (f"| {heading} | meaning | default |", "|---|---|---|")
     for option in BY_TYPE:
-        meaning = option.describe_meaning(language).replace("libtx(3)", "[libtx(3)](man/libtx.3)")
+        meaning = option.describe_meaning(language).replace("libtx(3)", "[libtx(3)](../reference/libtx.md)")
         yield f"| `{name_of(option)}` | {meaning} | {option.describe_default(language)} |"
 
 
@@ -372,33 +372,26 @@ def java_markdown() -> Iterator[str]:
     return markdown_table("option", "java", lambda option: option.java_name)
 
 
-@region("docs/man/libtx.3")
-def mdoc() -> Iterator[str]:
+@region("docs/reference/libtx.md")
+def man_page() -> Iterator[str]:
+    yield ""
     for option in OPTIONS:
         c = TYPES[option.type]
-        yield f'.It Vt "{c.c}" Ns Fa {option.name}' if option.is_text else f".It Vt {c.c}Fa {option.name}"
-        description = re.sub(r" *{(\w+)}([.,;]?) *", r"\n.Dv {\1} \2\n", option.description)
-        text = option.manual or description.format(**WORDS["c"]).replace(". ", ".\n")
-        yield from (line.strip() for line in text.splitlines())
-        if option.type == "switch":
-            yield c.c_values.replace("-", r"\-")
-        if option.range:
-            yield option.describe_range("c")
-        yield from mdoc_default(option)
+        text = option.manual or re.sub(r"{\w+}", r"`\g<0>`", option.description).format(**WORDS["c"])
+        values = c.c_values if option.type == "switch" else ""
+        sentences = text, values, option.describe_range("c"), f"Default: {man_page_default(option)}."
+        yield from wrap(f"`{c.c}{option.name}`: {' '.join(filter(None, sentences))}", "- ", "  ", 130)
+    yield ""
 
 
-def mdoc_default(option: Option) -> Iterator[str]:
-    yield "Default:"
-    if option.default is None:
-        yield f".Ev {option.environment} ." if option.environment else "none."
-        return
-    if option.environment and option.type == "switch":
-        yield from (f".Ev {option.environment}", "(on or off), else")
-    elif option.environment:
-        yield from (f".Ev {option.environment} ,", "else")
-    value = option.format_value(option.default, "c")
-    is_literal = option.is_text and " " not in value
-    yield f".{'Pa' if option.type == 'path' else 'Ql'} {value} ." if is_literal else f"{value}."
+def man_page_default(option: Option) -> str:
+    sources = []
+    if option.environment:
+        sources.append(f"`{option.environment}`" + (" (on or off)" if option.type == "switch" else ""))
+    if option.default is not None:
+        value = option.format_value(option.default, "c")
+        sources.append(f"`{value}`" if option.is_text and " " not in value else value)
+    return ", else ".join(sources) or "none"
 
 
 def regenerate(path: str, text: str) -> str:

@@ -51,7 +51,7 @@ TEST(every_shared_name_is_documented)
 {
     static char header[FILE_LIMIT], manual[FILE_LIMIT];
     char *paragraph = read_from("libtx/libtx.h", "X/Open", header), *code = strstr(header, "#ifndef");
-    const char *standards = read_from("docs/man/libtx.3", ".Sh STANDARDS", manual);
+    const char *standards = read_from("docs/reference/libtx.md", "## Standards", manual);
     char names[] = XOPEN_NAMES;
 
     *strstr(paragraph, "\n *\n") = '\0';
