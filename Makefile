@@ -196,7 +196,7 @@ ROOT = $(DESTDIR)$(PREFIX)
 unit = sed -e '/@HARDENING@/{r libtx/packaging/unit-hardening.in' -e 'd}' -e 's|@PREFIX@|$(PREFIX)|' $(1)
 UNIT_FILES := $(addprefix libtx/packaging/,txcoordd.service txagentd.service)
 
-pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|$(shell pkg-config --cflags libpq)|' \
+pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|$(shell pkg-config --cflags libpq 2>/dev/null)|' \
               -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/packaging/$(1).pc.in
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
@@ -217,6 +217,16 @@ install: all
 	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
 	install -m644 libtx/packaging/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig
+
+# Only libtx-core, which also builds on musl. Go links it. These commands must work with BusyBox.
+install-core: $(B)/libtx-core.so $(B)/libtx-core.a
+	install -d "$(ROOT)/lib/pkgconfig" "$(ROOT)/include"
+	install -m755 $(B)/libtx-core.so.0 "$(ROOT)/lib"
+	ln -sf libtx-core.so.0 "$(ROOT)/lib/libtx-core.so"
+	install -m644 $(B)/libtx-core.a "$(ROOT)/lib"
+	install -m644 libtx/libtx.h libtx/libtx_*.h "$(ROOT)/include"
+	$(call pc_file,libtx-core) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx-core.pc"
+	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || [ ! -e /etc/ld.so.cache ] || ldconfig
 
 # Removes the installed files, but no directory that other software may use.
 uninstall:
@@ -278,6 +288,7 @@ include $(wildcard docs/docs.mk tests/tests.mk)
 define HELP
 make                  build the programs and the library, in build/release
 make install          install them; PREFIX=/usr/local DESTDIR= (also: uninstall)
+make install-core     install only libtx-core, the library that Go links
 make deb              build Debian packages, in build/deb
 make wheel            build the Python wheel, in build/wheel
 npm pack              build the npm package, after npm ci
@@ -308,5 +319,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all programs check-raft deps install uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar image systemd-score clean help
+.PHONY: all programs check-raft deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar image systemd-score clean help
 .SECONDARY:

@@ -3,7 +3,6 @@
 #include "libtx/shared/net/stream.h"
 
 #include <errno.h>
-#include <linux/sockios.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -488,7 +487,8 @@ static void stream_count_unsent(struct stream *s)
 
     if (s->unsent == 0)
         return;
-    if (ioctl(s->socket, SIOCOUTQ, &unsent) == 0 && unsent < s->unsent)
+    /* This is SIOCOUTQ, under the name that needs no kernel headers; see tcp(7). */
+    if (ioctl(s->socket, TIOCOUTQ, &unsent) == 0 && unsent < s->unsent)
         s->sent_ms = clock_now_ms(); /* only a shrinking queue is progress; new messages make it grow */
     s->unsent = unsent;
 }

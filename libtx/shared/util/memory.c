@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#ifdef __GLIBC__
+
 enum {
     BLOCK_REUSED = 32 << 20, /* malloc() uses mmap() only from this size on; glibc's maximum */
     FREE_MOST = 128 << 20,   /* malloc() returns the free end of the heap at once above this size */
@@ -54,6 +56,30 @@ void memory_trim_if_idle(uint64_t now_ms)
     trim_ms = MIN(2 * trim_ms, TRIM_MAX_MS);
     malloc_trim(0);
 }
+
+#else
+
+/* musl's malloc() has neither statistics nor settings. Only the daemons and participants need them. */
+
+size_t memory_large_blocks(void)
+{
+    return 0;
+}
+
+void memory_reuse(void)
+{
+}
+
+void memory_note_large(void)
+{
+}
+
+void memory_trim_if_idle(uint64_t now_ms)
+{
+    (void)now_ms;
+}
+
+#endif
 
 void memory_exhausted(const char *what)
 {
