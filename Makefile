@@ -268,6 +268,9 @@ jar:
 	@mvn --batch-mode -Dorg.slf4j.simpleLogger.defaultLogLevel=warn --file libtx/java package
 	@ls build/wheel/java/*/*.jar
 
+dist:
+	@PYTHON=$(PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) libtx/packaging/dist/build
+
 # BASE replaces the Containerfile's base image, and ENGINE chooses buildah, podman or docker.
 IMAGE := localhost/assent:$(VERSION)
 BASE  :=
@@ -294,6 +297,7 @@ make wheel            build the Python wheel, in build/wheel
 npm pack              build the npm package, after npm ci
 make jar              build the jars for Java, in build/wheel/java; CROSS=
 make image            build the container image, in build/image; IMAGE= BASE=
+make dist             build all release files and their checksums, in build/dist
 make deps             install the missing tools and servers with apt
 make demo             kill every part in turn while money moves; check the books
 make demo-services    place orders through services in four languages
@@ -309,7 +313,7 @@ make clean            remove build/ and node_modules/
 
 docs/internals/contributing.md describes the longer checks:
   test-python test-python-newest test-node test-go test-go-newest test-upgrade
-  test-java test-node-libraries test-go-libraries test-services
+  test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring
   test-chart test-deb test-image test-kubernetes test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
@@ -319,5 +323,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all programs check-raft deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar image systemd-score clean help
+.PHONY: all programs check-raft deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
 .SECONDARY:

@@ -212,6 +212,13 @@ test-paused-owner: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
 test-paused-owner: deps
 	@tests/bench/etcd --fetch && export LOCK_ROUNDS=$(LOCK_ROUNDS) && $(call released,e2e/test_lock_paused)
 
+# libtx-core on musl and on arm64
+
+test-platforms: deps
+	@tests/tools/install-deps platforms $(CURDIR)/build/platforms/libsodium-arm64
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test programs $(addprefix build/test/,examples/service tests/e2e/stage/stage)
+	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/platforms/run $(PYTEST_ARGS)
+
 # The Debian packages: see packages/README.md
 
 test-deb: deb
@@ -230,7 +237,7 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
-.PHONY: build-node-libraries test-node-libraries build-services test-services demo-services
+.PHONY: test-platforms build-node-libraries test-node-libraries build-services test-services demo-services
 .PHONY: build-java test-java go-newest test-go-newest test-go-libraries build-released-programs test-released-programs
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image
