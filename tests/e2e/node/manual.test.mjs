@@ -1,4 +1,4 @@
-// The example and each `js run` block of docs/guide/node.md must move 10 from bank_a to bank_m.
+// The example and each `js run` block of the guides below must move 10 from bank_a to bank_m.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ import { accountsA } from './tables.mjs';
 
 const assertTransfer = action => assertChange([bankA, bankM], 1, [-10, 10], action);
 
-/** What the page takes for granted. */
+/** What the pages take for granted. */
 const given = {
   client: makeClient(),
   retry,
@@ -23,8 +23,10 @@ const given = {
   },
 };
 
-for (const { code, heading } of readBlocks('docs/guide/node.md')) {
-  test(`the block under "${heading}"`, () => assertTransfer(() => runBlock(code, given)));
+for (const page of ['node', 'outcomes', 'jobs', 'locks', 'testing']) {
+  for (const { code, heading } of readBlocks(`docs/guide/${page}.md`)) {
+    test(`the block under "${heading}" in ${page}.md`, () => assertTransfer(() => runBlock(code, given)));
+  }
 }
 
 test('the example', async () => {

@@ -6,7 +6,8 @@ import { readFileSync } from 'node:fs';
 export function readBlocks(path) {
   const page = readFileSync(path, 'utf8'), blocks = [...page.matchAll(/^```js run\n(.*?)^```$/gms)];
   assert.equal(blocks.length, page.match(/^```[jt]s/gm).length);
-  return blocks.map(({ 1: code, index }) => ({ code, heading: page.slice(0, index).match(/^#.*/gm).at(-1).replace(/#+ /, '') }));
+  const findHeading = index => page.slice(0, index).replace(/^```.*?^```$/gms, '').match(/^#.*/gm).at(-1).replace(/#+ /, '');
+  return blocks.map(({ 1: code, index }) => ({ code, heading: findHeading(index) }));
 }
 
 /** `given` has the names that the page takes for granted. */

@@ -8,15 +8,15 @@ import re
 import sys
 
 import assent
+import django_site
 import psycopg
 import pytest
 from banks import BUILD, MOVED, ROOT, ask_stock, balances, python, run
+from pages import BLOCKS, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
 
+site = django_site.site
 MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
-BLOCKS = {f"{page}-{number}": block for page in ("README.md", "docs/guide/python.md") for number, block
-          in enumerate(re.findall(r"^```python run\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S), 1)
-          if '"jobs"' not in block}  # test_redis_queues.py runs those
 
 
 @pytest.mark.debian_only
@@ -52,10 +52,24 @@ def test_docstring(example, names):
 
 
 @pytest.mark.parametrize("driver", [psycopg])
-@pytest.mark.parametrize("block", BLOCKS)
-def test_each_block_of_the_manual_moves_ten(block, names):
-    exec(BLOCKS[block], names)
+@pytest.mark.parametrize("block", TRANSFER_BLOCKS)
+@django_site.once
+def test_each_block_of_the_manual_moves_ten(block, names, site, a, b):
+    def transfer(client):
+        with client.transaction() as t:
+            for resource, conn, change in ("bank_a", a, -10), ("bank_b", b, 10):
+                t.enlist(resource, conn)
+                conn.execute("UPDATE accounts SET balance = balance + %s WHERE id = 1", [change])
+
+    exec(BLOCKS[block], dict(names, Account=django_site.Account, transfer=transfer))
     assert balances() == MOVED
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("block", SNAPSHOT_BLOCKS)
+def test_each_snapshot_of_the_manual_reads_the_total(block, names):
+    exec(BLOCKS[block], names)
+    assert names["total"] == sum(balances())
 
 
 @pytest.mark.debian_only

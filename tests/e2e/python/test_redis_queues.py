@@ -6,7 +6,6 @@ import contextlib
 import datetime
 import json
 import pathlib
-import re
 import signal
 import threading
 
@@ -20,20 +19,18 @@ import psycopg
 import pytest
 import rq
 from assent.django import atomic
-from banks import BANK_A, ROOT, balances, python, wait_until
+from banks import BANK_A, balances, python, wait_until
 from django.db import transaction
 from django.test import override_settings
 from django_site import Account, add, once
 from jobs_celery import app
 from jobs_site import URL, list_keys, send_mail
+from pages import BLOCKS, JOB_BLOCKS
 from test_redis import enlisted, failing
 from web import running
 
 site = django_site.site
 HERE = pathlib.Path(__file__).parent
-BLOCKS = {f"{page.name}-{number}": block for page in sorted(ROOT.glob("docs/*/*.md")) for number, block
-          in enumerate(re.findall(r"^```python run\n(.*?)^```", page.read_text(), re.M | re.S), 1)
-          if '"jobs"' in block}
 KILLED = """
 import django_site, jobs_celery, jobs_site, rq
 from assent.django import atomic
@@ -302,7 +299,7 @@ def test_another_broker_serves_only_in_tests(client):
 
 
 @once
-@pytest.mark.parametrize("block", BLOCKS)
+@pytest.mark.parametrize("block", JOB_BLOCKS)
 def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block):
     task = jobs_celery.send_mail if '"jobs", app' in BLOCKS[block] else send_mail
     with psycopg.connect(BANK_A) as conn:

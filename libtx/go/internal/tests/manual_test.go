@@ -35,16 +35,20 @@ func TestExample(t *testing.T) {
 	scene{T: t, bank: a, other: m}.expectTransfers(1)
 }
 
-// Each piece of code in the manual must be a part of the example or of this file, so it compiles and runs.
+// Each piece of code in the manual must be a part of the example or of a test, so it compiles and runs.
 func TestManualShowsTestedCode(t *testing.T) {
 	read := func(path string) string { return string(must(os.ReadFile(os.Getenv("ASSENT_ROOT") + "/" + path))) }
 	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	tested := squeeze(read("examples/go/main.go") + read("libtx/go/internal/tests/manual_test.go"))
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("docs/guide/go.md"), -1)
-	equal(t, len(blocks) > 0, true)
-	for _, block := range blocks {
-		if !strings.Contains(tested, squeeze(block[1])) {
-			t.Errorf("no test runs this code of docs/guide/go.md:\n%s", block[1])
+	tested := squeeze(read("examples/go/main.go") + read("libtx/go/internal/tests/manual_test.go") +
+		read("tests/e2e/go/libraries/services/manual_test.go"))
+	code := regexp.MustCompile("(?s)```go\n(?:// Go[^\n]*\n)?(.*?)```")
+	for _, page := range []string{"go.md", "outcomes.md", "jobs.md", "locks.md", "testing.md"} {
+		blocks := code.FindAllStringSubmatch(read("docs/guide/"+page), -1)
+		equal(t, len(blocks) > 0, true)
+		for _, block := range blocks {
+			if !strings.Contains(tested, squeeze(block[1])) {
+				t.Errorf("no test runs this code of %s:\n%s", page, block[1])
+			}
 		}
 	}
 }
@@ -81,6 +85,42 @@ func TestManualHandles(t *testing.T) {
 	s.expectTransfers(1)
 	_, isCached := cache.Load("orders")
 	equal(t, isCached, false)
+}
+
+func TestManualJob(t *testing.T) {
+	client, bank := newClient(t, assent.Options{}), openBank(t, "pgx", "bank_a")
+	orders := assent.Open("bank_a", bank.db)
+
+	err := client.Do(ctx, func(ctx context.Context) error {
+		if err := placeOrder(ctx, orders); err != nil {
+			return err
+		}
+		_, err := assent.FromContext(ctx).Exec(ctx, "jobs", "LPUSH", "mail", 4711)
+		return err
+	})
+
+	is(t, err, nil)
+	equal(t, bank.ask("SELECT balance FROM accounts WHERE id = 1"), 990)
+}
+
+func billInterest(ctx context.Context, client *assent.Client, billing *sql.DB) error {
+	lock, err := client.Lock(ctx, "interest", assent.MaxWait(5*time.Second))
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	return client.Do(ctx, func(ctx context.Context) error {
+		if err := assent.FromContext(ctx).RequireLock(ctx, lock); err != nil {
+			return err
+		}
+		return bill(ctx, billing)
+	})
+}
+
+func TestManualLastingLock(t *testing.T) {
+	client, bank := newClient(t, assent.Options{}), openBank(t, "mysql", "bank_m")
+	is(t, billInterest(ctx, client, assent.Open("bank_m", bank.db)), nil)
+	equal(t, bank.ask("SELECT balance FROM accounts WHERE id = 1"), 1010)
 }
 
 // Queries is shaped like the code that sqlc generates.

@@ -1,0 +1,109 @@
+package assent.tests.manual;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import assent.Assent;
+import assent.LockMode;
+import assent.NamedLock;
+import assent.testing.TestingAssent;
+import assent.tests.Stage;
+import assent.tests.remote.Redis;
+import com.zaxxer.hikari.HikariDataSource;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.time.Duration;
+import java.util.regex.Pattern;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Runs Java's examples in the guides that all languages share. */
+class GuidesTest {
+    private final HikariDataSource pool = Stage.A.pool();
+    private final Order order = new Order(4711, 10);
+
+    private record Order(int id, int price) {}
+
+    private final class Shop {
+        private final Assent assent;
+        private final DataSource accounts;
+
+        Shop(Assent assent) {
+            this.assent = assent;
+            accounts = assent.dataSource("bank_a", pool);
+        }
+
+        void checkout(Order order) throws Exception {
+            assent.userTransaction().begin();
+            assent.transaction().lock("account 1", LockMode.EXCLUSIVE, Duration.ofSeconds(5));
+            save(order);
+            assent.transaction().execute("jobs", "LPUSH", "mail", order.id());
+            assent.userTransaction().commit();
+        }
+
+        void chargeInterest(NamedLock lock) throws Exception {
+            assent.userTransaction().begin();
+            assent.transaction().requireLock(lock);
+            save(order);
+            assent.userTransaction().commit();
+        }
+
+        private void save(Order order) throws SQLException {
+            try (Connection connection = accounts.getConnection(); Statement statement = connection.createStatement()) {
+                statement.execute("UPDATE accounts SET balance = balance - " + order.price() + " WHERE id = 1");
+            }
+        }
+    }
+
+    @AfterEach
+    void closePool() {
+        pool.close();
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"outcomes.md", "jobs.md", "locks.md", "testing.md"})
+    void showsCodeOfThisFile(String page) throws Exception {
+        String tested = Files.readString(Path.of("tests/e2e/java/src/test/java/assent/tests/manual/GuidesTest.java"));
+        Pattern example = Pattern.compile("(?s)```java\n// Java[^\n]*\n(.*?)```");
+        assertThat(example.matcher(Files.readString(Path.of("docs/guide", page))).results())
+                .isNotEmpty()
+                .allSatisfy(block -> assertThat(tested).containsIgnoringWhitespaces(block.group(1)));
+    }
+
+    @Test
+    void commitsARowAndItsJob() throws Exception {
+        try (Assent assent = Assent.open()) {
+            Shop shop = new Shop(assent);
+            assent.retry(() -> shop.checkout(order));
+        }
+        assertThat(Stage.A.balance(1)).isEqualTo(990);
+        assertThat(Redis.ask("LPOP mail")).isEqualTo("$4 4711");
+    }
+
+    @Test
+    void commitsUnderALastingLock() throws Exception {
+        try (Assent assent = Assent.open()) {
+            Shop shop = new Shop(assent);
+            try (NamedLock lock = assent.lock("interest")) {
+                shop.chargeInterest(lock); // each of its transactions calls assent.transaction().requireLock(lock)
+            }
+        }
+        assertThat(Stage.A.balance(1)).isEqualTo(990);
+    }
+
+    @Test
+    void retriesOnTheTestingClient() throws Exception {
+        try (TestingAssent assent = new TestingAssent()) { // from assent.testing
+            Shop shop = new Shop(assent);
+            assent.failNextCommit(TestingAssent.Failure.RETRYABLE);
+            assent.retry(() -> shop.checkout(order)); // succeeds in its second run
+            assertThat(assent.remoteStatements()).hasSize(1);
+        }
+        assertThat(Stage.A.balance(1)).isEqualTo(990);
+    }
+}

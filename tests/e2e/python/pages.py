@@ -1,0 +1,15 @@
+"""The `python run` blocks of the README and the manual."""
+
+import re
+
+from banks import ROOT
+
+# The quick starts and the page on traces have tests of their own.
+PAGES = [page for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*/*.md")))
+         if not page.name.startswith(("quickstart", "traces"))]
+BLOCKS = {f"{page.name}-{number}": block for page in PAGES for number, block
+          in enumerate(re.findall(r"^```python run\n(.*?)^```", page.read_text(), re.M | re.S), 1)}
+
+JOB_BLOCKS = [name for name, block in BLOCKS.items() if '"jobs"' in block]
+SNAPSHOT_BLOCKS = [name for name, block in BLOCKS.items() if ".snapshot(" in block]
+TRANSFER_BLOCKS = [name for name in BLOCKS if name not in JOB_BLOCKS + SNAPSHOT_BLOCKS]
