@@ -13,6 +13,10 @@ endef
 $(B)/man/%.3: docs/reference/%.md docs/tools/man-page Makefile ; $(man_page)
 $(B)/man/%.8: docs/reference/%.md docs/tools/man-page Makefile ; $(man_page)
 
+site:
+	@tests/tools/install-deps site && docs/tools/site/generate
+	@echo 'Its search needs a web server: python3 -m http.server --bind 127.0.0.1 --directory build/site'
+
 # These keep their paths below share/assent, so that the links between them work there.
 MANUAL = README.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
          $(wildcard tests/*/README.md tests/*/*/README.md) tests/bench/bench.json \
@@ -52,4 +56,4 @@ uninstall-manual:
 	for page in $(notdir $(MAN_PAGES)); do rm -f "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
 	rm -f "$(ROOT)/share/doc/assent"
 
-.PHONY: man install-manual uninstall-manual
+.PHONY: man site install-manual uninstall-manual

@@ -186,7 +186,7 @@ test-page: deps
 	@tests/tools/install-deps page && $(MAKE) --no-print-directory -j$(JOBS) V=test run-page
 run-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
 run-page: $(PROGRAMS) $(B)/tests/e2e/page/scene $(NODE_MODULES)/.package-lock.json
-	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/e2e/page/eslint.config.js coordinator/http tests/e2e/page
+	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/e2e/page/eslint.config.js coordinator/http docs/tools tests/e2e/page
 	@tests/tools/in-temporary node tests/e2e/page/test_page.js $(B)/tests/e2e/page/scene
 
 test-monitoring: deps

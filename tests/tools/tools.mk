@@ -15,7 +15,7 @@ manual: $(PROGRAMS)
 	@tests/tools/manual/generate $(B)
 
 check-manual: deps
-	@tests/tools/install-deps manual
+	@tests/tools/install-deps site && tests/tools/install-deps manual
 	@$(MAKE) --no-print-directory -j$(JOBS) all
 	@tests/tools/manual/check $(B)
 

@@ -96,7 +96,7 @@ TEST(test_files)
 TEST(test_man_pages_name_installed_files)
 {
     free(shell("cd %s && ! grep -r /usr/local usr/share/man && "
-               "paths=$(cat usr/share/man/*/* | tr -d '\\\\:' | grep -oE 'usr/share/[a-z/._-]+[a-z]') && "
+               "paths=$(sed 's/[\\]-/-/g; s/[\\]://g' usr/share/man/*/* | grep -oE 'usr/share/[a-z/._-]+') && "
                "ls -dL $paths",
                root));
 }

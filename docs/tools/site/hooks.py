@@ -1,0 +1,135 @@
+"""Gives mkdocs the manual: the pages of docs/index.md, and every file of the repository that a link reaches.
+
+Paths are relative to the repository's root, in which mkdocs must run. Each warning fails the build.
+"""
+
+import itertools
+import json
+import logging
+import os
+import re
+import warnings
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, unquote, urlsplit
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
+from mkdocs.structure.toc import get_toc
+
+from render import Document, plain_text
+
+INDEX = Path("docs/index.md")
+PICTURES = (".png", ".svg")
+LANGUAGES = {".conf": "ini", ".h": "c", ".mjs": "js", ".yml": "yaml"}  # other suffixes name their language
+BUILD_FOLDERS = ("__pycache__", "build", "node_modules", "target")
+
+log = logging.getLogger("mkdocs.plugins.manual")
+documents: dict[str, Document] = {}  # by site_path()
+
+
+def site_path(path: Path) -> str:
+    """Return mkdocs's name for a file. It makes a page of each name that ends in .md."""
+    if path.is_relative_to("docs") and path.suffix in (".md", *PICTURES):
+        return str(path.relative_to("docs"))
+    return f"source/{path}" + ("" if path.suffix in PICTURES else ".md")
+
+
+def read_as_markdown(path: Path) -> str:
+    """Return a page as it is, a folder as a list, and any other file as a code block."""
+    if path.is_dir():
+        names = sorted(child.name + "/" * child.is_dir() for child in path.iterdir()
+                       if child.name not in BUILD_FOLDERS and not child.name.startswith("."))
+        return f"# `{path}/`\n" + "".join(f"- [`{name}`]({quote(f'{path.name}/{name}')})\n" for name in names)
+    text = path.read_text("utf-8", "replace")
+    if path.suffix == ".md":
+        return text
+    if "\0" in text:
+        return f"# `{path}`\nThis is a binary file."
+    language = LANGUAGES.get(path.suffix, path.suffix[1:])
+    fence = "```" + max(re.findall("`*", text))
+    return f"# `{path}`\n{fence}{language}\n{text.rstrip()}\n{fence}\n"
+
+
+def add_file(path: Path, files: Files, config: MkDocsConfig) -> File:
+    """Add a file to the site, with all that it links to."""
+    name = site_path(path)
+    if file := files.get_file_from_path(name):
+        return file
+    file = File(name, config.docs_dir, config.site_dir, config.use_directory_urls)
+    file.abs_src_path = str(path.absolute())
+    files.append(file)
+    if path.suffix not in PICTURES:
+        documents[name] = Document(read_as_markdown(path))
+        resolve_links(path, file, files, config)
+    return file
+
+
+def resolve_links(path: Path, file: File, files: Files, config: MkDocsConfig) -> None:
+    for token, attribute in documents[file.src_uri].links():
+        url = urlsplit(str(token.attrs[attribute]))
+        if url.scheme or url.netloc:
+            if token.type == "image":
+                log.warning("%s: the picture %s is on another host. Add it to docs/.", path, url.geturl())
+            continue
+        target = Path(os.path.relpath(path.parent / unquote(url.path))) if url.path else path
+        if ".." in target.parts or not target.exists():
+            log.warning("%s: no such file: %s", path, url.geturl())
+            continue
+        linked = add_file(target, files, config)
+        document = documents.get(linked.src_uri)
+        if url.fragment and not (document and unquote(url.fragment) in document.anchors):
+            log.warning("%s: no such heading: %s", path, url.geturl())
+        token.attrSet(attribute, url._replace(path=linked.url_relative_to(file)).geturl())
+
+
+def read_navigation() -> list[Any]:
+    """Make a section of each heading of the index. A page stands in the first section that links to it."""
+    unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path != INDEX}
+    sections: list[list[Any]] = [[{"Home": INDEX.name}]]  # from the top to the current one
+    for opening, inline in itertools.pairwise(Document(read_as_markdown(INDEX)).tokens):
+        if opening.type == "heading_open" and opening.tag != "h1":
+            sections[int(opening.tag[1]) - 1:] = [[]]
+            sections[-2].append({plain_text(inline.children): sections[-1]})
+        tokens = iter(inline.children or ())
+        for token in tokens:
+            if len(sections) > 1 and (name := str(token.attrGet("href"))) in unlisted:
+                title = plain_text(list(itertools.takewhile(lambda part: part.type != "link_close", tokens)))
+                sections[-1].append({title: name})
+                unlisted.remove(name)
+    for name in sorted(unlisted):
+        log.warning("%s lacks %s. Link to it in one of the sections.", INDEX, name)
+    return sections[0]
+
+
+def on_files(files: Files, config: MkDocsConfig) -> Files:
+    # mkdocs would list each source file as missing from the navigation.
+    logging.getLogger("mkdocs.structure.nav").setLevel(logging.WARNING)
+    warnings.filterwarnings("ignore", "invalid escape sequence")  # in a template of Debian 12's theme
+    config.nav = read_navigation()
+    add_file(INDEX, files, config)
+    return files
+
+
+def on_page_read_source(page: Page, **_: Any) -> str:
+    """Give mkdocs's parser only the title."""
+    outline = documents[page.file.src_uri].outline
+    return f"# {outline[0]['name']}" if outline else ""
+
+
+def on_page_content(html: str, page: Page, **_: Any) -> str:
+    document = documents[page.file.src_uri]
+    page.toc = get_toc(document.outline)
+    if page.parent is None:
+        page.meta["hide"] = ["navigation"]
+    return document.render()
+
+
+def on_post_build(config: MkDocsConfig) -> None:
+    """Keep source code out of the search."""
+    path = Path(config.site_dir, "search/search_index.json")
+    index = json.loads(path.read_text("utf-8"))
+    index["docs"] = [entry for entry in index["docs"]
+                     if not entry["location"].startswith("source/") or ".md.html" in entry["location"]]
+    path.write_text(json.dumps(index), "utf-8")
