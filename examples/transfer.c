@@ -3,7 +3,11 @@
  *
  *   transfer 'host=… dbname=…' 'host=… dbname=…' [AMOUNT]
  *
- * It needs:
+ * While `txadmin dev` runs (docs/guide/development.md):
+ *   eval "$(txadmin dev --env)"
+ *   ./transfer "$BANK_A_URL" "$BANK_B_URL"
+ *
+ * Otherwise it needs:
  * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1 for local tests
  * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
  * - an agent that serves the two databases as the resources bank_a and bank_b

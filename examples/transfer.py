@@ -2,7 +2,12 @@
 
     python3 transfer.py 'host=… dbname=…' 'host=… dbname=…' [AMOUNT]
 
-It needs psycopg 3, and the key, daemons and tables that transfer.c lists. Expected output of the first run:
+It needs psycopg 3. While `txadmin dev` runs (docs/guide/development.md):
+
+    eval "$(txadmin dev --env)"
+    python3 transfer.py "$BANK_A_URL" "$BANK_B_URL"
+
+Expected output of the first run:
 
     committed: moved 10
     bank_a: 990

@@ -1,11 +1,10 @@
 """A Django site in one file. It moves money from an account in one PostgreSQL database to one in another.
 
-It needs the daemons, keys and tables of the tutorial. In the tutorial's directory, with your own addresses:
+Start `txadmin dev` (docs/guide/development.md). Then, in another terminal:
 
     pip install django gunicorn psycopg2-binary
-    export ASSENT_IDENTITY=shop.key ASSENT_KEYS=keys PGPASSFILE=pgpass
-    export BANK_A=postgresql://tutorial_app@localhost:5432/bank
-    export BANK_B=postgresql://tutorial_app@localhost:5433/bank
+    eval "$(txadmin dev --env)"
+    export BANK_A=$BANK_A_URL BANK_B=$BANK_B_URL
     gunicorn --pythonpath /usr/local/share/assent/examples/django --preload --workers 2 bank_site
 
     curl -X POST localhost:8000/transfer/10

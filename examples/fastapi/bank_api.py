@@ -1,11 +1,10 @@
 """A FastAPI application that moves money from an account in one PostgreSQL database to an account in another.
 
-It needs the daemons, keys and tables of the tutorial. In the tutorial's directory, with your own addresses:
+Start `txadmin dev` (docs/guide/development.md). Then, in another terminal:
 
     pip install fastapi uvicorn asyncpg
-    export ASSENT_IDENTITY=shop.key ASSENT_KEYS=keys PGPASSFILE=pgpass
-    export BANK_A=postgresql://tutorial_app@localhost:5432/bank
-    export BANK_B=postgresql://tutorial_app@localhost:5433/bank
+    eval "$(txadmin dev --env)"
+    export BANK_A=$BANK_A_URL BANK_B=$BANK_B_URL
     uvicorn --app-dir /usr/local/share/assent/examples/fastapi bank_api:app
 
     curl -X POST localhost:8000/transfer/10

@@ -2,8 +2,8 @@
 //
 //     node transfer.mjs postgresql://user@host/bank mysql://user@host/bank [AMOUNT]
 //
-// It needs the packages assent, pg and mysql2, a key and the daemons (docs/operations/tutorial.md), and an agent that serves the
-// databases as bank_a and bank_m. Each has a table `accounts (id, balance)`. Expected output of the first run:
+// It needs the packages assent, pg and mysql2, and `txadmin dev bank_a=URL bank_m=URL` (docs/guide/development.md).
+// Each database has a table `accounts (id, balance)`. Expected output of the first run:
 //
 //     committed: moved 10
 //     bank_a: 990
