@@ -212,6 +212,8 @@ export class Guard {
   findVeto(): AssentError | undefined {
     for (const call of this.#running) this.veto(`${call.what} was still running when the transaction's function returned. Await it`);
     for (const call of this.#unawaited) this.veto(`${call.what} was not awaited`, call.error);
+    // libtx would report the lost connection as a rollback, and invite a retry.
+    if (this.#suspects.some(link => link.isBroken)) this.veto('a query that may have ended its transaction has no answer');
     if (this.history.hasStrandedWrite) this.veto(HOW_TO_UNDO);
     if (this.history.hasDoubtfulHook) this.veto(HOW_TO_HOOK);
     return this.finalVeto ?? this.#veto;
