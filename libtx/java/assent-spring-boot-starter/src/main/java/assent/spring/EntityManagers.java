@@ -10,6 +10,7 @@ import jakarta.persistence.TransactionRequiredException;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.Predicate;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.event.spi.EventSource;
 import org.springframework.dao.DataAccessException;
@@ -33,8 +34,15 @@ final class EntityManagers {
     private EntityManagers() {}
 
     static boolean takesPart(EntityManagerFactory factory) {
-        Object own = factory instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : factory;
-        return own instanceof SessionFactoryImplementor hibernate && SettingsCheck.takesPart(hibernate);
+        return unwrap(factory) instanceof SessionFactoryImplementor hibernate && SettingsCheck.takesPart(hibernate);
+    }
+
+    private static boolean staysOutside(EntityManagerFactory factory) {
+        return unwrap(factory) instanceof SessionFactoryImplementor && !takesPart(factory);
+    }
+
+    private static EntityManagerFactory unwrap(EntityManagerFactory factory) {
+        return factory instanceof EntityManagerFactoryInfo info ? info.getNativeEntityManagerFactory() : factory;
     }
 
     /**
@@ -42,7 +50,7 @@ final class EntityManagers {
      * open-in-view only at its next use, so a change to an entity that the request has loaded earlier would be lost.
      */
     static void enterScope(TransactionStatus scope) {
-        Map<EntityManagerFactory, EntityManagerHolder> inView = findBound();
+        Map<EntityManagerFactory, EntityManagerHolder> inView = findBound(EntityManagers::takesPart);
         inView.forEach((factory, holder) -> {
             if (!scope.isNewTransaction()) {
                 joinForeign(factory, holder);
@@ -62,13 +70,10 @@ final class EntityManagers {
      * that would do so. A changed entity proves nothing, because that unit's manager may have saved a copy of it.
      */
     static void checkBeforeCommit() {
-        TransactionSynchronizationManager.getResourceMap().forEach((key, value) -> {
-            if (key instanceof EntityManagerFactoryInfo unit
-                    && value instanceof EntityManagerHolder holder
-                    && unit.getNativeEntityManagerFactory() instanceof SessionFactoryImplementor factory
-                    && !SettingsCheck.takesPart(factory)
-                    && isStranded(holder.getEntityManager().unwrap(EventSource.class))) {
-                throw Errors.of(Code.REFUSED, "the persistence unit \"" + unit.getPersistenceUnitName() + "\" takes no "
+        findBound(EntityManagers::staysOutside).forEach((factory, holder) -> {
+            if (isStranded(holder.getEntityManager().unwrap(EventSource.class))) {
+                String unit = ((EntityManagerFactoryInfo) factory).getPersistenceUnitName();
+                throw Errors.of(Code.REFUSED, "the persistence unit \"" + unit + "\" takes no "
                         + "part in the transaction, so its changes would never be flushed. Name its own transaction "
                         + "manager in transactionManagerRef and @Transactional");
             }
@@ -142,7 +147,7 @@ final class EntityManagers {
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
             @Override
             public void beforeCommit(boolean readOnly) {
-                findBound().forEach((factory, holder) -> {
+                findBound(EntityManagers::takesPart).forEach((factory, holder) -> {
                     if (!inView.contains(factory) && !scope.isRollbackOnly()) {
                         flushAndDetach(holder.getEntityManager());
                     }
@@ -162,13 +167,13 @@ final class EntityManagers {
         }
     }
 
-    private static Map<EntityManagerFactory, EntityManagerHolder> findBound() {
+    private static Map<EntityManagerFactory, EntityManagerHolder> findBound(Predicate<EntityManagerFactory> filter) {
         Map<EntityManagerFactory, EntityManagerHolder> bound = new HashMap<>();
         TransactionSynchronizationManager.getResourceMap().forEach((key, value) -> {
             if (key instanceof EntityManagerFactoryInfo
                     && key instanceof EntityManagerFactory factory
                     && value instanceof EntityManagerHolder holder
-                    && takesPart(factory)) {
+                    && filter.test(factory)) {
                 bound.put(factory, holder);
             }
         });

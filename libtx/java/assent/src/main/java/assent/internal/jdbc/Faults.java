@@ -4,6 +4,7 @@ import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Link;
+import assent.internal.backend.ServerErrors;
 import assent.internal.sql.Script;
 import java.sql.SQLException;
 import java.sql.SQLTransientConnectionException;
@@ -15,12 +16,10 @@ import java.util.Set;
 final class Faults {
     private static final String LEAVE_THE_END = "leave the commit and the rollback to the transaction manager";
 
-    private static final String PG_READ_ONLY = "25006";
     private static final String PG_IN_FAILED_TRANSACTION = "25P02";
     private static final String PG_SHUTDOWN_CLASS = "57P";
     private static final int MYSQL_DEADLOCK = 1213;
     private static final int MYSQL_REFUSED_IN_BRANCH = 1399;
-    private static final Set<Integer> MYSQL_READ_ONLY = Set.of(1290, 1792, 1836);
     private static final Set<Integer> MYSQL_SESSION_ENDED = Set.of(1053, 1927, 4031);
 
     /** What a call does, as far as its error matters. */
@@ -128,7 +127,7 @@ final class Faults {
             owner.halt(refusal);
             return error;
         }
-        if (sqlState.equals(PG_READ_ONLY) || MYSQL_READ_ONLY.contains(number)) {
+        if (ServerErrors.isReadOnly(sqlState, number)) {
             discardUnlessReadOnly();
         }
         if (number != 0 && risk == Risk.DESCRIBES) {

@@ -1,15 +1,11 @@
 package assent.internal.libtx;
 
 import assent.internal.backend.Link;
+import assent.internal.backend.ServerErrors;
 import java.lang.ref.Reference;
 
 /** An enlisted connection, and its open request. Except for {@link #execute}, it needs its transaction's lock. */
 final class Peer {
-    private static final String READ_ONLY_TRANSACTION = "25006";
-    private static final int ER_OPTION_PREVENTS_STATEMENT = 1290;
-    private static final int ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION = 1792;
-    private static final int ER_READ_ONLY_MODE = 1836;
-
     private final String resource;
     private final Link link;
     private final Link.Session session;
@@ -81,7 +77,7 @@ final class Peer {
             Libtx.reply(txn, requestId, Libtx.REPLY_OK, done.hasWarned(), Utf8.encodeLossy(done.value()), null, 0);
         } else if (reply instanceof Link.Failed failed) {
             noteError(failed.cause());
-            mustClose |= isReadOnly(failed);
+            mustClose |= ServerErrors.isReadOnly(failed.sqlState(), failed.number());
             Libtx.reply(txn, requestId, Libtx.REPLY_ERROR, false, Utf8.encodeLossy(failed.message()),
                     Utf8.encodeLossy(failed.sqlState()), failed.number());
         } else {
@@ -96,14 +92,6 @@ final class Peer {
         if (error == null) {
             error = cause;
         }
-    }
-
-    /** After a switchover, only a new connection reaches the primary. */
-    private static boolean isReadOnly(Link.Failed failed) {
-        return READ_ONLY_TRANSACTION.equals(failed.sqlState())
-                || failed.number() == ER_OPTION_PREVENTS_STATEMENT
-                || failed.number() == ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
-                || failed.number() == ER_READ_ONLY_MODE;
     }
 
     /** Keeps the connection from returning to its pool. It still serves this transaction. */
