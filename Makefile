@@ -122,8 +122,15 @@ $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
 
+# The npm package and the jar record the platform of their library. These rules must work with BusyBox.
+PROCESSOR = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
+# $(call needed_glibc,LIBRARY) prints a version, or nothing for musl.
+needed_glibc = readelf -V $(1) | grep -oE 'GLIBC_[0-9.]+' | cut -d_ -f2 | sort -V | tail -n 1
+
 # The npm package's files, in build/node. Its addon stays loaded after a worker thread ends, as libtx's threads may run on.
 NODE_CFLAGS = -isystem '$(or $(NODE_INCLUDE),$(dir $(realpath $(shell command -v node)))../include/node)' -DNAPI_VERSION=8
+NODE_ARCH_x86_64 := x64
+NODE_ARCH_aarch64 := arm64
 $(ADDON): ALL_CFLAGS += $(NODE_CFLAGS)
 $(B)/assent.node: $(ADDON) $(B)/libtx-core.a
 	$(say) LINK $@
@@ -133,8 +140,8 @@ $(B)/node/index.js: $(wildcard libtx/node/src libtx/node/src/*) libtx/node/tscon
 	$(Q)rm -rf $(@D) && node_modules/.bin/tsc --project libtx/node --outDir $(@D)
 node-files: $(B)/assent.node $(B)/node/index.js
 	$(Q)rm -rf build/node && cp -r $(B)/node build && cp $< libtx/packaging/LICENSE.libsodium build/node
-	$(Q)glibc=$$(readelf -V $< | grep -oE 'GLIBC_[0-9.]+' | sort -V | tail -n 1) && \
-	  echo "$$(node -p process.arch) with glibc $${glibc#*_}" > build/node/platform.txt
+	$(Q)glibc=$$($(call needed_glibc,$<)) && libc=$${glibc:+glibc $$glibc} && \
+	  echo "$(or $(NODE_ARCH_$(PROCESSOR)),$$(node -p process.arch)) with $${libc:-musl}" > build/node/platform.txt
 
 # The jar's files that Maven cannot build. Its library stays loaded after its class loader is gone, like Node's addon.
 JAVA_INCLUDE ?= $(or $(JAVA_HOME),$(dir $(realpath $(shell command -v javac)))..)/include
@@ -145,13 +152,14 @@ $(B)/libassent.so: $(JNI) $(B)/libtx-core.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-z,defs,-z,nodelete -o $@ $^ $(BUNDLED_LIBS)
 jar-library: $(B)/libassent.so
-	$(Q)install -CDm644 $< $(JAR_FILES)/assent/internal/libtx/linux-$$($(CC) -dumpmachine | cut -d- -f1)/$(<F)
+	$(Q)folder=$(JAR_FILES)/assent/internal/libtx/linux-$(PROCESSOR)$(if $(shell $(call needed_glibc,$<)),,-musl) && \
+	  mkdir -p $$folder && cp -p $< $$folder
 # CROSS=aarch64-linux-gnu adds that platform's library. It is then rebuilt until `make clean`, so that no jar has an old one.
 jar-files: jar-library
 	$(Q)for target in $(sort $(CROSS) $(notdir $(wildcard $(B)/cross/*))); do \
 	  $(MAKE) --no-print-directory B=$(B)/cross/$$target CC=$$target-gcc LD=$$target-ld AR=$$target-ar \
 	    OBJCOPY=$$target-objcopy jar-library || exit; done
-	$(Q)install -CDm644 -t $(JAR_FILES)/META-INF libtx/packaging/LICENSE.libsodium
+	$(Q)mkdir -p $(JAR_FILES)/META-INF && cp -p libtx/packaging/LICENSE.libsodium $(JAR_FILES)/META-INF
 
 # Flags and libraries
 

@@ -7,8 +7,12 @@ const os = require('node:os');
 const path = require('node:path');
 
 const REMEDY = `On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev
+On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static uthash-dev
 Or run "npm pack" on another machine, and install that file, which needs no compiler.`;
-const PROBE = '#include <sodium.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n';
+const PROBE = '#include <sodium.h>\n#include <sys/queue.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n';
+const TSC = 'node_modules/typescript/bin/tsc';
+// Standard output belongs to `npm pack`, which prints the file's name there.
+const TO_STDERR = ['ignore', 2, 2];
 const include = process.env.NODE_INCLUDE || path.resolve(process.execPath, '../../include/node');
 
 function fail(message) {
@@ -26,17 +30,31 @@ function findObstacle() {
   return probe.status === 0 ? undefined : `the compiler says:\n${probe.stderr.trim()}`;
 }
 
-if (process.platform !== 'linux') fail(`the package works only on Linux, and this is ${process.platform}. Use a Linux container.`);
-if (!fs.existsSync('node_modules/.bin/tsc')) fail(`TypeScript is not installed. Run "npm ci --include=dev" in ${process.cwd()}.`);
-if (!fs.existsSync(path.join(include, 'node_api.h'))) {
-  fail(`${include} lacks node_api.h. On Debian or Ubuntu, run: sudo apt install libnode-dev\nOr set NODE_INCLUDE to its folder.`);
-}
-const obstacle = findObstacle();
-if (obstacle) fail(`cannot compile the client library: ${obstacle}\n${REMEDY}`);
+function buildWithAddon() {
+  if (!fs.existsSync(path.join(include, 'node_api.h'))) {
+    fail(`${include} lacks node_api.h. On Debian or Ubuntu, run: sudo apt install libnode-dev
+On Alpine, run: apk add nodejs-dev
+Or set NODE_INCLUDE to its folder.`);
+  }
+  const obstacle = findObstacle();
+  if (obstacle) fail(`cannot compile the client library: ${obstacle}\n${REMEDY}`);
 
-// A make that runs npm must not pass its own variables on. A newer compiler's warnings must not stop a user.
-// Standard output belongs to `npm pack`, which prints the file's name there.
-const jobs = os.availableParallelism?.() ?? 2;
-const make = spawnSync('make', [`-j${jobs}`, 'V=wheel', 'WERROR=', 'node-files'],
-  { env: { ...process.env, MAKEFLAGS: '', NODE_INCLUDE: include }, stdio: ['ignore', 2, 2] });
-if (make.status !== 0) fail('make failed; its messages are above.');
+  // A make that runs npm must not pass its own variables on. A newer compiler's warnings must not stop a user.
+  const jobs = os.availableParallelism?.() ?? 2;
+  const make = spawnSync('make', [`-j${jobs}`, 'V=wheel', 'WERROR=', 'node-files'],
+    { env: { ...process.env, MAKEFLAGS: '', NODE_INCLUDE: include }, stdio: TO_STDERR });
+  if (make.status !== 0) fail('make failed; its messages are above.');
+}
+
+/** Needs no program but Node. */
+function buildWithoutAddon() {
+  fs.rmSync('build/node', { recursive: true, force: true });
+  const tsc = spawnSync(process.execPath, [TSC, '--project', 'libtx/node'], { stdio: TO_STDERR });
+  if (tsc.status !== 0) fail('tsc failed; its messages are above.');
+  fs.writeFileSync('build/node/platform.txt', 'none\n');
+  console.error('assent: built without the client library, which needs Linux. Only the Client of "assent/testing" works in this copy.');
+}
+
+if (!fs.existsSync(TSC)) fail(`TypeScript is not installed. Run "npm ci --include=dev" in ${process.cwd()}.`);
+if (process.platform === 'linux') buildWithAddon();
+else buildWithoutAddon();

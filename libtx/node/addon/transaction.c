@@ -475,6 +475,24 @@ static napi_value transaction_read_id(const struct call *c)
     return addon_make_text(c->env, txn_id(call_transaction(c)->txn));
 }
 
+static napi_value transaction_read_trace(const struct call *c)
+{
+    napi_value result = NULL;
+    napi_env env = c->env;
+    struct tx_trace trace;
+
+    if (txn_trace(call_transaction(c)->txn, &trace, sizeof trace) != TX_OK)
+        return NULL;
+    napi_create_object(env, &result);
+    napi_set_named_property(env, result, "id", addon_make_text(env, trace.id));
+    napi_set_named_property(env, result, "resources", addon_make_text(env, trace.resources));
+    napi_set_named_property(env, result, "outcome", addon_make_text(env, trace.outcome));
+    napi_set_named_property(env, result, "prepareUs", addon_make_number(env, (int64_t)trace.prepare_us));
+    napi_set_named_property(env, result, "decideUs", addon_make_number(env, (int64_t)trace.decide_us));
+    napi_set_named_property(env, result, "finishUs", addon_make_number(env, (int64_t)trace.finish_us));
+    return result;
+}
+
 static napi_value transaction_set_name(const struct call *c)
 {
     char name[NAME_SIZE];
@@ -513,6 +531,7 @@ const struct function transaction_functions[] = {
     {"interrupt", transaction_interrupt},
     {"findDeadlock", transaction_check},
     {"readId", transaction_read_id},
+    {"readTrace", transaction_read_trace},
     {"setName", transaction_set_name},
     {"export", transaction_export},
     {"openCall", transaction_open_call},

@@ -16,6 +16,16 @@ export type Done<T> = (result: T | errors.AssentError) => void;
 /** Without `sql`, libtx wants the connection closed. */
 type Request = [connection: number, id: number, sql?: string];
 
+/** See `struct tx_trace`. */
+export interface CommitTrace {
+  id: string;
+  resources: string;
+  outcome: string;
+  prepareUs: number;
+  decideUs: number;
+  finishUs: number;
+}
+
 interface Addon {
   setUp(make: typeof makeError): void;
   /** Blocks unless the transaction is over, the lock released, or the client closed. */
@@ -56,6 +66,8 @@ interface Addon {
   interrupt(txn: Txn): void;
   findDeadlock(txn: Txn): errors.RolledBackError | undefined;
   readId(txn: Txn): string;
+  /** Returns `undefined` if the transaction is not over, or memory has run out. */
+  readTrace(txn: Txn): CommitTrace | undefined;
   setName(txn: Txn, name: string): void;
   export(txn: Txn, resource: string): string;
 

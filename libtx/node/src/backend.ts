@@ -24,6 +24,9 @@ export interface JoinRequest {
 /** Why a service refuses. */
 export type Refusal = Pick<AssentError, 'message' | 'retryable' | 'resource' | 'sqlstate' | 'number'>;
 
+/** `error` is what the program gets instead of a commit. */
+export type EndSpan = (error?: unknown) => void;
+
 export interface Backend {
   /** The age at which a transaction rolls back. */
   readonly timeoutMs: number;
@@ -63,6 +66,8 @@ export interface BackendTransaction {
   refuse(refusal: Refusal): void;
   /** A joined transaction has its vote once it is over. */
   readVote(): string;
+  /** Only libtx has this. Starts the commit's span, if the program has a tracer. End it before `free()`. */
+  startSpan?(): EndSpan | undefined;
   /** Only the stand-in has this. It cannot prepare, so it keeps a joined transaction's links until the caller has decided. */
   readonly decided?: Promise<void>;
   /** Only the stand-in has this. It has no agent, so it calls `send` after the databases have committed. */

@@ -1,8 +1,9 @@
 /** Finds the database's code in the errors of drivers and query builders. libtx says which codes are temporary. */
 import { inspect } from 'node:util';
-import { setUpAddon } from './addon';
+import { addon } from './addon';
 import type { Refusal } from './backend';
 import { AssentError, HazardError, HeuristicError, InDoubtError } from './errors';
+import { isListedAsTemporary } from './testing-codes';
 
 interface DriverError {
   message?: string;
@@ -38,11 +39,7 @@ export function noteDroppedCause(error: unknown, cause: unknown): void {
 }
 
 export function isTemporary(sqlstate: string | undefined, number: number | undefined): boolean {
-  try {
-    return setUpAddon().isTemporary(sqlstate, number ?? 0) === 1;
-  } catch {
-    return false; // The client for tests works without the addon.
-  }
+  return addon ? addon.isTemporary(sqlstate, number ?? 0) === 1 : isListedAsTemporary(sqlstate, number);
 }
 
 function isTemporaryDriverError(error: DriverError): boolean {

@@ -1,10 +1,11 @@
 /** The real backend. It runs the steps that libtx hands out, and judges nothing. */
 import { addon, type Done, type Handle, setUpAddon } from './addon';
-import type { Backend, BackendCall, BackendLock, BackendTransaction, JoinRequest, LockRequest, Outcome, Refusal } from './backend';
+import type { Backend, BackendCall, BackendLock, BackendTransaction, EndSpan, JoinRequest, LockRequest, Outcome, Refusal } from './backend';
 import { isFinal } from './causes';
 import { type AssentError, InDoubtError, UsageError } from './errors';
 import type { Link } from './link';
 import { checkClientOptions, type ClientOptions, TRANSACTION_TIMEOUT_MS } from './options';
+import { startSpan } from './span';
 import { decodeRows, type Result, type Value } from './values';
 
 const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
@@ -213,6 +214,10 @@ class LibtxTransaction implements BackendTransaction {
       throw error;
     }
     return this.#run();
+  }
+
+  startSpan(): EndSpan | undefined {
+    return startSpan(this.request ? 'assent.vote' : 'assent.commit', () => addon.readTrace(this.#txn));
   }
 
   free(): void {

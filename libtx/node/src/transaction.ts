@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { unlessAborted } from './abort';
 import { withoutScope, withTransaction } from './ambient';
-import type { Backend, BackendTransaction, JoinRequest } from './backend';
+import type { Backend, BackendTransaction, EndSpan, JoinRequest } from './backend';
 import { Call } from './call';
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from './causes';
 import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from './errors';
@@ -229,22 +229,29 @@ export class Transaction {
   /** @internal */
   async run<T>(work: (t: Transaction) => T | PromiseLike<T>, { name, isolation, signal, wait }: TransactionOptions): Promise<T> {
     this.#isolation = isolation;
+    let endSpan: EndSpan | undefined;
     try {
       await this.#begin(name, signal);
       let value: T;
       try {
         value = await this.#runInTime(work, signal);
         signal?.throwIfAborted();
+        endSpan = this.#backend.startSpan?.();
         this.#guard.findVeto(); // A running call is the better explanation.
         for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
         const veto = this.#guard.findVeto();
         if (veto) throw this.#label(veto);
       } catch (error) {
+        if (this.#isExpired) endSpan ??= this.#backend.startSpan?.();
         throw this.#chooseError(await this.#rollBack(this.#guard.replaceRefusal(error), signal));
       }
       this.#guard.close();
       await this.#commit((wait ?? true) || this.#guard.history.hooks.length > 0); // A hook must see the changes.
+      endSpan?.();
       return value;
+    } catch (error) {
+      endSpan?.(error);
+      throw error;
     } finally {
       this.#guard.close();
       this.#id ??= this.#backend.readId();

@@ -66,10 +66,18 @@ function install(source, env) {
   return app;
 }
 
-const packed = once(() => {
+/** Returns a PATH with only these programs. */
+function keepPrograms(...names) {
   const bin = newFolder();
-  for (const name of ['node', 'npm', 'sh']) fs.symlinkSync(run(ROOT, ['sh', '-c', `command -v ${name}`]).trim(), path.join(bin, name));
-  return install(archive(), { PATH: bin });
+  for (const name of names) fs.symlinkSync(run(ROOT, ['sh', '-c', `command -v ${name}`]).trim(), path.join(bin, name));
+  return bin;
+}
+
+const packed = once(() => install(archive(), { PATH: keepPrograms('node', 'npm', 'sh') }));
+const gitUrl = once(() => {
+  const link = path.join(os.tmpdir(), 'clone'); // npm cannot clone from a path with a space
+  fs.symlinkSync(checkout(), link);
+  return `git+${pathToFileURL(link)}`;
 });
 const inPackage = (app, name) => path.join(app, 'node_modules/assent', name);
 const ADDON = 'build/node/assent.node';
@@ -95,8 +103,8 @@ main();
 const IMPORTS = "import { Client } from 'assent'; import * as pg from 'pg'; import * as mysql from 'mysql2/promise';";
 const REQUIRES = "const { Client } = require('assent'), pg = require('pg'), mysql = require('mysql2/promise');";
 
-function assertTransfer(app, file) {
-  assert.equal(run(app, [process.execPath, file]), '-10 10\n');
+function assertTransfer(app, file, env) {
+  assert.equal(run(app, [process.execPath, file], env), '-10 10\n');
 }
 
 for (const [file, head] of [['transfer.mjs', IMPORTS], ['transfer.cjs', REQUIRES]]) {
@@ -150,13 +158,14 @@ test('the addon needs only glibc, and exports only what Node calls', () => {
   assert.deepEqual(names.filter(name => !name.startsWith('node_api_module_')), ['napi_register_module_v1']);
 });
 
+const failToStart = (app, env) => run(app, [process.execPath, '-e', "new (require('assent').Client)()"], env, { fails: true });
+
 /** Returns the error of a program whose copy of the package has been changed. */
-function failToLoad(change, before = '') {
+function failToLoad(change) {
   const app = newFolder();
   fs.cpSync(packed(), app, { recursive: true });
   change(inPackage(app, ADDON), inPackage(app, 'build/node/platform.txt'));
-  const script = `${before} new (require('assent').Client)().transaction(async () => {})`;
-  return run(app, [process.execPath, '-e', script], {}, { fails: true });
+  return failToStart(app);
 }
 
 function replaceIn(file, pattern, text) {
@@ -179,9 +188,41 @@ test('with too old a glibc, the error names both versions', () => {
   assert.match(error, /with glibc 9\.\d+ or later, and this machine is \w+ with glibc 2\.\d+\./);
 });
 
-test('on another system, the error asks for Linux', () => {
-  const error = failToLoad(addon => fs.truncateSync(addon), "Object.defineProperty(process, 'platform', { value: 'darwin' });");
-  assert.match(error, /only on Linux, and this is darwin/);
+test('an addon for another C library is refused, even if the system would load it', () => {
+  const error = failToLoad((addon, platform) => replaceIn(platform, /glibc .*/, 'musl'));
+  assert.match(error, /needs \w+ with musl, and this machine is \w+ with glibc .* git clone/);
+});
+
+/** Returns an environment in which Node reports another system. npm sees the real one, or it would look for cmd.exe. */
+function pretendSystem(platform) {
+  const folder = newFolder();
+  write(folder, 'system.cjs',
+    `if (!/npm(-cli.js)?$/.test(process.argv[1])) Object.defineProperty(process, 'platform', { value: '${platform}' });`);
+  return { NODE_OPTIONS: `--require "${folder}/system.cjs"` };
+}
+
+// npm itself needs the shell.
+const fromWindows = once(() => install(gitUrl(), { ...pretendSystem('win32'), PATH: keepPrograms('node', 'npm', 'sh', 'git') }));
+
+for (const [platform, source, app] of [['darwin', 'the packed file', packed], ['win32', 'a git clone', fromWindows]]) {
+  test(`on ${platform}, ${source} has the client for tests, and the real one asks for Linux`, () => {
+    write(app(), 'testing.mjs', IMPORTS.replace("'assent'", "'assent/testing'") + TRANSFER);
+    assertTransfer(app(), 'testing.mjs', { ...pretendSystem(platform), NODE_ENV: 'test' });
+    assert.match(failToStart(app(), pretendSystem(platform)), new RegExp(`only on Linux, and this is ${platform}.*container.*assent/testing`));
+  });
+}
+
+test('on Linux, a copy from another system asks for a new installation', () => {
+  assert.match(failToStart(fromWindows()), /not built on Linux.* git clone/);
+});
+
+test('the package finds the tracer of an application whose OpenTelemetry it cannot import', () => {
+  const app = newFolder();
+  fs.cpSync(packed(), app, { recursive: true });
+  const script = `const sdk = require(process.argv[1]);
+    new sdk.NodeTracerProvider({ spanProcessors: [{ onStart() {}, onEnd: span => console.log(span.name) }] }).register();
+    new (require('assent').Client)().transaction(() => {});`;
+  assert.equal(run(app, [process.execPath, '-e', script, path.join(ROOT, 'node_modules/@opentelemetry/sdk-trace-node')]), 'assent.commit\n');
 });
 
 test('without its files, the error mentions bundlers', () => {
@@ -189,9 +230,7 @@ test('without its files, the error mentions bundlers', () => {
 });
 
 test('a transfer runs with the package from a git clone', () => {
-  const link = path.join(os.tmpdir(), 'clone'); // npm cannot clone from a path with a space
-  fs.symlinkSync(checkout(), link);
-  const app = install(`git+${pathToFileURL(link)}`, smallMachine());
+  const app = install(gitUrl(), smallMachine());
   write(app, 'transfer.mjs', IMPORTS + TRANSFER);
   assertTransfer(app, 'transfer.mjs');
 });

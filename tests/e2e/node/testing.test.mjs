@@ -1,6 +1,7 @@
 // assent/testing, on real databases.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import {
@@ -165,4 +166,17 @@ test('it needs no addon, and refuses to run outside of tests', async () => {
   await run({}, '{ unsafeOutsideTests: true }');
   await assert.rejects(run({}), /not a test run/);
   await assert.rejects(run({ NODE_ENV: 'production', VITEST: 'true' }), /not a test run/);
+});
+
+test('without the addon, the same errors are temporary', () => {
+  const require = createRequire(import.meta.url);
+  const { isTemporary } = require('../../../build/node/causes.js'), libtx = require('../../../build/node/assent.node');
+  assert.equal(require('../../../build/node/addon.js').addon, undefined, 'this file must not create a real client');
+  for (let number = 1; number < 5000; number++) assert.equal(+isTemporary(undefined, number), libtx.isTemporary(undefined, number), `${number}`);
+  for (let n = 0; n < 10000; n++) {
+    for (const middle of '0P') {
+      const sqlstate = String(n).padStart(4, '0').replace(/^../, `$&${middle}`);
+      assert.equal(+isTemporary(sqlstate), libtx.isTemporary(sqlstate, 0), sqlstate);
+    }
+  }
 });
