@@ -85,6 +85,11 @@
       <artifactId>jakarta.servlet-api</artifactId>
       <optional>true</optional>
     </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <optional>true</optional>
+    </dependency>
     <!-- The compiler warns unless it finds the annotations of Spring Boot's health classes. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>

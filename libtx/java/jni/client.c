@@ -152,7 +152,13 @@ static jstring connection_announce(JAVA_STATIC, jlong conn, jbyteArray sql)
     return first;
 }
 
+static jstring get_version(JAVA_STATIC)
+{
+    return new_ascii(env, TX_VERSION);
+}
+
 const JNINativeMethod client_methods[] = {
+    JAVA_METHOD("version", "()" JAVA_STRING, get_version),
     JAVA_METHOD("clientCreate", "([[B[I)J", client_create),
     JAVA_METHOD("clientClose", "(J)V", client_close),
     JAVA_METHOD("clientStats", "(J)[J", client_stats),

@@ -235,6 +235,29 @@ static jstring get_id(JAVA_STATIC, jlong handle)
     return new_ascii(env, txn_id(to_txn(handle)));
 }
 
+static void set_text(JNIEnv *env, jobjectArray texts, jsize index, const char *text)
+{
+    jstring string = (*env)->ExceptionCheck(env) ? NULL : new_ascii(env, text);
+
+    if (string != NULL)
+        (*env)->SetObjectArrayElement(env, texts, index, string);
+}
+
+static jboolean get_trace(JAVA_STATIC, jlong handle, jobjectArray texts, jlongArray out)
+{
+    struct tx_trace trace = {0};
+    int rc = txn_trace(to_txn(handle), &trace, sizeof trace);
+    const jlong times_us[] = {(jlong)trace.prepare_us, (jlong)trace.decide_us, (jlong)trace.finish_us};
+
+    if (rc != TX_OK)
+        return JNI_FALSE;
+    (*env)->SetLongArrayRegion(env, out, 0, sizeof times_us / sizeof *times_us, times_us);
+    set_text(env, texts, 0, trace.id);
+    set_text(env, texts, 1, trace.resources);
+    set_text(env, texts, 2, trace.outcome);
+    return JNI_TRUE;
+}
+
 static void check(JAVA_STATIC, jlong handle)
 {
     struct tx_error e;
@@ -359,6 +382,7 @@ const JNINativeMethod transaction_methods[] = {
     JAVA_METHOD("setTimeout", "(JI)V", set_timeout),
     JAVA_METHOD("setName", "(J[B)V", set_name),
     JAVA_METHOD("id", "(J)" JAVA_STRING, get_id),
+    JAVA_METHOD("trace", "(J[" JAVA_STRING "[J)Z", get_trace),
     JAVA_METHOD("check", "(J)V", check),
     JAVA_METHOD("export", "(J[B)" JAVA_STRING, export_context),
     JAVA_METHOD("commitLast", "(J[B)V", commit_last),

@@ -2,6 +2,7 @@ package assent;
 
 import assent.internal.Client;
 import assent.internal.libtx.LibtxBackend;
+import assent.internal.tracing.Tracing;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
@@ -22,7 +23,7 @@ public interface Assent extends AutoCloseable {
 
     /** Opens a client. It connects at its first use, so an outage does not keep the program from starting. */
     static Assent open(Options options) {
-        return new Client(LibtxBackend.open(options));
+        return new Client(LibtxBackend.open(options), Tracing.detect(LibtxBackend.version()));
     }
 
     /**

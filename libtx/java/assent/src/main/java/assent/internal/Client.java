@@ -19,6 +19,7 @@ import assent.internal.jta.Registry;
 import assent.internal.jta.Retry;
 import assent.internal.jta.SharedBackend;
 import assent.internal.jta.UserFacade;
+import assent.internal.tracing.Tracing;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
@@ -35,10 +36,15 @@ public class Client implements Assent {
     private final UserTransaction userTransaction;
     private final Registry registry;
 
-    /** Takes over the backend. */
+    /** Takes over the backend, and makes no spans. */
     public Client(Backend backend) {
+        this(backend, Tracing.NONE);
+    }
+
+    /** Takes over the backend. */
+    public Client(Backend backend, Tracing tracing) {
         this.backend = new SharedBackend(backend);
-        this.manager = new Manager(this.backend);
+        this.manager = new Manager(this.backend, tracing);
         this.userTransaction = new UserFacade(manager);
         this.registry = new Registry(manager);
     }

@@ -1,6 +1,7 @@
 package app;
 
 import assent.Assent;
+import assent.testing.TestingAssent;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -22,7 +23,7 @@ public final class App {
         long beforeA = balance(a);
         long beforeM = balance(m);
 
-        try (Assent assent = Assent.open()) {
+        try (Assent assent = Boolean.getBoolean("app.testing") ? new TestingAssent() : Assent.open()) {
             assent.userTransaction().begin();
             add(assent.dataSource("bank_a", a), -10);
             add(assent.dataSource("bank_m", m), 10);

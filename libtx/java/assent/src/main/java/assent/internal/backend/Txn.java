@@ -69,4 +69,12 @@ public interface Txn {
 
     /** Returns a joined transaction's vote, after its end. */
     String voteText();
+
+    /** Makes the end call {@code txn_trace()}. */
+    default void keepTrace() {}
+
+    /** Is empty unless the transaction has ended after {@link #keepTrace}. The stand-in has no trace. */
+    default Optional<Trace> trace() {
+        return Optional.empty();
+    }
 }

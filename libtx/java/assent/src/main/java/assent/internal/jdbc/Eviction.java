@@ -1,5 +1,6 @@
 package assent.internal.jdbc;
 
+import assent.internal.backend.Libraries;
 import com.zaxxer.hikari.HikariDataSource;
 import com.zaxxer.hikari.pool.ProxyConnection;
 import java.sql.Connection;

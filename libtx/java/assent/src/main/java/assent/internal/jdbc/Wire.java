@@ -1,5 +1,6 @@
 package assent.internal.jdbc;
 
+import assent.internal.backend.Libraries;
 import assent.internal.backend.Link;
 import assent.internal.sql.Script;
 import java.sql.Connection;

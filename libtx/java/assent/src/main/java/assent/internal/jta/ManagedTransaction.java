@@ -93,7 +93,7 @@ final class ManagedTransaction implements AssentTransaction {
         status = mayCommit ? Status.STATUS_COMMITTING : Status.STATUS_ROLLING_BACK;
         Optional<AssentException> error;
         try {
-            error = participants.end(wantsCommit, failure);
+            error = wantsCommit ? tryCommit(failure) : participants.end(false, failure);
             boolean isUnknown = error.map(AssentException::mayBeCommitted).orElse(isJoined);
             status = isUnknown
                     ? Status.STATUS_UNKNOWN
@@ -103,6 +103,11 @@ final class ManagedTransaction implements AssentTransaction {
         }
         synchronizations.callAfter(status);
         return error;
+    }
+
+    private Optional<AssentException> tryCommit(Throwable failure) {
+        String name = isJoined ? "assent.vote" : "assent.commit";
+        return manager.tracing().inSpan(name, participants.txn(), () -> participants.end(true, failure));
     }
 
     /** An ORM flushes here, so the thread must be in this transaction even if it is suspended. */

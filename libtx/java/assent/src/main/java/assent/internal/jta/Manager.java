@@ -9,6 +9,7 @@ import assent.internal.backend.JoinFailure;
 import assent.internal.backend.Txn;
 import assent.internal.jdbc.Owner;
 import assent.internal.jdbc.Owners;
+import assent.internal.tracing.Tracing;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.NotSupportedException;
@@ -27,12 +28,18 @@ public final class Manager implements TransactionManager, Owners {
     private static final int MAX_TIMEOUT_S = Integer.MAX_VALUE / 1000; // libtx counts milliseconds in 32 bits
 
     private final SharedBackend backend;
+    private final Tracing tracing;
     private final ThreadLocal<ManagedTransaction> current = new ThreadLocal<>();
     private final ThreadLocal<Duration> timeouts = new ThreadLocal<>();
 
     /** Creates a manager whose transactions keep this backend open. */
-    public Manager(SharedBackend backend) {
+    public Manager(SharedBackend backend, Tracing tracing) {
         this.backend = backend;
+        this.tracing = tracing;
+    }
+
+    public Tracing tracing() {
+        return tracing;
     }
 
     /** Returns the error of a call that needs a transaction. */

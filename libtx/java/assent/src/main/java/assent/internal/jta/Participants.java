@@ -199,6 +199,7 @@ final class Participants implements Owner {
     void expire() {
         if (!isEnding.getAndSet(true)) {
             halt(explainTimeout());
+            txn.keepTrace(); // The program may still try to commit, and that has a span.
             settle(false, null);
         }
     }

@@ -25,6 +25,8 @@ final class Libtx {
 
     private Libtx() {}
 
+    static native String version();
+
     // Clients
 
     /** Each array has one place for each option, in the order of the table. */
@@ -112,6 +114,9 @@ final class Libtx {
     static native void setName(long txn, byte[] name);
 
     static native String id(long txn);
+
+    /** Fills in the three texts and the three times of {@code struct tx_trace}. Returns false if it fails. */
+    static native boolean trace(long txn, String[] texts, long[] timesUs);
 
     static native void check(long txn) throws Failure;
 

@@ -52,6 +52,12 @@ public final class LibtxBackend implements Backend {
         }
     }
 
+    /** Returns Assent's version. The jar's manifest would not survive a merge into the application's jar. */
+    public static String version() {
+        Loader.load();
+        return Libtx.version();
+    }
+
     @Override
     public Duration transactionTimeout() {
         return options.transactionTimeout();

@@ -8,6 +8,7 @@ import assent.NamedLock;
 import assent.Rows;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Link;
+import assent.internal.backend.Trace;
 import assent.internal.backend.Txn;
 import assent.internal.backend.Value;
 import java.util.ArrayList;
@@ -27,6 +28,8 @@ final class LibtxTxn implements Txn {
     private boolean isEnding;
     private String id = "";
     private String vote = "";
+    private volatile boolean keepsTrace;
+    private volatile Trace trace;
 
     /** Calls of libtx that need the lock. */
     private interface Action {
@@ -221,7 +224,20 @@ final class LibtxTxn implements Txn {
         if (isJoined) {
             vote = Optional.ofNullable(Libtx.voteText(handle)).orElse("");
         }
+        if (keepsTrace) {
+            trace = readTrace();
+        }
         return steps.close();
+    }
+
+    private Trace readTrace() {
+        String[] texts = new String[3];
+        long[] timesUs = new long[3];
+        if (!Libtx.trace(handle, texts, timesUs)) {
+            return null;
+        }
+        List<String> resources = texts[1].isEmpty() ? List.of() : List.of(texts[1].split(","));
+        return new Trace(texts[0], resources, texts[2], timesUs[0], timesUs[1], timesUs[2]);
     }
 
     private void free(boolean isOver, List<Peer> idle) {
@@ -296,6 +312,16 @@ final class LibtxTxn implements Txn {
     @Override
     public String voteText() {
         return query(() -> vote);
+    }
+
+    @Override
+    public void keepTrace() {
+        keepsTrace = true;
+    }
+
+    @Override
+    public Optional<Trace> trace() {
+        return Optional.ofNullable(trace);
     }
 
     private long findConn(Link link) {

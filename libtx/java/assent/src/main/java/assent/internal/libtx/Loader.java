@@ -45,13 +45,11 @@ final class Loader {
         String processor = System.getProperty("os.arch");
         if (!"Linux".equals(system) || !"amd64".equals(processor) && !"aarch64".equals(processor)) {
             throw Errors.of(Code.REFUSED, "Assent's native library runs on Linux with x86-64 or arm64, and this is "
-                    + system + " with " + processor + ". " + ALTERNATIVE);
+                    + system + " with " + processor + ". Build and run the program in such a container. "
+                    + ALTERNATIVE);
         }
-        if (usesMusl()) {
-            throw Errors.of(Code.REFUSED, "Assent's native library needs glibc, and this JVM runs on musl, as in "
-                    + "Alpine. Use an image with glibc. " + ALTERNATIVE);
-        }
-        return "amd64".equals(processor) ? "linux-x86_64" : "linux-aarch64";
+        // The system may load a library that was built for another C library, which then crashes.
+        return ("amd64".equals(processor) ? "linux-x86_64" : "linux-aarch64") + (usesMusl() ? "-musl" : "");
     }
 
     private static boolean usesMusl() {
@@ -68,7 +66,8 @@ final class Loader {
         try (InputStream library = Loader.class.getResourceAsStream(platform + "/libassent.so")) {
             if (library == null) {
                 throw Errors.of(Code.REFUSED, "Assent's jar has no native library for " + platform
-                        + ". Build the jar on that platform. " + ALTERNATIVE);
+                        + ", because it was built on another platform. Run \"mvn -f libtx/java install\" on a system "
+                        + "like this one, for example in the build of your image. " + ALTERNATIVE);
             }
             copy = Files.createTempFile(directory, "libassent", ".so").toFile(); // Only its owner has access.
             try (OutputStream out = new FileOutputStream(copy)) {

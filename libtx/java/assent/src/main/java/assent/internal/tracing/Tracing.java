@@ -1,0 +1,21 @@
+package assent.internal.tracing;
+
+import assent.AssentException;
+import assent.internal.backend.Libraries;
+import assent.internal.backend.Txn;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/** Puts a span around each commit. This interface names no class of OpenTelemetry, so it loads without that. */
+public interface Tracing {
+    /** Makes no spans. */
+    Tracing NONE = (name, txn, commit) -> commit.get();
+
+    /** Uses OpenTelemetry if the program has its API. {@code version} is Assent's. */
+    static Tracing detect(String version) {
+        return Libraries.HAS_OPENTELEMETRY ? new OpenTelemetryTracing(version) : NONE;
+    }
+
+    /** Runs {@code commit}, which ends {@code txn}, exactly once. Returns its error, whatever the tracer does. */
+    Optional<AssentException> inSpan(String name, Txn txn, Supplier<Optional<AssentException>> commit);
+}
