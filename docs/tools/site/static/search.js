@@ -6,6 +6,6 @@ window.__search = {
     const words = text.match(/\w+/g) ?? [];
     // A longer text is often a pasted message, whose values no page has.
     const required = words.length <= 3 ? '+' : '';
-    return words.map((word, i) => required + word + (i === words.length - 1 ? '*' : '')).join(' ');
+    return words.map((word) => required + word).join(' ');
   },
 };
