@@ -22,6 +22,7 @@
 #include "coordinator/http/page.h"
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/leader.h"
+#include "coordinator/leader/txn_events.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
@@ -364,6 +365,18 @@ static void on_deadlock(void *ctx, const struct deadlock *k)
                  w->query, w->lock);
 }
 
+/* txadmin dev reads the pairs in this order. */
+static void on_transaction(void *ctx, const struct txn_event *t)
+{
+    char id[TXID_TEXT_SIZE];
+
+    (void)ctx;
+    txid_format(&t->id, id);
+    log_line(LOG_DEBUG, "transaction",
+             "transaction=%s outcome=%s resources=%s application=\"%s\" name=\"%s\" reason=\"%s\"", id,
+             t->outcome, t->resources, t->application, t->label, t->reason);
+}
+
 static int leader_open(struct tx_error *e)
 {
     struct leader_options options = {
@@ -379,7 +392,11 @@ static int leader_open(struct tx_error *e)
         .node_id = settings->node_id,
         .address = settings->client_address,
     };
-    struct leader_ops ops = {.reply = on_reply, .propose = on_propose, .deadlock = on_deadlock};
+    struct leader_ops ops = {.reply = on_reply,
+                             .propose = on_propose,
+                             .deadlock = on_deadlock,
+                             .transaction =
+                                 log_level_parse(settings->log_level) == LOG_DEBUG ? on_transaction : NULL};
     int rc = leader_new(&node.leader, replog_group(node.replog), &options, &ops, e);
 
     if (rc == TX_OK && node.has_snapshot)

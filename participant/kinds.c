@@ -24,15 +24,25 @@ static const struct pairs_rules *find_rules(const char *kind)
     return NULL;
 }
 
-int kind_normalize_settings(const char *kind, const char *text, char **out, struct tx_error *e)
+int kind_parse_settings(const char *kind, const char *text, struct pairs *out, struct tx_error *e)
 {
     const struct pairs_rules *rules = find_rules(kind_normalize(kind));
-    struct pairs p = {0};
-    int rc = rules != NULL ? pairs_parse(&p, rules->syntax, text, e) : TX_OK;
+    int rc;
+
+    *out = (struct pairs){0};
+    if (rules == NULL)
+        return TX_OK;
+    rc = pairs_parse(out, rules->syntax, text, e);
+    /* Without settings, the agents must have their own. */
+    return rc == TX_OK && out->n > 0 ? rules->check(out, e) : rc;
+}
+
+int kind_normalize_settings(const char *kind, const char *text, char **out, struct tx_error *e)
+{
+    struct pairs p;
+    int rc = kind_parse_settings(kind, text, &p, e);
 
     *out = NULL;
-    if (rc == TX_OK && rules != NULL && p.n > 0) /* without settings, the agents must have their own */
-        rc = rules->check(&p, e);
     if (rc == TX_OK)
         *out = p.is_rewritten ? pairs_format(&p, "") : strdup(text);
     pairs_release(&p);

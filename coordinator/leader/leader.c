@@ -30,6 +30,7 @@
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/trust.h"
+#include "coordinator/leader/txn_events.h"
 #include "libtx/shared/protocol/wire_table.h"
 
 enum {
@@ -434,6 +435,8 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         sessions_ended(ld, r->session);
         break;
     case RECORD_DECIDE:
+        if (result->first)
+            txn_events_note_decided(ld, r);
         transactions_decided(ld, r, result);
         break;
     case RECORD_END:
@@ -506,6 +509,8 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
     if (rc != 0)
         return rc;
     while ((rc = record_next(&ld->reader, &r, e)) > 0) {
+        if (ld->leading && r.type == RECORD_ACKNOWLEDGE)
+            txn_events_note_acknowledged(ld, &r);
         if (ledger_apply(ld->ledger, index, &r, &result) != 0)
             return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
         count_applied_record(ld, &r, &result);

@@ -6,7 +6,7 @@
  *   the core         leader.c leader_internal.c pending.c nodes.c trust.c
  *   clients          sessions.c quota.c lookups.c locate.c identify.c delegations.c locks.c joins.c
  *   transactions     decide.c transactions.c leader_txn.c commit_fsm.c parallel_commit.c txn_name.c
- *                    decision_facts.c
+ *                    decision_facts.c txn_events.c
  *   agents           agents.c name_clash.c denials.c resources.c reports.c open_branches.c
  *                    tasks.c task_lists.c routes.c balance.c rendezvous.c
  *   after a failure  recovery.c restore_xid.c lineage.c position.c primary.c
@@ -44,6 +44,7 @@
 
 struct leader;
 struct deadlock;
+struct txn_event;
 
 struct leader_options {
     /* How long to wait for an agent's vote on a remote branch [10000]. */
@@ -82,6 +83,8 @@ struct leader_ops {
     void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id);
     /* The leader has chosen the victim of a deadlock (deadlock.h). May be NULL. */
     void (*deadlock)(void *ctx, const struct deadlock *k);
+    /* A transaction has ended (txn_events.h). May be NULL. */
+    void (*transaction)(void *ctx, const struct txn_event *event);
 };
 
 /* Options that are 0 get their defaults. If the group is not known yet, pass 0 and call leader_set_group()

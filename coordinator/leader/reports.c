@@ -12,6 +12,7 @@
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/transactions.h"
+#include "coordinator/leader/txn_events.h"
 
 static void explain_refusal(struct leader_txn *t, const char *owning_agent, const struct known_agent *voter,
                             const struct wire_report *r)
@@ -148,8 +149,10 @@ static void take_finished(struct leader *ld, const struct known_agent *a, const 
     struct commit_branch *b;
     struct leader_txn *t = finishing_txn(ld, r, &b);
 
-    if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && t == NULL)
+    if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && t == NULL) {
         ld->counters.recovered++;
+        txn_events_note_recovered(ld, r, as);
+    }
     if (t != NULL && as == VERDICT_COMMIT)
         lineage_note_commit(ld, t, b, a);
     if (t == NULL)

@@ -152,3 +152,14 @@ enum exit_status confirm(const char *question)
 {
     return confirm_word(question, "yes");
 }
+
+void output_put_shell_line(FILE *f, const char *before, const char *word, const char *after)
+{
+    fprintf(f, "%s'", before);
+    for (; *word != '\0'; word++) {
+        if (*word == '\'')
+            fputs("'\\'", f);
+        fputc(*word, f);
+    }
+    fprintf(f, "'%s\n", after);
+}

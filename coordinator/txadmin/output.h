@@ -2,6 +2,8 @@
 #ifndef ASSENT_TXADMIN_OUTPUT_H
 #define ASSENT_TXADMIN_OUTPUT_H
 
+#include <stdio.h>
+
 #include "coordinator/txadmin/txadmin.h"
 
 /* Prints "txadmin: …" as one line on standard error. */
@@ -18,6 +20,8 @@ void complaint_print(void);
 bool output_is_redirected(const char *what, const char *redirection);
 /* Flushes standard output, to disk if it is a file. Prints an error if any write has failed. */
 enum exit_status output_finish(void);
+/* Writes a line of a shell script, with `word` quoted for the shell. */
+void output_put_shell_line(FILE *f, const char *before, const char *word, const char *after);
 
 /* Replaces characters that could control the terminal, or break a table, in all texts of an answer. */
 void clean_texts(cJSON *answer);

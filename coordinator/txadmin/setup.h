@@ -20,6 +20,7 @@
 enum {
     SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
     SETUP_PASSWORD_SIZE = 65,
+    SETUP_START_TIMEOUT_MS = 60000,
     SETUP_TEXT_SIZE = PAIR_VALUE_SIZE, /* buffer size for an option, a typed answer or a setting */
 };
 
@@ -50,6 +51,8 @@ struct setup {
     const struct setup_options *options;
     bool is_system;                            /* the node uses /etc/assent and systemd */
     char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
+    /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
+    bool is_temporary;
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];
     size_t n_databases;
@@ -57,6 +60,16 @@ struct setup {
     char applications[SETUP_TEXT_SIZE];
     FILE *progress; /* for progress messages: stdout, or stderr if stdout carries JSON or SQL */
     unsigned start_timeout_ms;
+};
+
+struct setup_setting {
+    const char *file, *key, *value; /* a NULL value is skipped */
+};
+
+/* How txadmin reaches the node. `arguments` points into the other fields. */
+struct setup_access {
+    char address[SETUP_TEXT_SIZE], identity[PATH_MAX], keys[PATH_MAX];
+    struct arguments arguments;
 };
 
 /* What setup does for one kind of database. The functions may change the environment, so no other thread may
@@ -96,6 +109,9 @@ void setup_forget_logins(void);
 
 /* Fills in the databases and applications from the options, and asks on a terminal for what is missing. */
 int setup_read_plan(struct setup *s, struct tx_error *e);
+/* These add one database, for which there must be room. `text` is "NAME KIND SETTINGS". */
+int setup_read_database(struct setup *s, const char *text, struct tx_error *e);
+int setup_add_database(struct setup *s, const struct setup_database *d, struct tx_error *e);
 
 /* setup_conninfo.c: connection settings */
 
@@ -138,16 +154,38 @@ int setup_read_resources(struct setup *s, struct tx_error *e);
 /* Replaces or appends a daemon's setting, and keeps all other lines. */
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
                         struct tx_error *e);
+int setup_write_settings(const struct setup *s, const struct setup_setting *settings, size_t n,
+                         struct tx_error *e);
 
 /* setup_node.c: keys, passwords and settings */
 
+/* Leaves `out` unchanged if there is no such user. `name` may be NULL. */
+bool setup_find_user(const char *name, struct setup_owner *out);
 /* Finds the directory and the users. Refuses a node that setup did not create. */
 int setup_open_node(struct setup *s, struct tx_error *e);
 /* Reads the agent's password for this kind of database, and creates it the first time. */
 int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
                         struct tx_error *e);
 int setup_create_keys(const struct setup *s, struct tx_error *e);
-int setup_configure(const struct setup *s, struct tx_error *e);
+int setup_read_public_key(const char *path, char out[KEY_TEXT_SIZE], struct tx_error *e);
+/* Writes the daemons' paths and addresses. */
+int setup_configure_daemons(const struct setup *s, struct tx_error *e);
+/* Writes the database's line in the agent's settings. Adds `user`, and d->password_file under
+ * `password_keyword`, unless they are NULL. */
+int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,
+                         const char *password_keyword, struct tx_error *e);
+/* Prepares the databases, and writes the keys and all settings. */
+int setup_create_node(const struct setup *s, struct tx_error *e);
+
+/* setup_start.c */
+
+/* Prints the error, and returns its exit status. */
+enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e);
+/* Returns the key's item in an answer to "keys", or NULL. */
+const cJSON *setup_find_key(const cJSON *answer, const char *key);
+/* Starts both daemons, and waits until the agent has tried each database. Prints any error. Ignores
+ * ASSENT_COORDINATORS, which may name another group. */
+enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out);
 
 /* setup_sql.c: for the kinds that have a script sql/setup-KIND.sql */
 
@@ -160,6 +198,8 @@ struct setup_script {
     int (*run)(const struct setup *s, const struct setup_database *d, FILE *sql, struct tx_error *e);
 };
 
+/* Finds a file of sql/. */
+int setup_find_script(const char *name, char out[PATH_MAX], struct tx_error *e);
 /* Runs the preamble and the script, or prints them. */
 int setup_run_script(const struct setup *s, const struct setup_database *d, const struct setup_script *script,
                      struct tx_error *e);
@@ -178,8 +218,17 @@ int setup_run_program(const struct setup *s, const char *const *argv, FILE *inpu
 /* Returns the output of a program from PATH, or NULL if it fails. The caller closes the stream. `input` is as
  * for setup_run_program(). */
 FILE *setup_capture_program(const char *const *argv, FILE *input);
+bool setup_is_installed(const char *program);
+/* These two are for a child after fork(). The first gives it a session of its own, and sends its output to the
+ * log. The second has it get a signal when `parent` ends; a later change of its user undoes that. */
+bool setup_detach(const char *log_path);
+bool setup_end_with_parent(pid_t parent, int number);
+void setup_print_log_end(const struct setup *s, const char *path);
 /* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
  * set. */
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);
+/* These two are for a node without systemd. The first returns 0 if the daemon does not run. */
+pid_t setup_find_daemon(const struct setup *s, const char *daemon);
+void setup_kill_daemon(const struct setup *s, const char *daemon);
 
 #endif

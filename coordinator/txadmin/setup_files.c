@@ -162,3 +162,15 @@ int setup_write_setting(const struct setup *s, const char *name, const char *key
     free(text);
     return rc;
 }
+
+int setup_write_settings(const struct setup *s, const struct setup_setting *settings, size_t n,
+                         struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    for (size_t i = 0; rc == TX_OK && i < n; i++) {
+        if (settings[i].value != NULL)
+            rc = setup_write_setting(s, settings[i].file, settings[i].key, settings[i].value, e);
+    }
+    return rc;
+}

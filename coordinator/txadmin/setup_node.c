@@ -33,7 +33,7 @@ static void read_first_line(const struct setup *s, const char *name, char out[SE
 
 /* Directory and users */
 
-static bool find_user(const char *name, struct setup_owner *out)
+bool setup_find_user(const char *name, struct setup_owner *out)
 {
     const struct passwd *user = name != NULL ? getpwnam(name) : NULL;
 
@@ -50,9 +50,9 @@ static int check_system(struct setup *s, struct tx_error *e)
                        ". Run it with sudo, or use --directory DIR for a node of your own");
     if (access("/run/systemd/system", F_OK) != 0)
         return err_set(e, TX_EINVAL, "systemd does not run here. Use --directory DIR for a node without it");
-    if (!find_user("assent", &s->coordinator) || !find_user("assent-agent", &s->agent))
+    if (!setup_find_user("assent", &s->coordinator) || !setup_find_user("assent-agent", &s->agent))
         return err_set(e, TX_EINVAL, "the user assent or assent-agent is missing. Run: sudo systemd-sysusers");
-    find_user(getenv("SUDO_USER"), &s->person);
+    setup_find_user(getenv("SUDO_USER"), &s->person);
     return TX_OK;
 }
 
@@ -158,6 +158,17 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
 
 /* Keys */
 
+int setup_read_public_key(const char *path, char out[KEY_TEXT_SIZE], struct tx_error *e)
+{
+    struct identity identity;
+    int rc = identity_load(&identity, path, e);
+
+    if (rc == TX_OK)
+        key_format(identity.public_key, out);
+    identity_wipe(&identity);
+    return rc;
+}
+
 /* Creates a key file, or reuses the one from an interrupted run. Writes the public key to `out`. */
 static int provide_key(const struct setup *s, const char *name, struct setup_owner owner,
                        char out[KEY_TEXT_SIZE], struct tx_error *e)
@@ -192,22 +203,18 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "ops.key", s->person, ops, e) != TX_OK ||
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
-    snprintf(text, sizeof text,
-             "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp client %s\n", KEYS_FIRST_LINE,
-             node, agent, s->resources, ops, app);
+    snprintf(text, sizeof text, "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s\n",
+             KEYS_FIRST_LINE, node, agent, s->resources, ops, s->is_temporary ? "client,operator" : "client",
+             app);
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
 }
 
 /* Settings */
 
-struct node_setting {
-    const char *file, *key, *value; /* a NULL value is skipped */
-};
-
 /* Sets only paths that are not set yet, because the operator may have rotated a key or moved the data. */
 static int configure_paths(const struct setup *s, struct tx_error *e)
 {
-    const struct node_setting paths[] = {
+    const struct setup_setting paths[] = {
         {"txcoordd.conf", "identity", "node1.key"},
         {"txcoordd.conf", "keys", "keys"},
         {"txcoordd.conf", "data_dir", s->is_system ? NULL : "data"},
@@ -226,48 +233,60 @@ static int configure_paths(const struct setup *s, struct tx_error *e)
     return rc;
 }
 
-static int configure_addresses(const struct setup *s, struct tx_error *e)
+int setup_configure_daemons(const struct setup *s, struct tx_error *e)
 {
-    const struct node_setting addresses[] = {
+    const struct setup_setting addresses[] = {
         {"txcoordd.conf", "listen", s->options->listen},
         {"txagentd.conf", "coordinators", s->options->listen},
         {"txagentd.conf", "listen", s->options->agent_listen},
     };
-    int rc = TX_OK;
+    int rc = configure_paths(s, e);
 
-    for (size_t i = 0; rc == TX_OK && i < sizeof addresses / sizeof *addresses; i++) {
-        if (addresses[i].value != NULL)
-            rc = setup_write_setting(s, addresses[i].file, addresses[i].key, addresses[i].value, e);
-    }
-    return rc;
+    return rc == TX_OK ? setup_write_settings(s, addresses, sizeof addresses / sizeof *addresses, e) : rc;
 }
 
-static int configure_database(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,
+                         const char *password_keyword, struct tx_error *e)
 {
-    char key[sizeof "resource." + NAME_LIMIT], line[2 * SETUP_TEXT_SIZE], value[SETUP_TEXT_SIZE],
-        path[PATH_MAX];
+    char key[sizeof "resource." + NAME_LIMIT], line[2 * SETUP_TEXT_SIZE], path[PATH_MAX];
     FILE *f = fmemopen(line, sizeof line, "w");
 
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     fprintf(f, "%s %s", d->kind->name, d->settings);
-    if (setup_find_pair(d->settings, "user", NULL, value) == NULL &&
-        strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0)
-        setup_put_pair(f, "user", SETUP_AGENT_ROLE);
-    if (setup_database_value(d, "passfile", NULL, value) == NULL &&
-        setup_database_value(d, "password_file", NULL, value) == NULL && *d->password == '\0')
-        setup_put_pair(f, d->steps->password_keyword, setup_path(s, d->password_file, path));
+    if (user != NULL)
+        setup_put_pair(f, "user", user);
+    if (password_keyword != NULL)
+        setup_put_pair(f, password_keyword, setup_path(s, d->password_file, path));
     fclose(f);
     snprintf(key, sizeof key, "resource.%s", d->name);
     return setup_write_setting(s, "txagentd.conf", key, line, e);
 }
 
-int setup_configure(const struct setup *s, struct tx_error *e)
+static int configure_database(const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
-    int rc = configure_paths(s, e);
+    char value[SETUP_TEXT_SIZE];
+    bool lacks_user = setup_find_pair(d->settings, "user", NULL, value) == NULL &&
+                      strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0;
+    bool lacks_password = setup_database_value(d, "passfile", NULL, value) == NULL &&
+                          setup_database_value(d, "password_file", NULL, value) == NULL && *d->password == '\0';
 
+    return setup_write_resource(s, d, lacks_user ? SETUP_AGENT_ROLE : NULL,
+                                lacks_password ? d->steps->password_keyword : NULL, e);
+}
+
+/* Prepares the databases before it writes the settings, so a mistyped database never reaches the agent. */
+int setup_create_node(const struct setup *s, struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
+        rc = s->databases[i].steps->prepare(s, &s->databases[i], e);
+    setup_forget_logins();
     if (rc == TX_OK)
-        rc = configure_addresses(s, e);
+        rc = setup_create_keys(s, e);
+    if (rc == TX_OK)
+        rc = setup_configure_daemons(s, e);
     for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
         rc = configure_database(s, &s->databases[i], e);
     return rc;

@@ -39,18 +39,22 @@ static int parse_database(const struct setup *s, struct setup_database *d, const
     return read_settings(s, d, text + settings_at, e) == TX_OK ? TX_OK : err_wrap(e, TX_EINVAL, "%s", d->name);
 }
 
-static int add_database(struct setup *s, const char *text, struct tx_error *e)
+int setup_add_database(struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
-    struct setup_database d = {0};
     size_t used = strlen(s->resources);
 
-    if (parse_database(s, &d, text, e) != TX_OK)
-        return TX_EINVAL;
-    if (grant_has(s->resources, d.name))
-        return err_set(e, TX_EINVAL, "%s is given twice. Each database needs a name of its own", d.name);
-    snprintf(s->resources + used, sizeof s->resources - used, "%s%s", used > 0 ? "," : "", d.name);
-    s->databases[s->n_databases++] = d;
+    if (grant_has(s->resources, d->name))
+        return err_set(e, TX_EINVAL, "%s is given twice. Each database needs a name of its own", d->name);
+    snprintf(s->resources + used, sizeof s->resources - used, "%s%s", used > 0 ? "," : "", d->name);
+    s->databases[s->n_databases++] = *d;
     return TX_OK;
+}
+
+int setup_read_database(struct setup *s, const char *text, struct tx_error *e)
+{
+    struct setup_database d = {0};
+
+    return parse_database(s, &d, text, e) == TX_OK ? setup_add_database(s, &d, e) : TX_EINVAL;
 }
 
 /* Asks a question on the terminal. An empty answer selects `fallback`. */
@@ -78,14 +82,14 @@ static int ask_for_database(struct setup *s, const char *name, struct tx_error *
     if (ask_operator("  Kind, " KIND_DATABASE_CHOICE, setup_default_kind(), kind, e) != TX_OK)
         return TX_EINVAL;
     steps = setup_find_kind(kind_normalize(kind));
-    if (steps == NULL) /* add_database() reports it */
+    if (steps == NULL) /* setup_read_database() reports it */
         steps = setup_find_kind(setup_default_kind());
     snprintf(text, sizeof text, "host=localhost port=%u%s%s", steps->usual_port,
              steps->has_dbname ? " dbname=" : "", steps->has_dbname ? name : "");
     if (ask_operator("  Settings", text, settings, e) != TX_OK)
         return TX_EINVAL;
     snprintf(text, sizeof text, "%s %s %s", name, kind, settings);
-    if (add_database(s, text, e) != TX_OK)
+    if (setup_read_database(s, text, e) != TX_OK)
         complain("%s", e->msg);
     return TX_OK;
 }
@@ -133,7 +137,7 @@ int setup_read_plan(struct setup *s, struct tx_error *e)
     int rc = check_addresses(s->options, e);
 
     for (size_t i = 0; rc == TX_OK && i < s->options->n_databases; i++)
-        rc = add_database(s, s->options->databases[i], e);
+        rc = setup_read_database(s, s->options->databases[i], e);
     if (rc == TX_OK && s->n_databases == 0 && isatty(STDIN_FILENO))
         rc = ask_for_databases(s, e);
     if (rc != TX_OK)

@@ -7,6 +7,7 @@
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -14,7 +15,7 @@
 
 #include "coordinator/txadmin/setup.h"
 
-enum { DAEMON_POLL_MS = 20 };
+enum { DAEMON_POLL_MS = 20, LOG_END_LINES = 3 };
 
 int setup_find_file(const char *installed, const char *built, const char *name, char out[PATH_MAX],
                     struct tx_error *e)
@@ -79,6 +80,42 @@ FILE *setup_capture_program(const char *const *argv, FILE *input)
     return NULL;
 }
 
+bool setup_is_installed(const char *program)
+{
+    FILE *f = setup_capture_program((const char *const[]){program, "--version", NULL}, NULL);
+
+    return f != NULL && fclose(f) == 0;
+}
+
+bool setup_detach(const char *log_path)
+{
+    int log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
+
+    return log >= 0 && null >= 0 && setsid() >= 0 && dup2(null, STDIN_FILENO) >= 0 &&
+           dup2(log, STDOUT_FILENO) >= 0 && dup2(log, STDERR_FILENO) >= 0;
+}
+
+bool setup_end_with_parent(pid_t parent, int number)
+{
+    return prctl(PR_SET_PDEATHSIG, number) == 0 && getppid() == parent;
+}
+
+void setup_print_log_end(const struct setup *s, const char *path)
+{
+    char lines[LOG_END_LINES][SETUP_TEXT_SIZE] = {""};
+    FILE *f = fopen(path, "re");
+    size_t n = 0;
+
+    if (f == NULL)
+        return;
+    while (fgets(lines[n % LOG_END_LINES], sizeof *lines, f) != NULL)
+        n++;
+    fclose(f);
+    for (size_t i = 0; i < LOG_END_LINES; i++)
+        fputs(lines[(n + i) % LOG_END_LINES], s->progress);
+}
+
 /* Starts a daemon under systemd. The units have no start timeout, so systemctl runs under timeout(1). */
 static int start_unit(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
 {
@@ -100,27 +137,28 @@ static int start_unit(const struct setup *s, const char *daemon, bool restart, s
 
 struct background {
     char program[PATH_MAX], config[PATH_MAX], log[PATH_MAX];
+    pid_t parent; /* the daemon ends with this process; 0: it stays */
     int pid_file;
     int ready_socket; /* receives the notifications that are meant for systemd */
 };
 
 /* Returns 0 if the daemon does not run. */
-static pid_t running_pid(const struct background *b)
+static pid_t running_pid(int pid_file)
 {
     struct flock lock = {.l_type = F_WRLCK};
 
-    return fcntl(b->pid_file, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0 ? lock.l_pid : 0;
+    return fcntl(pid_file, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0 ? lock.l_pid : 0;
 }
 
 static bool stop_background(const struct setup *s, const struct background *b)
 {
-    pid_t pid = running_pid(b);
+    pid_t pid = running_pid(b->pid_file);
 
     if (pid != 0)
         kill(pid, SIGTERM);
-    for (unsigned ms = 0; running_pid(b) != 0 && ms < s->start_timeout_ms; ms += DAEMON_POLL_MS)
+    for (unsigned ms = 0; running_pid(b->pid_file) != 0 && ms < s->start_timeout_ms; ms += DAEMON_POLL_MS)
         poll(NULL, 0, DAEMON_POLL_MS);
-    return running_pid(b) == 0;
+    return running_pid(b->pid_file) == 0;
 }
 
 /* Binds the socket to an abstract name that the kernel chooses, and exports it as NOTIFY_SOCKET. */
@@ -139,11 +177,7 @@ static bool announce_socket(int fd)
 /* Runs in the child after fork(). The parent has threads, so only async-signal-safe calls are allowed here. */
 static _Noreturn void become_daemon(const struct background *b)
 {
-    int log = open(b->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-
-    if (log >= 0 && null >= 0 && setsid() >= 0 && dup2(null, STDIN_FILENO) >= 0 &&
-        dup2(log, STDOUT_FILENO) >= 0 && dup2(log, STDERR_FILENO) >= 0 &&
+    if (setup_detach(b->log) && (b->parent == 0 || setup_end_with_parent(b->parent, SIGKILL)) &&
         fcntl(b->pid_file, F_SETLK, &(struct flock){.l_type = F_WRLCK}) == 0)
         execl(b->program, b->program, "--config", b->config, (char *)NULL);
     _exit(EXIT_FAILURE);
@@ -169,7 +203,7 @@ static int restart_background(const struct setup *s, const struct background *b,
 
     if (!stop_background(s, b))
         return err_set(e, TX_EBUSY, "%s does not stop. End process %d, then run setup again", daemon,
-                       running_pid(b));
+                       running_pid(b->pid_file));
     pid = announce_socket(b->ready_socket) && ftruncate(b->pid_file, 0) == 0 ? fork() : -1;
     if (pid < 0)
         return err_set(e, TX_EIO, "cannot start %s: %s", daemon, strerror(errno));
@@ -178,14 +212,16 @@ static int restart_background(const struct setup *s, const struct background *b,
     if (becomes_ready(s, b, pid) && dprintf(b->pid_file, "%d\n", pid) > 0)
         return TX_OK;
     stop_background(s, b);
-    setup_run_program(s, (const char *const[]){"tail", "-n", "3", b->log, NULL}, NULL, e);
+    setup_print_log_end(s, b->log);
+    if (s->is_temporary)
+        return err_set(e, TX_EREFUSED, "%s did not start. Correct the cause above, then try again", daemon);
     return err_set(e, TX_EREFUSED, "%s did not start. Correct the cause, then run setup again. Its log is %s",
                    daemon, b->log);
 }
 
 static int start_background(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
 {
-    struct background b;
+    struct background b = {.parent = s->is_temporary ? getpid() : 0};
     char pid_path[PATH_MAX];
     int rc = setup_find_file("../sbin", ".", daemon, b.program, e);
 
@@ -196,7 +232,7 @@ static int start_background(const struct setup *s, const char *daemon, bool rest
     if (b.pid_file < 0)
         return err_set(e, TX_EIO, "cannot write %s: %s", pid_path, strerror(errno));
     b.ready_socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (rc == TX_OK && (restart || running_pid(&b) == 0))
+    if (rc == TX_OK && (restart || running_pid(b.pid_file) == 0))
         rc = restart_background(s, &b, daemon, e);
     close(b.ready_socket);
     close(b.pid_file);
@@ -207,4 +243,27 @@ int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, 
 {
     fprintf(s->progress, "Starting %s\n", daemon);
     return (s->is_system ? start_unit : start_background)(s, daemon, restart, e);
+}
+
+pid_t setup_find_daemon(const struct setup *s, const char *daemon)
+{
+    char path[PATH_MAX];
+    pid_t pid;
+    int fd;
+
+    snprintf(path, sizeof path, "%s/%s.pid", s->directory, daemon);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    pid = running_pid(fd);
+    close(fd);
+    return pid;
+}
+
+void setup_kill_daemon(const struct setup *s, const char *daemon)
+{
+    pid_t pid = setup_find_daemon(s, daemon);
+
+    if (pid != 0 && kill(pid, SIGKILL) == 0)
+        waitpid(pid, NULL, 0);
 }

@@ -50,22 +50,15 @@ static void redis_client_pass(struct redis_client *c, const char *flag, const ch
     c->n += value != NULL ? 2 : 0;
 }
 
-static bool is_installed(const char *program)
-{
-    FILE *f = setup_capture_program((const char *const[]){program, "--version", NULL}, NULL);
-
-    return f != NULL && fclose(f) == 0;
-}
-
 /* Makes the client connect as the agent does, and as securely. It borrows the settings and `host`. */
 static int redis_client_init(struct redis_client *c, const struct redis_settings *r, const char *host,
                              unsigned port, const char *admin, struct tx_error *e)
 {
-    const char *program = is_installed("redis-cli") ? "redis-cli" : "valkey-cli";
+    const char *program = setup_is_installed("redis-cli") ? "redis-cli" : "valkey-cli";
 
     *c = (struct redis_client){.argv = {"timeout", "--foreground", REDIS_CLIENT_SECONDS, program, "--raw"},
                                .n = 5};
-    if (!is_installed(program))
+    if (!setup_is_installed(program))
         return err_set(e, TX_EIO,
                        "neither redis-cli nor valkey-cli is installed. Install one, or use --print-sql");
     /* Without a password the client would ignore the name, and act as the default user. */

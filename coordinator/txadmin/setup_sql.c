@@ -11,6 +11,11 @@ void setup_put_quoted(FILE *f, const char *before, const char *text, const char 
     fputs(after, f);
 }
 
+int setup_find_script(const char *name, char out[PATH_MAX], struct tx_error *e)
+{
+    return setup_find_file("../share/assent/sql", "../../sql", name, out, e);
+}
+
 static int put_script(FILE *f, const struct setup *s, const struct setup_database *d,
                       const struct setup_script *script, struct tx_error *e)
 {
@@ -19,7 +24,7 @@ static int put_script(FILE *f, const struct setup *s, const struct setup_databas
     bool has_failed;
 
     snprintf(name, sizeof name, "setup-%s.sql", d->kind->name);
-    if (setup_find_file("../share/assent/sql", "../../sql", name, path, e) != TX_OK ||
+    if (setup_find_script(name, path, e) != TX_OK ||
         (*d->password == '\0' && setup_load_password(s, d, password, e) != TX_OK))
         return e->code;
     installed = fopen(path, "re");

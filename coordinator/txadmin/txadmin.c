@@ -25,6 +25,16 @@ struct command {
 };
 
 static const struct command commands[] = {
+    {"dev", "[NAME=URL...]", 0, SETUP_DATABASE_LIMIT, "env listen agent-listen http-listen ",
+     "run everything for development, until Ctrl-C", cmd_dev,
+     "Starts a coordinator and an agent, prints how to connect, and shows each transaction. It needs no root.\n"
+     "Without URLs it also starts two scratch PostgreSQL servers. With URLs it says what those databases "
+     "lack.\n"
+     "It takes free ports from 7601 on, and removes its files from TMPDIR when it stops.\n"
+     "\n"
+     "txadmin dev\n"
+     "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
+     "eval \"$(txadmin dev --env)\"   # in another terminal"},
     {"setup", "", 0, 0, "database applications admin print-sql directory listen agent-listen ",
      "set up a single node on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
@@ -219,9 +229,12 @@ static const struct conf_key options[] = {
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
      "keep the node here, without root and systemd", 0, 0, NULL},
     {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",
-     "the coordinator's address [tcp://127.0.0.1:7401]", 0, 0, NULL},
+     "the coordinator's address [for setup: tcp://127.0.0.1:7401]", 0, 0, NULL},
     {"agent-listen", CONF_STRING, &parsed.setup.agent_listen, NULL, "URL",
-     "the agent's address [tcp://127.0.0.1:7501]", 0, 0, NULL},
+     "the agent's address [for setup: tcp://127.0.0.1:7501]", 0, 0, NULL},
+    {"http-listen", CONF_STRING, &parsed.http_listen, NULL, "IP:PORT", "the status page's address", 0, 0, NULL},
+    {"env", CONF_BOOL, &parsed.env, NULL, NULL,
+     "wait until a running txadmin dev is ready, and print its variables", 0, 0, NULL},
     {0},
 };
 

@@ -12,7 +12,7 @@
 #include "libtx/shared/util/json.h"
 
 enum {
-    OPERAND_LIMIT = 8, /* one more than any command takes, to detect too many */
+    OPERAND_LIMIT = 9, /* one more than any command takes, to detect too many */
     /* The most databases in one run of setup. This many names always fit into an agent key's list of resources.
      */
     SETUP_DATABASE_LIMIT = 8,
@@ -61,7 +61,8 @@ struct arguments {
     char *resource, *resources, *name, *role, *kubernetes;
     struct setup_options setup;
     struct lock_options lock;
-    bool salvage;
+    bool salvage, env;
+    char *http_listen;
     char *previous, *dir, *without;
     unsigned max_pause_ms;
     char *const *program; /* the program to run: the words after "--"; NULL: there is no "--" */
@@ -89,6 +90,7 @@ enum exit_status cmd_node(const struct arguments *a);
 enum exit_status cmd_keygen(const struct arguments *a);
 enum exit_status cmd_key(const struct arguments *a);
 enum exit_status cmd_setup(const struct arguments *a);
+enum exit_status cmd_dev(const struct arguments *a);
 enum exit_status cmd_locks(const struct arguments *a);
 enum exit_status cmd_unlock(const struct arguments *a);
 /* Returns the exit status of the program that it ran, which may be any number. */

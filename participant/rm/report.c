@@ -90,8 +90,7 @@ void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand)
     snprintf(text, sizeof text, "prepared by another coordinator group: %s", gids);
     snprintf(remedy, sizeof remedy,
              "this group does not finish them. If the coordinator's data directory was lost, see "
-             "operations/backup.md. "
-             "If that group is gone for good, see %s",
+             "operations/backup.md. If that group is gone for good, see %s",
              by_hand);
     rm_report_finding(answer, "warning", "orphans", text, remedy);
 }

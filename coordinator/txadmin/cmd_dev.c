@@ -1,0 +1,303 @@
+/* cmd_dev: the steps of the command dev, from its start to the removal of its files. */
+#include <poll.h>
+#include <signal.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/credentials.h"
+#include "coordinator/txadmin/dev.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "libtx/shared/util/clock.h"
+
+static volatile sig_atomic_t is_stopping;
+
+static void on_stop_signal(int number)
+{
+    (void)number;
+    is_stopping = 1;
+}
+
+static void catch_stop_signals(void)
+{
+    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE};
+
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        if (numbers[i] != SIGHUP || signal(SIGHUP, SIG_IGN) != SIG_IGN) /* nohup ignores it */
+            sigaction(numbers[i], &(struct sigaction){.sa_handler = on_stop_signal, .sa_flags = SA_RESTART},
+                      NULL);
+    }
+}
+
+/* The node */
+
+static int choose_address(char out[DEV_ADDRESS_SIZE], const char *given, const char *scheme, struct tx_error *e)
+{
+    unsigned port;
+
+    if (given != NULL && snprintf(out, DEV_ADDRESS_SIZE, "%s", given) >= DEV_ADDRESS_SIZE)
+        return err_set(e, TX_EINVAL, "an address must be shorter than %d bytes", DEV_ADDRESS_SIZE);
+    if (given != NULL)
+        return setup_check_text("an address", given, e);
+    if (dev_reserve_port(&port, e) != TX_OK)
+        return e->code;
+    snprintf(out, DEV_ADDRESS_SIZE, "%s127.0.0.1:%u", scheme, port);
+    return TX_OK;
+}
+
+static int read_plan(struct dev *d, const struct arguments *a, struct tx_error *e)
+{
+    uint8_t secret[DEV_SECRET_SIZE / 2];
+
+    if (sodium_init() < 0)
+        return err_set(e, TX_EIO, "libsodium cannot be used on this machine");
+    randombytes_buf(secret, sizeof secret);
+    sodium_bin2hex(d->secret, sizeof d->secret, secret, sizeof secret);
+    d->options =
+        (struct setup_options){.directory = d->directory, .listen = d->listen, .agent_listen = d->agent_listen};
+    d->setup = (struct setup){.options = &d->options,
+                              .is_temporary = true,
+                              .progress = stdout,
+                              .start_timeout_ms = a->timeout_given ? a->timeout_ms : SETUP_START_TIMEOUT_MS};
+    d->is_scratch = a->n_operands == 0;
+    if (dev_read_urls(d, a, e) != TX_OK || choose_address(d->listen, a->setup.listen, "tcp://", e) != TX_OK ||
+        choose_address(d->agent_listen, a->setup.agent_listen, "tcp://", e) != TX_OK ||
+        choose_address(d->http_listen, a->http_listen, "", e) != TX_OK)
+        return e->code;
+    d->has_token = strncmp(d->http_listen, "127.", strlen("127.")) != 0;
+    return TX_OK;
+}
+
+static int configure_for_development(const struct dev *d, struct tx_error *e)
+{
+    char token[PATH_MAX];
+    const struct setup_setting settings[] = {
+        {"txcoordd.conf", "http_listen", d->http_listen},
+        {"txcoordd.conf", "http_token_file", d->has_token ? setup_path(&d->setup, "http.token", token) : NULL},
+        {"txcoordd.conf", "log_level", "debug"},
+        {"txcoordd.conf", "snapshot_clients", "*"},
+        {"txagentd.conf", "scan_interval", "1s"},
+    };
+
+    if (setup_configure_daemons(&d->setup, e) != TX_OK ||
+        (d->has_token &&
+         setup_write_file(&d->setup, "http.token", d->secret, 0600, SETUP_SAME_OWNER, e) != TX_OK))
+        return e->code;
+    return setup_write_settings(&d->setup, settings, sizeof settings / sizeof *settings, e);
+}
+
+static enum exit_status start_node(struct dev *d, const struct arguments *a)
+{
+    struct tx_error e;
+
+    if (configure_for_development(d, &e) != TX_OK)
+        return setup_failed(a, &e);
+    return setup_start_node(&d->setup, a, &d->access);
+}
+
+/* The daemons' state is either on disk or no longer needed, so they get no time to stop. */
+static void stop_node(struct dev *d)
+{
+    setup_kill_daemon(&d->setup, "txagentd");
+    setup_kill_daemon(&d->setup, "txcoordd");
+    dev_close_logs(d);
+    credentials_close();
+}
+
+/* Finishing the transactions in the user's databases */
+
+/* This ends the applications' sessions, so nothing more can commit, and undecided branches are rolled back. */
+static bool revoke_application_key(const struct dev *d)
+{
+    char path[PATH_MAX], key[KEY_TEXT_SIZE];
+    cJSON *question, *answer;
+    bool is_revoked;
+
+    if (setup_read_public_key(setup_path(&d->setup, "app.key", path), key, NULL) != TX_OK ||
+        request_ask(&d->access.arguments, request_question("keys"), &answer) != EXIT_DONE)
+        return false;
+    is_revoked = json_is_true(setup_find_key(answer, key), "revoked");
+    cJSON_Delete(answer);
+    if (is_revoked)
+        return true;
+    question = request_question("key_revoke");
+    cJSON_AddStringToObject(question, "key", key);
+    if (request_ask(&d->access.arguments, question, &answer) != EXIT_DONE)
+        return false;
+    cJSON_Delete(answer);
+    return true;
+}
+
+/* Returns whether a new scan of every database has shown no unfinished branch. If not, complaint() says why. */
+static bool is_all_finished(const struct arguments *node)
+{
+    cJSON *question, *answer;
+    const cJSON *item;
+    bool is_finished = true;
+
+    if (request_ask(node, request_question("look"), &answer) != EXIT_DONE)
+        return false;
+    cJSON_ArrayForEach(item, json_member(answer, "resources"))
+    {
+        if (*json_text(item, "unanswered") == '\0')
+            continue;
+        complain_quietly("cannot check %s: %s", json_text(item, "resource"), json_text(item, "unanswered"));
+        is_finished = false;
+    }
+    cJSON_Delete(answer);
+    if (!is_finished)
+        return false;
+    question = request_question("transactions");
+    cJSON_AddTrueToObject(question, "in_doubt");
+    if (request_ask(node, question, &answer) != EXIT_DONE)
+        return false;
+    item = cJSON_GetArrayItem(json_member(answer, "transactions"), 0);
+    is_finished = item == NULL;
+    if (!is_finished)
+        complain_quietly("transaction %s is unfinished", json_text(item, "id"));
+    cJSON_Delete(answer);
+    return is_finished;
+}
+
+/* Removes DEV_IN_USE if it succeeds. */
+static void finish_transactions(struct dev *d)
+{
+    const uint64_t deadline_ms = clock_now_ms() + d->access.arguments.timeout_ms;
+    char path[PATH_MAX];
+
+    dev_follow_logs(d);
+    if (!revoke_application_key(d))
+        return;
+    while (!is_all_finished(&d->access.arguments)) {
+        if (clock_now_ms() >= deadline_ms) {
+            complaint_print();
+            return;
+        }
+        poll(NULL, 0, DEV_POLL_MS);
+    }
+    dev_follow_logs(d);
+    unlink(setup_path(&d->setup, DEV_IN_USE, path));
+}
+
+/* The earlier node runs once more, with its own databases. */
+static void finish_earlier_run(struct dev *d, const struct arguments *a)
+{
+    char planned[sizeof d->setup.resources];
+
+    printf("Finishing the transactions of an earlier run\n");
+    strcpy(planned, d->setup.resources);
+    *d->setup.resources = '\0';
+    if (start_node(d, a) == EXIT_DONE)
+        finish_transactions(d);
+    stop_node(d);
+    strcpy(d->setup.resources, planned);
+}
+
+/* A run */
+
+/* Returns the name of a program that has ended, or NULL. */
+static const char *find_ended_program(struct dev *d)
+{
+    for (struct dev_server *s = d->servers; s < d->servers + DEV_SCRATCH_SERVERS; s++) {
+        if (s->pid != 0 && waitpid(s->pid, NULL, WNOHANG) != 0) {
+            s->pid = 0;
+            return s->resource;
+        }
+    }
+    if (setup_find_daemon(&d->setup, "txcoordd") == 0)
+        return "txcoordd";
+    return setup_find_daemon(&d->setup, "txagentd") == 0 ? "txagentd" : NULL;
+}
+
+static enum exit_status serve(struct dev *d)
+{
+    const char *ended = NULL;
+
+    dev_follow_logs(d);
+    dev_print_welcome(d);
+    dev_set_ready(d, true);
+    while (!is_stopping && ended == NULL) {
+        poll(NULL, 0, DEV_POLL_MS);
+        ended = find_ended_program(d);
+        dev_follow_logs(d);
+    }
+    dev_set_ready(d, false);
+    if (ended != NULL) {
+        complain("%s has ended, so everything stops", ended);
+        return EXIT_REFUSED;
+    }
+    printf("\nStopping\n");
+    if (!d->is_scratch)
+        finish_transactions(d);
+    return EXIT_DONE;
+}
+
+static enum exit_status start_and_serve(struct dev *d, const struct arguments *a)
+{
+    enum exit_status status;
+    struct tx_error e;
+    int rc = dev_empty_directory(d, &e);
+
+    if (rc == TX_OK)
+        rc = setup_open_node(&d->setup, &e);
+    if (rc == TX_OK)
+        rc = d->is_scratch ? dev_start_scratch(d, &e) : dev_configure_urls(d, &e);
+    if (is_stopping) /* Ctrl-C has also reached psql */
+        return EXIT_DONE;
+    if (rc != TX_OK)
+        return setup_failed(a, &e);
+    status = start_node(d, a);
+    if (status == EXIT_DONE)
+        status = dev_check_databases(&d->access.arguments);
+    if (status != EXIT_DONE || is_stopping)
+        return status;
+    if (dev_write_environment(d, &e) != TX_OK ||
+        (!d->is_scratch && setup_write_file(&d->setup, DEV_IN_USE, "", 0600, SETUP_SAME_OWNER, &e) != TX_OK))
+        return setup_failed(a, &e);
+    return serve(d);
+}
+
+static enum exit_status run_in_directory(struct dev *d, const struct arguments *a)
+{
+    enum exit_status status = EXIT_DONE;
+    struct tx_error e;
+
+    strcpy(d->setup.directory, d->directory);
+    if (setup_has_file(&d->setup, DEV_IN_USE))
+        finish_earlier_run(d, a);
+    if (!setup_has_file(&d->setup, DEV_IN_USE))
+        status = start_and_serve(d, a);
+    stop_node(d);
+    dev_stop_scratch(d);
+    if (!setup_has_file(&d->setup, DEV_IN_USE))
+        return dev_remove_directory(d, &e) == TX_OK ? status : setup_failed(a, &e);
+    complain("your databases may still have prepared transactions, so their decisions stay in %s. The next "
+             "txadmin dev finishes them. If those databases are gone for good, remove that directory",
+             d->directory);
+    return EXIT_REFUSED;
+}
+
+enum exit_status cmd_dev(const struct arguments *a)
+{
+    static struct dev d;
+    struct tx_error e;
+
+    setlinebuf(stdout);
+    if (a->insecure || a->keys != NULL || a->identity != NULL || a->json)
+        return setup_failed(a,
+                            &(struct tx_error){TX_EINVAL, "dev creates its own keys and prints text; leave out "
+                                                          "--insecure, --identity, --keys and --json"});
+    if (a->env && a->n_operands > 0)
+        return setup_failed(
+            a, &(struct tx_error){TX_EINVAL,
+                                  "--env takes no databases; it describes the run in another terminal"});
+    if (a->env)
+        return dev_print_environment(&d, a->timeout_ms, &e) == TX_OK ? output_finish() : setup_failed(a, &e);
+    unsetenv("ASSENT_INSECURE");
+    catch_stop_signals();
+    if (read_plan(&d, a, &e) != TX_OK || dev_lock_directory(&d, &e) != TX_OK)
+        return setup_failed(a, &e);
+    return run_in_directory(&d, a);
+}

@@ -1,0 +1,162 @@
+/* test_dev: txadmin dev, with scratch servers and with the user's databases of every kind. */
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/lib/banks_kit.h"
+
+static struct world_server *unfit;
+
+/* Every script has the same TMPDIR, whose name needs quoting. `start` runs dev in the background, and `stop`
+ * interrupts it. `transfer` writes to the world's bank_a and bank_b. */
+static const char prelude[] =
+    "build=${1%/*}; a=$2; b=$3; kind=$4; PATH=$build:$PATH; exec 2>&1;"
+    "export TMPDIR=\"$PWD/it's \\$x #1\"; install -d -m 1777 \"$TMPDIR\";"
+    "A=postgresql://app@127.0.0.1:$a/bank; B=$kind://root@127.0.0.1:$b/bank;"
+    "R=redis://127.0.0.1:$5; UNFIT=postgres://app@127.0.0.1:$6/bank;"
+    "start() { $as txadmin dev --timeout 30s \"$@\" >dev.log 2>&1 & dev=$!;"
+    "  variables=$($as txadmin dev --env); eval \"$variables\"; };"
+    "stop() { kill -INT $dev; wait $dev; dev=; };"
+    "await() { until grep -q \"$1\" dev.log; do kill -0 $dev; sleep 0.1; done; };"
+    "transfer() { $build/examples/mariadb $A 127.0.0.1 $b app '' bank 10; };"
+    "crash() { if ASSENT_CRASH=client.$1=kill transfer; then false; fi; };"
+    "is_clean() { test -z \"$(ls -A \"$TMPDIR\")\"; };"
+    "children() { grep -ls \"^PPid:.$dev$\" /proc/[0-9]*/status || :; };"
+    "await_end() { while grep -qs '^State:.[^Z]' \"$@\"; do sleep 0.1; done; };"
+    "trap '[ -z \"$dev\" ] || kill -9 $dev || :; cat dev.log' EXIT; : >dev.log; eval \"$7\"";
+
+static void assert_script(const char *script, int code, const char *const *parts)
+{
+    struct world_server *const servers[] = {kit.bank[0], kit.bank[1], kit.redis, unfit};
+    char program[WORLD_PATH_SIZE], ports[4][8];
+    struct world_output o;
+
+    for (size_t i = 0; i < 4; i++)
+        snprintf(ports[i], sizeof ports[i], "%u", world_server_port(servers[i]));
+    o = world_run(kit.world,
+                  WORLD_ARGS("/bin/bash", "-ec", prelude, "bash", world_program(kit.world, "txadmin", program),
+                             ports[0], ports[1], world_server_kind(kit.bank[1]), ports[2], ports[3], script));
+    for (; *parts != NULL; parts++) {
+        if (o.code != code || strstr(o.text, *parts) == NULL || strstr(o.text, "hunter2") != NULL) {
+            fputs(o.text, stderr);
+            fail_msg("expected %d and \"%s\" without a password, got %d", code, *parts, o.code);
+        }
+    }
+    world_output_release(&o);
+}
+
+static void assert_moved(long long amount)
+{
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(world_prepared_count(kit.bank[i]), 0);
+        assert_int_equal(world_sql_number(kit.bank[i], "SELECT balance FROM accounts WHERE id = 1"),
+                         KIT_BALANCE + (i == 0 ? -amount : amount));
+        world_sql(kit.bank[i], "UPDATE accounts SET balance = 1000");
+    }
+}
+
+FIXTURE(open_servers)
+{
+    kit.world = world_new(&(struct world_options){.name = "dev", .no_fsync = true, .fail = kit_fail});
+    kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
+    kit.bank[1] = world_server_new(kit.world, "bank_b", &(struct world_server_options){.mariadb = true});
+    kit.redis = world_redis_new(kit.world, "jobs", WORLD_ARGS("user shop on \">it's #hunter2\" ~* &* +@all"));
+    unfit =
+        world_server_new(kit.world, "unfit", &(struct world_server_options){.no_prepared_transactions = true});
+    for (size_t i = 0; i < 2; i++)
+        world_accounts(kit.bank[i], 1, KIT_BALANCE);
+}
+
+SUITE(.open = open_servers, .close = close_kit);
+
+/* Root hands the work to nobody, who may be unable to enter the build tree. */
+TEST(test_an_ordinary_user_commits_on_scratch_servers_and_nothing_remains)
+{
+    assert_script(
+        "install -D -t own/build/test $build/tx{admin,coordd,agentd}; install -D -t own/sql $build/../../sql/*;"
+        "PATH=$PWD/own/build/test:$PATH; [ $EUID != 0 ] || as='setpriv --reuid=65534 --regid=65534 "
+        "--clear-groups';"
+        "HOME=$TMPDIR PGSSLMODE=require PGDATABASE=other ASSENT_INSECURE=1 start;"
+        "eval \"$(grep '^  eval' dev.log | sed \"s/txadmin/$as txadmin/\")\"; txadmin status;"
+        "$build/examples/transfer $BANK_A_URL $BANK_B_URL 10; await 'committed  *bank_a,bank_b .* transfer';"
+        "$build/examples/transfer $BANK_A_URL $BANK_B_URL 9999 || await '  local ';"
+        "exec 3<>/dev/tcp/127.0.0.1/$(grep -oP 'http://127.0.0.1:\\K\\d+' dev.log);"
+        "printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; head -n 1 <&3;"
+        "pids=$(children); test $(wc -l <<<\"$pids\") = 4; stop; is_clean;"
+        "for pid in $pids; do test ! -e $pid; done; test $(grep -c ' transfer' dev.log) = 2",
+        0, WORLD_ARGS("bank_a: 990\nbank_b: 1010", "200 OK", "assent.Client()"));
+}
+
+TEST(test_a_killed_run_takes_its_servers_along_and_the_next_cleans_up)
+{
+    assert_script("start; pids=$(children); kill -9 $dev; wait $dev || :; await_end $pids;"
+                  "txadmin dev --env --timeout 200ms || start $R; stop; is_clean",
+                  0, WORLD_ARGS("txadmin dev does not run"));
+}
+
+TEST(test_an_interrupted_start_leaves_nothing)
+{
+    assert_script("txadmin dev >dev.log 2>&1 & dev=$!; await Starting; stop; is_clean", 0,
+                  WORLD_ARGS("scratch"));
+}
+
+TEST(test_urls_of_each_kind_work_and_their_passwords_stay_hidden)
+{
+    assert_script("start bank_a=$A bank_b=$B jobs=redis://shop:it%27s%20%23hunter2@${R#*//}; transfer;"
+                  "tr '\\0' ' ' </proc/$dev/cmdline; echo \"$variables\"; txadmin resource test jobs;"
+                  "txadmin dev $R || stop; is_clean",
+                  0, WORLD_ARGS("committed    bank_a,bank_b", "already runs"));
+    assert_moved(10);
+}
+
+TEST(test_it_says_what_each_database_lacks)
+{
+    world_redis_do(kit.redis, "CONFIG SET appendfsync no");
+    assert_script("txadmin dev $UNFIT stock=${B/root/app} $R || { test $? = 3; is_clean; exit 3; }", 3,
+                  WORLD_ARGS("max_prepared_transactions", "sql/setup-m", "appendfsync"));
+    world_redis_do(kit.redis, "CONFIG SET appendfsync always");
+}
+
+TEST(test_stopping_rolls_back_what_a_dead_program_has_prepared)
+{
+    assert_script("start bank_a=$A bank_b=$B; crash all_prepared; stop; is_clean", 0,
+                  WORLD_ARGS("rolled_back  bank_a", "rolled_back  bank_b"));
+    assert_moved(0);
+}
+
+/* The agent is stopped, so that it cannot finish the commit before the kill. */
+TEST(test_decisions_stay_until_every_database_has_followed_them)
+{
+    assert_script("start bank_a=$A bank_b=$B; kill -STOP $(cat \"$TMPDIR\"/*/txagentd.pid); crash decided;"
+                  "pids=$(children); kill -9 $dev; await_end $pids",
+                  0, WORLD_ARGS("Assent is running"));
+    world_server_stop(kit.bank[0]);
+    assert_script("txadmin dev $R", 1, WORLD_ARGS("cannot check bank_a", "decisions stay in"));
+    world_server_start(kit.bank[0]);
+    assert_int_equal(world_prepared_count(kit.bank[0]), 1);
+    assert_script("start $R; stop; is_clean", 0, WORLD_ARGS("Finishing the transactions of an earlier run"));
+    assert_moved(10);
+}
+
+TEST(test_a_taken_port_is_reported_and_leaves_nothing)
+{
+    assert_script("txadmin dev $R --listen tcp://127.0.0.1:$a || is_clean", 0,
+                  WORLD_ARGS("Address already in use", "txcoordd did not start"));
+}
+
+TEST(test_a_directory_that_others_can_write_to_is_refused)
+{
+    assert_script(
+        "install -d -m 777 \"$TMPDIR/assent-dev-$EUID\";"
+        "{ txadmin dev --env || txadmin dev; } 2>&1 | grep -c 'only you can write'; rmdir \"$TMPDIR\"/*",
+        0, WORLD_ARGS("2\n"));
+}
+
+TEST(test_wrong_urls_are_refused_without_quoting_them)
+{
+    assert_script("txadmin dev jdbc:postgresql://app:hunter2@127.0.0.1/x", 2, WORLD_ARGS("scheme must be"));
+    assert_script("txadmin dev 'password=hunter2 host=127.0.0.1'", 2, WORLD_ARGS("scheme must be"));
+    assert_script("txadmin dev $A $B", 2, WORLD_ARGS("database 2: bank is given twice"));
+    assert_script("txadmin dev \"a b=$A\"", 2, WORLD_ARGS("give it a name"));
+    assert_script("txadmin dev \"$A%0Ainsecure=true\"", 2, WORLD_ARGS("control characters"));
+    assert_script("txadmin dev {a..i}=$A", 2, WORLD_ARGS("usage"));
+}
