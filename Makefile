@@ -1,4 +1,4 @@
-# Assent. `make` builds, `make test` passes all tests, `make demo` shows what it does; `make help` lists the rest.
+# Assent. `make` builds, `make test` tests the C code, `make demo` shows what it does; `make help` lists the rest.
 #
 # Each variant has its own tree under build/: release (what is installed), test (crash points compiled in), asan,
 # tsan, fuzz, cov, wheel (the library inside the Python wheel, the npm package and the jar).
@@ -54,6 +54,8 @@ check-raft:
 
 deps:
 	@tests/tools/install-deps
+dev-deps:
+	@tests/tools/install-deps dev
 
 $(B)/%.o: %.c
 	$(say) CC $@
@@ -307,6 +309,7 @@ make jar              build the jars for Java, in build/wheel/java; CROSS=
 make image            build the container image, in build/image; IMAGE= BASE=
 make dist             build all release files and their checksums, in build/dist
 make deps             install the missing tools and servers with apt
+make dev-deps         only those for the build and for txadmin dev
 make demo             kill every part in turn while money moves; check the books
 make demo-services    place orders through services in four languages
 make run              start servers and daemons to try by hand
@@ -324,7 +327,7 @@ docs/internals/contributing.md describes the longer checks:
   test-python test-python-newest test-node test-go test-go-newest test-upgrade
   test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring
-  test-chart test-deb test-image test-kubernetes test-paused-owner
+  test-quickstart test-chart test-deb test-image test-kubernetes test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 endef
@@ -332,5 +335,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all programs check-raft deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
+.PHONY: all programs check-raft deps dev-deps install install-core uninstall install-python uninstall-python deb wheel node-files jar-library jar-files jar dist image systemd-score clean help
 .SECONDARY:

@@ -219,6 +219,11 @@ test-platforms: deps
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test programs $(addprefix build/test/,examples/service tests/e2e/stage/stage)
 	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/platforms/run $(PYTEST_ARGS)
 
+# The quick start, word for word. LANGUAGES='go java' selects pages.
+
+test-quickstart: deps ; @tests/e2e/quickstart/run $(LANGUAGES)
+.PHONY: test-quickstart
+
 # The Debian packages: see packages/README.md
 
 test-deb: deb
