@@ -7,12 +7,13 @@
 //		…
 //	})
 //
-// It needs cgo and the installed library libtx-core. All types are safe for use by several goroutines.
+// It needs Linux, cgo and the installed library libtx-core. All types are safe for use by several goroutines.
 package assent
 
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"assent/internal/seam"
@@ -50,6 +51,7 @@ type Options struct {
 type Client struct {
 	backend seam.Backend
 	timeout time.Duration // of a transaction
+	tracer  atomic.Pointer[seam.Tracer]
 
 	mu       sync.Mutex
 	users    int // transactions, locks and calls that need the backend

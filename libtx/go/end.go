@@ -23,6 +23,7 @@ func (t *Tx) watchLimits() (stop func()) {
 	abort := func(reason error) {
 		t.endOnce.Do(func() {
 			_ = t.stop(reason)
+			t.keepTrace() // The function may still ask for the commit.
 			t.finish(nil, true)
 		})
 	}
@@ -132,7 +133,12 @@ func (t *Tx) checkHistory() error {
 }
 
 // end returns the result of Transact.
-func (t *Tx) end(workErr error) error {
+func (t *Tx) end(workErr error) (err error) {
+	if workErr == nil {
+		if endSpan := t.startSpan(); endSpan != nil {
+			defer func() { endSpan(err) }()
+		}
+	}
 	t.endOnce.Do(func() { t.finish(workErr, t.ctx.Err() != nil) })
 	for _, b := range t.branches {
 		if b.front != nil {
@@ -142,7 +148,7 @@ func (t *Tx) end(workErr error) error {
 	if t.join != nil {
 		*t.join.vote = t.txn.VoteText()
 	}
-	err := t.explainEnd(workErr)
+	err = t.explainEnd(workErr)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.halt = nil // Later calls get errOver.

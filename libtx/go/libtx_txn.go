@@ -1,3 +1,5 @@
+//go:build cgo && linux
+
 package assent
 
 // #include "libtx_owner.h"
@@ -23,8 +25,9 @@ type libtxTxn struct {
 	id     string // after the end
 	vote   string // likewise
 
-	mu     sync.Mutex // separates the calls of libtx; never held during a wait
-	handle *C.txn     // nil after the end
+	mu     sync.Mutex  // separates the calls of libtx; never held during a wait
+	handle *C.txn      // nil after the end
+	trace  *seam.Trace // nil unless a span needs it
 
 	request       C.struct_tx_request
 	ctx           context.Context // the operation's context, until its end has interrupted the operation
@@ -310,6 +313,7 @@ func (t *libtxTxn) free(isOver bool) {
 	}
 	t.mu.Lock()
 	t.vote = C.GoString(C.txn_vote_text(t.handle))
+	t.readTrace()
 	C.txn_free(t.handle)
 	t.handle = nil
 	if t.timer != nil {

@@ -71,3 +71,19 @@ func TestModuleOutsideTheCheckoutUsesTheInstalledLibrary(t *testing.T) {
 		}
 	})
 }
+
+// A Mac has cgo on by default. There is no C compiler for it here, so with cgo the test compares the selected files.
+func TestTestingClientCompilesOnOtherSystems(t *testing.T) {
+	module := filepath.Join(os.Getenv("ASSENT_ROOT"), "libtx/go")
+	for _, system := range []string{"darwin", "windows"} {
+		t.Setenv("GOOS", system)
+		listFiles := func(cgo string) string {
+			t.Setenv("CGO_ENABLED", cgo)
+			return run(t, module, "go", "list", "-e", "-find", "-f", "{{.GoFiles}} {{.CgoFiles}} {{.CFiles}}", "./...")
+		}
+		if with, without := listFiles("1"), listFiles("0"); with != without {
+			t.Errorf("on %s, cgo selects other files:\n%s", system, with)
+		}
+		run(t, module, "go", "build", "./assenttest")
+	}
+}
