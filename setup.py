@@ -1,12 +1,13 @@
 """Puts the client library into the Python wheel. pyproject.toml describes the rest of the package.
 
 ASSENT_LIBRARY=bundled insists on that, and ASSENT_LIBRARY=system leaves the library out. By default it is left
-out only if this machine cannot compile it and has libtx.so.0.
+out only if this machine cannot compile it and has libtx.so.0, or does not run Linux.
 """
 
 import contextlib
 import ctypes
 import os
+import platform
 import re
 import shlex
 import shutil
@@ -25,9 +26,11 @@ except ImportError:  # setuptools before 70.1
 BUILD = Path("build/wheel")
 LIBRARY = BUILD / "libtx-core.so.0"
 NOTICE = "libtx/packaging/LICENSE.libsodium"
-REMEDY = "On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev"
+REMEDY = ("On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev\n"
+          "On Alpine, run: apk add gcc musl-dev make libsodium-dev libsodium-static uthash-dev")
 PROBE = "#include <sodium.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n"
 GLIBC_FILES = re.compile(r"lib(c|m|dl|rt|pthread)\.so\.\d|ld-linux[\w-]*\.so\.\d")
+MUSL_FILE = re.compile(r"libc\.so|libc\.musl-\w+\.so\.1")  # the second is Alpine's name
 OLDEST_GLIBC_MINOR = 17  # pip knows no older manylinux tag for most processors
 
 
@@ -66,6 +69,11 @@ def should_bundle() -> bool:
         sys.exit(f'error: ASSENT_LIBRARY is "{choice}". Set it to "bundled" or "system", or leave it unset.')
     if choice == "system":
         return False
+    if platform.system() != "Linux":
+        if choice == "bundled":
+            sys.exit(f"error: Assent's client library runs only on Linux, not {platform.system()}. Unset "
+                     "ASSENT_LIBRARY to install the package for unit tests, with assent.testing.")
+        return False
     obstacle = find_obstacle()
     if obstacle is None:
         return True
@@ -90,11 +98,22 @@ def build_library() -> None:
         sys.exit(f"error: this Python cannot load {error}. Check CC and CFLAGS, and remove {BUILD}.")
 
 
+def musl_platform(native: str) -> str:
+    """musl's symbols have no versions, so the tag names the one that its loader prints (PEP 656)."""
+    if os.path.exists(loader := f"/lib/ld-musl-{platform.machine()}.so.1"):
+        banner = subprocess.run([loader], text=True, capture_output=True).stderr
+        if version := re.search(r"Version (\d+)\.(\d+)", banner):
+            return native.replace("linux", f"musllinux_{version[1]}_{version[2]}", 1)
+    return native
+
+
 def library_platform(native: str) -> str:
-    """Turn a tag such as linux_x86_64 into a manylinux tag, if the library needs only glibc (PEP 600)."""
+    """Turn a tag such as linux_x86_64 into a manylinux (PEP 600) or musllinux tag, if only libc is needed."""
     elf = subprocess.check_output(["readelf", "--wide", "--dynamic", "--version-info", LIBRARY], text=True,
                                   env=os.environ | {"LC_ALL": "C"})
     files = re.findall(r"\(NEEDED\).*\[(.*)\]", elf)
+    if files and all(map(MUSL_FILE.fullmatch, files)):
+        return musl_platform(native)
     versions = re.findall(r"Name: (\S+) +Flags: .* Version:", elf)
     minors = [int(match[1]) for name in versions if (match := re.fullmatch(r"GLIBC_2\.(\d+)[.\d]*", name))]
     if not versions or len(minors) < len(versions) or not all(map(GLIBC_FILES.fullmatch, files)):

@@ -2,12 +2,11 @@
 
 import asyncio
 import logging
-import os
-import select
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from ._runtime import IDLE_WAIT_MS, Awaited, Cooperative
+from ._system import POLLOUT, close_socket, copy_socket, poll
 from .errors import RolledBack
 
 T = TypeVar("T")
@@ -41,11 +40,7 @@ class Tasks(Cooperative):
         """In a busy loop, a reply usually arrives during one round, and looking costs less than registering."""
         if awaited and isinstance(awaited[0], tuple):
             await asyncio.sleep(0)
-            poller = select.poll()
-            for each in awaited:
-                if isinstance(each, tuple):
-                    poller.register(*each)
-            if poller.poll(0):
+            if poll([each for each in awaited if isinstance(each, tuple)], 0):
                 return
         await self._sleep(awaited, timeout_ms)
 
@@ -66,12 +61,12 @@ class Tasks(Cooperative):
                 # Another task may close the connection. The loop would then mistake the next socket with that
                 # number for ours, and never wake its reader. So the loop gets a number of our own.
                 try:
-                    copies.append((copy := os.dup(each[0]), each[1]))
+                    copies.append((copy := copy_socket(each[0]), each[1]))
                 except OSError:  # It is closed already, or descriptors have run out.
                     timeout_ms = min(timeout_ms, POLL_EVERY_MS)
                     continue
                 loop.add_reader(copy, wake)
-                if each[1] & select.POLLOUT:
+                if each[1] & POLLOUT:
                     loop.add_writer(copy, wake)
             timer = loop.call_later(timeout_ms / 1000, wake)
             await woken
@@ -83,9 +78,9 @@ class Tasks(Cooperative):
                     each.remove_done_callback(wake)
             for copy, events in copies:
                 loop.remove_reader(copy)
-                if events & select.POLLOUT:
+                if events & POLLOUT:
                     loop.remove_writer(copy)
-                os.close(copy)
+                close_socket(copy)
 
     async def protect(self, work: Coroutine[Any, Any, T]) -> T:
         """Let the work finish before the caller's cancellation takes effect.

@@ -25,6 +25,7 @@ from ._rows import Parameter, Rows, make_statement
 from ._runs import note_begin, note_exception
 from ._runtime import Runtime
 from ._suspects import Suspects
+from ._tracing import Span, start_span
 from .errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, UsageError
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
+_FAILURES = {RolledBack: "rolled_back", InDoubt: "in_doubt", Heuristic: "heuristic", Hazard: "hazard"}
 _UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.export(), t.enlist() or a call to "
                    "a service was rolled back, and their branches have no savepoints. Move that call after the "
                    "nested block")
@@ -72,6 +74,7 @@ class Core(abc.ABC):
         self._is_ended = False
         self._deadlock: Error | None = None  # set by the rollback of a victim
         self._veto: str | None = None  # why the commit must roll back, although libtx may know no reason
+        self._span: Span | None = None
 
         # As a caller
         self.calls_mutex: Any = getattr(_thread, "RLock")()  # It keeps the end from freeing a call in use.
@@ -235,6 +238,8 @@ class Core(abc.ABC):
         self._is_busy = True
         try:
             ENDING.set(self.gate)
+            if commit:
+                self._start_span()
             if commit and not all(has_survived() for has_survived in list(self.outbox.bypasses)):
                 self.veto(_UNDONE_IN_PART)
             if commit and self.gate.savepoints.has_leftovers():
@@ -262,6 +267,7 @@ class Core(abc.ABC):
             raise
         finally:
             ENDING.set(outer)
+            self._end_span()
         if self.verdict:
             raise self.verdict
 
@@ -366,6 +372,24 @@ class Core(abc.ABC):
                                               f"Afterwards this failed: {mishap!r}", self._id)
         if self.verdict:
             raise self.verdict from mishap
+
+    # The span
+
+    def _start_span(self) -> None:
+        if self.is_real and self._pid is not None:
+            self._span = start_span("assent.vote" if self.is_joined else "assent.commit")
+
+    def _end_span(self) -> None:
+        if span := self._span:
+            self._span = None
+            failures = [name for kind, name in _FAILURES.items() if isinstance(self.verdict, kind)]
+            span.end(self._id, failures[0] if failures else None)
+
+    def trace_refusal(self) -> None:
+        """A framework refuses the commit. It rolls back next, or has done so already."""
+        self._start_span()
+        if not self.is_open:
+            self._end_span()
 
     # Calls and joins
 

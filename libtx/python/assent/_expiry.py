@@ -1,11 +1,11 @@
 """Frees the rows of a transaction that has outlived its timeout while its block waits for something else."""
 
 import os
-import time
 from collections.abc import Callable
 
 from ._drivers.watchdog import call_later
 from ._runtime import Runtime
+from ._system import read_clock_ns
 
 # make manual: python_timeout, from libtx/client/options.toml
 DEFAULT_TIMEOUT_MS = 60000
@@ -15,8 +15,7 @@ POLL_MS = 5
 
 
 def _now_ms() -> int:
-    """The libraries that freeze time for a program's tests leave this clock alone."""
-    return time.clock_gettime_ns(time.CLOCK_MONOTONIC) // 1_000_000
+    return read_clock_ns() // 1_000_000
 
 
 class Expiry:

@@ -3,11 +3,13 @@
 import ctypes
 import functools
 import os
+import sys
 from ctypes import POINTER, c_char_p, c_int, c_longlong, c_size_t, c_uint, c_uint64, c_void_p
 from typing import Any
 
 from . import errors
 
+IS_LINUX = sys.platform == "linux"
 SONAME = "libtx.so.0"
 BUNDLED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libtx-core.so.0")  # only in a wheel
 TX_INTERFACE = 2
@@ -35,6 +37,11 @@ class TxError(ctypes.Structure):
 class TxCause(ctypes.Structure):
     _fields_ = [("resource", ctypes.c_char * 64), ("sqlstate", ctypes.c_char * 6), ("number", c_uint),
                 ("is_temporary", c_int)]
+
+
+class TxTrace(ctypes.Structure):
+    _fields_ = [("id", c_char_p), ("resources", c_char_p), ("outcome", c_char_p), ("prepare_us", c_uint64),
+                ("decide_us", c_uint64), ("finish_us", c_uint64)]
 
 
 class TxRequest(ctypes.Structure):
@@ -138,6 +145,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_commit_last": (c_int, c_void_p, c_char_p, _ERROR),
     "txn_check": (c_int, c_void_p, _ERROR),
     "txn_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
+    "txn_trace": (c_int, c_void_p, POINTER(TxTrace), c_size_t),
     "txn_free": (None, c_void_p),
     "txn_rows_count": (c_int, c_void_p),
     "txn_rows_columns": (c_int, c_void_p),
@@ -151,12 +159,16 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
 BRIEF = ("tx_conn_note_write", "tx_conn_take_events", "tx_result_of", "tx_set_owner", "txn_start", "txn_enlist",
          "txn_start_commit", "txn_reply", "txn_fd", "txn_id", "txn_set_name", "txn_rows_count",
          "txn_rows_columns", "txn_rows_name", "txn_rows_value", "txn_rows_length", "txn_rows_affected",
-         "txn_rows_free", "tx_conn_announce", "tx_call_context", "txn_vote_text")
+         "txn_rows_free", "tx_conn_announce", "tx_call_context", "txn_vote_text", "txn_trace")
 
 
 @functools.cache
 def libtx() -> ctypes.CDLL:
     """Load libtx at its first use: the wheel's own copy, or else the system's."""
+    if not IS_LINUX:
+        raise errors.LibraryError(f"the real client needs libtx, which runs only on Linux, not {sys.platform}. "
+                                  "Run the program in a Linux container or in WSL. In unit tests, use "
+                                  "assent.testing.Client or assent.testing.AsyncClient")
     try:
         library = ctypes.CDLL(path := BUNDLED if os.path.exists(BUNDLED) else SONAME)
         locked = ctypes.PyDLL(path)

@@ -4,20 +4,19 @@ The logic exists once, as coroutines that suspend only in a `Runtime` or an asyn
 API runs them with `run_now()`, because for it they never suspend.
 """
 
-import _thread
 import abc
 import contextlib
 import functools
 import itertools
-import os
-import select
 import sys
 import threading
 import weakref
 from collections.abc import Callable, Coroutine, Sequence
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar, cast
 
 from ._libtx import libtx
+from ._system import POLLIN, close_socket, find_unpatched, open_socket_pair, poll, shut_down_socket
+from .errors import LibraryError
 
 if TYPE_CHECKING:  # Importing asyncio imports ssl, which gevent must patch first.
     import asyncio
@@ -41,9 +40,7 @@ def run_now(work: Coroutine[Any, Any, T]) -> T:
 
 def start_thread(function: Callable[..., None], *arguments: object) -> None:
     """Start a real thread, even if gevent has patched the process."""
-    monkey = sys.modules.get("gevent.monkey")
-    start = monkey.get_original("_thread", "start_new_thread") if monkey else _thread.start_new_thread
-    start(function, arguments)
+    find_unpatched("_thread", "start_new_thread")(function, arguments)
 
 
 class Runtime(abc.ABC):
@@ -83,16 +80,9 @@ class BlockingRuntime(Runtime):
         """Return a re-entrant lock."""
 
 
-def poll(poller: Any, awaited: Sequence[Awaited], timeout_ms: int) -> None:
-    for each in awaited:
-        assert isinstance(each, tuple)
-        poller.register(*each)
-    poller.poll(timeout_ms)
-
-
 class Threads(BlockingRuntime):
     async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
-        poll(select.poll(), awaited, timeout_ms)
+        poll(cast("Sequence[tuple[int, int]]", awaited), timeout_ms)
 
     async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
         return function()
@@ -115,23 +105,25 @@ class Operation(Generic[T]):
     _value: T
 
     def __init__(self, function: Callable[[], T], owner: int) -> None:
-        # The thread has its own copy of the descriptor, so either side may be the first to close it.
+        # The thread has its own end, so either side may be the first to close.
         with contextlib.ExitStack() as undo:
-            undo.callback(os.close, event := getattr(os, "eventfd")(0))  # Old stubs lack it.
-            undo.callback(os.close, copy := os.dup(event))
-            start_thread(self._work, function, owner, copy)
+            ours, theirs = open_socket_pair()
+            undo.callback(close_socket, ours)
+            undo.callback(close_socket, theirs)
+            start_thread(self._work, function, owner, theirs)
             undo.pop_all()
-        self.awaited = event, select.POLLIN
+        self.awaited = ours, POLLIN
 
-    def _work(self, function: Callable[[], T], owner: int, event: int) -> None:
+    def _work(self, function: Callable[[], T], owner: int, end: int) -> None:
         try:
-            libtx().tx_set_owner(owner)
+            with contextlib.suppress(LibraryError):  # assent.testing works without libtx
+                libtx().tx_set_owner(owner)
             self._value = function()
         except BaseException as failure:
             self._failure = failure
         self.is_done = True
-        os.write(event, (1).to_bytes(8, sys.byteorder))
-        os.close(event)
+        shut_down_socket(end)  # Closing alone wakes nobody if a forked child has a copy.
+        close_socket(end)
 
     def result(self) -> T:
         if self._failure:
@@ -139,7 +131,7 @@ class Operation(Generic[T]):
         return self._value
 
     def close(self) -> None:
-        os.close(self.awaited[0])
+        close_socket(self.awaited[0])
 
 
 class Cooperative(Runtime):
@@ -181,7 +173,11 @@ class Greenlets(Cooperative, BlockingRuntime):
         self._gevent = gevent
 
     async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
-        poll(self._gevent.select.poll(), awaited, timeout_ms)
+        poller = self._gevent.select.poll()
+        for each in awaited:
+            assert isinstance(each, tuple)
+            poller.register(*each)
+        poller.poll(timeout_ms)
 
     def call_later(self, wait_ms: int, action: Callable[[], None]) -> Callable[[], object]:
         timer = self._gevent.get_hub().loop.timer(wait_ms / 1000, ref=False)

@@ -30,10 +30,10 @@ def _pin_key_paths(options: TxClientOptions) -> None:
         return os.path.join(os.getcwdb(), path) if path and not os.path.isabs(path) else path
 
     if options.keys is None:
-        options.keys = os.getenvb(b"ASSENT_KEYS") or None
+        options.keys = os.fsencode(os.getenv("ASSENT_KEYS", "")) or None
     # With the option `identity`, libtx would ignore ASSENT_INSECURE.
     if options.identity is None and os.getenv("ASSENT_INSECURE", "") in ("", "0", "false", "no", "off"):
-        options.identity = os.getenvb(b"ASSENT_IDENTITY") or None
+        options.identity = os.fsencode(os.getenv("ASSENT_IDENTITY", "")) or None
     options.identity, options.keys = pin(options.identity), pin(options.keys)
 
 

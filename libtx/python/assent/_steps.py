@@ -3,7 +3,6 @@
 import contextlib
 import ctypes
 import logging
-import select
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -12,6 +11,7 @@ from ._drivers import make_link
 from ._drivers.link import Link, Purpose, lost
 from ._libtx import TX_CLOSE, TX_DONE, TX_SCRIPT, TX_WAIT, TxReply, TxRequest, libtx
 from ._runtime import THREADS, Awaited, Runtime
+from ._system import POLLIN
 from .errors import UsageError
 
 MAX_MISHAPS = 100  # exceptions in one operation; more mean that waiting itself is broken
@@ -118,7 +118,7 @@ class Steps:
             if await self._wait_for_replies(REPLIES_FIRST_MS):
                 return
             wait_ms -= REPLIES_FIRST_MS
-        await self._wait_for_replies(wait_ms, (self._fd(self.pointer), select.POLLIN))
+        await self._wait_for_replies(wait_ms, (self._fd(self.pointer), POLLIN))
 
     async def _wait_for_replies(self, wait_ms: int, *others: Awaited) -> bool:
         """Return True if one has come."""

@@ -228,6 +228,8 @@ class LibtxCore(Core):
             if commit and not self.is_joined:
                 self.verdict = InDoubt("the commit was given up before its end", self._read_id())
             return
+        if self._span:
+            self._span.read_trace(self._pointer)
         code = result.code
         self._is_over = code not in (UsageError.code, TX_ENOMEM)
         if self.is_joined:

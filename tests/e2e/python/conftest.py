@@ -31,7 +31,7 @@ def is_scenario(item):
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items):
     """asgiref and gRPC keep threads for good, and psycopg2 commits differently in a process with several."""
-    leaving_threads = "test_asgi.py", "test_django_join.py", "test_grpc.py"
+    leaving_threads = "test_asgi.py", "test_django_join.py", "test_grpc.py", "test_traces.py"
     items.sort(key=lambda item: (is_scenario(item), item.path.name in leaving_threads))
 
 

@@ -196,6 +196,31 @@ def test_a_required_library_is_never_left_out(checkout, tmp_path):
     assert "utlist.h is not installed" in output and REMEDY in output
 
 
+@pytest.mark.parametrize("system", ["Darwin", "Windows"])
+def test_other_systems_need_neither_a_compiler_nor_libtx(checkout, tmp_path, system):
+    (tmp_path / "libtx.so.0").touch()
+    (tmp_path / "sitecustomize.py").write_text(f"""if True:  # pip itself must still see Linux.
+        import platform, sys
+        platform.system = lambda: {system!r} if sys._getframe(1).f_code.co_name == "should_bundle" else "Linux"
+        """)
+    machine = dict(NO_COMPILER, PYTHONPATH=str(tmp_path), LD_LIBRARY_PATH=str(tmp_path))
+    python(*PIP, "wheel", *OFFLINE, checkout, cwd=tmp_path, **machine)
+    assert package_files(tmp_path / PURE_WHEEL) == SOURCES
+    assert f"Linux, not {system}" in fail_to_build(checkout, tmp_path, ASSENT_LIBRARY="bundled", **machine)
+
+
+def test_the_tag_of_a_library_for_musl(tmp_path):
+    """Debian has no Python for musl, so this stops short of a wheel."""
+    (tmp_path / "build/wheel").mkdir(parents=True)
+    (tmp_path / "small.c").write_text('#include <stdio.h>\nint greet(void) { return puts("hello"); }\n')
+    run("musl-gcc", "-shared", "-fPIC", "-o", "build/wheel/libtx-core.so.0", "small.c", cwd=tmp_path)
+    assert python("-Wignore", "-c", f"""if True:
+        import runpy, setuptools
+        setuptools.setup = dict
+        print(runpy.run_path({str(ROOT / "setup.py")!r})["library_platform"]("linux_x86_64"))
+        """, cwd=tmp_path) == "musllinux_1_2_x86_64\n"
+
+
 def test_a_wrong_choice_of_library_is_refused(checkout, tmp_path):
     assert 'Set it to "bundled" or "system"' in fail_to_build(checkout, tmp_path, ASSENT_LIBRARY="yes")
 

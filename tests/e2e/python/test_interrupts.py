@@ -36,6 +36,8 @@ class Tracer:
     def __call__(self, frame, event, _):
         if not frame.f_code.co_filename.startswith(PACKAGE):
             return None
+        if frame.f_globals["__name__"] == "assent._tracing" and isinstance(self.exception, Exception):
+            return None  # It would count as a failure of OpenTelemetry, which is only logged.
         if event == "line" and self.is_exposed(frame):
             place = self.phase, frame.f_code.co_qualname, frame.f_lineno
             self.passes[place] += IS_THOROUGH

@@ -36,6 +36,7 @@ def test_the_package_matches_the_header():
     fields = {name: re.findall(r"(\w+)[;[]", body)
               for name, body in re.findall(r"(?s)struct (\w+) {(.*?)}", re.sub(r"(?s)/\*.*?\*/", "", header))}
     assert fields["tx_stats"] == list(assent.Stats._fields)
+    assert fields["tx_trace"] == [name for name, _ in assent._libtx.TxTrace._fields_]
     assert fields["tx_client_options"] == [name for name, _ in assent._libtx.TxClientOptions._fields_]
 
 

@@ -2,13 +2,13 @@
 
 import contextlib
 import functools
-import select
 import sys
 from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
 from .._libtx import TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS, TxReply
 from .._runtime import Runtime
+from .._system import POLLIN, poll
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .sentry import MariadbSentry, note_refusal
 from .coroutine_link import CoroutineLink
@@ -165,7 +165,7 @@ class MysqlclientLink(PymysqlLink):
             return lost(str(self._losses[0]))
         try:
             self.connection.send_query(sql)
-            self.awaited = self.connection.fileno(), select.POLLIN
+            self.awaited = self.connection.fileno(), POLLIN
         except self.driver_error as error:
             return self._read_error(error)
         self._wait_ms = wait_ms
@@ -174,8 +174,7 @@ class MysqlclientLink(PymysqlLink):
     def receive(self) -> TxReply | None:
         """Once a reply has begun, the driver blocks until its end."""
         try:
-            (poller := select.poll()).register(fd := self.connection.fileno(), select.POLLIN)
-            if not poller.poll(0):
+            if not poll([(fd := self.connection.fileno(), POLLIN)], 0):
                 return None
             watch = Watch(fd, self._wait_ms)
         except (self.driver_error, OSError, ValueError) as error:

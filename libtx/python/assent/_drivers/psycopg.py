@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import select
 import sys
 import time
 from collections.abc import Container
@@ -12,6 +11,7 @@ from .._gate import POOL_REMEDY, REMEDY
 from .._libtx import TX_SAW_STRAY, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply, libtx
 from .._runs import is_older_than_run, note_adoption
 from .._runtime import Runtime
+from .._system import POLLIN, POLLOUT
 from .libpq import LibpqLink
 from .link import Purpose, failed, find_bound, lost, succeeded, unwrap
 from .sentry import PsycopgSentry, note_refusal
@@ -201,7 +201,7 @@ class PsycopgLink(LibpqLink):
 
     def _flush(self) -> None:
         self._is_sent = not self._pgconn.flush()
-        self.awaited = self._pgconn.socket, select.POLLIN if self._is_sent else select.POLLIN | select.POLLOUT
+        self.awaited = self._pgconn.socket, POLLIN if self._is_sent else POLLIN | POLLOUT
 
     def receive(self) -> TxReply | None:
         pgconn = self._pgconn

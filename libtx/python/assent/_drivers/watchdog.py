@@ -1,19 +1,15 @@
 """A thread for time limits. It ends a blocking driver's request by shutting its socket down."""
 
-import ctypes
 import logging
 import os
 import time
 from collections.abc import Callable
 
 from .._runtime import start_thread
+from .._system import close_socket, copy_socket, shut_down_socket, sleep
 
 TICK_MS = 200
-SHUT_RDWR = 2
-F_DUPFD_CLOEXEC = 1030
 
-_libc = ctypes.CDLL(None)  # gevent patches Python's own functions
-_brief = ctypes.PyDLL(None, use_errno=True)  # keeps the interpreter's lock, unlike os.dup() and os.close()
 _log = logging.getLogger("assent")
 # By pid, because a forked child shares its parent's sockets.
 _deadlines: dict[int, dict[Callable[[], None], float]] = {}
@@ -38,12 +34,12 @@ def call_later(wait_ms: int, action: Callable[[], None]) -> Callable[[], bool]:
 
 def shut_down(fileno: Callable[[], int]) -> None:
     """Cut a connection that another thread owns. `fileno` must raise once that has closed it."""
-    copy = os.dup(fd := fileno())
+    copy = copy_socket(fd := fileno())
     try:
         if fileno() == fd:  # Otherwise the number may be another socket's.
-            _libc.shutdown(copy, SHUT_RDWR)
+            shut_down_socket(copy)
     finally:
-        _libc.close(copy)
+        close_socket(copy)
 
 
 class Watch:
@@ -51,20 +47,18 @@ class Watch:
 
     def __init__(self, fd: int, wait_ms: int) -> None:
         def cut() -> None:
-            _libc.shutdown(copy, SHUT_RDWR)
-            _libc.close(copy)
+            shut_down_socket(copy)
+            close_socket(copy)
 
         # The driver closes its own descriptor if the connection breaks, and the number gets reused.
-        self.fd = copy = _brief.fcntl(fd, F_DUPFD_CLOEXEC, 0)
-        if copy < 0:
-            raise OSError(number := ctypes.get_errno(), os.strerror(number))
+        self.fd = copy = copy_socket(fd)
         self._cancel = call_later(wait_ms, cut)
 
     def end(self) -> bool:
         """Return False if the time was over."""
         if not self._cancel():
             return False
-        _brief.close(self.fd)
+        close_socket(self.fd)
         return True
 
 
@@ -72,7 +66,7 @@ def _patrol(pid: int, token: object) -> None:
     """Runs for as long as there is something to watch."""
     deadlines = _deadlines[pid]
     while True:
-        _libc.poll(None, 0, TICK_MS)
+        sleep(TICK_MS)
         _call_due(deadlines)
         _threads.pop(pid, None)
         if not deadlines or _threads.setdefault(pid, token) is not token:

@@ -201,11 +201,15 @@ class _Work:
         if self.transaction._core.is_joined:
             self.transaction._core.refuse_for(exception)
 
+    def refuse_commit(self, exception: BaseException) -> None:
+        self.refuse(exception)
+        self.transaction._core.trace_refusal()
+        self.transaction._end(commit=False)
+
     def check_databases(self) -> None:
         """Find what libtx cannot see, and for the testing client what would fail a PREPARE."""
         if objection := self.find_objection():
-            self.refuse(objection)
-            self.transaction._end(commit=False)
+            self.refuse_commit(objection)
             objection.transaction_id = self.transaction.id or None
             raise objection
         try:
@@ -214,8 +218,7 @@ class _Work:
                 if not self.transaction._core.is_real:
                     database.vote()
         except BaseException as error:
-            self.refuse(error)
-            self.transaction._end(commit=False)
+            self.refuse_commit(error)
             if isinstance(error, DjangoError):
                 raise _explain(alias, error, may_have_committed=False) from error
             raise

@@ -5,7 +5,6 @@ import contextlib
 import functools
 import itertools
 import logging
-import select
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -14,6 +13,7 @@ from django.db import DatabaseError, ProgrammingError, connections, transaction
 from .. import Transaction, UsageError
 from .._journal import Journal
 from .._replacing import replacing
+from .._system import POLLIN, poll
 from ._hooks import IS_OWN_HOOK
 from ._settings import find_resource
 
@@ -336,9 +336,7 @@ class Database:
         """psycopg 3 sends nothing for Django's commit, so Django cannot notice that the server has hung up."""
         wrapper = self.wrapper
         if wrapper.vendor == "postgresql" and wrapper.connection is not None:
-            poller = select.poll()
-            poller.register(wrapper.connection.fileno(), select.POLLIN)
-            if poller.poll(0) and not wrapper.is_usable():
+            if poll([(wrapper.connection.fileno(), POLLIN)], 0) and not wrapper.is_usable():
                 wrapper.close()
 
     @contextlib.contextmanager

@@ -283,6 +283,8 @@ class Bridge:
             raise reason
 
     def allow_commit(self, is_session_active: bool) -> None:
+        if not is_session_active or self.stage is _Stage.ROLLED_BACK:
+            self.transaction._core.trace_refusal()
         if not is_session_active:
             self.on_rollback()
         self.check_alive()

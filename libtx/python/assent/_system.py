@@ -1,0 +1,95 @@
+"""The calls that differ between systems. libtx needs Linux, but `assent.testing` runs on macOS and Windows too.
+
+On Windows a socket's number is no file descriptor, so the functions of `os` must not get it.
+"""
+
+import _socket
+import contextlib
+import ctypes
+import functools
+import os
+import select
+import sys
+import time
+from collections.abc import Sequence
+from typing import Any
+
+POLLIN, POLLOUT = 1, 4  # gevent has these values on Windows too
+F_DUPFD_CLOEXEC = 1030
+
+
+def find_unpatched(module: str, name: str) -> Any:
+    """Return the standard library's own function, even if gevent has replaced it."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey.get_original(module, name) if monkey else getattr(sys.modules[module], name)
+
+
+def sleep(wait_ms: int) -> None:
+    """Block the thread. A program's tests often replace time.sleep()."""
+    with (lock := find_unpatched("_thread", "allocate_lock")()):
+        lock.acquire(timeout=wait_ms / 1000)
+
+
+def shut_down_socket(fd: int) -> None:
+    """Wake everybody who waits for the socket or its peer. The number stays open."""
+    with contextlib.suppress(OSError):  # It is not connected any more.
+        borrowed = _socket.socket(fileno=fd)
+        try:
+            borrowed.shutdown(_socket.SHUT_RDWR)
+        finally:
+            borrowed.detach()
+
+
+# The libraries that freeze time for a program's tests must leave `read_clock_ns` alone.
+if sys.platform == "win32":
+    from socket import socketpair
+    read_clock_ns = functools.partial(time.monotonic_ns)  # freezegun would find a plain reference
+else:
+    from _socket import socketpair
+    read_clock_ns = functools.partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC)
+
+
+def open_socket_pair() -> list[int]:
+    return [end.detach() for end in socketpair()]
+
+
+if sys.platform == "linux":
+    _libc = ctypes.PyDLL(None, use_errno=True)  # keeps the interpreter's lock, unlike os.dup() and os.close()
+
+    def copy_socket(fd: int) -> int:
+        copy: int = _libc.fcntl(fd, F_DUPFD_CLOEXEC, 0)
+        if copy < 0:
+            raise OSError(number := ctypes.get_errno(), os.strerror(number))
+        return copy
+
+    def close_socket(fd: int) -> None:
+        _libc.close(fd)
+
+    def poll(sockets: Sequence[tuple[int, int]], timeout_ms: int) -> bool:
+        """Return True as soon as a socket has one of its events, or is closed."""
+        poller = select.poll()
+        for each in sockets:
+            poller.register(*each)
+        return bool(poller.poll(timeout_ms))
+else:
+    import selectors
+
+    def copy_socket(fd: int) -> int:
+        return _socket.dup(fd)
+
+    def close_socket(fd: int) -> None:
+        _socket.close(fd)
+
+    def poll(sockets: Sequence[tuple[int, int]], timeout_ms: int) -> bool:
+        if not sockets:  # Windows refuses to wait for none.
+            sleep(timeout_ms)
+            return False
+        with selectors.DefaultSelector() as selector:
+            try:
+                for fd, events in sockets:
+                    selector.register(fd, selectors.EVENT_READ | selectors.EVENT_WRITE * bool(events & POLLOUT))
+                return bool(selector.select(timeout_ms / 1000))
+            except OSError as error:
+                if error.errno is None:  # a TimeoutError from a signal's handler
+                    raise
+                return True  # The driver reports the closed socket.
