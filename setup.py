@@ -27,8 +27,9 @@ BUILD = Path("build/wheel")
 LIBRARY = BUILD / "libtx-core.so.0"
 NOTICE = "libtx/packaging/LICENSE.libsodium"
 REMEDY = ("On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev\n"
-          "On Alpine, run: apk add gcc musl-dev make libsodium-dev libsodium-static uthash-dev")
-PROBE = "#include <sodium.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n"
+          "On Alpine, run: apk add build-base bsd-compat-headers libsodium-dev libsodium-static uthash-dev")
+PROBE = ("#include <sodium.h>\n#include <sys/queue.h>\n#include <utlist.h>\n"
+         "int probe(void) { return sodium_init(); }\n")
 GLIBC_FILES = re.compile(r"lib(c|m|dl|rt|pthread)\.so\.\d|ld-linux[\w-]*\.so\.\d")
 MUSL_FILE = re.compile(r"libc\.so|libc\.musl-\w+\.so\.1")  # the second is Alpine's name
 OLDEST_GLIBC_MINOR = 17  # pip knows no older manylinux tag for most processors
