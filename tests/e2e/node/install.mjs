@@ -201,8 +201,9 @@ function pretendSystem(platform) {
   return { NODE_OPTIONS: `--require "${folder}/system.cjs"` };
 }
 
-// npm itself needs the shell.
-const fromWindows = once(() => install(gitUrl(), { ...pretendSystem('win32'), PATH: keepPrograms('node', 'npm', 'sh', 'git') }));
+// npm and git themselves need these programs.
+const fromWindows = once(() =>
+  install(gitUrl(), { ...pretendSystem('win32'), PATH: keepPrograms('node', 'npm', 'sh', 'git', 'basename', 'sed', 'uname') }));
 
 for (const [platform, source, app] of [['darwin', 'the packed file', packed], ['win32', 'a git clone', fromWindows]]) {
   test(`on ${platform}, ${source} has the client for tests, and the real one asks for Linux`, () => {
