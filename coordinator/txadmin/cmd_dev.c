@@ -9,8 +9,6 @@
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/dev.h"
 #include "coordinator/txadmin/output.h"
-#include "coordinator/txadmin/request.h"
-#include "libtx/shared/util/clock.h"
 
 static volatile sig_atomic_t is_stopping;
 
@@ -22,7 +20,7 @@ static void on_stop_signal(int number)
 
 static void catch_stop_signals(void)
 {
-    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE};
+    static const int numbers[] = {SIGINT, SIGQUIT, SIGTERM, SIGHUP, SIGPIPE};
 
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
         if (numbers[i] != SIGHUP || signal(SIGHUP, SIG_IGN) != SIG_IGN) /* nohup ignores it */
@@ -106,81 +104,6 @@ static void stop_node(struct dev *d)
     credentials_close();
 }
 
-/* Finishing the transactions in the user's databases */
-
-/* This ends the applications' sessions, so nothing more can commit, and undecided branches are rolled back. */
-static bool revoke_application_key(const struct dev *d)
-{
-    char path[PATH_MAX], key[KEY_TEXT_SIZE];
-    cJSON *question, *answer;
-    bool is_revoked;
-
-    if (setup_read_public_key(setup_path(&d->setup, "app.key", path), key, NULL) != TX_OK ||
-        request_ask(&d->access.arguments, request_question("keys"), &answer) != EXIT_DONE)
-        return false;
-    is_revoked = json_is_true(setup_find_key(answer, key), "revoked");
-    cJSON_Delete(answer);
-    if (is_revoked)
-        return true;
-    question = request_question("key_revoke");
-    cJSON_AddStringToObject(question, "key", key);
-    if (request_ask(&d->access.arguments, question, &answer) != EXIT_DONE)
-        return false;
-    cJSON_Delete(answer);
-    return true;
-}
-
-/* Returns whether a new scan of every database has shown no unfinished branch. If not, complaint() says why. */
-static bool is_all_finished(const struct arguments *node)
-{
-    cJSON *question, *answer;
-    const cJSON *item;
-    bool is_finished = true;
-
-    if (request_ask(node, request_question("look"), &answer) != EXIT_DONE)
-        return false;
-    cJSON_ArrayForEach(item, json_member(answer, "resources"))
-    {
-        if (*json_text(item, "unanswered") == '\0')
-            continue;
-        complain_quietly("cannot check %s: %s", json_text(item, "resource"), json_text(item, "unanswered"));
-        is_finished = false;
-    }
-    cJSON_Delete(answer);
-    if (!is_finished)
-        return false;
-    question = request_question("transactions");
-    cJSON_AddTrueToObject(question, "in_doubt");
-    if (request_ask(node, question, &answer) != EXIT_DONE)
-        return false;
-    item = cJSON_GetArrayItem(json_member(answer, "transactions"), 0);
-    is_finished = item == NULL;
-    if (!is_finished)
-        complain_quietly("transaction %s is unfinished", json_text(item, "id"));
-    cJSON_Delete(answer);
-    return is_finished;
-}
-
-/* Removes DEV_IN_USE if it succeeds. */
-static void finish_transactions(struct dev *d)
-{
-    const uint64_t deadline_ms = clock_now_ms() + d->access.arguments.timeout_ms;
-    char path[PATH_MAX];
-
-    dev_follow_logs(d);
-    if (!revoke_application_key(d))
-        return;
-    while (!is_all_finished(&d->access.arguments)) {
-        if (clock_now_ms() >= deadline_ms) {
-            complaint_print();
-            return;
-        }
-        poll(NULL, 0, DEV_POLL_MS);
-    }
-    dev_follow_logs(d);
-    unlink(setup_path(&d->setup, DEV_IN_USE, path));
-}
-
 /* The earlier node runs once more, with its own databases. */
 static void finish_earlier_run(struct dev *d, const struct arguments *a)
 {
@@ -189,8 +112,12 @@ static void finish_earlier_run(struct dev *d, const struct arguments *a)
     printf("Finishing the transactions of an earlier run\n");
     strcpy(planned, d->setup.resources);
     *d->setup.resources = '\0';
-    if (start_node(d, a) == EXIT_DONE)
-        finish_transactions(d);
+    d->remainder = start_node(d, a) == EXIT_DONE ? dev_finish_transactions(d) : DEV_UNFINISHED;
+    if (d->remainder == DEV_UNCHECKED)
+        complain(
+            "warning: if that run has left a prepared branch there, roll it back. No commit is unfinished");
+    if (d->remainder != DEV_UNFINISHED)
+        d->remainder = DEV_NOTHING_LEFT;
     stop_node(d);
     strcpy(d->setup.resources, planned);
 }
@@ -217,6 +144,7 @@ static enum exit_status serve(struct dev *d)
 
     dev_follow_logs(d);
     dev_print_welcome(d);
+    d->remainder = d->is_scratch ? DEV_NOTHING_LEFT : DEV_UNFINISHED;
     dev_set_ready(d, true);
     while (!is_stopping && ended == NULL) {
         poll(NULL, 0, DEV_POLL_MS);
@@ -230,7 +158,7 @@ static enum exit_status serve(struct dev *d)
     }
     printf("\nStopping\n");
     if (!d->is_scratch)
-        finish_transactions(d);
+        d->remainder = dev_finish_transactions(d);
     return EXIT_DONE;
 }
 
@@ -267,14 +195,21 @@ static enum exit_status run_in_directory(struct dev *d, const struct arguments *
     strcpy(d->setup.directory, d->directory);
     if (setup_has_file(&d->setup, DEV_IN_USE))
         finish_earlier_run(d, a);
-    if (!setup_has_file(&d->setup, DEV_IN_USE))
+    if (d->remainder == DEV_NOTHING_LEFT)
         status = start_and_serve(d, a);
     stop_node(d);
     dev_stop_scratch(d);
-    if (!setup_has_file(&d->setup, DEV_IN_USE))
+    if (d->remainder == DEV_NOTHING_LEFT)
         return dev_remove_directory(d, &e) == TX_OK ? status : setup_failed(a, &e);
+    if (d->remainder == DEV_PROGRAMS_LEFT) {
+        printf("A program was still connected. %s stays, so that the next txadmin dev can roll back what it "
+               "leaves.\n",
+               d->directory);
+        return status;
+    }
     complain("your databases may still have prepared transactions, so their decisions stay in %s. The next "
-             "txadmin dev finishes them. If those databases are gone for good, remove that directory",
+             "txadmin dev finishes them. If an address or a password has changed, first correct txagentd.conf "
+             "or NAME.pass there. If the databases are gone for good, remove that directory",
              d->directory);
     return EXIT_REFUSED;
 }

@@ -1,7 +1,7 @@
 /* dev: the parts of the command dev, which runs a node of `setup --directory` until the user stops it.
  *
- * ◆ The node's directory has the decisions. It is removed only when no database of the user's can still have a
- * prepared branch. Functions that return an int do so as in setup.h. */
+ * ◆ The node's directory has the decisions. It is never removed while a commit may be unfinished in a database
+ * of the user's. Functions that return an int do so as in setup.h. */
 #ifndef ASSENT_TXADMIN_DEV_H
 #define ASSENT_TXADMIN_DEV_H
 
@@ -12,6 +12,14 @@ enum { DEV_POLL_MS = 100, DEV_SCRATCH_SERVERS = 2, DEV_ADDRESS_SIZE = 64, DEV_SE
 /* Files in the node's directory */
 #define DEV_ENVIRONMENT "env" /* what --env prints */
 #define DEV_IN_USE "in-use"   /* exists while the user's databases may have prepared branches */
+
+/* What a run may leave in the user's databases. */
+enum dev_remainder {
+    DEV_NOTHING_LEFT,
+    DEV_PROGRAMS_LEFT, /* nothing now, but a program may still prepare a branch, which can never commit */
+    DEV_UNCHECKED,     /* a database is unreachable; any branch there must be rolled back */
+    DEV_UNFINISHED,    /* a branch may need its decision */
+};
 
 struct dev_server {
     const char *resource, *variable; /* the latter begins the names of its environment variables */
@@ -34,6 +42,7 @@ struct dev {
     char listen[DEV_ADDRESS_SIZE], agent_listen[DEV_ADDRESS_SIZE], http_listen[DEV_ADDRESS_SIZE];
     char secret[DEV_SECRET_SIZE]; /* the scratch servers' password, and the status page's if it needs one */
     bool is_scratch, has_token;
+    enum dev_remainder remainder;
     struct dev_server servers[DEV_SCRATCH_SERVERS];
     struct dev_log logs[2];
 };
@@ -63,6 +72,11 @@ int dev_configure_urls(const struct dev *d, struct tx_error *e);
 
 /* Prints what the databases lack. Returns EXIT_FINDINGS if one of them cannot take part. */
 enum exit_status dev_check_databases(const struct arguments *node);
+
+/* dev_finish.c */
+
+/* Shuts the applications out, and waits until their transactions are finished. Prints why if they are not. */
+enum dev_remainder dev_finish_transactions(struct dev *d);
 
 /* dev_scratch.c: PostgreSQL servers with sample data */
 

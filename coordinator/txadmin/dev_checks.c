@@ -63,7 +63,9 @@ enum exit_status dev_check_databases(const struct arguments *node)
     status = number_of(answer, "errors") > 0 ? EXIT_FINDINGS : EXIT_DONE;
     cJSON_Delete(answer);
     if (status == EXIT_FINDINGS)
-        complain("correct the errors above, then run txadmin dev again. The SQL scripts are in %s",
+        complain("correct the errors above, then run txadmin dev again. A resource's kind and settings come "
+                 "from its URL, and the agent's user is the URL's. The SQL scripts are in %s; see "
+                 "guide/development.md in the manual",
                  setup_find_script(".", scripts, NULL) == TX_OK ? scripts : "the source's sql/");
     return status;
 }

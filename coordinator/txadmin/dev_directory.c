@@ -96,6 +96,9 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
 
 int dev_empty_directory(const struct dev *d, struct tx_error *e)
 {
+    char path[PATH_MAX];
+
+    unlink(setup_path(&d->setup, DEV_IN_USE, path)); /* first, so that no later run starts half a node */
     dev_remove_scratch(d);
     if (nftw(d->directory, remove_entry, 16, FTW_DEPTH | FTW_PHYS) != 0)
         return err_set(e, TX_EIO, "cannot empty %s: %s. Remove it", d->directory, strerror(errno));

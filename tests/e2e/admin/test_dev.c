@@ -110,17 +110,46 @@ TEST(test_urls_of_each_kind_work_and_their_passwords_stay_hidden)
 
 TEST(test_it_says_what_each_database_lacks)
 {
+    struct world_output o;
+
     world_redis_do(kit.redis, "CONFIG SET appendfsync no");
     assert_script("txadmin dev $UNFIT stock=${B/root/app} $R || { test $? = 3; is_clean; exit 3; }", 3,
                   WORLD_ARGS("max_prepared_transactions", "sql/setup-m", "appendfsync"));
     world_redis_do(kit.redis, "CONFIG SET appendfsync always");
+    o = world_server_script(kit.bank[1], "root", "setup",
+                            "SET @agent = 'app@127.0.0.1', @applications = 'app@127.0.0.1'");
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+    assert_script("start bank_a=$A bank_b=${B/root/app}; transfer; stop; is_clean", 0,
+                  WORLD_ARGS("committed  "));
+    assert_moved(10);
 }
 
 TEST(test_stopping_rolls_back_what_a_dead_program_has_prepared)
 {
-    assert_script("start bank_a=$A bank_b=$B; crash all_prepared; stop; is_clean", 0,
+    assert_script("start bank_a=$A bank_b=$B; crash all_prepared; stop", 0,
                   WORLD_ARGS("rolled_back  bank_a", "rolled_back  bank_b"));
     assert_moved(0);
+}
+
+TEST(test_the_next_run_rolls_back_what_a_program_prepares_after_the_stop)
+{
+    assert_script(
+        "start bank_a=$A bank_b=$B;"
+        "ASSENT_CRASH=client.before_prepare=stop $build/examples/mariadb $A 127.0.0.1 $b app '' bank &"
+        "until grep -q '^State:.T' /proc/$!/status; do sleep 0.1; done; stop; kill -CONT $!;"
+        "until psql -XAt $A -c 'TABLE pg_prepared_xacts' | grep assent; do sleep 0.1; done; kill -9 $!",
+        0, WORLD_ARGS("A program was still connected"));
+    assert_script("start $R; stop; is_clean", 0, WORLD_ARGS("earlier run"));
+    assert_moved(0);
+}
+
+TEST(test_a_lost_database_without_an_unfinished_commit_blocks_no_later_run)
+{
+    assert_script("start $A; pids=$(children); kill -9 $dev; await_end $pids", 0, WORLD_ARGS("is running"));
+    world_server_stop(kit.bank[0]);
+    assert_script("start $R --timeout 10s; stop; is_clean", 0, WORLD_ARGS("cannot check bank", "is running"));
+    world_server_start(kit.bank[0]);
 }
 
 /* The agent is stopped, so that it cannot finish the commit before the kill. */
