@@ -61,8 +61,9 @@ class GuidesTest {
     }
 
     @AfterEach
-    void closePool() {
+    void cleanUp() {
         pool.close();
+        Stage.reset();
     }
 
     @ParameterizedTest
