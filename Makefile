@@ -327,7 +327,8 @@ docs/internals/contributing.md describes the longer checks:
   test-python test-python-newest test-node test-go test-go-newest test-upgrade
   test-java test-node-libraries test-go-libraries test-services test-platforms
   test-postgresql test-mysql test-valkey test-page test-monitoring
-  test-quickstart test-chart test-deb test-image test-kubernetes test-paused-owner
+  test-quickstart test-chart test-deb test-dist test-image test-kubernetes
+  test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 endef

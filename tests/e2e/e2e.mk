@@ -80,6 +80,9 @@ test-released-programs: build-released-programs
 
 $(B)/tests/e2e/stage/stage: %: %.o $(B)/tests/all.a ; $(link_harness)
 build-stage: all $(B)/tests/e2e/stage/stage $(B)/tests/e2e/test_drivers
+# The same without the shared scenarios and the libraries.
+build-small-stage: deps
+	@$(MAKE) --no-print-directory -s -j$(JOBS) V=test programs $(addprefix build/test/,examples/service tests/e2e/stage/stage)
 
 # The Python package
 
@@ -214,9 +217,9 @@ test-paused-owner: deps
 
 # libtx-core on musl and on arm64
 
-test-platforms: deps
+test-platforms: build-small-stage
+	@tests/tools/install-deps node && tests/tools/install-deps java
 	@tests/tools/install-deps platforms $(CURDIR)/build/platforms/libsodium-arm64
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test programs $(addprefix build/test/,examples/service tests/e2e/stage/stage)
 	@JOBS=$(JOBS) PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/platforms/run $(PYTEST_ARGS)
 
 # The quick start, word for word. LANGUAGES='go java' selects pages.
@@ -230,6 +233,12 @@ test-deb: deb
 	@tests/tools/install-deps test-deb
 	@tests/e2e/packages/run $(STEPS)
 
+# The release files. `make -o dist test-dist` checks those that are there.
+
+test-dist: dist build-small-stage node-tools
+	@tests/tools/install-deps python
+	@PYTHON=$(PYTHON) HELM_DIR=$(abspath $(HELM_DIR)) tests/tools/in-temporary tests/e2e/dist/run
+
 # The container image. Without BASE, the base image is made from Debian's packages, so nothing is pulled.
 
 test-image: deps
@@ -242,7 +251,8 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
-.PHONY: test-platforms build-node-libraries test-node-libraries build-services test-services demo-services
+.PHONY: build-small-stage test-platforms test-dist
+.PHONY: build-node-libraries test-node-libraries build-services test-services demo-services
 .PHONY: build-java test-java go-newest test-go-newest test-go-libraries build-released-programs test-released-programs
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
         python-newest test-python-newest test-page run-page test-monitoring chart-tools test-chart test-paused-owner test-deb test-image

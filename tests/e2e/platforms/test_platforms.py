@@ -136,6 +136,11 @@ def test_the_library_needs_only_the_platforms_libc(platform):
     assert set(re.findall(r"NEEDED.*\[(.*)\]", elf)) == expected[platform]
 
 
+def test_the_jars_library_is_where_its_loader_looks(platform):
+    folder = {"musl": "linux-x86_64-musl", "arm64": "linux-aarch64"}[platform]
+    assert os.listdir(f"{BUILD}/{platform}/jar/assent/internal/libtx") == [folder]
+
+
 def test_commit(client, branch, account):
     client.transfer(branch, account)
     client("commit")
