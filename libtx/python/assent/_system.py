@@ -3,12 +3,12 @@
 On Windows a socket's number is no file descriptor, so the functions of `os` must not get it.
 """
 
-import _socket
 import contextlib
 import ctypes
 import functools
 import os
 import select
+import socket
 import sys
 import time
 from collections.abc import Sequence
@@ -19,7 +19,7 @@ F_DUPFD_CLOEXEC = 1030
 
 
 def find_unpatched(module: str, name: str) -> Any:
-    """Return the standard library's own function, even if gevent has replaced it."""
+    """Return the standard library's own function or class, even if gevent has replaced it."""
     monkey = sys.modules.get("gevent.monkey")
     return monkey.get_original(module, name) if monkey else getattr(sys.modules[module], name)
 
@@ -33,24 +33,22 @@ def sleep(wait_ms: int) -> None:
 def shut_down_socket(fd: int) -> None:
     """Wake everybody who waits for the socket or its peer. The number stays open."""
     with contextlib.suppress(OSError):  # It is not connected any more.
-        borrowed = _socket.socket(fileno=fd)
+        borrowed = find_unpatched("socket", "SocketType")(fileno=fd)
         try:
-            borrowed.shutdown(_socket.SHUT_RDWR)
+            borrowed.shutdown(socket.SHUT_RDWR)
         finally:
             borrowed.detach()
 
 
 # The libraries that freeze time for a program's tests must leave `read_clock_ns` alone.
 if sys.platform == "win32":
-    from socket import socketpair
     read_clock_ns = functools.partial(time.monotonic_ns)  # freezegun would find a plain reference
 else:
-    from _socket import socketpair
     read_clock_ns = functools.partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC)
 
 
 def open_socket_pair() -> list[int]:
-    return [end.detach() for end in socketpair()]
+    return [end.detach() for end in socket.socketpair()]
 
 
 if sys.platform == "linux":
@@ -75,10 +73,10 @@ else:
     import selectors
 
     def copy_socket(fd: int) -> int:
-        return _socket.dup(fd)
+        return socket.dup(fd)
 
     def close_socket(fd: int) -> None:
-        _socket.close(fd)
+        socket.close(fd)
 
     def poll(sockets: Sequence[tuple[int, int]], timeout_ms: int) -> bool:
         if not sockets:  # Windows refuses to wait for none.

@@ -11,7 +11,7 @@ import types
 PORTABLE = {
     "os": "PathLike devnull environ fsencode fspath getcwdb getenv getpid path",  # no call on a descriptor
     "time": "monotonic monotonic_ns sleep time",
-    "_socket": "SHUT_RDWR close dup socket",
+    "socket": "SHUT_RDWR close dup socketpair",
     "select": "", "signal": "", "fcntl": "", "resource": "",
 }
 
