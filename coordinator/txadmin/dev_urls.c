@@ -54,7 +54,7 @@ static int read_operand(struct setup_database *db, const char *operand, struct t
         return err_set(e, TX_EINVAL, "the URL's scheme must be " KIND_DATABASE_CHOICE ", as in " EXAMPLE);
     if (read_settings(db, url, e) != TX_OK)
         return strchr(url, '?') != NULL
-                   ? err_wrap(e, e->code, "leave out parameters that only your driver knows")
+                   ? err_wrap(e, e->code, "in the URL, which takes no driver's parameters")
                    : e->code;
     if (url == operand) {
         name = setup_find_pair(db->settings, "dbname", db->kind->name, dbname);
