@@ -87,7 +87,7 @@ final class Faults {
             return error;
         }
         if (link.isAborted()) {
-            return explainAbort(error);
+            return hidesEnd(scripts) ? reportEnd(error) : explainAbort(error);
         }
         Link.Failed answer = link.wire().findAnswer(error);
         boolean isLost = isLost(error, answer);
@@ -100,6 +100,9 @@ final class Faults {
         Optional<AssentException> deadlock = owner.txn().check();
         if (isLost) {
             link.abort(risk != Risk.DESCRIBES); // After the driver's own timeout the statement runs on.
+            if (hidesEnd(scripts)) {
+                return reportEnd(error);
+            }
         }
         if (deadlock.isPresent()) {
             AssentException victim = deadlock.get();
@@ -144,6 +147,11 @@ final class Faults {
             owner.noteError(refusal);
         }
         return error;
+    }
+
+    /** A text with a backslash may have changed its meaning since it was prepared or added to a batch. */
+    private boolean hidesEnd(List<Script> scripts) {
+        return scripts.stream().anyMatch(script -> link.wire().scan(script.text()).endsTransaction());
     }
 
     /** The driver only knows that its connection was closed. */

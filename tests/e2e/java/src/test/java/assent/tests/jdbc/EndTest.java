@@ -140,6 +140,21 @@ class EndTest {
         }
     }
 
+    @Test
+    void aHiddenEndWithoutAnAnswerIsAHazard() throws Exception {
+        try (Rig rig = new Rig(Driver.PGJDBC, "&preferQueryMode=simple")) {
+            Connection connection = rig.beginTransfer();
+            PreparedStatement hidden = connection.prepareStatement(
+                    "SELECT '\\''; COMMIT; SELECT pg_terminate_backend(pg_backend_pid()) --'");
+            run(connection, "SET standard_conforming_strings = off");
+            assertThatThrownBy(hidden::execute).isInstanceOf(SQLException.class);
+            Throwable error = catchThrowable(rig.manager::commit);
+            assertThat(rig.bank.settledBalance(1)).isEqualTo(Bank.OPENING_BALANCE - 1);
+            assertThat(error).isInstanceOf(HeuristicMixedException.class);
+            assertThat(((AssentException) error.getCause()).isRetryable()).isFalse();
+        }
+    }
+
     @ParameterizedTest
     @EnumSource(Driver.class)
     void closingAHandleKeepsTheBranch(Driver driver) throws Exception {
