@@ -37,7 +37,9 @@ int credentials_find(const struct arguments *a, const char *name, struct securit
     return err_set(
         e, TX_EINVAL,
         "identity: txadmin needs a key of its own. Name yours with --identity FILE or ASSENT_IDENTITY. "
-        "If you have none, txadmin setup or txadmin keygen FILE creates one. For local tests, use --insecure");
+        "txadmin setup or txadmin keygen FILE creates one. With txadmin dev, run eval \"$(txadmin dev "
+        "--env)\". "
+        "For insecure daemons, use --insecure");
 }
 
 /* Reads the files only once, since one run may ask many questions. */

@@ -15,8 +15,9 @@ int settings_security(const struct client_settings *s, struct security *out, str
     if (rc == TX_OK && o.identity == NULL && !o.insecure)
         rc = err_set(
             e, TX_EINVAL,
-            "identity: this program needs a key of its own. Create one with txadmin keygen FILE, and name the "
-            "file in this option or in ASSENT_IDENTITY. For local tests, set ASSENT_INSECURE=1 instead");
+            "identity: this program needs a key of its own. Create one with txadmin keygen FILE, and name it "
+            "in this option or ASSENT_IDENTITY. With txadmin dev, run eval \"$(txadmin dev --env)\". For "
+            "insecure daemons, set ASSENT_INSECURE=1");
     if (rc == TX_OK)
         rc = security_open(out, &o, e);
     if (rc == TX_OK)
