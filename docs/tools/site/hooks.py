@@ -21,6 +21,7 @@ from mkdocs.structure.toc import get_toc
 from render import Document, plain_text
 
 INDEX = Path("docs/index.md")
+NPM_STUB = INDEX.with_name("node.md")  # an installed path; npm packs no symbolic links
 PICTURES = (".png", ".svg")
 LANGUAGES = {".conf": "ini", ".h": "c", ".mjs": "js", ".yml": "yaml"}  # other suffixes name their language
 BUILD_FOLDERS = ("__pycache__", "build", "node_modules", "target")
@@ -86,7 +87,7 @@ def resolve_links(path: Path, file: File, files: Files, config: MkDocsConfig) ->
 
 def read_navigation() -> list[Any]:
     """Make a section of each heading of the index. A page stands in the first section that links to it."""
-    unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path != INDEX}
+    unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path not in (INDEX, NPM_STUB)}
     sections: list[list[Any]] = [[{"Home": INDEX.name}]]  # from the top to the current one
     for opening, inline in itertools.pairwise(Document(read_as_markdown(INDEX)).tokens):
         if opening.type == "heading_open" and opening.tag != "h1":
