@@ -317,7 +317,7 @@ make unit             run the tests that need no server, in about a minute
 make test             run those, the simulator and the tests with real servers
   T=wal                 only the programs with this in their path (also: unit)
   ASSENT_TEST='*torn*'  only the tests with this name in them
-make lint             run the static analyzers
+make lint             run the static analyzers (also: lint-python, -node, -java)
 make site             build the manual as a web site with search, in build/site
 make manual           regenerate sample files and tables (also: check-manual)
 make bench NAME=list  list the benchmarks; another NAME runs one

@@ -90,9 +90,8 @@ SLOWEST := $(patsubst %,$(B)/tests/unit/test_%,sim parallel_commit rpc) \
              partition large restore agents catch_up deadlock parallel_commit admin point_in_time reordered_messages) \
            $(patsubst %,$(B)/tests/unit/test_%,fuzz_corpus transport commit coordinator_client txadmin_request)
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
-# PART=2/3 keeps the second third of the e2e programs.
-in_part = $(if $(PART),$(shell printf '%s\n' $(1) | \
-            awk -v part=$(PART) 'split(part, p, "/") && (!/\/e2e\// || ++n % p[2] == p[1] % p[2])'),$(1))
+# PART=2/3 keeps the second of every three programs.
+in_part = $(if $(PART),$(shell printf '%s\n' $(1) | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(1))
 SELECTED := $(if $(filter test asan build-test build-asan build-tests run-tests,$(MAKECMDGOALS)), \
               $(call in_part,$(call slowest_first,$(matching))))
 

@@ -108,7 +108,14 @@ go-tools: ; @tests/tools/install-deps go
 build-node: deps node-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage node-files
 build-go: deps go-tools ; @$(MAKE) --no-print-directory -j$(JOBS) V=test build-stage
 
-# PARTS='lint tests' runs only these parts, and ARGS goes to the language's test runner. The scripts describe both.
+# All JavaScript and TypeScript. The tests' types come from the built package.
+lint-node: deps node-tools
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test node-files lint-page
+	@node_modules/.bin/tsc --project tests/e2e/node
+	@node_modules/.bin/eslint --max-warnings 0 --config tests/e2e/node/eslint.config.js \
+	  libtx/node examples/node examples/services tests/e2e/node tests/bench/node
+
+# PARTS='tests mysql' runs only these parts, and ARGS goes to the language's test runner. The scripts describe both.
 test-node test-go: test-%: build-%
 	@MYSQL=$(MYSQL) MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) PARTS='$(PARTS)' tests/tools/in-temporary tests/e2e/$*/run $(ARGS)
 
@@ -148,6 +155,10 @@ test-go-libraries: deps go-newest
 # The jars. java/run describes the parts and the variables.
 
 JAVA_21 ?= build/java-21
+# Checkstyle on all Java files, and the compiler's warnings on the jars' source.
+lint-java:
+	@tests/tools/install-deps java
+	@PARTS=lint tests/tools/in-temporary tests/e2e/java/run
 # With ARGS only the test classes run, and they need fewer programs.
 build-java: deps
 	@tests/tools/install-deps java
@@ -183,14 +194,14 @@ NODE_MODULES := build/npm/node_modules
 $(NODE_MODULES)/.package-lock.json: tests/e2e/page/package.json tests/e2e/page/package-lock.json
 	$(Q)mkdir -p build/npm && cp $^ build/npm && cd build/npm && npm ci --ignore-scripts --no-audit --no-fund
 
-# Lints the page's JavaScript, and opens the page in a real browser. SCREENSHOTS=DIR also saves pictures there, after
-# LOAD_SECONDS of transfers for the plots.
+# Opens the page in a real browser. SCREENSHOTS=DIR also saves pictures there, after LOAD_SECONDS of transfers for the plots.
 test-page: deps
 	@tests/tools/install-deps page && $(MAKE) --no-print-directory -j$(JOBS) V=test run-page
-run-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
+run-page lint-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
 run-page: $(PROGRAMS) $(B)/tests/e2e/page/scene $(NODE_MODULES)/.package-lock.json
-	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/e2e/page/eslint.config.js coordinator/http docs/tools tests/e2e/page
 	@tests/tools/in-temporary node tests/e2e/page/test_page.js $(B)/tests/e2e/page/scene
+lint-page: $(NODE_MODULES)/.package-lock.json
+	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/e2e/page/eslint.config.js coordinator/http docs/tools tests/e2e/page
 
 test-monitoring: deps
 	@tests/tools/install-deps monitoring && $(call build,test,e2e/admin/test_prometheus)
@@ -205,8 +216,8 @@ HELM_DIR ?= build/helm
 chart-tools: ; @tests/tools/install-deps chart $(abspath $(HELM_DIR))
 test-chart: deps chart-tools
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test all >&2
-	@ASSENT_BUILD=$(CURDIR)/build/test HELM=$(abspath $(HELM_DIR))/bin/helm PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
-	  tests/tools/in-temporary timeout 900 $(PYTHON) -B -m pytest -q -p no:cacheprovider tests/e2e/chart $(PYTEST_ARGS)
+	@ASSENT_BUILD=$(CURDIR)/build/test HELM=$(abspath $(HELM_DIR))/bin/helm \
+	  tests/tools/in-temporary timeout 900 tests/tools/run-pytest tests/e2e/chart $(PYTEST_ARGS)
 
 # A lock's owner that sleeps beyond its lease, with etcd as the control
 
@@ -251,7 +262,7 @@ test-image: deps
 test-kubernetes: ; @tests/e2e/kubernetes/run $(STEPS)
 
 .PHONY: test-kubernetes build-valkey test-valkey build-stage node-tools go-tools build-node build-go test-node test-go
-.PHONY: build-small-stage test-platforms test-dist
+.PHONY: lint-node lint-page lint-java build-small-stage test-platforms test-dist
 .PHONY: build-node-libraries test-node-libraries build-services test-services demo-services
 .PHONY: build-java test-java go-newest test-go-newest test-go-libraries build-released-programs test-released-programs
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \

@@ -8,7 +8,12 @@ lint:
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test NODE_INCLUDE=/usr/include/node all $(patsubst $(B)/%,build/test/%,$(ADDON) $(JNI))
 	@$(MAKE) --no-print-directory run-lint
 run-lint:
-	@CPPFLAGS='$(CPPFLAGS) $(JNI_CFLAGS)' tests/tools/lint/check $(LINTED)
+	@CPPFLAGS='$(CPPFLAGS) $(JNI_CFLAGS)' SINCE='$(SINCE)' tests/tools/lint/check $(LINTED)
+
+# The tests of .ci/run and its table.
+test-gates:
+	@tests/tools/install-deps gates && tests/tools/install-deps test-gates
+	@tests/tools/run-pytest tests/tools/test_gates.py $(PYTEST_ARGS)
 
 # The manual's generated parts and its checks: see manual/README.md.
 manual: $(PROGRAMS)
@@ -103,5 +108,5 @@ proof: deps
 	@tests/tools/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
 	@tests/tools/prove
 
-.PHONY: lint run-lint manual check-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
+.PHONY: lint run-lint test-gates manual check-manual build-tsan tsan run-thread-tests mallocs run-mallocs memcheck run-memcheck \
         coverage run-coverage mutants build-mutants prepare-mutants run-mutants model model-full proof

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# What the scripts behind `make test-node` and `make test-go` share. They run from the repository's root, under in-temporary.
+# What the scripts behind the bindings' tests share. They run from the repository's root, under in-temporary.
 #
-# A script defines the functions part_lint, part_tests, part_install and part_bench, and the function `scenarios KIND…`, and
-# then calls run_parts. Each part ends its output with a count of tests.
+# A script defines a function part_NAME for each of its parts, and the function `scenarios KIND…`. Then it calls run_parts.
+# Each part ends its output with a count of tests.
 
 export ASSENT_BUILD=$PWD/build/test
 stage=("$ASSENT_BUILD/tests/e2e/stage/stage" test timeout 1800)
@@ -64,20 +64,23 @@ part_mysql() {
     with_mysql scenarios mariadb
 }
 
-# run_parts LANGUAGE [ARGUMENT…] runs PARTS. With arguments, which go to part_tests, the default is only that part.
+# run_parts NAME "PART…" [ARGUMENT…] runs PARTS, or else all of these parts. With arguments, which go to part_tests, the
+# default is only that part.
 run_parts() {
-    local logs=$ASSENT_BUILD/log-$1 parts=${PARTS:-} part
-    shift
-    if [ -z "$parts" ] && [ $# -gt 0 ]; then
-        parts=tests
-    elif [ -z "$parts" ]; then
-        parts='lint tests scenarios install bench'
-        if command -v micromamba >/dev/null; then parts+=' mysql'; else echo 'mysql: left out, as micromamba is not installed'; fi
+    local logs=$ASSENT_BUILD/log-$1 known=$2 parts=${PARTS:-} part
+    shift 2
+    [ -n "$parts" ] || [ $# = 0 ] || parts=tests
+    if [ -z "$parts" ]; then
+        parts=$known
+        if [[ $parts =~ threads|mysql ]] && ! command -v micromamba >/dev/null; then
+            parts=${parts/ threads/} && parts=${parts/ mysql/}
+            echo "Only these parts run, as micromamba is not installed: $parts"
+        fi
     fi
     rm -rf "$logs" && mkdir -p "$logs"
     for part in $parts; do
         if ! declare -F "part_$part" >/dev/null; then
-            echo "There is no part \"$part\". PARTS takes lint, tests, scenarios, install, bench and mysql." >&2
+            echo "There is no part \"$part\". PARTS takes: $known" >&2
             return 2
         fi
         echo "== $part"

@@ -1,0 +1,119 @@
+"""Runs one gate within a time limit, ends every process that it leaves, and reads the result from its output."""
+
+import contextlib
+import ctypes
+import os
+import re
+import resource
+import signal
+import subprocess
+import tempfile
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from table import Gate
+
+LOGS = Path("build/ci")
+GRACE_SECONDS = 10  # between SIGTERM and SIGKILL
+PR_SET_CHILD_SUBREAPER = 36
+
+COUNT = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$", re.MULTILINE)
+SECOND_TRY = re.compile(r"^second try: (.*)$", re.MULTILINE)
+
+
+@dataclass
+class Result:
+    failure: str = ""  # the reason, or nothing if the gate has passed
+    passed: int = 0
+    failed: int = 0
+    seconds: float = 0
+    cpu_seconds: float = 0
+    second_tries: list[str] = field(default_factory=list)
+
+
+def log_of(gate: Gate) -> Path:
+    return LOGS / f"{gate.name}.log"
+
+
+def find_obstacle(gate: Gate) -> str:
+    """Returns why this machine cannot run the gate, or nothing."""
+    for command in gate.needs:
+        check = subprocess.run(["bash", "-c", command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                               stderr=subprocess.STDOUT, text=True)
+        if check.returncode != 0:
+            return check.stdout.strip().rpartition("\n")[2] or f"`{command}` fails"
+    return ""
+
+
+def list_descendants() -> list[int]:
+    children: dict[int, list[int]] = {}
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            parent = int(path.read_bytes().rpartition(b")")[2].split()[1])
+            children.setdefault(parent, []).append(int(path.parent.name))
+    found = [os.getpid()]
+    for pid in found:
+        found.extend(children.get(pid, []))
+    return found[1:]
+
+
+def reap(until: float, pid: int | None = None) -> int | None:
+    """Collects children until `pid` has ended, and returns its status. Without `pid`, waits for all of them."""
+    with contextlib.suppress(ChildProcessError):
+        while time.monotonic() < until:
+            ended, status = os.waitpid(-1, os.WNOHANG)
+            if ended == pid:
+                return os.waitstatus_to_exitcode(status)
+            if ended == 0:
+                time.sleep(0.02)
+    return None
+
+
+def end_descendants() -> None:
+    # Send SIGKILL twice, because a process may have forked while the first was on its way.
+    for number, seconds in (signal.SIGTERM, GRACE_SECONDS), (signal.SIGKILL, 1), (signal.SIGKILL, 1):
+        for pid in list_descendants():
+            with contextlib.suppress(OSError):
+                os.kill(pid, number)
+        reap(time.monotonic() + seconds)
+
+
+def run_command(gate: Gate, limit_seconds: float, variables: dict[str, str]) -> int | None:
+    """Returns the exit status, or None if the limit has passed."""
+    # Adopt orphans, because database servers and `timeout` leave their process group and session.
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    with tempfile.TemporaryDirectory(prefix="gate-", ignore_cleanup_errors=True) as folder, \
+            log_of(gate).open("wb") as log:
+        os.chmod(folder, 0o711)  # the database servers' user must be able to enter it
+        try:
+            child = subprocess.Popen(["bash", "-c", gate.command], stdin=subprocess.DEVNULL, stdout=log,
+                                     stderr=log, env={**os.environ, **variables, "TMPDIR": folder})
+            return reap(time.monotonic() + limit_seconds, child.pid)
+        finally:
+            end_descendants()
+
+
+def measure_cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def run_gate(gate: Gate, limit_seconds: float, variables: dict[str, str]) -> Result:
+    """A gate that prints no count is one test. A skipped test counts as failed."""
+    began, cpu_before = time.monotonic(), measure_cpu_seconds()
+    status = run_command(gate, limit_seconds, variables)
+    output = log_of(gate).read_text(encoding="utf-8", errors="replace")
+    counts = COUNT.findall(output)
+    passed, failed, skipped = (int(n or 0) for n in counts[-1]) if counts else (int(status == 0), 0, 0)
+    failure = ""
+    if status is None:
+        failure = f"it has exceeded its limit of {limit_seconds:.0f} s"
+    elif failed or skipped:
+        failure = f"{failed + skipped} of its tests failed or were skipped"
+    elif status != 0:
+        failure = f"it has ended with status {status}"
+    elif passed == 0:
+        failure = "it has run no test"
+    return Result(failure, passed, max(failed + skipped, int(bool(failure))), time.monotonic() - began,
+                  measure_cpu_seconds() - cpu_before, SECOND_TRY.findall(output))
