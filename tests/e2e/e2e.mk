@@ -86,6 +86,12 @@ build-small-stage: deps
 
 # The Python package
 
+# The checks that need neither a build nor a server.
+lint-python:
+	@tests/tools/install-deps lint-python
+	@PYTHON=$(PYTHON) tests/tools/run-pytest tests/tools/lint/python $(PYTEST_ARGS)
+.PHONY: lint-python
+
 build-python: build-stage
 # $(call python_run,VARIANT[,INTERPRETER])
 python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \

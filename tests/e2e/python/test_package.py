@@ -1,4 +1,4 @@
-"""Types, style and examples."""
+"""The header, the examples and the benchmark."""
 
 import doctest
 import importlib
@@ -11,22 +11,12 @@ import assent
 import django_site
 import psycopg
 import pytest
-from banks import BUILD, MOVED, ROOT, ask_stock, balances, python, run
+from banks import BUILD, MOVED, ROOT, ask_stock, balances, run
 from pages import BLOCKS, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
 
 site = django_site.site
 MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
-
-
-@pytest.mark.debian_only
-def test_mypy():
-    python("-m", "mypy", PYTHONPATH="")
-
-
-@pytest.mark.debian_only
-def test_flake8():
-    python("-m", "flake8", "--jobs=1")
 
 
 def test_the_package_matches_the_header():
@@ -80,14 +70,3 @@ def test_the_benchmark_runs():
     rows = json.loads(output.splitlines()[-1])
     assert [row["assent_cpu_ms"] > 0 and row["by_hand_cpu_ms"] > 0 for row in rows] == [True] * 6
     assert sum(row["tasks_to_threads"] is not None for row in rows) == 2
-
-
-@pytest.mark.debian_only
-def test_the_manuals_figures_are_the_measured_ones(monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "tests/bench/paths")
-    from report import PATHS, Report
-
-    report = Report(PATHS, json.loads((ROOT / "tests/bench/bench.json").read_text()))
-    assert report.tabulate_summary() in (ROOT / "README.md").read_text()
-    for table in report.tabulate_paths(), report.tabulate_delays():
-        assert table in (ROOT / "docs/reference/speed.md").read_text()

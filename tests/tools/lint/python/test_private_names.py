@@ -1,14 +1,12 @@
 """The package must not depend on the private parts of a driver or framework."""
 
 import ast
+import pathlib
 import re
 
 import pytest
-from banks import ROOT
 
-pytestmark = pytest.mark.debian_only
-
-PACKAGE = ROOT / "libtx/python/assent"
+PACKAGE = pathlib.Path(__file__).parents[4] / "libtx/python/assent"
 TREES = {path: ast.parse(path.read_text()) for path in PACKAGE.rglob("*.py")}
 PRIVATE = re.compile(r"_(?!_\w+__$)\w+")
 DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_asdict"}  # in Python's manual
