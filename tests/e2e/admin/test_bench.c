@@ -119,39 +119,84 @@ TEST(test_modes_compared)
     cJSON_Delete(rows);
 }
 
+static double forced_us(void)
+{
+    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
+    double us = number(cJSON_GetObjectItem(status, "log"), "forced_us");
+
+    cJSON_Delete(status);
+    return us;
+}
+
+/* Takes a profile in which each forced write seems to last one microsecond. Repeats it for longer until every
+ * row has so many transfers that opening the session hardly counts. */
+static cJSON *profile(void)
+{
+    enum { LEAST_TRANSFERS = 40, MOST_SECONDS = 32 };
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], status[3 * WORLD_PATH_SIZE], length[32];
+
+    snprintf(status, sizeof status,
+             "--status='%s' --identity '%s' --json status |"
+             " awk '/\"forced_writes\"/ { n = $2 } /\"forced_us\"/ { $2 = n } 1'",
+             world_program(kit.world, "txadmin", program), world_identity(kit.world, "operator", key));
+    for (int seconds = 1;; seconds *= 2) {
+        bool is_enough = true;
+        cJSON *rows, *row;
+
+        assert_true(seconds <= MOST_SECONDS);
+        snprintf(length, sizeof length, "--seconds=%d", seconds);
+        rows =
+            bench_rows(WORLD_ARGS("--profile=true", "--modes=floor,direct", "--branches=1,2", status, length));
+        cJSON_ArrayForEach(row, rows)
+        {
+            is_enough = is_enough && number(row, "transactions") >= LEAST_TRANSFERS;
+        }
+        if (is_enough)
+            return rows;
+        cJSON_Delete(rows);
+    }
+}
+
 /* A decision costs one forced write and one request, and is needed only if two databases were written to. The
  * tolerance covers the background traffic of the agents and the session. */
 TEST(test_profile)
 {
-    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], status[3 * WORLD_PATH_SIZE];
-    cJSON *rows;
+    uint64_t began_ms = world_now_ms();
+    double before_us = forced_us(), spent_us;
+    cJSON *rows = profile();
+    const cJSON *decided = find(rows, "direct", 2);
 
-    snprintf(status, sizeof status, "--status='%s' --identity '%s' --json status",
-             world_program(kit.world, "txadmin", program), world_identity(kit.world, "operator", key));
-    rows = bench_rows(WORLD_ARGS("--profile=true", "--modes=floor,direct", "--branches=1,2", status));
-    expect_near(find(rows, "direct", 2), "client_messages", 2, 0.3);
-    expect_near(find(rows, "direct", 2), "forced_writes", 1, 0.3);
+    expect_near(decided, "client_messages", 2, 0.3);
+    expect_near(decided, "forced_writes", 1, 0.3);
     expect_near(find(rows, "direct", 1), "client_messages", 0, 0.3);
     expect_near(find(rows, "direct", 1), "forced_writes", 0, 0.3);
     expect_near(find(rows, "floor", 2), "client_messages", 0, 0.3);
     expect_near(find(rows, "floor", 2), "forced_writes", 0, 0.3);
-    assert_true(number(find(rows, "direct", 2), "append_ms") > 0);
-    assert_true(number(find(rows, "direct", 2), "append_ms") <
-                number(cJSON_GetObjectItem(find(rows, "direct", 2), "steps_p50_ms"), "decide"));
     expect_near(cJSON_GetObjectItem(find(rows, "direct", 1), "steps_p50_ms"), "decide", 0, 0);
+    /* txbench scales the writes' time by the decisions' median over their mean, which cannot exceed two. */
+    assert_true(number(decided, "append_ms") > 0);
+    assert_true(number(decided, "append_ms") <= 2 * 0.001 * number(decided, "forced_writes"));
+    /* The real writes follow one another, so they fit into the run. */
+    spent_us = forced_us() - before_us;
+    assert_in_range(spent_us, 1, (world_now_ms() - began_ms) * 1000);
     cJSON_Delete(rows);
 }
 
-/* The commit's latency must be below that of the whole transaction. */
+/* A constraint makes each transfer's work sleep. The commit's latency must leave that time out. */
 TEST(test_commit_alone)
 {
-    cJSON *alone = bench_rows(WORLD_ARGS("--modes=floor", "--branches=1,2", "--latency=commit"));
-    cJSON *steps = bench_rows(WORLD_ARGS("--modes=floor", "--profile=true"));
-    const cJSON *row = find(alone, "floor", 2),
-                *step = cJSON_GetObjectItem(find(steps, "floor", 2), "steps_p50_ms");
+    enum { SLEEP_MS = 200 };
+    cJSON *steps = bench_rows(WORLD_ARGS("--modes=floor", "--profile=true")), *alone;
+    const cJSON *step = cJSON_GetObjectItem(find(steps, "floor", 2), "steps_p50_ms"), *row;
 
-    assert_true(number(row, "p50_ms") < 1000 / number(row, "transactions_per_second"));
     assert_true(number(step, "work") > 0 && number(step, "prepare") > 0 && number(step, "commit") > 0);
+    world_sql(kit.bank[0], "ALTER TABLE accounts ADD CHECK (pg_sleep(%d / 1000.0) IS NOT NULL) NOT VALID",
+              SLEEP_MS);
+    alone = bench_rows(WORLD_ARGS("--init=false", "--modes=floor", "--branches=1,2", "--latency=commit"));
+    row = find(alone, "floor", 2);
+    /* A median cannot exceed twice the mean, which is at most a transfer's time without the sleep. */
+    assert_true(number(row, "p50_ms") > 0);
+    assert_true(number(row, "p50_ms") <= 2 * (1000 / number(row, "transactions_per_second") - SLEEP_MS));
     (void)find(alone, "floor", 1);
     cJSON_Delete(alone);
     cJSON_Delete(steps);
