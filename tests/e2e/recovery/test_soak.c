@@ -1,5 +1,5 @@
-/* test_soak: short runs of tests/soak, which injects random faults under load and checks the results. Each run
- * prints its new seed. One run falsifies a bank's data, which soak must detect. */
+/* test_soak: short runs of tests/soak, which injects random faults under load and checks the results. The seed
+ * is fixed; `make soak` tries new ones. One run falsifies a bank's data, which soak must detect. */
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +9,8 @@
 
 #include "tests/lib/test.h"
 #include "tests/lib/world.h"
+
+#define SEED "1"
 
 /* Finds ../soak/soak, relative to this program's directory. */
 static void soak_path(char *out, size_t size)
@@ -33,8 +35,8 @@ static void run(const char *coordinators, const char *seconds, const char *maria
     pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {
-        execl(path, path, "--coordinators", coordinators, "--seconds", seconds, "--mariadb", mariadb, "--mysql",
-              mysql, (char *)NULL);
+        execl(path, path, "--seed", SEED, "--coordinators", coordinators, "--seconds", seconds, "--mariadb",
+              mariadb, "--mysql", mysql, (char *)NULL);
         _exit(127);
     }
     assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -68,7 +70,8 @@ TEST(test_falsified_bank_is_found)
     FILE *f;
 
     soak_path(path, sizeof path);
-    snprintf(command, sizeof command, "'%s' --coordinators 1 --seconds 1 --mariadb off --forge 2>&1", path);
+    snprintf(command, sizeof command, "'%s' --seed %s --coordinators 1 --seconds 1 --mariadb off --forge 2>&1",
+             path, SEED);
     f = popen(command, "r");
     assert_non_null(f);
     while (fgets(line, sizeof line, f) != NULL)
