@@ -344,13 +344,11 @@ void job_load_progress(struct job_load *l, unsigned clients)
 
 struct job_span job_load_hurry(struct job_load *l, unsigned clients)
 {
-    uint64_t end = world_now_ms() + PATIENCE_MS;
     struct job_span span = {.clients = clients, .first = ATTEMPTS};
 
     l->records->hurrying = clients;
     job_load_progress(l, clients);
-    while (span.first == ATTEMPTS) {
-        assert_true(world_now_ms() < end);
+    UNTIL (span.first != ATTEMPTS, PATIENCE_MS) {
         usleep(200);
         for (unsigned i = 0; i < JOB_CLIENTS; i++) {
             unsigned number = l->records->latest[i];

@@ -9,6 +9,7 @@
 #include "libtx/shared/net/channel.h"
 #include "tests/lib/stock.h"
 #include "tests/lib/test.h"
+#include "tests/lib/until.h"
 #include "tests/lib/world.h"
 #include "tests/lib/world_redis.h"
 
@@ -173,6 +174,8 @@ struct world_process *kit_start_transfers(struct kit *k, enum kit_mode mode, int
 struct world_process *kit_start_patient(struct kit *k, const char *env);
 /* Waits until the process dies at its crash point. Any other exit fails the test. */
 void kit_await_crash(struct world_process *p, const char *point);
+/* Waits until the process has stopped, by SIGSTOP or at its crash point. An exit fails the test. */
+void kit_await_stop(struct world_process *p);
 /* Reads the client's reports into `account` until the client exits or the timeout passes. */
 void kit_hear(struct world_process *client, struct kit_account *account, unsigned timeout_ms);
 /* Waits for the outcome. An unprepared transaction stays pending while its client could still commit it. */

@@ -297,6 +297,15 @@ void kit_await_crash(struct world_process *p, const char *point)
     assert_true(world_process_logged(p, line));
 }
 
+void kit_await_stop(struct world_process *p)
+{
+    UNTIL (world_process_stopped(p), KIT_SETTLE_MS) {
+        if (!world_process_running(p))
+            fail_msg("%s ended instead of stopping", world_process_name(p));
+        world_sleep_ms(1);
+    }
+}
+
 /* Finds the latest attempt with this id. It need not be the last entry, because the threads' lines
  * interleave. */
 static struct kit_commit_result *find_try(struct kit_account *account, const char *id)

@@ -10,6 +10,7 @@
 #include "participant/redis/driver.h"
 #include "tests/lib/assertions.h"
 #include "tests/lib/test.h"
+#include "tests/lib/until.h"
 #include "tests/lib/world_redis.h"
 
 enum { PATIENCE_MS = 120000, LISTED_SIZE = 1024 };
@@ -36,10 +37,9 @@ static struct {
     struct rm_lineage_answer lineage;
 } got;
 
-#define RUN_UNTIL(condition)                                              \
-    for (uint64_t end_ms = world_now_ms() + PATIENCE_MS; !(condition);) { \
-        assert_true(world_now_ms() < end_ms);                             \
-        uv_run(&loop, UV_RUN_ONCE);                                       \
+#define RUN_UNTIL(condition)         \
+    UNTIL (condition, PATIENCE_MS) { \
+        uv_run(&loop, UV_RUN_ONCE);  \
     }
 
 static inline int await_answer(void)

@@ -111,8 +111,7 @@ static inline void run_until_waiting(txn *t)
 static inline void freeze_coordinator(void)
 {
     world_process_signal(kit.coordinator, SIGSTOP);
-    while (!world_process_stopped(kit.coordinator))
-        world_sleep_ms(1);
+    kit_await_stop(kit.coordinator);
 }
 
 #endif

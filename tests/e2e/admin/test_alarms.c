@@ -127,14 +127,11 @@ static void freeze(const char *crash, long long receipts)
 {
     struct world_process *client;
     const char *id = heard.results[0].id;
-    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
 
     assert_int_equal(setenv("KIT_LOCK", "account 1", 1), 0);
     client = kit_start_transfers(&kit, KIT_DIRECT, 1, crash);
-    while (heard.n == 0 || !world_process_stopped(client)) {
-        assert_true(world_now_ms() < end);
+    UNTIL (heard.n > 0 && world_process_stopped(client), KIT_SETTLE_MS)
         kit_hear(client, &heard, 5);
-    }
     if (!world_dialect()->detaches)
         explain_and_kill(id, receipts);
     kit_assert_sound(&kit);

@@ -184,13 +184,12 @@ TEST(short_lived_clients_spread_by_weight)
 /* Waits until many transactions in a row have committed at other agents. */
 static void await_work_without(int agent)
 {
-    uint64_t deadline_ms = world_now_ms() + KIT_SETTLE_MS;
+    int in_a_row = 0;
 
-    for (int in_a_row = 0; in_a_row < 50;) {
+    UNTIL (in_a_row == 50, KIT_SETTLE_MS) {
         int who = commit_who(client, WHO);
 
         in_a_row = who >= 0 && who != agent ? in_a_row + 1 : 0;
-        assert_true(world_now_ms() < deadline_ms);
     }
 }
 
@@ -242,8 +241,7 @@ TEST(a_frozen_agent_is_avoided_until_it_continues)
     struct tx_error e;
 
     world_process_signal(agents[2], SIGSTOP);
-    while (!world_process_stopped(agents[2]))
-        world_sleep_ms(1);
+    kit_await_stop(agents[2]);
     assert_lost(exec_who(running, WHO, &e), TX_EUNREACHABLE, &e, "it is frozen");
     assert_int_equal(txn_commit(running, TXN_COMPLETED, NULL), TX_EROLLBACK);
     txn_free(running);

@@ -132,18 +132,13 @@ static void start_lane(struct lane *l, const char *etcd)
                                       world_server_conninfo(kit.bank[1], "app", b)));
 }
 
-static bool is_asleep(void *sleeper)
-{
-    return world_process_stopped(sleeper);
-}
-
 /* Returns how many increments were reported as committed. */
 static long run_round(const struct adder *worker, const struct lane *l)
 {
     char line[WORLD_LINE_SIZE];
     long rc;
 
-    assert_true(world_wait(KIT_SETTLE_MS, is_asleep, l->sleeper));
+    kit_await_stop(l->sleeper);
     assert_int_equal(increment_locked(worker, l->name), TX_OK);
     world_process_signal(l->sleeper, SIGCONT);
     assert_true(world_client_hear(l->sleeper, line, KIT_SETTLE_MS));

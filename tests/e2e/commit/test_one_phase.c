@@ -38,12 +38,6 @@ static void arm_agent(const char *env)
     kit_await_agents(&kit);
 }
 
-static void await_stop(struct world_process *p)
-{
-    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(p); world_sleep_ms(2))
-        assert_true(world_now_ms() < end);
-}
-
 /* The agent dies */
 
 static void crash_agent(struct commit_fsm *c, const char *env, const char *receipt, bool crash_server)
@@ -84,7 +78,7 @@ TEST(test_agent_dies_before_it_is_asked)
     struct commit_fsm c;
 
     world_process_signal(kit.agent[0], SIGSTOP);
-    await_stop(kit.agent[0]);
+    kit_await_stop(kit.agent[0]);
     start_commit(&c, t);
     world_sleep_ms(100);
     world_process_kill(kit.agent[0]);
@@ -158,7 +152,7 @@ static bool crash_and_reuse(struct commit_fsm *c, bool kill_agent)
     t = begin("reused");
     exec(t, "SELECT pg_current_xact_id()", xid, sizeof xid);
     start_commit(c, t);
-    await_stop(kit.agent[0]);
+    kit_await_stop(kit.agent[0]);
     restart_server();
     reused = reuse_xid(xid);
     if (kill_agent) {

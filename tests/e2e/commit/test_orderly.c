@@ -39,17 +39,12 @@ TEST(test_commits)
     kit_assert_results(&kit, &account);
 }
 
-static bool has_stopped(void *arg)
-{
-    return world_process_stopped(arg);
-}
-
 /* Runs a client and kills it after the decision, before it commits its branches. */
 static void run_victim(void)
 {
     struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=stop");
 
-    assert_true(world_wait(ENDED_MS, has_stopped, client));
+    kit_await_stop(client);
     world_process_kill(client);
     kit_hear(client, &account, ENDED_MS);
     assert_int_equal(account.n, 1);

@@ -91,10 +91,8 @@ static struct world_process *start_and_stop_at(const char *point)
 
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:2=stop", point);
     client = kit_start_transfers(&kit, KIT_PARALLEL, 4, env);
-    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client);) {
-        assert_true(world_now_ms() < end);
+    UNTIL (world_process_stopped(client), KIT_SETTLE_MS)
         kit_hear(client, &account, 5);
-    }
     kit_hear(client, &account, 100);
     return client;
 }
@@ -370,10 +368,8 @@ TEST(test_leader_dies_when_it_has_staged)
         world_process_start_ready(kit.node[id], "ASSENT_CRASH=coord.staged:20=kill");
         kit_make_leader(&kit, id);
         kit_load_begin(&kit, KIT_PARALLEL);
-        for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; world_process_running(kit.node[id]);) {
-            assert_true(world_now_ms() < end);
+        UNTIL (!world_process_running(kit.node[id]), KIT_SETTLE_MS)
             kit_hear(kit.load.client, &kit.load.account, 5);
-        }
         kit_await_crash(kit.node[id], "coord.staged");
         kit_load_progress(&kit, KIT_LOAD_PROGRESS);
         world_process_start_ready(kit.node[id], NULL);

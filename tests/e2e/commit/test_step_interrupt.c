@@ -13,10 +13,8 @@ enum { TASK = 7, OTHER_TASK = 8 };
 
 static void await_number(int bank, const char *sql, long long number)
 {
-    for (int ms = 0; world_sql_number(kit.bank[bank], "%s", sql) != number; ms += 10) {
-        assert_true(ms < KIT_SETTLE_MS);
+    UNTIL (world_sql_number(kit.bank[bank], "%s", sql) == number, KIT_SETTLE_MS)
         world_sleep_ms(10);
-    }
 }
 
 static void await_waiter(void)

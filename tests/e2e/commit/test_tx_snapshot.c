@@ -140,28 +140,24 @@ static long long read_snapshot(void)
 /* Checks snapshots until there have been `n` reads and `n` commits, so that the reads happen under load. */
 static void expect_whole_transfers(unsigned n)
 {
-    uint64_t progress_ms = world_now_ms();
     unsigned reads = 0;
 
-    for (commits = 0; reads < n || commits < n; reads++) {
+    for (commits = 0; reads < n || commits < n;) {
         unsigned before = commits;
 
-        assert_int_equal(read_snapshot(), ALL_MONEY);
-        count_commits();
-        progress_ms = commits > before ? world_now_ms() : progress_ms;
-        assert_true(world_now_ms() < progress_ms + KIT_SETTLE_MS);
+        UNTIL (commits > before, KIT_SETTLE_MS) {
+            assert_int_equal(read_snapshot(), ALL_MONEY);
+            reads++;
+            count_commits();
+        }
     }
     print_message("%u reads, %u commits meanwhile\n", reads, commits);
 }
 
 static void expect_half_a_transfer(long long (*read_banks)(void))
 {
-    uint64_t end_ms = world_now_ms() + KIT_SETTLE_MS;
-
-    while (read_banks() == ALL_MONEY) {
+    UNTIL (read_banks() != ALL_MONEY, KIT_SETTLE_MS)
         count_commits();
-        assert_true(world_now_ms() < end_ms);
-    }
 }
 
 /* Tests */

@@ -112,8 +112,7 @@ static txn *commit_until_key_is_asked(tx_client *client)
     world_process_start_ready(kit.agent[0], NULL);
     kit_await_agents(&kit);
     world_process_signal(kit.node[1], SIGSTOP);
-    while (!world_process_stopped(kit.node[1]))
-        world_sleep_ms(1);
+    kit_await_stop(kit.node[1]);
     while (!rpc_is_open(&remote_link_of(w.txn->branches[0])->question.rpc))
         step_once(w.txn);
     return w.txn;

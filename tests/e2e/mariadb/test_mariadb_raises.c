@@ -307,13 +307,14 @@ TEST(test_cause_of_a_remote_statement)
 static void freeze_agent(void)
 {
     world_process_signal(kit.agent[1], SIGSTOP);
-    while (!world_process_stopped(kit.agent[1]))
-        world_sleep_ms(1);
+    kit_await_stop(kit.agent[1]);
 }
 
 /* A procedure could end its branch, and the frozen agent cannot confirm the rollback. */
 TEST(test_interrupt_does_not_hide_a_hazard)
 {
+    static const char waiters[] =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
     const struct txn_typed_statement call = {"bank_b", "CALL wait_for_root()", 0, NULL, NULL};
     MYSQL *root = connect_root();
     txn *t = kit_begin(client);
@@ -321,11 +322,7 @@ TEST(test_interrupt_does_not_hide_a_hazard)
     query(root, "CREATE PROCEDURE wait_for_root() DO GET_LOCK('root', 600)");
     query(root, "DO GET_LOCK('root', 0)");
     assert_int_equal(txn_start_exec(t, &call, 1, 0, &e), TX_OK);
-    for (int ms = 0;
-         world_sql_number(kit.bank[1],
-                          "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'") == 0;
-         ms += 10) {
-        assert_true(ms < KIT_SETTLE_MS);
+    UNTIL (world_sql_number(kit.bank[1], waiters) > 0, KIT_SETTLE_MS) {
         assert_int_equal(txn_step(t, &(struct tx_request){0}), TX_WAIT);
         world_sleep_ms(10);
     }

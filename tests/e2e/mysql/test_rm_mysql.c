@@ -177,12 +177,10 @@ TEST(test_branch_ended_before_flush_status)
     session_exec(my, "DO GET_LOCK('flushed', -1)");
     seen.rows_came = false;
     assert_int_equal(ops->exec(w, &call, executed, NULL, NULL), TX_OK);
-    for (uint64_t end = world_now_ms() + TURNS_MS;
-         world_sql_number(bank, "SELECT COUNT(*) FROM information_schema.PROCESSLIST"
-                                " WHERE STATE = 'User lock'") == 0;) {
-        assert_true(world_now_ms() < end);
+    UNTIL (world_sql_number(bank, "SELECT COUNT(*) FROM information_schema.PROCESSLIST"
+                                  " WHERE STATE = 'User lock'") > 0,
+           TURNS_MS)
         uv_run(&loop, UV_RUN_NOWAIT);
-    }
     session_exec(my, "FLUSH STATUS");
     mysql_close(my);
     turn_until(&seen.rows_came);
@@ -215,8 +213,8 @@ TEST(test_flush_status_while_the_branch_begins)
     w = ops->begin(rm, gid, work_lost, NULL);
     seen.rows_came = false;
     assert_int_equal(ops->exec(w, &fill, executed, NULL, NULL), TX_OK);
-    for (uint64_t end = world_now_ms() + TURNS_MS; !tcp_proxy_is_holding(proxy); uv_run(&loop, UV_RUN_NOWAIT))
-        assert_true(world_now_ms() < end);
+    UNTIL (tcp_proxy_is_holding(proxy), TURNS_MS)
+        uv_run(&loop, UV_RUN_NOWAIT);
     world_sql(bank,
               "INSERT INTO shown SELECT PROCESSLIST_ID, GREATEST(SUM(VARIABLE_VALUE), 1)"
               " FROM performance_schema.status_by_thread JOIN performance_schema.threads USING (THREAD_ID)"

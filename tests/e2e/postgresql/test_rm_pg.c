@@ -158,8 +158,8 @@ TEST(test_an_end_meets_a_rollback)
     int64_t before = world_sql_number(bank, count);
     struct rm_branch *w = begin("COMMIT");
 
-    for (uint64_t end = world_now_ms() + TURNS_MS; world_sql_number(bank, count) == before; world_sleep_ms(5))
-        assert_true(world_now_ms() < end);
+    UNTIL (world_sql_number(bank, count) != before, TURNS_MS)
+        world_sleep_ms(5);
     seen.came = false;
     rm_pg_branch_abandon(w, answered, NULL);
     turn_until(&seen.came);
@@ -452,16 +452,13 @@ static void set_standby(const char *name)
 
 static void cancel_wait(const char *statement)
 {
-    uint64_t end = world_now_ms() + TURNS_MS;
-
-    while (world_sql_number(
+    UNTIL (world_sql_number(
                bank,
                "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
                " AND starts_with(query, '%s')",
-               statement) == 0) {
-        assert_true(world_now_ms() < end);
+               statement) > 0,
+           TURNS_MS)
         uv_run(&loop, UV_RUN_NOWAIT);
-    }
 }
 
 /* Cancels each statement's wait, then checks the outcome. A change is not final while the standby may lack

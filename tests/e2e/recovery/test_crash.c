@@ -93,14 +93,12 @@ static void lose_a_client(const char *point)
 {
     bool stages = strcmp(point, "client.stage_sent") == 0;
     double staged = status_of("counters", "staged");
-    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
     char env[96];
 
     snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
-    do {
-        assert_true(world_now_ms() < end);
-        kit_await_crash(kit_start_transfers(&kit, stages ? KIT_PARALLEL : KIT_DIRECT, 2, env), point);
-    } while (stages && status_of("counters", "staged") == staged);
+    kit_await_crash(kit_start_transfers(&kit, stages ? KIT_PARALLEL : KIT_DIRECT, 2, env), point);
+    UNTIL (!stages || status_of("counters", "staged") != staged, KIT_SETTLE_MS)
+        kit_await_crash(kit_start_transfers(&kit, KIT_PARALLEL, 2, env), point);
 }
 
 static void crash_client(const struct crash_case *c, const char *point, const char *env,
@@ -178,8 +176,7 @@ static void stop_and_kill_server(const char *point, enum kit_mode mode)
     account.n = 0;
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:2=stop", point);
     client = kit_start_transfers(&kit, mode, 4, env);
-    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client); world_sleep_ms(2))
-        assert_true(world_now_ms() < end);
+    kit_await_stop(client);
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
     world_process_signal(client, SIGCONT);

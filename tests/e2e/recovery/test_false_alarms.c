@@ -5,11 +5,6 @@
 #include "participant/rm/rm.h"
 #include "tests/lib/client_kit.h"
 
-static bool is_stopped(void *process)
-{
-    return world_process_stopped(process);
-}
-
 KIT(.mariadb = true);
 SUITE(.set_up = set_up_client, .tear_down = tear_down_client);
 
@@ -19,11 +14,11 @@ TEST(test_late_scan)
     struct world_process *agent = kit.agent[1];
     struct world_process *application = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=stop");
 
-    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, application));
+    kit_await_stop(application);
     world_process_stop(agent);
     world_sleep_ms(RM_YOUNG_MS);
     world_process_start(agent, "ASSENT_CRASH=agent.scanned=stop");
-    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, agent));
+    kit_await_stop(agent);
     world_process_signal(application, SIGCONT);
     assert_int_equal(world_process_wait(application, KIT_SETTLE_MS), 0);
     world_process_signal(agent, SIGCONT);

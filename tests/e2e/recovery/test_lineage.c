@@ -219,11 +219,6 @@ TEST(test_a_crash_needs_no_operator)
 }
 WITH_MARIADB(test_a_crash_needs_no_operator);
 
-static bool has_stopped(void *process)
-{
-    return world_process_stopped(process);
-}
-
 /* The agent gets the order to roll back a forgotten branch, and then reaches a server that lacks commits. On
  * that server, the branch could be one of them. */
 TEST(test_a_rollback_does_not_outlive_its_check)
@@ -243,7 +238,7 @@ TEST(test_a_rollback_does_not_outlive_its_check)
     kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
     kit_await_admin(&kit, WORLD_ARGS("show", forgotten), 1, "");
     world_process_start(kit.agent[1], "ASSENT_CRASH=agent.before_rollback=stop");
-    assert_true(world_wait(KIT_SETTLE_MS, has_stopped, kit.agent[1]));
+    kit_await_stop(kit.agent[1]);
     replace_server(copy);
     world_process_signal(kit.agent[1], SIGCONT);
     strcpy(id, forgotten);

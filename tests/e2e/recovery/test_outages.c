@@ -61,8 +61,7 @@ TEST(test_commit_waits_for_the_coordinator)
 
     account.n = 0;
     client = kit_start_transfers(&kit, KIT_DIRECT, 3, "ASSENT_CRASH=client.all_prepared:2=stop");
-    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client); world_sleep_ms(2))
-        assert_true(world_now_ms() < end);
+    kit_await_stop(client);
     world_process_kill(kit.coordinator);
     world_process_signal(client, SIGCONT);
     world_sleep_ms(300);
@@ -247,8 +246,7 @@ TEST(test_expired_session_cannot_commit)
 
     account.n = 0;
     client = kit_start_transfers(&kit, KIT_DIRECT, TRANSFERS, "ASSENT_CRASH=client.all_prepared=stop");
-    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client); world_sleep_ms(2))
-        assert_true(world_now_ms() < end);
+    kit_await_stop(client);
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     world_process_signal(client, SIGCONT);

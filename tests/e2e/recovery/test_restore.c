@@ -274,12 +274,9 @@ TEST(test_staged_in_the_backup)
 {
     struct world_process *client =
         kit_start_transfers(&kit, KIT_PARALLEL, 3, "ASSENT_CRASH=client.staged:2=stop");
-    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
 
-    while (!world_process_stopped(client)) {
-        assert_true(world_now_ms() < end);
+    UNTIL (world_process_stopped(client), KIT_SETTLE_MS)
         kit_hear(client, &heard, 5);
-    }
     kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
     world_process_signal(client, SIGCONT);
     kit_hear(client, &heard, KIT_SETTLE_MS);

@@ -158,19 +158,19 @@ static bool has_nothing_prepared(void *server)
     return world_prepared_count(server) == 0;
 }
 
+enum { FAILOVER_MS = 4 * KIT_SETTLE_MS };
+
 TEST(test_a_planned_failover_loses_no_job)
 {
     struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis),
                         *sentinel = add_sentinels();
-    uint64_t end_ms = world_now_ms() + 4 * (uint64_t)KIT_SETTLE_MS;
     tx_client *client = kit_client(&kit);
     bool has_begun = false, is_promoted = false;
     unsigned before = 0, after = 0;
 
-    while (!commit_job(client, false))
-        assert_true(world_now_ms() < end_ms);
-    while (after < KIT_LOAD_PROGRESS) {
-        assert_true(world_now_ms() < end_ms);
+    UNTIL (commit_job(client, false), FAILOVER_MS)
+        continue;
+    UNTIL (after >= KIT_LOAD_PROGRESS, FAILOVER_MS) {
         *(is_promoted ? &after : &before) += commit_job(client, true);
         has_begun = has_begun || (before >= KIT_LOAD_PROGRESS && world_sentinel_fail_over(sentinel));
         is_promoted = world_server_logged(replica, "MODE enabled");
@@ -187,20 +187,19 @@ static void check_abandoned_replica(bool has_row)
 {
     struct world_server *replica = world_redis_replica(kit.world, "replica", kit.redis),
                         *sentinel = add_sentinels();
-    uint64_t end_ms = world_now_ms() + 4 * (uint64_t)KIT_SETTLE_MS;
     tx_client *client = kit_client(&kit);
 
-    while (!commit_job(client, true))
-        assert_true(world_now_ms() < end_ms);
+    UNTIL (commit_job(client, true), FAILOVER_MS)
+        continue;
     world_redis_do(replica, "CONFIG SET masterauth wrong");
     world_redis_do(kit.redis, "CLIENT KILL TYPE replica");
     world_process_await(kit.redis_agent, "event=replica_lost", KIT_SETTLE_MS);
-    while (!commit_job(client, has_row) || !world_sentinel_fail_over(sentinel))
-        assert_true(world_now_ms() < end_ms);
+    UNTIL (commit_job(client, has_row) && world_sentinel_fail_over(sentinel), FAILOVER_MS)
+        continue;
     kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "its server lacks commits");
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "queue", "--yes"), 0, "accepted");
-    while (!commit_job(client, true))
-        assert_true(world_now_ms() < end_ms);
+    UNTIL (commit_job(client, true), FAILOVER_MS)
+        continue;
     tx_client_close(client);
 }
 

@@ -302,11 +302,6 @@ TEST(test_the_agent_of_a_remote_branch_dies)
     }
 }
 
-static bool is_stopped(void *arg)
-{
-    return world_process_stopped(arg);
-}
-
 /* Meanwhile, the jobs of another database get through. */
 TEST(test_the_database_is_down)
 {
@@ -315,7 +310,7 @@ TEST(test_the_database_is_down)
 
     world_process_kill(kit.agent[o.bank]);
     begin(&o);
-    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, o.client));
+    kit_await_stop(o.client);
     world_server_stop(kit.bank[o.bank]);
     world_process_start_ready(kit.agent[o.bank], NULL);
     world_process_signal(o.client, SIGCONT);
@@ -351,7 +346,7 @@ TEST(test_the_client_gets_the_agents_text)
 
     world_process_kill(kit.agent[o.bank]);
     begin(&o);
-    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, o.client));
+    kit_await_stop(o.client);
     world_redis_do(kit.redis, "SET queue text");
     world_process_signal(o.client, SIGCONT);
     assert_true(world_client_hear(o.client, o.result, KIT_SETTLE_MS));
@@ -372,7 +367,7 @@ TEST(test_an_older_leader_gets_no_redis_branch)
 
     strand(&waiting);
     begin(&begun);
-    assert_true(world_wait(KIT_SETTLE_MS, is_stopped, begun.client));
+    kit_await_stop(begun.client);
     world_process_kill(kit.node[older]);
     world_process_start_ready(kit.node[older], "ASSENT_WIRE=7-8");
     kit_make_leader(&kit, older);

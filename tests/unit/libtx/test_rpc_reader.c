@@ -3,6 +3,7 @@
 #include "libtx/client/poller.h"
 #include "libtx/client/rpc_internal.h"
 #include "tests/lib/test.h"
+#include "tests/lib/until.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
@@ -107,14 +108,14 @@ TEST(test_other_callers_end_the_loan)
 
 TEST(test_the_thread_takes_over_from_a_caller_that_stops)
 {
-    uint64_t until_ms = clock_now_ms() + (uint64_t)PATIENCE_MS;
     struct rpc c;
 
     for (int i = 0; i < 2; i++)
         ask(reader);
     start(&c, reader);
-    for ((void)poller_park(reader); !rpc_is_over(&c); (void)poll(NULL, 0, 1))
-        assert_true(clock_now_ms() < until_ms);
+    (void)poller_park(reader);
+    UNTIL (rpc_is_over(&c), PATIENCE_MS)
+        (void)poll(NULL, 0, 1);
     rpc_end(&c);
 }
 
