@@ -224,7 +224,7 @@ install: all
 	$(call pc_file,libtx-core) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx-core.pc"
 	for file in $(COMPLETIONS); do install -D -m644 libtx/packaging/completion.bash "$(ROOT)/$$file" || exit; done
 	install -m644 sql/* "$(ROOT)/share/assent/sql"
-	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
+	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) | $(install_text) "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
 	install -m644 libtx/packaging/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig
 

@@ -210,8 +210,9 @@ static void replay(const char *path)
 {
     char line[LINE];
     long whole = 0;
+    int fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
 
-    journal = fopen(path, "a+e");
+    journal = fd < 0 ? NULL : fdopen(fd, "a+");
     /* Lock the journal, because two processes would disagree about the stock. */
     if (journal == NULL || flock(fileno(journal), LOCK_EX | LOCK_NB) != 0 || force_directory(path) != 0)
         die(path);

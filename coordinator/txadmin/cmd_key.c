@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "coordinator/txadmin/action.h"
 #include "coordinator/txadmin/list.h"
@@ -60,6 +62,17 @@ static int make_line(const char *const field[4], char out[KEY_LINE_SIZE], struct
     return rc;
 }
 
+/* Lets only the owner write a keys file that the shell has just created for `keygen >> keys`. With the umask
+ * 002 the group could write it, and every program would refuse it. A file with content keeps its mode, because
+ * somebody else may have added a key. */
+static void protect_new_keys_file(int fd)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == 0 && (st.st_mode & 022) != 0)
+        (void)fchmod(fd, st.st_mode & 0755);
+}
+
 /* Creates the key file only after it has checked all arguments. */
 enum exit_status cmd_keygen(const struct arguments *a)
 {
@@ -90,7 +103,11 @@ enum exit_status cmd_keygen(const struct arguments *a)
         return request_report_error(a, EXIT_USAGE, &e);
     rc = identity_write(&identity, a->operands[0], &e);
     identity_wipe(&identity);
-    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : request_report_error(a, EXIT_REFUSED, &e);
+    if (rc != TX_OK)
+        return request_report_error(a, EXIT_REFUSED, &e);
+    if (whole && !a->json)
+        protect_new_keys_file(STDOUT_FILENO);
+    return print_key(a, key, whole ? line : NULL);
 }
 
 static enum exit_status key_show(const struct arguments *a)

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 enum { SUITE_TEST_LIMIT = 4096 };
 
@@ -171,6 +172,7 @@ int main(int argc, char **argv)
 {
     bool has_passed = true;
 
+    umask(022); /* the product refuses a keys file that the group may write */
     cmocka_set_test_filter(getenv("ASSENT_TEST"));
     if (hooks.start != NULL)
         hooks.start(argc, argv);

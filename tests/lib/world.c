@@ -82,6 +82,8 @@ struct world *world_new(const struct world_options *options)
     const char *tmp = getenv("TMPDIR");
 
     assert(w != NULL);
+    /* Ignore the user's umask. Only we may write the keys files, and the servers' user must read its files. */
+    umask(022);
     w->options = *options;
     w->owner = getpid();
     w->hub = -1;

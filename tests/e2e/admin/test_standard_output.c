@@ -1,10 +1,10 @@
-/* test_standard_output: the commands that write their data to standard output: keygen --kubernetes, and
- * backup -. */
+/* test_standard_output: the commands that write their data to standard output: keygen and backup -. */
 #include <fcntl.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/lib/banks_kit.h"
@@ -84,6 +84,35 @@ TEST(test_keygen_refusals)
     assert_shell("keygen --kubernetes $(printf %053d 1) | grep -q 'instance: \"0*1\"'", DONE, "");
     assert_shell("keygen --kubernetes assent file", USAGE, "no FILE");
     assert_shell("keygen", USAGE, "keygen FILE");
+}
+
+static void assert_keys_mode(mode_t mask, const char *before, mode_t expected)
+{
+    char words[WORLD_LINE_SIZE], path[WORLD_PATH_SIZE];
+    mode_t own_mask = umask(mask);
+    struct stat st;
+
+    snprintf(words, sizeof words,
+             "keygen other.key >other && rm -f other.key a.key keys && %s && \"$p\" keygen a.key --name a --role client >>keys",
+             before);
+    assert_shell(words, DONE, "");
+    umask(own_mask);
+    snprintf(path, sizeof path, "%s/keys", world_dir(kit.world));
+    assert_int_equal(stat(path, &st), 0);
+    assert_int_equal(st.st_mode & 0777, expected);
+}
+
+TEST(test_a_new_keys_file_is_accepted_under_any_umask)
+{
+    assert_keys_mode(002, "true", 0644);
+    assert_keys_mode(000, "true", 0644);
+    assert_keys_mode(077, "true", 0600);
+}
+
+/* Somebody else may have added a key already, so the file must stay refused. */
+TEST(test_an_older_keys_file_keeps_its_mode)
+{
+    assert_keys_mode(002, "echo '# ours' >keys", 0664);
 }
 
 static const char *mounted(const char *secret, const char *file, char out[WORLD_PATH_SIZE])

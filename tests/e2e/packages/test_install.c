@@ -48,11 +48,20 @@ FIXTURE(open_group)
     kit.world = world_new(&options);
     find_source();
     snprintf(root, sizeof root, "%s/root", world_dir(kit.world));
-    free(shell("make -s -C %s V=%s DESTDIR=%s PREFIX=/usr install", source, variant, root));
+    free(shell("umask 000; make -s -C %s V=%s DESTDIR=%s PREFIX=/usr install", source, variant, root));
     free(shell("make -s -C %s V=%s PREFIX=%s/own install", source, variant, root));
 }
 
 SUITE(.open = open_group);
+
+/* open_group() has installed with the umask 000. */
+TEST(test_only_the_owner_may_write)
+{
+    char *writable = shell("find %s/usr ! -type l -perm /022", root);
+
+    assert_string_equal(writable, "");
+    free(writable);
+}
 
 TEST(test_files)
 {
