@@ -23,7 +23,7 @@ struct node {
     uint64_t id;
     char address[64];
     struct transport *peers;
-    unsigned received, greeted;
+    unsigned received, greeted, noted;
     uint64_t from, group, log, last_index;
     unsigned reads;
     char last[64], clients[64];
@@ -93,6 +93,15 @@ static bool on_greeted(void *ctx, const struct peer_greeting *g)
     return !n->refuses;
 }
 
+static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
+{
+    struct node *n = ctx;
+
+    (void)key;
+    n->noted++;
+    return on_receive(ctx, from, data, len);
+}
+
 /* Each call listens on a new address. */
 static void node_listen(struct node *n, uint64_t id)
 {
@@ -101,6 +110,7 @@ static void node_listen(struct node *n, uint64_t id)
                                         .address = n->address,
                                         .receive = on_receive,
                                         .greeted = on_greeted,
+                                        .noted = on_noted,
                                         .one_node = on_one_node,
                                         .impersonated = on_impersonated,
                                         .ctx = n,
@@ -393,21 +403,40 @@ TEST_SECURED(test_garbage);
 
 static struct channel other_in, other_out;
 
-/* Greets node a as node 3 in `version`, and announces `newest` as the newest version it speaks. */
-static void other_greets(uint8_t version, uint8_t newest)
+enum { RAFT = 1, GREETING, NOTE };
+
+static const struct peer_greeting released_greeting = {
+    .group = 11, .log = 12, .last_index = 13, .clients = "tcp://c:7401", .reads = 9};
+
+/* Writes a message as the releases do. It announces `newest` as the newest version that its sender speaks. */
+static struct buf released_message(uint8_t version, uint8_t kind, uint8_t newest, uint64_t from,
+                                   const char *address)
 {
     struct buf out;
 
     buf_init(&out);
-    buf_put_bytes(&out, (const uint8_t[]){'R', version, 2, newest}, 4);
-    buf_put_u64(&out, 3);
-    buf_put_str(&out, c.address);
-    for (int i = 0; i < 3; i++)
-        buf_put_u64(&out, 1);
+    buf_put_bytes(&out, (const uint8_t[]){'R', version, kind, newest}, 4);
+    buf_put_u64(&out, from);
+    buf_put_str(&out, address);
+    if (kind != GREETING) {
+        buf_put_bytes(&out, "body", 4);
+        return out;
+    }
+    buf_put_u64(&out, released_greeting.group);
+    buf_put_u64(&out, released_greeting.log);
+    buf_put_u64(&out, released_greeting.last_index);
     buf_put_u8(&out, 0);
-    buf_put_str(&out, "tcp://c:7401");
+    buf_put_str(&out, released_greeting.clients);
     if (version >= 4)
-        buf_put_u8(&out, 9);
+        buf_put_u8(&out, (uint8_t)released_greeting.reads);
+    return out;
+}
+
+/* Sends to node a as node 3. */
+static void other_sends(uint8_t version, uint8_t kind, uint8_t newest)
+{
+    struct buf out = released_message(version, kind, newest, 3, c.address);
+
     for (int i = 0; channel_send(&other_out, 1, out.data, out.len) != TX_OK; i++) {
         assert_true(i < PATIENCE_MS);
         turn();
@@ -419,7 +448,7 @@ static void assert_heard(uint8_t version, uint8_t newest, unsigned reads)
 {
     unsigned before = a.greeted;
 
-    other_greets(version, newest);
+    other_sends(version, GREETING, newest);
     for (int i = 0; a.greeted == before; i++) {
         assert_true(i < PATIENCE_MS);
         turn();
@@ -452,18 +481,30 @@ static void assert_refused(uint8_t version, const char *why)
 
     for (int i = 0; strstr(transport_refusal(a.peers, 3), why) == NULL; i++) {
         assert_true(i < PATIENCE_MS);
-        other_greets(version, version);
+        other_sends(version, GREETING, version);
         turn();
     }
     assert_int_equal(a.greeted, before);
 }
 
-/* The released program speaks version 3 and announces no newest version. Version 5 doesn't exist yet. */
-TEST(test_other_versions)
+static void other_open(void)
 {
     snprintf(c.address, sizeof c.address, "ipc:///tmp/assent-peer-%d-%u", (int)getpid(), ++ports);
     assert_int_equal(channel_listen(&other_in, c.address, 1 << 20, NULL, NULL), TX_OK);
     assert_int_equal(channel_dial(&other_out, a.address, 1 << 20, NULL, NULL), TX_OK);
+}
+
+static void other_close(void)
+{
+    channel_close(&other_in);
+    channel_close(&other_out);
+    unlink(c.address + strlen("ipc://"));
+}
+
+/* Release 0.1.0 speaks version 3 and announces no newest version. Version 5 doesn't exist yet. */
+TEST(test_other_versions)
+{
+    other_open();
     assert_written_in(3);
     assert_heard(3, 0, 4);
     assert_written_in(3);
@@ -474,9 +515,61 @@ TEST(test_other_versions)
     assert_written_in(3);
     assert_refused(5, "upgrade this node");
     assert_refused(2, "upgrade that node");
-    channel_close(&other_in);
-    channel_close(&other_out);
-    unlink(c.address + strlen("ipc://"));
+    other_close();
+}
+
+/* Waits until node a writes the released bytes. Until it has heard node 3, it may use another version. */
+static void assert_released_bytes(uint8_t version, uint8_t kind)
+{
+    struct buf expected = released_message(version, kind, 4, a.id, a.address);
+    struct channel_message m;
+    bool is_written = false;
+
+    for (int i = 0; !is_written; i++) {
+        assert_true(i < PATIENCE_MS);
+        other_sends(version, GREETING, version);
+        if (kind == GREETING)
+            transport_greet(a.peers, 3, c.address, &released_greeting);
+        else
+            (kind == RAFT ? transport_send : transport_note)(a.peers, 3, c.address, "body", 4);
+        turn();
+        while (channel_receive(&other_in, &m) == 1) {
+            is_written |= m.len == expected.len && memcmp(m.data, expected.data, m.len) == 0;
+            channel_release(&m);
+        }
+    }
+    buf_release(&expected);
+}
+
+static void assert_body_read(uint8_t version, uint8_t kind)
+{
+    unsigned received = a.received, noted = a.noted;
+
+    other_sends(version, kind, version);
+    for (int i = 0; a.received == received; i++) {
+        assert_true(i < PATIENCE_MS);
+        turn();
+    }
+    assert_int_equal(a.noted - noted, kind == NOTE);
+    assert_int_equal(a.from, 3);
+    assert_string_equal(a.last, "body");
+}
+
+TEST(test_released_bytes)
+{
+    other_open();
+    for (uint8_t version = 3; version <= 4; version++) {
+        assert_body_read(version, RAFT);
+        assert_body_read(version, NOTE);
+        for (uint8_t kind = RAFT; kind <= NOTE; kind++)
+            assert_released_bytes(version, kind);
+    }
+    assert_heard(4, 4, released_greeting.reads);
+    assert_int_equal(a.group, released_greeting.group);
+    assert_int_equal(a.log, released_greeting.log);
+    assert_int_equal(a.last_index, released_greeting.last_index);
+    assert_string_equal(a.clients, released_greeting.clients);
+    other_close();
 }
 
 /* Sends messages for `ms` and returns how many arrived. */
