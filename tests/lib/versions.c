@@ -68,13 +68,23 @@ void versions_change_all(struct kit *k, enum version v)
         versions_change(k, k->agent[i], v);
 }
 
-bool versions_release_is(const char *number)
+static int compare_release(const char *number)
 {
     const char *release = getenv("ASSENT_RELEASE");
 
     if (release == NULL)
         fail_msg("set ASSENT_RELEASE to the number of the released version, or call make test-upgrade");
-    return release != NULL && strcmp(release, number) == 0;
+    return release != NULL ? strverscmp(release, number) : -1;
+}
+
+bool versions_release_is(const char *number)
+{
+    return compare_release(number) == 0;
+}
+
+bool versions_release_since(const char *number)
+{
+    return compare_release(number) >= 0;
 }
 
 const char *versions_name(enum version v)

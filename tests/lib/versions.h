@@ -25,6 +25,8 @@ void versions_change(struct kit *k, struct world_process *daemon, enum version v
 void versions_change_all(struct kit *k, enum version v);
 /* Returns whether the release in this run is the one with this number, such as "0.1.0". */
 bool versions_release_is(const char *number);
+/* Returns whether the release in this run is this one or a later one. */
+bool versions_release_since(const char *number);
 /* Returns "released" or "current". */
 const char *versions_name(enum version v);
 

@@ -239,10 +239,11 @@ def test_ports_name_their_protocol(values: dict, http: str) -> None:
         ("assent", "tcp"), ("peer", "tcp"), ("http", http)}
 
 
-def test_the_values_of_release_0_3_0_are_enough(tmp_path: Path) -> None:
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.0"])
+def test_the_values_of_a_release_are_enough(tmp_path: Path, release: str) -> None:
     """`helm upgrade --reuse-values` uses the old chart's defaults in place of the new ones."""
     copy = shutil.copytree(CHART, tmp_path / "assent")
-    shutil.copy(Path(__file__).with_name("values-0.3.0.json"), copy / "values.yaml")
+    shutil.copy(Path(__file__).with_name(f"values-{release}.json"), copy / "values.yaml")
     assert render(BASIC, "--is-upgrade", chart=copy) == render(BASIC, "--is-upgrade")
 
 

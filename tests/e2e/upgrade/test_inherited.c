@@ -157,7 +157,8 @@ TEST(test_backup_of_the_other_version)
     restore_with(CURRENT, RELEASED);
 }
 
-/* A release refuses a log with a record that it cannot read, but can restore a backup. 0.3.0 reads them all. */
+/* A release refuses a log with a record that it cannot read, but can restore a backup. From 0.3.0 on, it reads
+ * all of this test's records. */
 TEST(test_the_way_back_with_the_newest_records)
 {
     char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
@@ -176,7 +177,7 @@ TEST(test_the_way_back_with_the_newest_records)
     assert_int_equal(world_process_stop(kit.node[1]), 0);
     versions_set(&kit, kit.node[1], RELEASED);
     world_process_start(kit.node[1], NULL);
-    if (versions_release_is("0.3.0"))
+    if (versions_release_since("0.3.0"))
         kit_await_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
     else
         world_process_await(kit.node[1], "upgrade this node", KIT_SETTLE_MS);

@@ -1,4 +1,6 @@
-/* test_mixed_calls: a call to a service is refused while a coordinator or the service's agent is older. */
+/* test_mixed_calls: a call to a service is refused while a coordinator or the service's agent is older than
+ * 0.4.0. With later releases it commits at each step of an upgrade and a downgrade. */
+#include <stdio.h>
 #include <string.h>
 
 #include "tests/lib/calls_kit.h"
@@ -38,7 +40,43 @@ static void assert_committed(const char *receipt)
     assert_int_equal(kit_receipts(&kit, receipt), 1);
 }
 
-TEST(test_rolling_upgrade)
+static bool has_calls(void)
+{
+    return versions_release_since("0.4.0");
+}
+
+static bool lacks_calls(void)
+{
+    return !has_calls();
+}
+
+/* Changes each coordinator and then the service's agent. Each changed node leads for one call. */
+static void change_with_calls(enum version v)
+{
+    char receipt[32];
+
+    for (unsigned id = 1; id <= NODES; id++) {
+        versions_change(&kit, kit.node[id], v);
+        kit_make_leader(&kit, id);
+        kit_await_agents(&kit);
+        snprintf(receipt, sizeof receipt, "%s %u", versions_name(v), id);
+        assert_committed(receipt);
+    }
+    versions_change(&kit, kit.agent[1], v);
+    kit_await_agents(&kit);
+    assert_committed(versions_name(v));
+}
+
+TEST(test_upgrade_and_downgrade, .only_if = has_calls)
+{
+    versions_open(&kit, "mixed_calls", &(struct kit_options){.nodes = NODES});
+    first_node = 1;
+    assert_committed("first");
+    change_with_calls(CURRENT);
+    change_with_calls(RELEASED);
+}
+
+TEST(test_rolling_upgrade, .only_if = lacks_calls)
 {
     versions_open(&kit, "mixed_calls", &(struct kit_options){.nodes = NODES});
     versions_change(&kit, kit.node[1], CURRENT);

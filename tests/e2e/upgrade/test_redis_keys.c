@@ -6,6 +6,11 @@
 
 static struct world_process *with_scripts;
 
+static bool has_scripts(void)
+{
+    return versions_release_since("0.4.0");
+}
+
 FIXTURE(open_group)
 {
     char path[WORLD_PATH_SIZE];
@@ -52,10 +57,24 @@ TEST(test_each_branch_waits_for_an_agent_that_can_read_it)
     world_process_kill(with_scripts);
     world_process_start(kit.redis_agent, NULL);
     world_process_start_ready(kit.agent[0], NULL);
-    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "has format 2; upgrade this agent");
-    assert_int_equal(world_prepared_count(kit.redis), 1);
-
-    versions_change(&kit, kit.redis_agent, CURRENT);
+    if (!has_scripts()) {
+        kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "has format 2; upgrade this agent");
+        assert_int_equal(world_prepared_count(kit.redis), 1);
+        versions_change(&kit, kit.redis_agent, CURRENT);
+    }
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 2);
+}
+
+TEST(test_a_script_that_the_release_has_prepared, .only_if = has_scripts)
+{
+    assert_int_equal(world_process_stop(kit.redis_agent), 0);
+    versions_change(&kit, with_scripts, RELEASED);
+    kit_await_agents(&kit);
+    leave_prepared("EVAL", 4, WORLD_ARGS(PUSH, "1", "later", "c"));
+    world_process_kill(with_scripts);
+    versions_change(&kit, kit.redis_agent, CURRENT);
+    world_process_start_ready(kit.agent[0], NULL);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(world_redis_number(kit.redis, "LLEN later"), 1);
 }

@@ -3,6 +3,8 @@
  * point, with each kind of record that the release can write.
  */
 #include "libtx/libtx_lock.h"
+#include "libtx/shared/protocol/call_context.h"
+#include "tests/lib/calls_kit.h"
 #include "tests/lib/points_kit.h"
 #include "tests/lib/test.h"
 #include "tests/lib/versions.h"
@@ -12,6 +14,7 @@ enum { TRANSFERS = 600 /* more than a snapshot's worth of log */ };
 static tx_client *client;
 static tx_lock *lock;
 static cJSON *point;
+static uint64_t join_term;
 static char backup[WORLD_PATH_SIZE + 16];
 
 /* The first release has no locks and no restore points, and cannot give a key more resources. */
@@ -49,6 +52,37 @@ static void assert_commits(void)
     kit_assert_sound(&kit);
 }
 
+/* Commits a call, which makes a new leader log its join term. That must exceed the stored one. */
+static void assert_next_join_term(const char *receipt)
+{
+    struct call_context context;
+    struct tx_error e;
+    tx_client *fresh;
+    tx_call *call;
+    PGconn *conn;
+    txn *t;
+
+    if (!versions_release_since("0.4.0"))
+        return;
+    kit_await_agents(&kit);
+    fresh = kit_client(&kit);
+    conn = kit_connect(&kit, 0);
+    t = kit_begin(fresh);
+    kit_enlist(t, "bank_a", conn);
+    kit_move(conn, receipt, 0);
+    if (call_stock(fresh, t, receipt, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+    kit_commit(t, TXN_COMPLETED);
+    t = kit_begin(fresh);
+    assert_int_equal(txn_call(t, "stock", &call, NULL), TX_OK);
+    assert_true(call_context_parse(tx_call_context(call), &context));
+    assert_true(context.term > join_term);
+    join_term = context.term;
+    txn_free(t);
+    PQfinish(conn);
+    tx_client_close(fresh);
+}
+
 FIXTURE(store_with_the_release)
 {
     static const char *const flags[] = {"--snapshot_size", "64k", NULL};
@@ -62,11 +96,15 @@ FIXTURE(store_with_the_release)
                                     NULL),
                      TX_OK);
     add_key("in_snapshot");
+    assert_next_join_term("in_snapshot");
     if (has_version_7())
         assert_int_equal(tx_lock_acquire(client, "kept", TX_LOCK_EXCLUSIVE, 0, &lock, NULL), TX_OK);
     kit_hear(kit_start_transfers(&kit, KIT_DIRECT, TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
     world_process_await(kit.node[1], "event=snapshot", KIT_SETTLE_MS);
     add_key("in_log");
+    if (versions_release_since("0.4.0"))
+        versions_change(&kit, kit.node[1], RELEASED);
+    assert_next_join_term("in_log");
     snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
     kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
     if (has_version_7())
@@ -90,6 +128,7 @@ TEST(test_log_and_snapshot)
         assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
     }
     tx_client_close(client);
+    assert_next_join_term("upgraded");
     assert_commits();
 }
 

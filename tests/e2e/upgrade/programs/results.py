@@ -42,4 +42,12 @@ def read_go(log: str) -> Iterator[Result]:
             yield Result(test.replace("/", " ", 1), verdict == "PASS", output)
 
 
-READERS = {"python": read_python, "node": read_node, "go": read_go}
+def read_java(log: str) -> Iterator[Result]:
+    parts = re.split(r"(?m)^(PASS|FAIL|SKIP) (.*?)(?: \(\d+ ms\))?$", log)
+    for verdict, test, output in zip(parts[1::3], parts[2::3], parts[3::3]):
+        yield Result(re.sub(r"^([a-z\d.]*[A-Z]\w*)\.", r"\1 ", test), verdict == "PASS", output)
+    if warnings := re.findall(r"(?m)^WARNING(?: in native|: JNI).*", log):
+        yield Result("the use of JNI", False, "\n".join(warnings))
+
+
+READERS = {"python": read_python, "node": read_node, "go": read_go, "java": read_java}

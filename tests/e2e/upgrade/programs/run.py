@@ -1,12 +1,13 @@
 """run.py [RELEASE/LANGUAGE [UNIT…]] runs the releases' own tests against today's packages. See README.md."""
 
-import math
 import os
+import re
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from lists import Entry, read_list
 from results import READERS, Result
@@ -16,8 +17,9 @@ BUILD = Path("build/test").absolute()
 LOGS = BUILD / "log-upgrade"
 JOBS = int(os.environ.get("ASSENT_TEST_JOBS", 3))
 SECONDS = os.environ.get("ASSENT_TEST_SECONDS", "1800")  # only ends a run that hangs
-MAX_UNITS_AGAIN = 3
-PYTHON_FILES_PER_PART = 12  # Python's tests take longest and mostly wait, so parts of them run side by side.
+MAX_UNITS_AGAIN = int(os.environ.get("ASSENT_AGAIN") or 0)
+PART = os.environ.get("PART") or "1/1"
+WHOLE_RUN = "the run"
 
 
 def find_suites() -> dict[str, str]:
@@ -31,6 +33,14 @@ def find_suites() -> dict[str, str]:
 
 def unit_of(test: str) -> str:
     return test.split()[0]
+
+
+def select_part(units: list[str], part: str) -> list[str]:
+    """Return the second of every three units for the part 2/3."""
+    match = re.fullmatch(r"(\d+)/(\d+)", part)
+    if not match or not 1 <= int(match[1]) <= int(match[2]):
+        raise SystemExit(f"PART={part} names no part. Write PART=2/3 for the second of three.")
+    return units[int(match[1]) - 1::int(match[2])]
 
 
 def find_problems(units: list[str], results: list[Result], differences: list[Entry]) -> dict[str, str]:
@@ -58,15 +68,17 @@ class Suite:
         return any(entry.matches(test) for entry in self.left_out)
 
     def prepare(self, selected: list[str]) -> dict[str, list[str]]:
-        """Return the units of each part of the suite."""
-        listed = subprocess.check_output([HERE / "suite", self.name, "prepare", self.commit], text=True)
-        units = [unit for unit in listed.split() if not self.is_left_out(f"{unit} *")]
+        """Return the units of each worker."""
+        unwanted = [unit_of(entry.pattern) for entry in self.left_out if entry.pattern.split()[1:] == ["*"]]
+        listed = subprocess.check_output([HERE / "suite", self.name, "prepare", self.commit, *unwanted],
+                                         text=True)
+        units = [unit for unit in listed.split() if unit not in unwanted]
         for entry in self.differences:
             if unit_of(entry.pattern) not in units:
                 raise SystemExit(f"{entry.place}: {self.name} does not run {unit_of(entry.pattern)}.")
-        units = selected or units
-        count = math.ceil(len(units) / PYTHON_FILES_PER_PART) if self.language == "python" else 1
-        return {f"{self.name}-{i + 1}": units[i::count] for i in range(count)}
+        units = select_part(selected or units, PART)
+        prefix = f"{self.name}-{PART.split('/')[0]}"
+        return {f"{prefix}.{i + 1}": units[i::JOBS] for i in range(min(JOBS, len(units)))}
 
     def run(self, units: list[str], log: Path) -> tuple[list[Result], dict[str, str]]:
         """Run units beside new servers, and print and return their problems."""
@@ -79,24 +91,25 @@ class Suite:
         results = [each for each in READERS[self.language](output) if not self.is_left_out(each.test)]
         problems = find_problems(units, results, self.differences)
         if status != 0:
-            problems["the run"] = f"broke off\n{output}"
+            problems[WHOLE_RUN] = f"broke off\n{output}"
         for test, problem in problems.items():
             print(f"{self.name} {test}: {problem}", flush=True)
         return results, problems
 
-    def check(self, part: str, units: list[str]) -> tuple[int, int]:
+    def check(self, worker: str, units: list[str]) -> tuple[int, int]:
         """Return the numbers of passed tests and of problems. An expected difference counts as neither."""
         start = time.monotonic()
-        results, problems = self.run(units, LOGS / f"{part}.log")
+        results, problems = self.run(units, LOGS / f"{worker}.log")
         again = sorted(set(map(unit_of, problems)))
         if 0 < len(again) <= MAX_UNITS_AGAIN and set(again) <= set(units):
-            first = ", ".join(problems)
-            repeated, problems = self.run(again, LOGS / f"{part}.again.log")
+            first = problems
+            repeated, problems = self.run(again, LOGS / f"{worker}.again.log")
             results = [result for result in results if unit_of(result.test) not in again] + repeated
-            print(f"run-tests: second try of {part} {'failed' if problems else 'passed'}; "
-                  f"the first failed in: {first}")
+            for test in first:
+                has_failed = problems.keys() & {test, unit_of(test), WHOLE_RUN}
+                print(f"second try: {self.name} {test}: {'failed' if has_failed else 'passed'}", flush=True)
         expected = [result.has_passed for result in results if result.test not in problems]
-        print(f"{part:16}{sum(expected):5} passed, {expected.count(False)} differ as listed, "
+        print(f"{worker:18}{sum(expected):5} passed, {expected.count(False)} differ as listed, "
               f"{len(problems)} failed, {time.monotonic() - start:.0f} s", flush=True)
         return sum(expected), len(problems)
 
@@ -107,10 +120,13 @@ def main(arguments: list[str]) -> int:
         if name not in commits:
             raise SystemExit(f"There is no suite {name}. The suites are {', '.join(commits)}.")
     suites = [Suite(name, commits[name]) for name in arguments[:1] or commits]
-    with ThreadPoolExecutor(JOBS) as pool:
-        checks = [pool.submit(suite.check, part, units)
-                  for suite in suites for part, units in suite.prepare(arguments[1:]).items()]
-    passed, failed = map(sum, zip(*(check.result() for check in checks)))
+    # The data directories that all database servers begin with are made once (tests/lib/world_template.c).
+    with TemporaryDirectory() as templates, ThreadPoolExecutor(JOBS) as pool:
+        os.chmod(templates, 0o711)
+        os.environ["ASSENT_TEMPLATES"] = templates
+        checks = [pool.submit(suite.check, worker, units)
+                  for suite in suites for worker, units in suite.prepare(arguments[1:]).items()]
+    passed, failed = (sum(check.result()[i] for check in checks) for i in (0, 1))
     print(f"{passed} passed, {failed} failed")
     return 1 if failed or not passed else 0
 

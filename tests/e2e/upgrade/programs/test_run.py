@@ -1,22 +1,25 @@
 """The runner must notice every result that its list does not predict."""
 
 import pytest
+import run
 from lists import Entry
 from results import READERS, Result
-from run import find_problems
+from run import Suite, find_problems, select_part
 
 LOGS = {
     "python": ".\nresult: PASS unit good\nF\nthe cause\nresult: FAIL unit bad\n",
     "node": "file: unit\n# Subtest: good\nok 1 - good\n# Subtest: bad\nnot ok 2 - bad\n  ---\n  the cause\n",
     "go": "=== RUN   unit/good\n=== RUN   unit/bad\n    the cause\n"
           "--- FAIL: unit (0s)\n    --- PASS: unit/good (0s)\n    --- FAIL: unit/bad (0s)\n",
+    "java": "PASS Unit.good (1 ms)\nFAIL Unit.bad\nthe cause\n",
 }
 
 
 @pytest.mark.parametrize("language", READERS)
 def test_a_failure_is_read_with_its_cause(language: str) -> None:
     good, bad = READERS[language](LOGS[language])
-    assert (good[:2], bad[:2]) == (("unit good", True), ("unit bad", False))
+    unit = "Unit" if language == "java" else "unit"
+    assert (good[:2], bad[:2]) == ((f"{unit} good", True), (f"{unit} bad", False))
     assert "the cause" in bad.output
 
 
@@ -33,3 +36,37 @@ def test_the_list_must_be_exact(listed: list[str], problems: list[str]) -> None:
 
 def test_a_unit_must_run_a_test() -> None:
     assert find_problems(["unit"], [], []) == {"unit": "ran no test"}
+
+
+@pytest.mark.parametrize("language, log", [
+    ("node", "file: unit\n# Subtest: t\nok 1 - t # SKIP\n"),
+    ("go", "--- SKIP: unit (0s)\n"),
+    ("java", "SKIP Unit.t: no tool\n"),
+    ("java", "WARNING in native method: JNI call made without checking exceptions\n"),
+])
+def test_a_skip_or_a_warning_fails(language: str, log: str) -> None:
+    assert [result.has_passed for result in READERS[language](log)] == [False]
+
+
+def test_the_parts_cover_each_unit_once() -> None:
+    units = list("abcdefg")
+    assert sorted(unit for part in ("1/3", "2/3", "3/3") for unit in select_part(units, part)) == units
+
+
+@pytest.mark.parametrize("part", ["0/3", "4/3", "2"])
+def test_a_wrong_part_is_refused(part: str) -> None:
+    with pytest.raises(SystemExit, match="names no part"):
+        select_part(["unit"], part)
+
+
+@pytest.mark.parametrize("allowed, passes_again, counts, lines", [
+    (0, True, (0, 1), []),
+    (1, True, (1, 0), ["second try: 0.4.0/go unit t: passed"]),
+    (1, False, (0, 1), ["second try: 0.4.0/go unit t: failed"]),
+])
+def test_second_tries(monkeypatch, capsys, allowed, passes_again, counts, lines) -> None:
+    runs = iter([[Result("unit t", False, "")], [Result("unit t", passes_again, "")]])
+    monkeypatch.setattr(run, "MAX_UNITS_AGAIN", allowed)
+    monkeypatch.setattr(Suite, "run", lambda _, units, log: (r := next(runs), find_problems(units, r, [])))
+    assert Suite("0.4.0/go", "").check("worker", ["unit"]) == counts
+    assert capsys.readouterr().out.splitlines()[:-1] == lines
