@@ -8,8 +8,8 @@
  * every version, so that even programs without a common version can report this.
  *
  * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
- * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, 8 that of 0.2.0, and 9 that of
- * 0.3.0. All stay supported.
+ * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
+ * 0.3.0, and 10 that of 0.4.0. All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
