@@ -39,7 +39,7 @@ struct tcp_proxy {
     struct tcp_proxy_options options;
     pthread_t thread;
     atomic_bool is_over, is_broken;
-    atomic_uint connections, target_port;
+    atomic_uint connections, open_connections, target_port;
     const void *trigger;
     atomic_size_t trigger_len;        /* set after `trigger`; 0 if no break is planned */
     atomic_uint flights, held_flight; /* `held_flight` is 0 if no hold is planned */
@@ -80,8 +80,10 @@ static void close_end(struct tcp_proxy *p, size_t end)
         if (p->queue[i % PACKETS].to == p->ends[end].fd)
             p->queue[i % PACKETS].to = -1;
     }
-    if (p->ends[end].fd >= 0)
+    if (p->ends[end].fd >= 0) {
         close(p->ends[end].fd);
+        p->open_connections -= end % 2 == 0;
+    }
     p->ends[end] = (struct pollfd){.fd = -1, .events = POLLIN};
 }
 
@@ -113,6 +115,7 @@ static void accept_client(struct tcp_proxy *p)
         close(client);
         return;
     }
+    p->open_connections++;
     p->is_in_request[i / 2] = false;
     p->ends[i].fd = client;
     p->ends[i + 1].fd = open_socket();
@@ -271,6 +274,11 @@ void tcp_proxy_redirect(struct tcp_proxy *p, unsigned target_port)
 unsigned tcp_proxy_connections(const struct tcp_proxy *p)
 {
     return p->connections;
+}
+
+unsigned tcp_proxy_open_connections(const struct tcp_proxy *p)
+{
+    return p->open_connections;
 }
 
 void tcp_proxy_break_at(struct tcp_proxy *p, const void *bytes, size_t n)

@@ -34,6 +34,8 @@ unsigned tcp_proxy_port(const struct tcp_proxy *p);
 void tcp_proxy_redirect(struct tcp_proxy *p, unsigned target_port);
 /* Counts the connections accepted so far. */
 unsigned tcp_proxy_connections(const struct tcp_proxy *p);
+/* Counts those that neither side has closed yet. */
+unsigned tcp_proxy_open_connections(const struct tcp_proxy *p);
 
 /* Closes all connections when these bytes appear in either direction, and does not deliver them. New
  * connections then fail until tcp_proxy_mend(). The bytes must arrive within one read, as they do if client and

@@ -99,6 +99,19 @@ static int do_open(char *args, struct tx_error *e)
     return driver->uses_steps ? tx_client_new(&client, &options, e) : tx_client_open(&client, &options, e);
 }
 
+static int do_close(char *args, struct tx_error *e)
+{
+    (void)args;
+    txn_free(current);
+    current = NULL;
+    for (int i = 0; i < CONNECTIONS; i++)
+        step_close(&connections[i].db);
+    memset(connections, 0, sizeof connections);
+    tx_client_close(client);
+    client = NULL;
+    return answer(e, TX_OK, NULL);
+}
+
 static int do_connect(char *args, struct tx_error *e)
 {
     struct step_conn *db = find(strsep(&args, " "));
@@ -228,6 +241,7 @@ static int execute(char *line, struct tx_error *e)
         {"open", do_open},   {"connect", do_connect}, {"begin", do_begin},   {"enlist", do_enlist},
         {"sql", do_sql},     {"id", do_id},           {"commit", do_commit}, {"rollback", do_rollback},
         {"stray", do_stray}, {"strayed", do_strayed}, {"plan", do_plan},     {"last", do_last},
+        {"close", do_close},
     };
     const char *name = strsep(&line, " ");
 
@@ -256,9 +270,5 @@ int adapter_run(int argc, char **argv)
         rc = execute(line, &e);
         world_client_report("%d %.*s", rc, (int)strcspn(e.msg, "\n"), e.msg);
     }
-    txn_free(current);
-    for (int i = 0; i < CONNECTIONS; i++)
-        step_close(&connections[i].db);
-    tx_client_close(client);
     return 0;
 }

@@ -11,6 +11,7 @@ enum { POLL_MS = 5 };
 struct kit harness_kit;
 struct bank harness_banks[BANKS];
 
+static const char *const agent_flags[] = {"--scan_interval", "500ms", NULL};
 static struct world_server *standby;
 static pid_t held_receiver; /* the standby's WAL receiver, while it is stopped */
 static struct world_pooler pooler;
@@ -81,7 +82,7 @@ static void open_bank(enum bank_id id, struct world_server *server, unsigned por
 }
 
 /* Each server has its own agent, so a delegation that reaches the wrong agent cannot succeed by luck. */
-static struct world_server *add_server(const char *name, bool mariadb, const char *const *agent_flags)
+static struct world_server *add_server(const char *name, bool mariadb)
 {
     const struct world_server_options options = {.mariadb = mariadb};
     struct world_server *server = world_server_new(harness_kit.world, name, &options);
@@ -157,39 +158,64 @@ void harness_swap_pooled_session(void)
 
 /* The whole harness */
 
-static bool banks_are_up(void *arg)
+static bool is_up(void *bank)
 {
-    (void)arg;
-    return world_resources_up(harness_kit.world, NULL) == BANK_POOLED;
+    return world_resources_up(harness_kit.world, WORLD_ARGS(((struct bank *)bank)->resource)) == 1;
 }
 
 void harness_open(void)
 {
     static const char *const node_flags[] = {"--election", "1s", "--deadlock_timeout", "200ms", NULL};
-    static const char *const agent_flags[] = {"--scan_interval", "500ms", NULL};
     const struct kit_options options = {
         .mariadb = true, .nodes = 3, .coordinator_flags = node_flags, .agent_flags = agent_flags};
-    struct world_server *servers[BANK_POOLED];
 
     kit_open(&harness_kit, "drivers", &options);
-    servers[BANK_PG_1] = harness_kit.bank[0];
-    servers[BANK_MARIADB_1] = harness_kit.bank[1];
-    servers[BANK_PG_2] = add_server("bank_c", false, agent_flags);
-    servers[BANK_MARIADB_2] = add_server("bank_d", true, agent_flags);
-    servers[BANK_REPLICATED] = add_server("bank_e", false, agent_flags);
-    for (enum bank_id id = 0; id < BANK_POOLED; id++) {
-        set_up_server(servers[id]);
-        open_bank(id, servers[id], world_server_port(servers[id]));
+}
+
+static void open_direct_bank(enum bank_id id)
+{
+    static const char *const names[] = {
+        [BANK_PG_2] = "bank_c", [BANK_MARIADB_2] = "bank_d", [BANK_REPLICATED] = "bank_e"};
+    struct world_server *server = names[id] != NULL ? add_server(names[id], id == BANK_MARIADB_2)
+                                                    : harness_kit.bank[id == BANK_MARIADB_1];
+
+    set_up_server(server);
+    open_bank(id, server, world_server_port(server));
+    if (id == BANK_REPLICATED)
+        open_standby(&harness_banks[id]);
+    assert_true(world_wait(HARNESS_WAIT_MS, is_up, &harness_banks[id]));
+}
+
+struct bank *harness_open_bank(enum bank_id id)
+{
+    enum bank_id direct = id == BANK_POOLED ? BANK_PG_1 : id;
+
+    if (harness_banks[direct].proxy == NULL)
+        open_direct_bank(direct);
+    if (harness_banks[id].proxy == NULL)
+        open_pooler(harness_banks[direct].server);
+    return &harness_banks[id];
+}
+
+static bool is_disconnected(void *bank)
+{
+    return tcp_proxy_open_connections(((struct bank *)bank)->proxy) == 0;
+}
+
+void harness_assert_disconnected(void)
+{
+    for (struct bank *b = harness_banks; b < harness_banks + BANKS; b++) {
+        if (b->proxy != NULL && !world_wait(HARNESS_WAIT_MS, is_disconnected, b))
+            fail_msg("a connection to %s stays open after \"close\"", b->resource);
     }
-    open_standby(&harness_banks[BANK_REPLICATED]);
-    open_pooler(servers[BANK_PG_1]);
-    assert_true(world_wait(HARNESS_WAIT_MS, banks_are_up, NULL));
 }
 
 void harness_settle(void)
 {
     harness_hold_standby(false);
     for (struct bank *b = harness_banks; b < harness_banks + BANKS; b++) {
+        if (b->proxy == NULL)
+            continue;
         if (tcp_proxy_is_holding(b->proxy))
             tcp_proxy_cut(b->proxy);
         tcp_proxy_hold_at(b->proxy, 0);
@@ -277,18 +303,31 @@ void program_connect(struct program *p, const struct bank *b)
     program_do(p, "connect %s %u", b->resource, tcp_proxy_port(b->proxy));
 }
 
-void program_start(struct program *p, unsigned session_timeout_ms)
+void program_open(struct program *p, unsigned session_timeout_ms)
 {
-    world_process_start(p->process, NULL);
+    if (!world_process_running(p->process))
+        world_process_start(p->process, NULL);
     program_do(p, "open %u", session_timeout_ms);
+    p->is_open = true;
     for (int i = 0; i < 2; i++)
         program_connect(p, p->banks[i]);
 }
 
-void program_stop(struct program *p)
+void program_close(struct program *p)
 {
-    program_send(p, "quit");
-    assert_int_equal(world_process_wait(p->process, HARNESS_WAIT_MS), 0);
+    if (p->is_open)
+        program_do(p, "close");
+    p->is_open = false;
+}
+
+void program_quit(struct world_process *process)
+{
+    int status;
+
+    world_client_tell(process, "quit");
+    status = world_process_wait(process, HARNESS_WAIT_MS);
+    if (status != 0)
+        fail_msg("%s has exited with status %d", world_process_name(process), status);
 }
 
 /* Transactions */

@@ -30,7 +30,7 @@ enum bank_id {
 struct bank {
     const char *resource;
     struct world_server *server;
-    struct tcp_proxy *proxy;   /* the adapter connects to this; the agent does not */
+    struct tcp_proxy *proxy;   /* the adapter connects to this; the agent does not. NULL until it is open */
     struct step_conn observer; /* the harness's own connection, as superuser */
     struct request_meter meter;
 };
@@ -38,8 +38,12 @@ struct bank {
 extern struct kit harness_kit;
 extern struct bank harness_banks[BANKS];
 
-/* Starts three coordinators, the banks and their agents. */
+/* Starts three coordinators. */
 void harness_open(void);
+/* Returns the bank. Starts its server and its agent on first use, because an adapter needs only some banks. */
+struct bank *harness_open_bank(enum bank_id id);
+/* Asserts that the adapters close all their connections to the banks. */
+void harness_assert_disconnected(void);
 /* Undoes the faults that a failed scenario has left. */
 void harness_settle(void);
 void harness_close(void);
@@ -68,15 +72,18 @@ struct program {
     bool skips_counters;           /* MariaDB: a writer on a known connection reads none */
     bool is_warm; /* program_write() first commits twice, so that libtx takes the shortcuts for a known
                      connection */
+    bool is_open; /* it has a client */
     bool has_answered;
     int code; /* the answer: an enum tx_err, and a text */
     char text[WORLD_LINE_SIZE];
 };
 
-/* Starts the process, opens its client, and connects it to both banks. */
-void program_start(struct program *p, unsigned session_timeout_ms);
-/* Asks the process to exit, and asserts that it does so without an error. */
-void program_stop(struct program *p);
+/* Opens a new client, and connects it to both banks. Starts the process unless it is running. */
+void program_open(struct program *p, unsigned session_timeout_ms);
+/* Closes the client and the connections, if the program has them. The process goes on running. */
+void program_close(struct program *p);
+/* Asks a running process without a client to exit, and asserts that it does so without an error. */
+void program_quit(struct world_process *process);
 /* Replaces the connection to this bank. */
 void program_connect(struct program *p, const struct bank *b);
 

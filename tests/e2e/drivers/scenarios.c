@@ -23,7 +23,7 @@ enum {
 
 static struct program *start(struct scene *s)
 {
-    program_start(&s->programs[0], SESSION_MS);
+    program_open(&s->programs[0], SESSION_MS);
     return &s->programs[0];
 }
 
@@ -732,9 +732,13 @@ static void kill_at(struct scene *s, enum point point)
 {
     struct program *p = &s->programs[0];
 
-    program_start(p, SHORT_SESSION_MS);
+    /* Kill a new process, because the old one's exit status still has to vouch for the earlier scenarios. */
+    if (world_process_running(p->process))
+        program_quit(p->process);
+    program_open(p, SHORT_SESSION_MS);
     assert_true(commit_until(p, point));
     world_process_kill(p->process);
+    p->is_open = false;
     tcp_proxy_cut(p->banks[0]->proxy);
     program_assert_marks(p, point == DECIDED, point == DECIDED);
 }
@@ -844,7 +848,7 @@ static void deadlock(struct scene *s)
     struct program *p = s->programs, *victim, *winner;
 
     for (int i = 0; i < 2; i++) {
-        program_start(&p[i], SESSION_MS);
+        program_open(&p[i], SESSION_MS);
         program_write(&p[i], 2);
         send_lock(&p[i], i);
         program_expect(&p[i], OK);
@@ -881,26 +885,16 @@ static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the
 static const struct exclusion has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"};
 static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
 
-#define DIRECT(f, exclusion)                        \
-    {                                               \
-#f, f, ROUTE_DIRECT, exclusion, true, false \
-    }
-#define WITHOUT_DAEMONS(f, exclusion)                \
-    {                                                \
-#f, f, ROUTE_DIRECT, exclusion, false, false \
-    }
-#define WARM(f, exclusion)                                 \
-    {                                                      \
-        "warm_" #f, f, ROUTE_DIRECT, exclusion, true, true \
-    }
-#define REPLICATED(f)                                         \
-    {                                                         \
-#f, f, ROUTE_REPLICATED, &has_no_standby, true, false \
-    }
-#define POOLED(f)                                                  \
-    {                                                              \
-        "pooled_" #f, f, ROUTE_POOLED, &has_no_pooler, true, false \
-    }
+/* clang-format off */
+#define DIRECT(f, e)          {.name = #f, .run = f, .exclusion = e, .needs_daemons = true, .involves_orm = true}
+#define WITHOUT_DAEMONS(f, e) {.name = #f, .run = f, .exclusion = e, .involves_orm = true}
+#define CRASH(f)              {.name = #f, .run = f, .needs_daemons = true}
+#define WARM(f, e)            {.name = "warm_" #f, .run = f, .exclusion = e, .needs_daemons = true, .is_warm = true}
+#define REPLICATED(f) \
+    {.name = #f, .run = f, .route = ROUTE_REPLICATED, .exclusion = &has_no_standby, .needs_daemons = true}
+#define POOLED(f) \
+    {.name = "pooled_" #f, .run = f, .route = ROUTE_POOLED, .exclusion = &has_no_pooler, .needs_daemons = true}
+/* clang-format on */
 
 const struct scenario scenarios[] = {
     WITHOUT_DAEMONS(commit, NULL),
@@ -933,8 +927,6 @@ const struct scenario scenarios[] = {
     DIRECT(lost_while_committing, NULL),
     DIRECT(lost_while_rolling_back, NULL),
     DIRECT(lost_one_phase_commit, NULL),
-    DIRECT(killed_before_decision, NULL),
-    DIRECT(killed_after_decision, NULL),
     DIRECT(deadlock, NULL),
     REPLICATED(standby_wait_cancelled_in_prepare),
     REPLICATED(standby_wait_cancelled_after_decision),
@@ -957,11 +949,9 @@ const struct scenario scenarios[] = {
     WARM(lost_while_beginning, NULL),
     WARM(lost_while_working, NULL),
     WARM(lost_while_rolling_back, NULL),
-    WARM(killed_before_decision, NULL),
     WARM(stray_statement, &has_no_gap),
     WARM(lost_while_committing, NULL),
     WARM(lost_one_phase_commit, NULL),
-    WARM(killed_after_decision, NULL),
     WARM(deadlock, NULL),
     POOLED(commit),
     POOLED(rollback),
@@ -972,6 +962,11 @@ const struct scenario scenarios[] = {
     POOLED(application_rolls_back),
     POOLED(lost_while_committing),
     POOLED(lost_one_phase_commit),
-    DIRECT(leader_change, NULL),
+    CRASH(leader_change),
+    /* These come last, so that one process serves all the others. */
+    CRASH(killed_before_decision),
+    CRASH(killed_after_decision),
+    WARM(killed_before_decision, NULL),
+    WARM(killed_after_decision, NULL),
     {NULL},
 };

@@ -15,13 +15,15 @@ enum trait {
     TRAIT_BLIND = 64,          /* it uses the steps, and passes on any SQL of the application */
     TRAIT_TESTING = 128,       /* it uses a testing client */
     TRAIT_STRICT = 256,        /* it forbids the commit after an error, unless a savepoint has undone that */
-    TRAIT_ORM = 512,           /* it sends each statement through an ORM, which borrows a connection for it */
+    TRAIT_ORM = 512,           /* it sends each statement through an ORM */
+    TRAIT_BORROWS = 1024,      /* its ORM borrows a connection for each statement */
+    TRAIT_REPEATS = 2048,      /* it repeats an adapter with another version of the driver */
     TRAIT_NOTES = 4096,        /* like TRAIT_BLIND, but it calls tx_conn_note_result() */
     TRAIT_COUNTS = 16384,      /* it has TX_RAISES_ERRORS, but not TX_ANNOUNCES */
     TRAIT_VOUCHES = 32768,     /* it has TXN_CHECKS_ERRORS */
 };
 
-/* What a scenario gets: two programs that are not started yet, with the same banks. */
+/* What a scenario gets: two programs that are not open yet, with the same banks. */
 struct scene {
     const char *adapter;
     unsigned traits;
@@ -42,6 +44,7 @@ struct scenario {
     enum route route;
     const struct exclusion *exclusion; /* NULL if it applies to all */
     bool needs_daemons;                /* it does not apply to a testing client */
+    bool involves_orm;                 /* an ORM could change its result */
     bool is_warm;                      /* see struct program */
 };
 

@@ -43,6 +43,7 @@ static struct pairing {
     char name[TEST_NAME_SIZE];
     struct adapter *adapter;
     const struct scenario *scenario;
+    bool has_passed;
 } pairings[TEST_LIMIT];
 static size_t n_pairings;
 
@@ -54,6 +55,14 @@ FIXTURE(open_group)
 FIXTURE(close_group)
 {
     harness_close();
+    for (const struct pairing *p = pairings; p < pairings + n_pairings; p++) {
+        for (int i = 0; i < 2; i++) {
+            struct world_process *process = p->adapter->processes[i];
+
+            if (process != NULL && world_process_running(process))
+                program_quit(process);
+        }
+    }
 }
 
 static void set_up_program(struct program *p, struct adapter *a, int i, const struct scenario *s)
@@ -69,43 +78,36 @@ static void set_up_program(struct program *p, struct adapter *a, int i, const st
     p->is_warm = s->is_warm;
     p->skips_counters = is_mariadb && (a->traits & (TRAIT_RETURNS_ERRORS | TRAIT_COUNTS | TRAIT_TESTING)) == 0;
     p->process = a->processes[i];
-    p->banks[0] = &harness_banks[is_mariadb ? BANK_MARIADB_1 : first[s->route]];
-    p->banks[1] = &harness_banks[is_mariadb ? BANK_MARIADB_2 : BANK_PG_2];
+    p->banks[0] = harness_open_bank(is_mariadb ? BANK_MARIADB_1 : first[s->route]);
+    p->banks[1] = harness_open_bank(is_mariadb ? BANK_MARIADB_2 : BANK_PG_2);
 }
 
 static void run_pairing(void **state)
 {
-    const struct pairing *pairing = *state;
+    struct pairing *pairing = *state;
     struct scene scene = {.adapter = pairing->adapter->name, .traits = pairing->adapter->traits};
 
     for (int i = 0; i < 2; i++)
         set_up_program(&scene.programs[i], pairing->adapter, i, pairing->scenario);
     pairing->scenario->run(&scene);
-    for (int i = 0; i < 2; i++) {
-        if (world_process_running(scene.programs[i].process))
-            program_stop(&scene.programs[i]);
-    }
+    for (int i = 0; i < 2; i++)
+        program_close(&scene.programs[i]);
+    harness_assert_disconnected();
+    pairing->has_passed = true;
 }
 
 FIXTURE(tear_down)
 {
     const struct pairing *pairing = *state;
 
-    for (int i = 0; i < 2; i++)
+    for (int i = 0; i < 2 && !pairing->has_passed; i++)
         world_process_kill(pairing->adapter->processes[i]);
     harness_settle();
 }
 
-static const char *find_orm_exclusion(const struct scenario *s)
+static bool uses_savepoint(const struct scenario *s)
 {
-    static const char *const use_savepoints[] = {"savepoint", "savepoint_after_failure", "lost_after_savepoint",
-                                                 "pooled_savepoint_after_failure"};
-
-    for (size_t i = 0; i < sizeof use_savepoints / sizeof *use_savepoints; i++) {
-        if (strcmp(s->name, use_savepoints[i]) == 0)
-            return "each statement has its own connection, which cannot roll back to another's savepoint";
-    }
-    return s->is_warm ? "it repeats a scenario for libtx's shortcuts, and an ORM takes long to load" : NULL;
+    return strstr(s->name, "savepoint") != NULL;
 }
 
 /* Returns why the scenario does not apply, or NULL. */
@@ -113,8 +115,12 @@ static const char *find_exclusion(const struct scenario *s, unsigned traits)
 {
     if (s->needs_daemons && (traits & TRAIT_TESTING) != 0)
         return "a testing client has no daemons";
-    if ((traits & TRAIT_ORM) != 0 && find_orm_exclusion(s) != NULL)
-        return find_orm_exclusion(s);
+    if (!s->involves_orm && (traits & TRAIT_ORM) != 0)
+        return "an ORM has no part in it";
+    if (uses_savepoint(s) && (traits & TRAIT_BORROWS) != 0)
+        return "each statement has its own connection, which cannot roll back to another's savepoint";
+    if (s->is_warm && (traits & TRAIT_REPEATS) != 0)
+        return "libtx's shortcuts have been tested with the driver's other version";
     return s->exclusion != NULL && (s->exclusion->traits & traits) != 0 ? s->exclusion->reason : NULL;
 }
 
@@ -134,29 +140,41 @@ static void add_pairings(struct adapter *a)
     }
 }
 
-/* Returns the traits of a KIND on the command line, or 0. */
-static unsigned parse_kind(const char *kind)
+static unsigned parse_word(const char *word, size_t length)
 {
     static const struct {
         const char *name;
         unsigned traits;
-    } kinds[] = {
-        {"postgresql", TRAIT_POSTGRESQL},
-        {"mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS},
-        {"mariadb-raising", TRAIT_MARIADB | TRAIT_RAISES_ERRORS},
-        {"postgresql-testing", TRAIT_POSTGRESQL | TRAIT_TESTING},
-        {"mariadb-testing", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_TESTING},
-        {"postgresql-orm", TRAIT_POSTGRESQL | TRAIT_ORM},
-        {"mariadb-orm", TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_ORM},
-        {"mariadb-strict", TRAIT_MARIADB | TRAIT_STRICT},
-        {"mariadb-strict-testing", TRAIT_MARIADB | TRAIT_STRICT | TRAIT_TESTING},
+    } words[] = {
+        {"postgresql", TRAIT_POSTGRESQL}, {"mariadb", TRAIT_MARIADB}, {"raising", TRAIT_RAISES_ERRORS},
+        {"strict", TRAIT_STRICT},         {"testing", TRAIT_TESTING}, {"orm", TRAIT_ORM},
+        {"borrowing", TRAIT_BORROWS},     {"again", TRAIT_REPEATS},
     };
 
-    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
-        if (strcmp(kind, kinds[i].name) == 0)
-            return TRAIT_STEPS | kinds[i].traits;
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (strlen(words[i].name) == length && strncmp(word, words[i].name, length) == 0)
+            return words[i].traits;
     }
     return 0;
+}
+
+/* Returns the traits of a KIND on the command line, such as mariadb-strict-testing, or 0. */
+static unsigned parse_kind(const char *kind)
+{
+    unsigned traits = TRAIT_STEPS;
+
+    do {
+        size_t length = strcspn(kind, "-");
+        unsigned trait = parse_word(kind, length);
+
+        if (trait == 0)
+            return 0;
+        traits |= trait;
+        kind += length;
+    } while (*kind++ != 0);
+    if ((traits & (TRAIT_MARIADB | TRAIT_RAISES_ERRORS | TRAIT_STRICT)) == TRAIT_MARIADB)
+        traits |= TRAIT_RETURNS_ERRORS;
+    return ((traits & TRAIT_POSTGRESQL) != 0) != ((traits & TRAIT_MARIADB) != 0) ? traits : 0;
 }
 
 /* Reads NAME KIND PROGRAM [ARGUMENT…], several times with "--" between them. Each "--" becomes the NULL that
@@ -197,12 +215,17 @@ ON_START(read_arguments)
     if (argc == 1) {
         for (size_t i = 0; i < sizeof c_adapters / sizeof *c_adapters; i++)
             add_pairings(&c_adapters[i]);
+    } else if (argc == 2 && strcmp(argv[1], "--adapters") == 0) {
+        for (size_t i = 0; i < sizeof c_adapters / sizeof *c_adapters; i++)
+            puts(c_adapters[i].name);
+        exit(0);
     } else if (argc == 3 && strcmp(argv[1], "--list") == 0 && parse_kind(argv[2]) != 0) {
         list_scenarios(parse_kind(argv[2]));
         exit(0);
     } else if (!add_given_adapters(argv + 1)) {
         fputs("usage: test_drivers [NAME KIND /PATH/TO/PROGRAM [ARGUMENT...] [-- NAME ...]]\n"
               "       test_drivers --list KIND\n"
+              "       test_drivers --adapters\n"
               "KIND is postgresql, mariadb, or another one of tests/e2e/drivers/README.md.\n",
               stderr);
         exit(2);

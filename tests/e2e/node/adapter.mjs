@@ -44,6 +44,11 @@ const commands = {
     client = process.argv[3] === 'testing' ? new TestingClient({ ...options, unsafeOutsideTests: true }) : new Client(options);
   },
 
+  async close() {
+    await Promise.allSettled([client.close(), ...Array.from(banks.values(), bank => bank.close())]);
+    banks.clear();
+  },
+
   async connect(resource, port) {
     await banks.get(resource)?.close().catch(() => {});
     const options = { host: '127.0.0.1', port: Number(port), user: 'app', database: 'bank' };
@@ -125,5 +130,4 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log(error.code, error.message.replace(/\s+/g, ' ').slice(0, 200));
   }
 }
-await Promise.allSettled([client?.close(), ...Array.from(banks.values(), bank => bank.close())]);
 process.stdin.destroy();

@@ -33,14 +33,22 @@ class Adapter:
             threading.Thread(target=threading.Event().wait, daemon=True).start()
         if way == "unwatched":  # as if the driver's libpq could not be found
             mock.patch.object(LibpqLink, "watch").start()
+        self.threads = threading.enumerate()
+
+    async def do_open(self, timeout_ms):
+        if self.driver.name == "psycopg2":  # A thread from an earlier scenario would change how it commits.
+            assert threading.enumerate() == self.threads
         self.connections = {}
         self.block = contextlib.AsyncExitStack()
         self.patches = contextlib.ExitStack()  # for the next commit
         self.wait = True
-
-    async def do_open(self, timeout_ms):
         options = {"package": assent.testing, "unsafe_outside_tests": True} if self.is_testing else {}
         self.client = self.driver.make_client(**options, session_timeout_ms=int(timeout_ms))
+
+    async def do_close(self):
+        for conn in self.connections.values():
+            await self.driver.close(conn)
+        await done(self.client.close())
 
     async def do_connect(self, resource, port):
         if resource in self.connections:
@@ -133,9 +141,6 @@ class Adapter:
             except (assent.Error, Failure) as error:
                 code, text = error.code, str(error)
             print(code, " ".join(text.split())[:200], flush=True)
-        for conn in self.connections.values():
-            await self.driver.close(conn)
-        await done(self.client.close())
 
 
 if __name__ == "__main__":

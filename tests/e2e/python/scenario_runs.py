@@ -18,7 +18,7 @@ ADAPTERS_PER_LANE = 5  # A lane is a process of the harness, with its own server
 def kind_of(adapter):
     driver, way = split_adapter(adapter)
     if way == "testing":
-        return "mariadb-testing" if driver.is_mariadb else "postgresql-testing"
+        return "mariadb-raising-testing" if driver.is_mariadb else "postgresql-testing"
     return "mariadb-raising" if driver.is_mariadb else "postgresql"
 
 

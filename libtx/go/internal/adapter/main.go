@@ -178,11 +178,13 @@ func main() {
 			if text, stray.isArmed = "no", false; stray.countdown <= 0 {
 				text = "yes"
 			}
-		case "quit":
-			for _, p := range pools {
+		case "close":
+			for resource, p := range pools {
 				p.close()
+				delete(pools, resource)
 			}
 			client.Close()
+		case "quit":
 			return
 		default:
 			panic("unexpected outside of a transaction: " + command)

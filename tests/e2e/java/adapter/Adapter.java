@@ -43,8 +43,6 @@ public final class Adapter {
         for (String line = input.readLine(); !line.equals("quit"); line = input.readLine()) {
             System.out.println(adapter.answer(line.split(" ")[0], line));
         }
-        adapter.pools.values().forEach(HikariDataSource::close);
-        adapter.assent.close();
     }
 
     private String answer(String command, String line) throws Exception {
@@ -78,6 +76,7 @@ public final class Adapter {
         String[] words = line.split(" ");
         switch (command) {
             case "open" -> open(Duration.ofMillis(Long.parseLong(words[1])));
+            case "close" -> close();
             case "connect" -> connect(words[1], words[2]);
             case "plan" -> { }
             case "begin" -> {
@@ -110,6 +109,13 @@ public final class Adapter {
         assent = name.endsWith("_testing")
                 ? new TestingAssent()
                 : new Client(stray.wrap(LibtxBackend.open(Options.builder().sessionTimeout(sessionTimeout).build())));
+    }
+
+    private void close() {
+        pools.values().forEach(HikariDataSource::close);
+        pools.clear();
+        banks.clear();
+        assent.close();
     }
 
     private void connect(String resource, String port) throws SQLException {

@@ -1,5 +1,4 @@
-// How ../adapter.mjs sends the shared scenarios' statements through each ORM. Every scenario starts a process, so a function imports
-// only its own ORM.
+// How ../adapter.mjs sends the shared scenarios' statements through each ORM. A process needs one ORM, so a function imports only its own.
 import { attach, DeadlockError } from 'assent';
 
 /** Longer than any scenario, because a new connection would change the requests. */
