@@ -101,9 +101,13 @@ build-tests: $(SELECTED) $(if $(filter $(E2ES),$(SELECTED)),all) \
              $(if $(filter %/test_soak,$(SELECTED)),$(B)/tests/soak/soak) $(if $(filter %/test_sim,$(SELECTED)),$(B)/tests/sim/sim)
 run-tests run-mallocs: export ASAN_OPTIONS := detect_leaks=1:detect_stack_use_after_return=1
 run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
+# test_drivers runs once for each adapter, so that they wait side by side. ASSENT_TEST would override the patterns.
+DRIVERS := $(if $(ASSENT_TEST),,$(B)/tests/e2e/test_drivers)
+each_adapter = $(patsubst %,'$(DRIVERS):%.*',$(or $(shell $(DRIVERS) --adapters),$(error $(DRIVERS) lists no adapters)))
+RUNS = $(foreach p,$(SELECTED),$(if $(filter $(DRIVERS),$(p)),$(each_adapter),$(p)))
 # Unit tests mostly sleep, so more of them run at a time.
 run-tests:
-	@$(if $(filter $(E2ES),$(SELECTED)),,ASSENT_TEST_JOBS=$${ASSENT_TEST_JOBS:-6}) tests/tools/run-tests $(B)/log $(SELECTED)
+	@$(if $(filter $(E2ES),$(SELECTED)),,ASSENT_TEST_JOBS=$${ASSENT_TEST_JOBS:-6}) tests/tools/run-tests $(B)/log $(RUNS)
 
 build-test build-asan: build-%:
 	@tests/tools/install-deps $(if $(filter $(E2ES),$(SELECTED)),,unit)
