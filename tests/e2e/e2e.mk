@@ -101,8 +101,10 @@ lint-python:
 
 build-python: build-stage
 # $(call python_run,VARIANT[,INTERPRETER])
-python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
+python_run = $(if $(2),,tests/tools/install-deps python &&) $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
              PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)
+# PARTS='tests frameworks' runs only these parts of python/parts.py.
+test-python test-python-newest: export PYTHON_PARTS := $(PARTS)
 test-python: deps ; @$(call python_run,test) test $(PYTEST_ARGS)
 
 # The same tests with a new Python and the versions in python/requirements.txt. They are installed in NEWEST once.

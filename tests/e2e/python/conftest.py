@@ -11,7 +11,7 @@ import sqlalchemy
 from banks import BANK_A, BANK_B, BANK_M, BANKS, admin, ask_stock, count_prepared, sql, txadmin, wait_until
 from jobs_site import connect_redis, list_keys
 from meddler import Meddler
-from scenario_runs import start_scenarios
+from parts import pytest_collection_modifyitems, pytest_runtestloop  # noqa: F401 (hooks)
 from sqlalchemy.orm import declarative_base
 
 # A row in this table makes PREPARE TRANSACTION wait for advisory lock 1.
@@ -22,25 +22,6 @@ CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql
     AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
 CREATE CONSTRAINT TRIGGER gate AFTER INSERT ON gate INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pass()
 """
-
-
-def is_scenario(item):
-    return item.originalname == "test_scenario"
-
-
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(items):
-    """asgiref and gRPC keep threads for good, and psycopg2 commits differently in a process with several."""
-    leaving_threads = "test_asgi.py", "test_django_join.py", "test_grpc.py", "test_traces.py"
-    items.sort(key=lambda item: (is_scenario(item), item.path.name in leaving_threads))
-
-
-@pytest.fixture(scope="session", autouse=True)
-def read_scenarios(request, tmp_path_factory):
-    selected = [item.callspec.params for item in request.session.items if is_scenario(item)]
-    with start_scenarios([(each["adapter"], each["scenario"]) for each in selected],
-                         tmp_path_factory.mktemp("scenarios")) as read_output:
-        yield read_output
 
 
 @pytest.fixture(scope="session")

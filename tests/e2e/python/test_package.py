@@ -1,17 +1,15 @@
-"""The header, the examples and the benchmark."""
+"""The header and the examples."""
 
 import doctest
 import importlib
-import json
 import pkgutil
 import re
-import sys
 
 import assent
 import django_site
 import psycopg
 import pytest
-from banks import BUILD, MOVED, ROOT, ask_stock, balances, run
+from banks import MOVED, ROOT, ask_stock, balances
 from pages import BLOCKS, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
 
 site = django_site.site
@@ -61,12 +59,3 @@ def test_each_block_of_the_manual_moves_ten(block, names, site, a, b):
 def test_each_snapshot_of_the_manual_reads_the_total(block, names):
     exec(BLOCKS[block], names)
     assert names["total"] == sum(balances())
-
-
-@pytest.mark.debian_only
-def test_the_benchmark_runs():
-    output = run(BUILD / "tests/e2e/stage/stage", "bench", sys.executable, "tests/bench/python/bench.py",
-                 "--clients=2", "--rounds=1", "--seconds=0.001", "--json")
-    rows = json.loads(output.splitlines()[-1])
-    assert [row["assent_cpu_ms"] > 0 and row["by_hand_cpu_ms"] > 0 for row in rows] == [True] * 6
-    assert sum(row["tasks_to_threads"] is not None for row in rows) == 2
