@@ -105,9 +105,8 @@ run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
 DRIVERS := $(if $(ASSENT_TEST),,$(B)/tests/e2e/test_drivers)
 each_adapter = $(patsubst %,'$(DRIVERS):%.*',$(or $(shell $(DRIVERS) --adapters),$(error $(DRIVERS) lists no adapters)))
 RUNS = $(foreach p,$(SELECTED),$(if $(filter $(DRIVERS),$(p)),$(each_adapter),$(p)))
-# Unit tests mostly sleep, so more of them run at a time.
 run-tests:
-	@$(if $(filter $(E2ES),$(SELECTED)),,ASSENT_TEST_JOBS=$${ASSENT_TEST_JOBS:-6}) tests/tools/run-tests $(B)/log $(RUNS)
+	@tests/tools/run-tests $(B)/log $(RUNS)
 
 build-test build-asan: build-%:
 	@tests/tools/install-deps $(if $(filter $(E2ES),$(SELECTED)),,unit)

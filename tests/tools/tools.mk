@@ -47,7 +47,6 @@ mallocs:
 	@$(MAKE) --no-print-directory V=asan run-mallocs
 run-mallocs: export ASSENT_COUNTDOWN := $(MS)
 run-mallocs: export ASSENT_SEED := $(or $(SEED),0)
-run-mallocs: export ASSENT_TEST_JOBS := 6
 run-mallocs: export ASSENT_TEST_SECONDS := 7200
 run-mallocs:
 	@echo "memory runs out: MS=$(MS) SEED=$$ASSENT_SEED"
