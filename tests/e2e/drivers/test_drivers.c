@@ -1,6 +1,7 @@
 /* test_drivers: runs every scenario with each adapter for C, or with the adapters on the command line. See
  * README.md. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/e2e/drivers/adapter.h"
