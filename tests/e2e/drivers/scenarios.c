@@ -886,14 +886,13 @@ static const struct exclusion has_no_standby = {TRAIT_MARIADB, "Assent waits onl
 static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
 
 /* clang-format off */
-#define DIRECT(f, e)          {.name = #f, .run = f, .exclusion = e, .needs_daemons = true, .involves_orm = true}
-#define WITHOUT_DAEMONS(f, e) {.name = #f, .run = f, .exclusion = e, .involves_orm = true}
-#define CRASH(f)              {.name = #f, .run = f, .needs_daemons = true}
-#define WARM(f, e)            {.name = "warm_" #f, .run = f, .exclusion = e, .needs_daemons = true, .is_warm = true}
-#define REPLICATED(f) \
-    {.name = #f, .run = f, .route = ROUTE_REPLICATED, .exclusion = &has_no_standby, .needs_daemons = true}
-#define POOLED(f) \
-    {.name = "pooled_" #f, .run = f, .route = ROUTE_POOLED, .exclusion = &has_no_pooler, .needs_daemons = true}
+#define SCENARIO(prefix, f, ...) {prefix #f, f, __VA_ARGS__}
+#define DIRECT(f, e)          SCENARIO("", f, .exclusion = (e), .needs_daemons = true, .involves_orm = true)
+#define WITHOUT_DAEMONS(f, e) SCENARIO("", f, .exclusion = (e), .involves_orm = true)
+#define CRASH(f)              SCENARIO("", f, .needs_daemons = true)
+#define WARM(f, e)            SCENARIO("warm_", f, .exclusion = (e), .needs_daemons = true, .is_warm = true)
+#define REPLICATED(f)         SCENARIO("", f, ROUTE_REPLICATED, &has_no_standby, .needs_daemons = true)
+#define POOLED(f)             SCENARIO("pooled_", f, ROUTE_POOLED, &has_no_pooler, .needs_daemons = true)
 /* clang-format on */
 
 const struct scenario scenarios[] = {
