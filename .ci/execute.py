@@ -1,4 +1,4 @@
-"""Runs one gate within a time limit, ends every process that it leaves, and reads the result from its output."""
+"""Runs one gate within a time limit, ends every process that it leaves, and reads its result."""
 
 import contextlib
 import ctypes

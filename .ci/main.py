@@ -39,10 +39,10 @@ class Plan:
 
 def plan_default(gates: list[Gate]) -> Plan:
     release = table.find_last_release()
-    required = [g for g in gates
-                if g.when is When.ALWAYS or (g.when is When.UNRELEASED and table.has_changed(g.pathspecs, release))]
+    required = [g for g in gates if g.when is When.ALWAYS
+                or (g.when is When.UNRELEASED and table.has_changed(g.pathspecs, release))]
     others = [g for g in gates if g not in required and g.when is not When.CHANGED]
-    return Plan(required, table.latest_first(others), release, deadline_minutes=DEADLINE_MINUTES, second_tries=2)
+    return Plan(required, table.latest_first(others), release, DEADLINE_MINUTES, second_tries=2)
 
 
 def plan_changed(gates: list[Gate], since: str | None) -> Plan:
@@ -60,8 +60,8 @@ def make_plan() -> Plan:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("names", nargs="*", default=[], metavar="GATE", help="run only these; * is a wildcard")
     mode.add_argument("--changed", nargs="?", const="", metavar="COMMIT",
-                      help="for about ten minutes, run the gates whose paths have changed since this commit, or "
-                           f"else in uncommitted work and in the last {RECENT_HOURS} hours of commits")
+                      help="for about ten minutes, run the gates whose paths have changed since this commit, "
+                           f"or else in uncommitted work and in the last {RECENT_HOURS} hours of commits")
     mode.add_argument("--all", action="store_true",
                       help="run everything. After a stop or a failure, it goes on with the gates that have not "
                            f"passed or whose files have changed. Remove {PROGRESS} to start anew")

@@ -63,9 +63,8 @@ def git(*arguments: str) -> str:
 
 
 def find_commit(name: str) -> str | None:
-    found = subprocess.run(["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}"],
-                           stdout=subprocess.PIPE, text=True)
-    return found.stdout.strip() or None
+    command = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}"]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout.strip() or None
 
 
 def find_last_release() -> str | None:
@@ -107,11 +106,16 @@ def latest_first(gates: Iterable[Gate]) -> list[Gate]:
     return sorted(gates, key=rank)
 
 
+def list_files(pathspecs: Pathspecs) -> list[str]:
+    """Includes new files."""
+    names = git("ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *pathspecs)
+    return sorted(names.split("\0")[:-1])
+
+
 def fingerprint(gate: Gate) -> str:
     """Hashes the command and the files below the gate's paths, or all files if it has no paths."""
     digest = hashlib.sha256(gate.command.encode())
-    names = git("ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *gate.pathspecs)
-    for path in map(Path, sorted(names.split("\0"))):
+    for path in map(Path, list_files(gate.pathspecs)):
         if path.is_file():
             digest.update(bytes(path) + b"\0" + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()

@@ -27,8 +27,8 @@ class Repository:
 
     def git(self, *arguments):
         return subprocess.check_output(
-            ["git", "-c", "user.name=t", "-c", "user.email=t@example.com", *arguments], cwd=self.path, text=True,
-            env={**os.environ, "GIT_COMMITTER_DATE": f"{self.clock} +0000"})
+            ["git", "-c", "user.name=t", "-c", "user.email=t@example.com", *arguments], cwd=self.path,
+            text=True, env={**os.environ, "GIT_COMMITTER_DATE": f"{self.clock} +0000"})
 
     def write(self, name, text):
         (self.path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -103,7 +103,8 @@ def test_a_gate_whose_limit_does_not_fit_is_listed_and_not_counted(repo):
 
 
 def test_a_gate_that_exceeds_its_limit_fails_and_leaves_nothing(repo):
-    repo.set_gates(a={"limit": 0.03, "run": "(setsid sleep 999 & echo $! $TMPDIR >build/left); sleep 999"}, b={})
+    leave_orphan = "(setsid sleep 999 & echo $! $TMPDIR >build/left)"
+    repo.set_gates(a={"limit": 0.05, "run": f"{leave_orphan}; sleep 999"}, b={})
     output = repo.run(status=1)
     assert output[-1] == "1 passed, 1 failed" and "exceeded its limit" in output[-3]
     pid, folder = (repo.path / "build/left").read_text().split()
@@ -211,17 +212,15 @@ def gates(monkeypatch):
     return table.read_gates()
 
 
-def list_files(*pathspecs):
-    return set(table.git("ls-files", "--cached", "--others", "--exclude-standard", "--", *pathspecs).splitlines())
-
-
 def test_every_path_names_a_file(gates):
-    assert [spec for spec in {spec for gate in gates for spec in gate.pathspecs} if not list_files(spec)] == []
+    pathspecs = {spec for gate in gates for spec in gate.pathspecs}
+    assert [spec for spec in pathspecs if not table.list_files([spec])] == []
 
 
 def test_every_file_of_the_product_and_its_suites_has_a_gate_that_runs_it(gates):
     running = {spec for gate in gates if not gate.name.startswith("lint") for spec in gate.pathspecs}
-    assert list_files("coordinator", "participant", "libtx", "sql", "tests/e2e") - list_files(*running) == set()
+    files = table.list_files(["coordinator", "participant", "libtx", "sql", "tests/e2e"])
+    assert set(files) - set(table.list_files(running)) == set()
 
 
 @pytest.mark.parametrize("target, script", [
