@@ -331,6 +331,7 @@ docs/internals/contributing.md describes the longer checks:
   test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
+.ci/run --changed runs those that your recent work touches.
 endef
 help: ; @:$(info $(HELP))
 

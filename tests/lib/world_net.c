@@ -65,18 +65,18 @@ static void map_user(struct world *w, uid_t uid, gid_t gid)
     write_file(w, "/proc/self/gid_map", line);
 }
 
-/* Lets ip and nft inherit this process's capability to administer the network namespace. */
-static void hand_down_capability(struct world *w)
+/* Lets ip and nft inherit one of the capabilities that this process has in its user namespace. */
+static void hand_down_capability(struct world *w, unsigned capability)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3];
 
     if (syscall(SYS_capget, &header, data) != 0)
         world_fail(w, "capget: %s", strerror(errno));
-    data[0].inheritable |= 1u << CAP_NET_ADMIN;
+    data[0].inheritable |= 1u << capability;
     if (syscall(SYS_capset, &header, data) != 0 ||
-        prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, CAP_NET_ADMIN, 0, 0) != 0)
-        world_fail(w, "cannot hand down CAP_NET_ADMIN: %s", strerror(errno));
+        prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, capability, 0, 0) != 0)
+        world_fail(w, "cannot hand down capability %u: %s", capability, strerror(errno));
 }
 
 static void leave_network(struct world *w)
@@ -100,7 +100,8 @@ static void leave_network(struct world *w)
                    "kernel.apparmor_restrict_unprivileged_userns=0), or run the tests as root",
                    strerror(errno));
     map_user(w, uid, gid);
-    hand_down_capability(w);
+    hand_down_capability(w, CAP_NET_ADMIN);
+    hand_down_capability(w, CAP_SYS_PTRACE); /* Debian 13's ip opens our /proc/PID/ns/net */
 }
 
 static int open_namespace(struct world *w)

@@ -2,6 +2,7 @@
 
 import os
 import re
+import runpy
 import shutil
 import signal
 import subprocess
@@ -223,13 +224,32 @@ def test_every_file_of_the_product_and_its_suites_has_a_gate_that_runs_it(gates)
     assert set(files) - set(table.list_files(running)) == set()
 
 
+def list_parts(gates, target):
+    commands = [gate.command.replace(f"lint-{target}", f"test-{target} PARTS=lint") for gate in gates]
+    return {part for command in commands if command.startswith(f"make test-{target} PARTS=")
+            for part in command.partition("=")[2].strip("'").split()}
+
+
 @pytest.mark.parametrize("target, script", [
     ("node", "node"), ("node-libraries", "node/libraries"), ("go", "go"), ("go-libraries", "go/libraries"),
     ("java", "java"),
 ])
 def test_every_part_of_a_suite_has_a_gate(gates, target, script):
     known = re.search(r"run_parts \S+ '(.*?)'", Path(f"tests/e2e/{script}/run").read_text())[1].split()
-    commands = [gate.command.replace(f"lint-{target}", f"test-{target} PARTS=lint") for gate in gates]
-    parts = [part for command in commands if command.startswith(f"make test-{target} PARTS=")
-             for part in command.partition("=")[2].strip("'").split()]
-    assert set(known) <= set(parts)
+    assert set(known) <= list_parts(gates, target)
+
+
+def test_every_part_of_the_python_suite_has_a_gate(gates):
+    known = runpy.run_path("tests/e2e/python/parts.py")["PARTS"]
+    assert set(known) <= list_parts(gates, "python")
+
+
+def test_every_release_has_its_gates(gates):
+    commands = {gate.command.partition(" PART=")[0] for gate in gates}
+    for release, commit in map(str.split, table.RELEASES.read_text().splitlines()):
+        assert f"make test-upgrade RELEASES={release}" in commands
+        if not table.find_commit(commit):  # a shallow clone
+            continue
+        folders = table.git("ls-tree", "--name-only", f"{commit}:libtx").split()
+        for language in {"python", "node", "go", "java"}.intersection(folders):
+            assert f"make test-released-programs ARGS={release}/{language}" in commands
