@@ -5,17 +5,21 @@ import ctypes
 import os
 import re
 import resource
+import shutil
 import signal
 import subprocess
 import tempfile
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import IO
 
 from table import Gate
 
 LOGS = Path("build/ci")
 GRACE_SECONDS = 10  # between SIGTERM and SIGKILL
+NEED_SECONDS = 20
+SHOWN_LINES = 300
 PR_SET_CHILD_SUBREAPER = 36
 
 COUNT = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$", re.MULTILINE)
@@ -32,17 +36,14 @@ class Result:
     second_tries: list[str] = field(default_factory=list)
 
 
-def log_of(gate: Gate) -> Path:
-    return LOGS / f"{gate.name}.log"
-
-
 def find_obstacle(gate: Gate) -> str:
     """Returns why this machine cannot run the gate, or nothing."""
     for command in gate.needs:
-        check = subprocess.run(["bash", "-c", command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                               stderr=subprocess.STDOUT, text=True)
+        check = subprocess.run(["timeout", "--signal=KILL", str(NEED_SECONDS), "bash", "-c", command],
+                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                               text=True)
         if check.returncode != 0:
-            return check.stdout.strip().rpartition("\n")[2] or f"`{command}` fails"
+            return check.stdout.strip().rpartition("\n")[2] or f"`{command}` fails or hangs"
     return ""
 
 
@@ -70,28 +71,36 @@ def reap(until: float, pid: int | None = None) -> int | None:
     return None
 
 
+def signal_descendants(number: int, wait_seconds: float) -> None:
+    for pid in list_descendants():
+        with contextlib.suppress(OSError):
+            os.kill(pid, number)
+    reap(time.monotonic() + wait_seconds)
+
+
 def end_descendants() -> None:
-    # Send SIGKILL twice, because a process may have forked while the first was on its way.
-    for number, seconds in (signal.SIGTERM, GRACE_SECONDS), (signal.SIGKILL, 1), (signal.SIGKILL, 1):
-        for pid in list_descendants():
-            with contextlib.suppress(OSError):
-                os.kill(pid, number)
-        reap(time.monotonic() + seconds)
+    try:
+        signal_descendants(signal.SIGTERM, GRACE_SECONDS)
+    finally:
+        # Send it twice, because a process may have forked while the first was on its way.
+        signal_descendants(signal.SIGKILL, 1)
+        signal_descendants(signal.SIGKILL, 1)
 
 
-def run_command(gate: Gate, limit_seconds: float, variables: dict[str, str]) -> int | None:
+def run_command(command: str, log: IO[str], limit_seconds: float, environment: dict[str, str]) -> int | None:
     """Returns the exit status, or None if the limit has passed."""
     # Adopt orphans, because database servers and `timeout` leave their process group and session.
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-    with tempfile.TemporaryDirectory(prefix="gate-", ignore_cleanup_errors=True) as folder, \
-            log_of(gate).open("wb") as log:
-        os.chmod(folder, 0o711)  # the database servers' user must be able to enter it
-        try:
-            child = subprocess.Popen(["bash", "-c", gate.command], stdin=subprocess.DEVNULL, stdout=log,
-                                     stderr=log, env={**os.environ, **variables, "TMPDIR": folder})
-            return reap(time.monotonic() + limit_seconds, child.pid)
-        finally:
-            end_descendants()
+    folder = tempfile.mkdtemp(prefix="gate-")
+    os.chmod(folder, 0o711)  # the database servers' user must be able to enter it
+    try:
+        child = subprocess.Popen(["bash", "-c", command], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                 env={**environment, "TMPDIR": folder})
+        return reap(time.monotonic() + limit_seconds, child.pid)
+    finally:
+        end_descendants()
+        if not environment.get("ASSENT_KEEP"):
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 def measure_cpu_seconds() -> float:
@@ -99,11 +108,14 @@ def measure_cpu_seconds() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def run_gate(gate: Gate, limit_seconds: float, variables: dict[str, str]) -> Result:
-    """A gate that prints no count is one test. A skipped test counts as failed."""
-    began, cpu_before = time.monotonic(), measure_cpu_seconds()
-    status = run_command(gate, limit_seconds, variables)
-    output = log_of(gate).read_text(encoding="utf-8", errors="replace")
+def run_gate(gate: Gate, limit_seconds: float, environment: dict[str, str]) -> Result:
+    """Shows the output if the gate fails. Without a count it is one test, and a skipped test has failed."""
+    began, cpu_before, path = time.monotonic(), measure_cpu_seconds(), LOGS / f"{gate.name}.log"
+    LOGS.mkdir(parents=True, exist_ok=True)
+    with path.open("w+", encoding="utf-8", errors="replace") as log:
+        status = run_command(gate.command, log, limit_seconds, environment)
+        log.seek(0)
+        output = log.read()
     counts = COUNT.findall(output)
     passed, failed, skipped = (int(n or 0) for n in counts[-1]) if counts else (int(status == 0), 0, 0)
     failure = ""
@@ -115,5 +127,7 @@ def run_gate(gate: Gate, limit_seconds: float, variables: dict[str, str]) -> Res
         failure = f"it has ended with status {status}"
     elif passed == 0:
         failure = "it has run no test"
+    if failure:
+        print(*output.splitlines()[-SHOWN_LINES:], f"The whole output is in {path}.", sep="\n")
     return Result(failure, passed, max(failed + skipped, int(bool(failure))), time.monotonic() - began,
                   measure_cpu_seconds() - cpu_before, SECOND_TRY.findall(output))

@@ -1,11 +1,11 @@
 """Runs the gates of .ci/gates.toml, one after the other. Their output is in build/ci.
 
-Without an argument it runs `make test`, the linters and the manual's checks. Then it runs the
-other gates, those whose paths changed last first, as far as their limits fit into 50 minutes.
+Without an argument it runs `make test`, the linters and the manual's checks. Other gates follow
+while their limits fit into 50 minutes. Those with the most recent changes come first.
 """
 
 import argparse
-import dataclasses
+import contextlib
 import fnmatch
 import json
 import math
@@ -16,14 +16,15 @@ import time
 from dataclasses import dataclass, field
 
 import table
-from execute import LOGS, Result, find_obstacle, log_of, run_gate
+from execute import LOGS, Result, find_obstacle, run_gate
 from table import Gate, When
 
 DEADLINE_MINUTES = 48  # the rest of the 50 is for installing Python and for ending a gate
-CHANGED_MINUTES = 7  # --changed starts no gate after this, and a gate takes about five
+CHANGED_MINUTES = 12  # --changed starts a gate if its usual time, half of its limit, ends by then
 RECENT_HOURS = 3
-SHOWN_LINES = 200  # of a failed gate's output
 PROGRESS = LOGS / "all.json"
+# These would make a gate run only some of its tests.
+SELECTORS = "ASSENT_TEST", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES", "TARGET", "MS"
 
 
 @dataclass
@@ -31,23 +32,31 @@ class Plan:
     required: list[Gate]
     optional: list[Gate] = field(default_factory=list)  # run if there is time, and if the machine can
     since: str | None = None  # the linters may leave out files that have not changed since this commit
-    deadline_minutes: float = math.inf
-    last_start_minutes: float = math.inf
+    deadline_minutes: float = math.inf  # ends any gate
+    aim_minutes: float = math.inf  # only keeps a gate from starting
     second_tries: int = 0  # for each run of test programs
     is_resumable: bool = False
 
 
 def plan_default(gates: list[Gate]) -> Plan:
     release = table.find_last_release()
+    if release is None:
+        print("The history lacks the last release, so every file counts as changed.", file=sys.stderr)
     required = [g for g in gates if g.when is When.ALWAYS
                 or (g.when is When.UNRELEASED and table.has_changed(g.pathspecs, release))]
     others = [g for g in gates if g not in required and g.when is not When.CHANGED]
-    return Plan(required, table.latest_first(others), release, DEADLINE_MINUTES, second_tries=2)
+    optional = table.latest_first(others, interleave=True)
+    return Plan(required, optional, release, DEADLINE_MINUTES, second_tries=2)
 
 
 def plan_changed(gates: list[Gate], since: str | None) -> Plan:
-    changed = [g for g in gates if table.has_changed(g.pathspecs, since)]
-    return Plan([], table.latest_first(changed), since, last_start_minutes=CHANGED_MINUTES)
+    if since is None:
+        print("The history lacks an earlier commit, so every file counts as changed.", file=sys.stderr)
+    changed = table.latest_first((g for g in gates if table.has_changed(g.pathspecs, since)), interleave=False)
+    if not changed:
+        print("No file that a gate checks has changed.", file=sys.stderr)
+    linters_first = sorted(changed, key=lambda g: not g.name.startswith("lint"))
+    return Plan([], linters_first, since, aim_minutes=CHANGED_MINUTES)
 
 
 def plan_all(gates: list[Gate]) -> Plan:
@@ -61,10 +70,10 @@ def make_plan() -> Plan:
     mode.add_argument("names", nargs="*", default=[], metavar="GATE", help="run only these; * is a wildcard")
     mode.add_argument("--changed", nargs="?", const="", metavar="COMMIT",
                       help="for about ten minutes, run the gates whose paths have changed since this commit, "
-                           f"or else in uncommitted work and in the last {RECENT_HOURS} hours of commits")
+                           f"or else in uncommitted work, in HEAD and in the {RECENT_HOURS} hours before it")
     mode.add_argument("--all", action="store_true",
-                      help="run everything. After a stop or a failure, it goes on with the gates that have not "
-                           f"passed or whose files have changed. Remove {PROGRESS} to start anew")
+                      help="run everything. After a stop it goes on with the remaining gates, unless a file "
+                           "has changed")
     parser.add_argument("--list", action="store_true", help="print the gates' names in order, and run nothing")
     arguments = parser.parse_args()
 
@@ -88,23 +97,30 @@ def make_plan() -> Plan:
     if arguments.list:
         print(*(g.name for g in plan.required + plan.optional), sep="\n")
         parser.exit()
+    if not arguments.names:
+        for name in SELECTORS:
+            os.environ.pop(name, None)
     return plan
 
 
 class Progress:
-    """The gates that an unfinished run of --all has passed, by their fingerprints."""
+    """The results of an unfinished run of --all. They hold only for the same files."""
 
     def __init__(self) -> None:
-        self.results = json.loads(PROGRESS.read_text(encoding="utf-8")) if PROGRESS.exists() else {}
+        self.files = table.identify_files()
+        self.results: dict[str, Result] = {}
+        with contextlib.suppress(OSError, ValueError, LookupError, TypeError):
+            saved = json.loads(PROGRESS.read_text(encoding="utf-8"))
+            if saved["files"] == self.files:
+                self.results = {name: Result(**result) for name, result in saved["results"].items()}
+                print(f"Going on with the stopped run. To start anew, remove {PROGRESS}.")
+            else:
+                print("Starting anew, because files have changed since the stopped run.")
 
-    def find(self, fingerprint: str) -> Result | None:
-        return Result(**self.results[fingerprint]) if fingerprint in self.results else None
-
-    def add(self, fingerprint: str, result: Result) -> None:
-        self.results[fingerprint] = dataclasses.asdict(result)
-        written = PROGRESS.with_suffix(".new")
-        written.write_text(json.dumps(self.results), encoding="utf-8")
-        written.replace(PROGRESS)
+    def add(self, name: str, result: Result) -> None:
+        self.results[name] = result
+        PROGRESS.parent.mkdir(parents=True, exist_ok=True)
+        PROGRESS.write_text(json.dumps(vars(self), default=vars), encoding="utf-8")
 
 
 def describe(name: str, result: Result) -> str:
@@ -126,35 +142,27 @@ class Run:
         return (time.monotonic() - self.began) / 60
 
     def has_time_for(self, gate: Gate) -> bool:
-        return (self.minutes < self.plan.last_start_minutes
-                and self.minutes + gate.limit_minutes <= self.plan.deadline_minutes)
+        return (self.minutes + gate.limit_minutes <= self.plan.deadline_minutes
+                and self.minutes + gate.limit_minutes / 2 <= self.plan.aim_minutes)
 
     def execute(self, gate: Gate) -> Result:
         limit_minutes = min(gate.limit_minutes, self.plan.deadline_minutes - self.minutes)
         if limit_minutes <= 0:
             return Result("the gates before it have left no time", failed=1)
         print(f"{gate.name:26} {gate.command}")
-        result = run_gate(gate, limit_minutes * 60, {
+        return run_gate(gate, limit_minutes * 60, {
+            "CFLAGS": "-g1",  # reports need only line numbers, which compile faster
+            **os.environ,
             "SINCE": self.plan.since or "",
             "ASSENT_AGAIN": str(self.plan.second_tries),
-            "CFLAGS": os.environ.get("CFLAGS", "-g1"),  # reports need only line numbers, which compile faster
         })
-        if result.failure:
-            lines = log_of(gate).read_text(encoding="utf-8", errors="replace").splitlines()
-            print(*lines[-SHOWN_LINES:], f"The whole output is in {log_of(gate)}.", sep="\n")
-        return result
 
     def execute_or_recall(self, gate: Gate) -> Result:
         if self.progress is None:
             return self.execute(gate)
-        fingerprint = table.fingerprint(gate)
-        if earlier := self.progress.find(fingerprint):
-            print(f"{gate.name:26} has passed earlier in this run, with the same files")
-            return earlier
-        result = self.execute(gate)
-        if not result.failure:
-            self.progress.add(fingerprint, result)
-        return result
+        if gate.name not in self.progress.results:
+            self.progress.add(gate.name, self.execute(gate))
+        return self.progress.results[gate.name]
 
     def record(self, gate: Gate, result: Result) -> None:
         self.results[gate.name] = result
@@ -166,10 +174,14 @@ class Run:
             obstacle = find_obstacle(gate)
             self.record(gate, Result(obstacle, failed=1) if obstacle else self.execute_or_recall(gate))
         for gate in self.plan.optional:
-            if reason := find_obstacle(gate) if self.has_time_for(gate) else "no time was left":
-                self.not_run[gate.name] = reason
+            if not self.has_time_for(gate):
+                self.not_run[gate.name] = "no time was left"
+            elif obstacle := find_obstacle(gate):
+                self.not_run[gate.name] = obstacle
             else:
                 self.record(gate, self.execute(gate))
+        if self.progress is not None:
+            PROGRESS.unlink(missing_ok=True)
 
     def summarize(self) -> int:
         """Prints the summary, and returns the number of failed tests."""
@@ -188,19 +200,15 @@ class Run:
 
 def main() -> int:
     run = Run(make_plan())
-    LOGS.mkdir(parents=True, exist_ok=True)
     for number in signal.SIGTERM, signal.SIGHUP:
         signal.signal(number, signal.default_int_handler)
     try:
         run.run_gates()
     except KeyboardInterrupt:
         run.summarize()
+        print("The run was stopped.")
         return 130
-    if run.summarize() != 0:
-        return 1
-    if run.plan.is_resumable:
-        PROGRESS.unlink(missing_ok=True)
-    return 0
+    return int(run.summarize() != 0)
 
 
 if __name__ == "__main__":

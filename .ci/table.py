@@ -1,9 +1,10 @@
 """Reads gates.toml, and asks git what has changed below each gate's paths."""
 
 import functools
-import hashlib
 import math
+import os
 import subprocess
+import tempfile
 import tomllib
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -58,13 +59,16 @@ def read_gates() -> list[Gate]:
     return gates
 
 
-def git(*arguments: str) -> str:
-    return subprocess.run(["git", *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
+def git(*arguments: str, **variables: str) -> str:
+    done = subprocess.run(["git", *arguments], capture_output=True, env={**os.environ, **variables})
+    if done.returncode != 0:
+        raise SystemExit(f"{os.fsdecode(done.stderr)}.ci/run needs a git clone, unless you name the gates.")
+    return os.fsdecode(done.stdout)
 
 
 def find_commit(name: str) -> str | None:
     command = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}"]
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout.strip() or None
+    return subprocess.run(command, capture_output=True, text=True).stdout.strip() or None
 
 
 def find_last_release() -> str | None:
@@ -93,29 +97,22 @@ def find_last_change(pathspecs: Pathspecs) -> float:
     return int(git("log", "-1", "--format=%ct", "--", *pathspecs) or 0)
 
 
-def latest_first(gates: Iterable[Gate]) -> list[Gate]:
-    """Sorts by the last change of a gate's paths.
+def latest_first(gates: Iterable[Gate], *, interleave: bool) -> list[Gate]:
+    """Sorts by the last change of a gate's paths, then by how many of them it touched, then as in the table.
 
-    A change of the core ties most gates. One gate of each row then comes before the second of any, so that
-    a short run covers many languages. After that the gates' other paths decide, and then the table's order.
+    A change of the core ties most gates. With `interleave`, the first gate of every row then comes before the
+    second of any, so that a short run reaches many languages.
     """
-    def rank(gate: Gate) -> tuple[float, int, list[float]]:
-        last, *others = sorted(-find_last_change(entry) for entry in gate.paths)
-        return last, gate.position, [*others, 0]
+    def rank(gate: Gate) -> tuple[float, int, int]:
+        times = [find_last_change(entry) for entry in gate.paths]
+        last = max(times, default=0)
+        return -last, -times.count(last), gate.position if interleave else 0
 
     return sorted(gates, key=rank)
 
 
-def list_files(pathspecs: Pathspecs) -> list[str]:
-    """Includes new files."""
-    names = git("ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *pathspecs)
-    return sorted(names.split("\0")[:-1])
-
-
-def fingerprint(gate: Gate) -> str:
-    """Hashes the command and the files below the gate's paths, or all files if it has no paths."""
-    digest = hashlib.sha256(gate.command.encode())
-    for path in map(Path, list_files(gate.pathspecs)):
-        if path.is_file():
-            digest.update(bytes(path) + b"\0" + hashlib.sha256(path.read_bytes()).digest())
-    return digest.hexdigest()
+def identify_files() -> str:
+    """Returns the id that git would give the working tree, with its uncommitted changes and new files."""
+    with tempfile.TemporaryDirectory() as folder:
+        git("add", "--all", GIT_INDEX_FILE=f"{folder}/index")
+        return git("write-tree", GIT_INDEX_FILE=f"{folder}/index").strip()

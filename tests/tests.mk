@@ -86,9 +86,11 @@ matching = $(call program,$(if $(T),$(sort $(foreach w,$(T),$(or $(call matches,
 
 # The slowest programs start first, so that none of them is left running alone at the end.
 SLOWEST := $(patsubst %,$(B)/tests/unit/test_%,sim parallel_commit rpc) \
-           $(patsubst %,$(B)/tests/e2e/test_%,drivers crash group procedures connection_limit disk soak standby lineage right_server corrupted_messages \
-             partition large restore agents catch_up deadlock parallel_commit admin point_in_time reordered_messages) \
-           $(patsubst %,$(B)/tests/unit/test_%,fuzz_corpus transport commit coordinator_client txadmin_request)
+           $(patsubst %,$(B)/tests/e2e/test_%,group lineage crash procedures standby restore deadlock disk reordered_messages \
+             corrupted_messages connection_limit unauthenticated_load redis_admin dev large haproxy point_in_time self_ending soak \
+             admin form agents mariadb_agent_binlog open_branches host_names misused_keys redis_crashes redis_order tls partition \
+             redis_server redis_sentinel http) \
+           $(patsubst %,$(B)/tests/unit/test_%,fuzz_corpus transport commit coordinator_client txadmin_request agent_parallel_commit)
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 # PART=2/3 keeps the second of every three programs.
 in_part = $(if $(PART),$(shell printf '%s\n' $(1) | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(1))

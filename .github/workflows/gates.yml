@@ -14,7 +14,7 @@ jobs:
       gates: ${{ steps.list.outputs.gates }}
     steps:
       - uses: actions/checkout@v4
-      # The cluster needs cgroup v1, which GitHub's machines lack.
+      # Leave out the cluster, because it needs cgroup v1, which GitHub's machines lack.
       - id: list
         run: echo "gates=$(.ci/run --all --list | grep -v ^kubernetes | jq -cRn '[inputs]')" >>"$GITHUB_OUTPUT"
 

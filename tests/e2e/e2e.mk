@@ -34,13 +34,16 @@ MYSQL_TESTS += soak right_server calls commit_order outage_cause:test_s*ver*
 MYSQL_PYTEST_ARGS := -m 'not debian_only' \
   -k '(mysql or maria or bank_m or django_requests or django_join) and not (test_scenario and not mysqlclient or without_an_answer)'
 MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
-build-mysql: deps python-newest
+# PARTS=c or PARTS=python runs only that half.
+mysql_part = $(if $(filter $(1),$(or $(PARTS),$(1))),$(2))
+build-mysql: deps $(call mysql_part,python,python-newest)
+	$(if $(filter-out c python,$(PARTS)),$(error PARTS takes: c python))
 	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python build/test/tests/soak/soak $(MYSQL_PROGRAMS)
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python $(call mysql_part,c,build/test/tests/soak/soak $(MYSQL_PROGRAMS))
 test-mysql: build-mysql
 	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) \
-	  $(abspath $(NEWEST))/bin/python "$(MYSQL_PYTEST_ARGS)" \
-	  $(MYSQL_TESTS:%='build/test/tests/e2e/test_%')
+	  $(abspath $(NEWEST))/bin/python "$(call mysql_part,python,$(MYSQL_PYTEST_ARGS))" \
+	  $(call mysql_part,c,$(MYSQL_TESTS:%='build/test/tests/e2e/test_%'))
 
 # Valkey
 
@@ -255,7 +258,11 @@ test-quickstart: deps ; @tests/e2e/quickstart/run $(LANGUAGES)
 
 # The Debian packages: see packages/README.md
 
-test-deb: deb
+# It builds them again only if the commit or a file has changed, so that several runs with STEPS share one build.
+test-deb: deps
+	@state=$$(git rev-parse HEAD && git diff HEAD | cksum && git ls-files -oz --exclude-standard | xargs -0r cksum) && \
+	  if [ "$$state" != "$$(cat build/deb/source/built-from 2>/dev/null)" ]; then \
+	    $(MAKE) --no-print-directory deb && echo "$$state" >build/deb/source/built-from; fi
 	@tests/tools/install-deps test-deb
 	@tests/e2e/packages/run $(STEPS)
 

@@ -172,7 +172,7 @@ int main(int argc, char **argv)
 {
     bool has_passed = true;
 
-    umask(022); /* the product refuses a keys file that the group may write */
+    umask(022); /* ignore the user's, because the product refuses a keys file that the group may write */
     cmocka_set_test_filter(getenv("ASSENT_TEST"));
     if (hooks.start != NULL)
         hooks.start(argc, argv);

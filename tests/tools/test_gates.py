@@ -88,7 +88,10 @@ def test_a_change_of_the_core_reaches_every_row_before_the_second_gate_of_one(re
                    b={"paths": ["@core", "b"]}, c={})
     repo.commit("b")
     repo.commit("core")
-    assert repo.run("--list") == ["b", "a", "x1", "x2", "c"]
+    assert repo.run("--list") == ["x1", "a", "b", "x2", "c"]
+    assert repo.run("--list", "--changed", "HEAD^") == ["x1", "x2", "a", "b"]
+    repo.commit("core", "b")
+    assert repo.run("--list")[0] == "b"
 
 
 def test_a_linter_is_required_once_its_files_have_changed_since_the_release(repo):
@@ -165,20 +168,39 @@ def test_changed_runs_the_gates_of_recent_and_uncommitted_work(repo):
     assert repo.ran == ["new"]
 
 
-def test_a_whole_run_goes_on_after_a_stop(repo):
-    repo.set_gates(a={}, b={}, c={"run": "[ -e build/began ] || { touch build/began; sleep 999; }"})
+def stop_a_whole_run(repo, **gates):
+    repo.set_gates(**gates, c={"run": "[ -e build/began ] || { touch build/began; sleep 999; }"}, d={})
     process = repo.start("--all")
     while not (repo.path / "build/began").exists():
         assert process.poll() is None
         time.sleep(0.01)
     process.send_signal(signal.SIGTERM)
-    assert "not run (the run was stopped): c" in process.communicate()[0] and process.returncode != 0
+    assert "not run (the run was stopped): c d" in process.communicate()[0] and process.returncode != 0
 
-    repo.write("b", "mended meanwhile")
-    assert repo.run("--all")[-1] == "3 passed, 0 failed"
-    assert repo.ran == ["b"]
+
+def test_a_whole_run_goes_on_after_a_stop_and_repeats_no_failure(repo):
+    stop_a_whole_run(repo, a={}, b={"run": "echo b >>build/ran; false"})
+    assert repo.run("--all", status=1)[-1] == "3 passed, 1 failed"
+    assert repo.ran == ["d"]
+    repo.run("--all", status=1)
+    assert repo.ran == ["a", "b", "d"]
+
+
+@pytest.mark.parametrize("file", ["core", "build/ci/all.json"])
+def test_a_whole_run_starts_anew_after_a_change_or_damage(repo, file):
+    stop_a_whole_run(repo, a={})
+    repo.write(file, "")
     repo.run("--all")
-    assert repo.ran == ["a", "b"]
+    assert repo.ran == ["a", "d"]
+
+
+def test_only_named_gates_run_a_selection_of_their_tests(repo, monkeypatch):
+    monkeypatch.setenv("ASSENT_TEST", "one")
+    repo.set_gates(a={"run": "echo ${ASSENT_TEST:-all} >build/ran"})
+    repo.run("--all")
+    assert repo.ran == ["all"]
+    repo.run("a")
+    assert repo.ran == ["one"]
 
 
 def test_an_unknown_name_is_refused_with_the_known_ones(repo):
@@ -213,15 +235,19 @@ def gates(monkeypatch):
     return table.read_gates()
 
 
+def list_files(pathspecs):
+    return set(table.git("ls-files", "-co", "--exclude-standard", "--", *pathspecs).splitlines())
+
+
 def test_every_path_names_a_file(gates):
     pathspecs = {spec for gate in gates for spec in gate.pathspecs}
-    assert [spec for spec in pathspecs if not table.list_files([spec])] == []
+    assert [spec for spec in pathspecs if not list_files([spec])] == []
 
 
 def test_every_file_of_the_product_and_its_suites_has_a_gate_that_runs_it(gates):
     running = {spec for gate in gates if not gate.name.startswith("lint") for spec in gate.pathspecs}
-    files = table.list_files(["coordinator", "participant", "libtx", "sql", "tests/e2e"])
-    assert set(files) - set(table.list_files(running)) == set()
+    files = list_files(["coordinator", "participant", "libtx", "sql", "examples", "tests/e2e"])
+    assert files - list_files(running) == set()
 
 
 def list_parts(gates, target):

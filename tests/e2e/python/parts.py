@@ -16,7 +16,7 @@ PARTS = {
                    "test_workers.py"],
     "tests": ["*"],
 }
-# asgiref and gRPC keep threads for good, and psycopg2 commits differently in a process with several.
+# Run these last, because they leave threads, and psycopg2 commits differently in a process with several.
 LEAVING_THREADS = "test_asgi.py", "test_django_join.py", "test_grpc.py", "test_traces.py"
 
 
