@@ -177,20 +177,18 @@ static tx_participant *participant_new(void)
     return p;
 }
 
-/* Whether three file descriptors are free. A process's first libuv loop needs one for epoll and two for a
- * signal pipe, and libuv aborts if it cannot open the pipe. */
+/* Whether enough file descriptors are free. A process's first libuv loop opens one for epoll, up to two for
+ * io_uring (since libuv 1.45), and then a signal pipe. libuv aborts if it cannot open the pipe. */
 static bool participant_may_open_loop(void)
 {
-    int epoll = epoll_create1(EPOLL_CLOEXEC), fds[2];
-    bool may = epoll >= 0 && pipe2(fds, O_CLOEXEC) == 0;
+    enum { NEEDED = 5 };
+    int fds[NEEDED], n = 0;
 
-    if (may) {
-        close(fds[0]);
-        close(fds[1]);
-    }
-    if (epoll >= 0)
-        close(epoll);
-    return may;
+    while (n < NEEDED && (fds[n] = epoll_create1(EPOLL_CLOEXEC)) >= 0)
+        n++;
+    for (int i = 0; i < n; i++)
+        close(fds[i]);
+    return n == NEEDED;
 }
 
 static int participant_open_loop(tx_participant *p, struct tx_error *e)
