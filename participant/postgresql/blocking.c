@@ -35,9 +35,9 @@ bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const c
     struct pg_settings s;
 
     if (rm_pg_settings_load(&s, settings, &b->login_error) == TX_OK)
-        b->pg = PQconnectStartParams(
+        b->pg = rm_pg_connect_start(
             (const char *const[]){"dbname", "fallback_application_name", "client_encoding", "password", NULL},
-            (const char *const[]){s.conninfo, name, "UTF8", s.password, NULL}, 1);
+            (const char *const[]){s.conninfo, name, "UTF8", s.password, NULL}, &b->login_error);
     rm_pg_settings_release(&s);
     while (status != PGRES_POLLING_OK) {
         if (b->pg == NULL || status == PGRES_POLLING_FAILED || PQstatus(b->pg) == CONNECTION_BAD ||

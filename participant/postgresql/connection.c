@@ -1,6 +1,7 @@
 /* connection: one PostgreSQL connection on the loop. It opens the connection, sends requests, reads their
  * results, and cleans the session for the next operation; see driver.h. */
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -502,9 +503,23 @@ static void session_step(uv_poll_t *handle, int status, int events)
         rm_conn_lost(&c->base, "cannot watch its socket");
 }
 
+PGconn *rm_pg_connect_start(const char *const *keys, const char *const *values, struct tx_error *e)
+{
+    PGconn *pg = PQconnectStartParams(keys, values, 1);
+    int number = errno;
+
+    /* Take the cause from errno, because libpq 17 leaves no message if socket() fails. */
+    if (pg == NULL || PQstatus(pg) != CONNECTION_BAD || *PQerrorMessage(pg) != '\0')
+        return pg;
+    PQfinish(pg);
+    err_set(e, TX_EIO, "could not create socket: %s", strerror(number));
+    return NULL;
+}
+
 /* Starts to connect. The operator's settings override the keys before "dbname", but not those after it. `hosts`
  * and `addresses` come from a DNS look-up; if they are NULL, the settings say where to connect. */
-static PGconn *session_dial(const struct pg_settings *s, const char *hosts, const char *addresses)
+static PGconn *session_dial(const struct pg_settings *s, const char *hosts, const char *addresses,
+                            struct tx_error *e)
 {
     const char *keys[] = {"fallback_application_name",
                           "keepalives_idle",
@@ -520,7 +535,7 @@ static PGconn *session_dial(const struct pg_settings *s, const char *hosts, cons
     const char *values[] = {"txagentd", "10",        "5",   "3",       "30000", s->conninfo,
                             "UTF8",     s->password, hosts, addresses, NULL};
 
-    return PQconnectStartParams(keys, values, 1);
+    return rm_pg_connect_start(keys, values, e);
 }
 
 static void session_connect_to(struct pg_conn *c, const char *hosts, const char *addresses)
@@ -528,7 +543,7 @@ static void session_connect_to(struct pg_conn *c, const char *hosts, const char 
     struct pg_settings s;
 
     if (rm_pg_settings_load(&s, c->rm->settings, &c->login_error) == TX_OK)
-        c->pg = session_dial(&s, hosts, addresses);
+        c->pg = session_dial(&s, hosts, addresses, &c->login_error);
     rm_pg_settings_release(&s);
     if (c->pg != NULL)
         PQsetNoticeReceiver(c->pg, rm_pg_standby_notice, c);

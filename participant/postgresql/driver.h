@@ -167,7 +167,7 @@ struct pg_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     PGconn *pg;
-    struct tx_error login_error; /* why `pg` is NULL, if the password file is at fault */
+    struct tx_error login_error; /* why `pg` is NULL, unless memory ran out */
     struct pg_operation *op;     /* gets the results of the request in flight: the pool's operation, or `own` */
     struct pg_operation own;     /* the operation that opens or cleans the connection */
     bool in_flight;
@@ -201,6 +201,9 @@ bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_operation *op);
 void rm_pg_conn_start(struct rm_conn *conn);
 void rm_pg_conn_probe(struct rm_conn *conn);
 
+/* Like PQconnectStartParams(), with "dbname" expanded. If libpq fails without a message, this sets `e` and
+ * returns NULL. Any thread may call it. */
+PGconn *rm_pg_connect_start(const char *const *keys, const char *const *values, struct tx_error *e);
 /* Makes a new connection available to operations, after its session has been checked. */
 void rm_pg_conn_ready(struct pg_conn *c);
 
