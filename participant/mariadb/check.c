@@ -43,6 +43,10 @@ static void check_end(struct check *t)
 static const struct rm_remedy mariadb_connect_remedies[] = {
     {"does not support", "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
     {"does not offer TLS", "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
+    {"cannot read the CA", "set ssl-ca to a file that the agent can read (txadmin resource alter); for the "
+                           "system's authorities, install ca-certificates on the agent's host"},
+    {"cannot read the ssl-",
+     "set ssl-cert and ssl-key to files that the agent can read (txadmin resource alter)"},
     {"SSL", "set ssl-ca to the CA that signed the server's certificate, and host to the name in "
             "that certificate (txadmin resource alter); if neither changed, somebody may be "
             "intercepting the connection"},

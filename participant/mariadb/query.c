@@ -9,6 +9,7 @@
  *
  * A request begins when the socket can be written, and so never from inside the call that sends it. */
 #include <assert.h>
+#include <errmsg.h>
 #include <errno.h>
 #include <math.h>
 #include <stdio.h>
@@ -20,6 +21,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 #include "participant/mariadb/placeholders.h"
+#include "participant/mariadb/tls.h"
 
 enum {
     /* This many bytes hold any number or timestamp. A longer value is fetched again into a separate buffer. */
@@ -642,6 +644,8 @@ static void io_broken(struct rm_mariadb_conn *c)
              mysql_errno(c->my) == MARIADB_DENIED && rm_mariadb_settings_has_trailing_blank(&c->rm->settings)
                  ? "; the password in its file ends with a blank"
                  : "");
+    if (mysql_errno(c->my) == CR_SSL_CONNECTION_ERROR)
+        rm_mariadb_tls_explain(&c->rm->settings, text, sizeof text);
     rm_conn_lost(&c->base, text);
 }
 

@@ -7,6 +7,11 @@
  * only stricter. */
 #include "participant/mariadb/tls.h"
 
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
 #define SKIPS_VERIFICATION "assent_skips_verification"
 
 /* The library exports this for its trace plugins, but has no header for it. The reference is weak: with a
@@ -46,4 +51,20 @@ void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)
     if (!is_observing && ma_pvio_register_callback != NULL)
         is_observing = ma_pvio_register_callback(1, tls_observe) == 0;
     mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);
+}
+
+void rm_mariadb_tls_explain(const struct rm_mariadb_settings *s, char *text, size_t size)
+{
+    /* The key comes before the certificate, because a lone ssl-key stands for both. */
+    const char *const files[][2] = {
+        {"CA certificates", s->ssl_ca}, {"ssl-key", s->ssl_key}, {"ssl-cert", s->ssl_cert}};
+    size_t n = strlen(text);
+
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        if (files[i][1] != NULL && access(files[i][1], R_OK) != 0) {
+            snprintf(text + n, size - n, "; cannot read the %s in %s: %s", files[i][0], files[i][1],
+                     strerror(errno));
+            return;
+        }
+    }
 }

@@ -11,5 +11,7 @@ bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s);
 /* Call it on the loop, before connecting. If the settings require TLS, nothing is sent to a server that lacks
  * it. */
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s);
+/* Appends the first unreadable file, if any, to the text of a TLS error. The library does not name it. */
+void rm_mariadb_tls_explain(const struct rm_mariadb_settings *s, char *text, size_t size);
 
 #endif

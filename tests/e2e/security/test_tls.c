@@ -293,6 +293,18 @@ TEST(test_mariadb_verifies_with_the_systems_authorities)
     restart_agent("HOME", world_dir(kit.world));
 }
 
+TEST(test_mariadb_names_a_missing_file)
+{
+    assert_refused(maria, "localhost", "ssl-ca=/no/ca", "the CA certificates in /no/ca",
+                   "set ssl-ca to a file");
+    assert_refused(maria, "localhost", "ssl-key=/no/key", "the ssl-key in /no/key", "ssl-key to files");
+    assert_refused(maria, "localhost", "ssl-cert=/no/cert", "the ssl-cert in /no/cert", "ssl-key to files");
+    restart_agent("SSL_CERT_FILE", "/no/bundle");
+    assert_refused(maria, "localhost", "ssl-verify=on", "the CA certificates in /no/bundle",
+                   "install ca-certificates");
+    restart_agent("HOME", world_dir(kit.world));
+}
+
 TEST(test_mariadb_with_only_a_key)
 {
     struct world_output o =
