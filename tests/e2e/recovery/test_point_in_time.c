@@ -495,7 +495,10 @@ static void update_beside_a_prepared_branch(void)
     world_sql(kit.bank[1], "CREATE TABLE keyless (n int); INSERT INTO keyless VALUES (1), (2)");
     execute(my, WORLD_ARGS("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "XA START 'x'",
                            "UPDATE keyless SET n = 20 WHERE n = 2", "XA END 'x'", "XA PREPARE 'x'"));
+    /* Switch snapshot isolation off, or the scan waits for the locked row. MariaDB 11.8 has it on by default.
+     */
     world_sql(kit.bank[1],
+              "SET innodb_snapshot_isolation = OFF;"
               "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; UPDATE keyless SET n = 10 WHERE n = 1");
     execute(my, WORLD_ARGS("XA COMMIT 'x'"));
     mysql_close(my);
