@@ -228,6 +228,8 @@ static long long prepared(struct world_server *s)
 struct world_output world_server_script(struct world_server *s, const char *user, const char *script,
                                         const char *variables)
 {
+    /* Switch verification off, or the client of MariaDB 11.4 and later warns of a login without a password. */
+    const char *option = s->engine == &world_mariadb ? "--skip-ssl-verify-server-cert" : "";
     char program[WORLD_PATH_SIZE], path[WORLD_PATH_SIZE + 64], port[32];
 
     world_server_program(s, "mysql", program);
@@ -236,8 +238,8 @@ struct world_output world_server_script(struct world_server *s, const char *user
     return world_run(
         s->world,
         WORLD_ARGS("/bin/sh", "-c",
-                   "exec \"$0\" --no-defaults -h 127.0.0.1 -P $1 -u \"$2\" --init-command=\"$3\" <\"$4\"",
-                   program, port, user, variables, path));
+                   "exec \"$0\" --no-defaults $5 -h 127.0.0.1 -P $1 -u \"$2\" --init-command=\"$3\" <\"$4\"",
+                   program, port, user, variables, path, option));
 }
 
 /* Sets the server up as a user would: the application's account and database by hand, the agent's by our
