@@ -106,7 +106,7 @@ def latest_first(gates: Iterable[Gate], *, interleave: bool) -> list[Gate]:
     def rank(gate: Gate) -> tuple[float, int, int]:
         times = [find_last_change(entry) for entry in gate.paths]
         last = max(times, default=0)
-        return -last, -times.count(last), gate.position if interleave else 0
+        return -last, gate.position if interleave else 0, -times.count(last)
 
     return sorted(gates, key=rank)
 
