@@ -106,6 +106,7 @@ static inline void shake_as_far_as_auth(struct both *b, struct handshake *h)
     struct secure_result r;
     struct message m;
 
+    *h = (struct handshake){0};
     h->hello.len = secure_initiator_hello(&b->initiator, h->hello.bytes);
     copy_of(&m, &h->hello);
     assert_int_equal(to_server(b, &m, &r), SECURE_ANSWER);
