@@ -91,7 +91,7 @@ def run_command(command: str, log: IO[str], limit_seconds: float, environment: d
     """Returns the exit status, or None if the limit has passed."""
     # Adopt orphans, because database servers and `timeout` leave their process group and session.
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-    folder = tempfile.mkdtemp(prefix="gate-")
+    folder = tempfile.mkdtemp(prefix="ci")  # keep it short, because the path of a socket has 107 bytes at most
     os.chmod(folder, 0o711)  # the database servers' user must be able to enter it
     try:
         child = subprocess.Popen(["bash", "-c", command], stdin=subprocess.DEVNULL, stdout=log, stderr=log,

@@ -75,6 +75,17 @@ static void teardown(struct fixture *fx)
     kit_release(&fx->kit);
 }
 
+/* Accepts a path that the end of a full message has cut off, because TMPDIR may be long. */
+static void assert_ends_with_directory(const char *message, const char *dir)
+{
+    const char *named = strrchr(message, '(');
+    struct tx_error expected;
+
+    assert_non_null(named);
+    err_set(&expected, TX_ECORRUPT, "%.*s(%s)", (int)(named - message), message, dir);
+    assert_string_equal(message, expected.msg);
+}
+
 /* Opens the image. Returns the last recovered index, or -1 if the log is refused as damaged. */
 static int64_t try_open(struct fixture *fx)
 {
@@ -86,7 +97,7 @@ static int64_t try_open(struct fixture *fx)
     if (rc != 0) {
         assert_int_equal(rc, TX_ECORRUPT);
         assert_non_null(strstr(k->error.msg, "restore a txadmin backup"));
-        assert_non_null(strstr(k->error.msg, k->dir));
+        assert_ends_with_directory(k->error.msg, k->dir);
         return -1;
     }
     assert_int_equal(k->state.snapshot.index, 50);
