@@ -97,9 +97,12 @@ def small_machine(tmp_path_factory):
 def checkout(tmp_path_factory):
     """A repository with the current files, including uncommitted changes."""
     path = tmp_path_factory.mktemp("checkout") / "assent source"
-    shutil.copytree(ROOT, path, symlinks=True,
-                    ignore=shutil.ignore_patterns(".git", "build", "node_modules", "*venv", "__pycache__",
-                                                  "*.egg-info"))
+    names = run("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--exclude=*venv",
+                "--exclude=__pycache__", "--exclude=*.egg-info", cwd=ROOT)
+    for name in names.split("\0")[:-1]:
+        if os.path.lexists(ROOT / name):
+            (path / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(ROOT / name, path / name, follow_symlinks=False)
     commit_all(path)
     return path
 
