@@ -24,7 +24,7 @@ CHANGED_MINUTES = 12  # --changed starts a gate if its usual time, half of its l
 RECENT_HOURS = 3
 PROGRESS = LOGS / "all.json"
 # These would make a gate run only some of its tests.
-SELECTORS = "ASSENT_TEST", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES", "TARGET", "MS"
+SELECTORS = "ASSENT_TEST", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES", "TARGET"
 
 
 @dataclass

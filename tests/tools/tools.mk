@@ -50,7 +50,7 @@ run-mallocs: export ASSENT_SEED := $(or $(SEED),0)
 run-mallocs: export ASSENT_TEST_SECONDS := 7200
 run-mallocs:
 	@echo "memory runs out: MS=$(MS) SEED=$$ASSENT_SEED"
-	@tests/tools/run-tests $(B)/log-mallocs $(call in_part,$(MALLOCS))
+	@tests/tools/run-tests $(B)/log-mallocs $(MALLOCS)
 
 # Runs the parsers of external input, both daemons and their clients under valgrind. It detects reads of
 # uninitialized memory, which the sanitizers miss.
