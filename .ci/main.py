@@ -95,6 +95,7 @@ def make_plan() -> Plan:
     else:
         plan = plan_default(gates)
     if arguments.list:
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # end quietly in front of `head`
         print(*(g.name for g in plan.required + plan.optional), sep="\n")
         parser.exit()
     if not arguments.names:
