@@ -23,7 +23,7 @@ DEADLINE_MINUTES = 48  # the rest of the 50 is for installing Python and for end
 CHANGED_MINUTES = 12  # --changed starts a gate if its usual time, half of its limit, ends by then
 RECENT_HOURS = 3
 PROGRESS = LOGS / "all.json"
-# These would make a gate run only some of its tests.
+# Remove these from the environment unless gates are named, because they select only some of the tests.
 SELECTORS = "ASSENT_TEST", "PARTS", "PART", "ARGS", "PYTEST_ARGS", "STEPS", "LANGUAGES", "TARGET"
 
 
