@@ -298,8 +298,9 @@ TEST(disk_is_bounded)
     for (int i = 0; i < 300; i++) {
         commit(&m, 40);
         /* Another thread writes the snapshot, and the log shrinks only after that. Wait for it. */
-        while (m.r->snapshotting)
+        while (m.r->snapshotting && m.fatal == 0)
             uv_run(&m.loop, UV_RUN_ONCE);
+        assert_int_equal(m.fatal, 0);
         replog_get_status(m.r, &s);
         /* The log stays within two snapshot intervals plus the spares, though the test writes 40 intervals. */
         assert_true(s.log_bytes <= 2 * SNAPSHOT + 6 * SEGMENT);
