@@ -9,6 +9,7 @@
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/dev.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 
 static volatile sig_atomic_t is_stopping;
 
@@ -45,14 +46,20 @@ static int choose_address(char out[DEV_ADDRESS_SIZE], const char *given, const c
     return TX_OK;
 }
 
-static int read_plan(struct dev *d, const struct arguments *a, struct tx_error *e)
+static void make_secret(char out[DEV_SECRET_SIZE])
 {
     uint8_t secret[DEV_SECRET_SIZE / 2];
 
+    randombytes_buf(secret, sizeof secret);
+    sodium_bin2hex(out, DEV_SECRET_SIZE, secret, sizeof secret);
+}
+
+static int read_plan(struct dev *d, const struct arguments *a, struct tx_error *e)
+{
     if (sodium_init() < 0)
         return err_set(e, TX_EIO, "libsodium cannot be used on this machine");
-    randombytes_buf(secret, sizeof secret);
-    sodium_bin2hex(d->secret, sizeof d->secret, secret, sizeof secret);
+    make_secret(d->secret);
+    make_secret(d->token);
     d->options =
         (struct setup_options){.directory = d->directory, .listen = d->listen, .agent_listen = d->agent_listen};
     d->setup = (struct setup){.options = &d->options,
@@ -64,7 +71,6 @@ static int read_plan(struct dev *d, const struct arguments *a, struct tx_error *
         choose_address(d->agent_listen, a->setup.agent_listen, "tcp://", e) != TX_OK ||
         choose_address(d->http_listen, a->http_listen, "", e) != TX_OK)
         return e->code;
-    d->has_token = strncmp(d->http_listen, "127.", strlen("127.")) != 0;
     return TX_OK;
 }
 
@@ -73,15 +79,14 @@ static int configure_for_development(const struct dev *d, struct tx_error *e)
     char token[PATH_MAX];
     const struct setup_setting settings[] = {
         {"txcoordd.conf", "http_listen", d->http_listen},
-        {"txcoordd.conf", "http_token_file", d->has_token ? setup_path(&d->setup, "http.token", token) : NULL},
+        {"txcoordd.conf", "http_token_file", setup_path(&d->setup, "http.token", token)},
         {"txcoordd.conf", "log_level", "debug"},
         {"txcoordd.conf", "snapshot_clients", "*"},
         {"txagentd.conf", "scan_interval", "1s"},
     };
 
     if (setup_configure_daemons(&d->setup, e) != TX_OK ||
-        (d->has_token &&
-         setup_write_file(&d->setup, "http.token", d->secret, 0600, SETUP_SAME_OWNER, e) != TX_OK))
+        setup_write_file(&d->setup, "http.token", d->token, 0600, SETUP_SAME_OWNER, e) != TX_OK)
         return e->code;
     return setup_write_settings(&d->setup, settings, sizeof settings / sizeof *settings, e);
 }
@@ -93,6 +98,34 @@ static enum exit_status start_node(struct dev *d, const struct arguments *a)
     if (configure_for_development(d, &e) != TX_OK)
         return setup_failed(a, &e);
     return setup_start_node(&d->setup, a, &d->access);
+}
+
+/* Gives the user's participants a key of their own. The application's is revoked at the stop, when they may
+ * still have branches to finish. */
+static enum exit_status add_participant_key(const struct dev *d, const struct arguments *a)
+{
+    char path[PATH_MAX], key[KEY_TEXT_SIZE];
+    cJSON *question, *answer;
+    struct identity identity;
+    enum exit_status status;
+    struct tx_error e;
+    int rc;
+
+    identity_generate(&identity);
+    key_format(identity.public_key, key);
+    rc = identity_write(&identity, setup_path(&d->setup, DEV_PARTICIPANT_KEY, path), &e);
+    identity_wipe(&identity);
+    if (rc != TX_OK)
+        return setup_failed(a, &e);
+    question = request_question("key_add");
+    cJSON_AddStringToObject(question, "name", "participant");
+    cJSON_AddStringToObject(question, "roles", "agent");
+    cJSON_AddStringToObject(question, "key", key);
+    cJSON_AddStringToObject(question, "resources", "*");
+    status = request_ask(&d->access.arguments, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
 }
 
 /* The daemons' state is either on disk or no longer needed, so they get no time to stop. */
@@ -179,6 +212,8 @@ static enum exit_status start_and_serve(struct dev *d, const struct arguments *a
     status = start_node(d, a);
     if (status == EXIT_DONE)
         status = dev_check_databases(&d->access.arguments);
+    if (status == EXIT_DONE)
+        status = add_participant_key(d, a);
     if (status != EXIT_DONE || is_stopping)
         return status;
     if (dev_write_environment(d, &e) != TX_OK ||

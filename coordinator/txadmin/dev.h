@@ -12,6 +12,7 @@ enum { DEV_POLL_MS = 100, DEV_SCRATCH_SERVERS = 2, DEV_ADDRESS_SIZE = 64, DEV_SE
 /* Files in the node's directory */
 #define DEV_ENVIRONMENT "env" /* what --env prints */
 #define DEV_IN_USE "in-use"   /* exists while the user's databases may have prepared branches */
+#define DEV_PARTICIPANT_KEY "participant.key"
 
 /* What a run may leave in the user's databases. */
 enum dev_remainder {
@@ -40,8 +41,9 @@ struct dev {
     char directory[SETUP_DIRECTORY_LIMIT + 1];
     int lock_file;
     char listen[DEV_ADDRESS_SIZE], agent_listen[DEV_ADDRESS_SIZE], http_listen[DEV_ADDRESS_SIZE];
-    char secret[DEV_SECRET_SIZE]; /* the scratch servers' password, and the status page's if it needs one */
-    bool is_scratch, has_token;
+    char secret[DEV_SECRET_SIZE]; /* the scratch servers' password */
+    char token[DEV_SECRET_SIZE];  /* the status page's password */
+    bool is_scratch;
     enum dev_remainder remainder;
     struct dev_server servers[DEV_SCRATCH_SERVERS];
     struct dev_log logs[2];

@@ -5,6 +5,7 @@
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/clock.h"
 
 /* Without an answer it returns true. */
@@ -48,6 +49,25 @@ static bool revoke_application_key(const struct dev *d)
     return true;
 }
 
+static bool is_participant(const struct arguments *node, const char *name)
+{
+    cJSON *question = request_question("resources"), *answer;
+    enum exit_status status = list_fetch(node, question, "resources", &answer);
+    const cJSON *r;
+    bool is = false;
+
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return false;
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
+    {
+        if (strcmp(json_text(r, "resource"), name) == 0)
+            is = kind_get(json_text(r, "kind"))->is_embedded;
+    }
+    cJSON_Delete(answer);
+    return is;
+}
+
 /* Has the agent scan every database anew. Unless the result is DEV_NOTHING_LEFT, complaint() says why. */
 static enum dev_remainder find_remainder(const struct arguments *node)
 {
@@ -59,7 +79,9 @@ static enum dev_remainder find_remainder(const struct arguments *node)
         return DEV_UNFINISHED;
     cJSON_ArrayForEach(item, json_member(answer, "resources"))
     {
-        if (*json_text(item, "unanswered") == '\0')
+        /* Skip a participant that the user has stopped. If it has not finished a commit, the list below says
+         * so. */
+        if (*json_text(item, "unanswered") == '\0' || is_participant(node, json_text(item, "resource")))
             continue;
         complain_quietly("cannot check %s: %s", json_text(item, "resource"), json_text(item, "unanswered"));
         remainder = DEV_UNCHECKED;

@@ -18,6 +18,7 @@ int dev_write_environment(const struct dev *d, struct tx_error *e)
     output_put_shell_line(f, "export ASSENT_COORDINATORS=", d->access.address, "");
     output_put_shell_line(f, "export ASSENT_IDENTITY=", setup_path(&d->setup, "app.key", path), "");
     output_put_shell_line(f, "export ASSENT_KEYS=", d->access.keys, "");
+    output_put_shell_line(f, "export PARTICIPANT_KEY=", setup_path(&d->setup, DEV_PARTICIPANT_KEY, path), "");
     for (const struct dev_server *s = d->servers; d->is_scratch && s < d->servers + DEV_SCRATCH_SERVERS; s++) {
         fprintf(f, "export %s_URL='postgresql://app:%s@127.0.0.1:%u/bank'\n", s->variable, d->secret, s->port);
         fprintf(f, "export %s_JDBC_URL='jdbc:postgresql://127.0.0.1:%u/bank?user=app&password=%s'\n",
@@ -44,11 +45,12 @@ static void print_resources(const struct dev *d)
 
 static void print_status_page(const struct dev *d)
 {
-    if (*d->http_listen == '*')
-        printf("  Status page  http://localhost%s/", d->http_listen + 1);
-    else
-        printf("  Status page  http://%s/", d->http_listen);
-    printf(d->has_token ? " (any user, password %s)\n" : "\n", d->secret);
+    const char *scheme_end = strstr(d->http_listen, "://");
+    const char *address = scheme_end != NULL ? scheme_end + strlen("://") : d->http_listen;
+    bool is_everywhere = *address == '*';
+
+    printf("  Status page  http://dev:%s@%s%s/\n", d->token, is_everywhere ? "localhost" : "",
+           address + is_everywhere);
 }
 
 void dev_print_welcome(const struct dev *d)
@@ -69,6 +71,7 @@ void dev_print_welcome(const struct dev *d)
            "  Go      client, err := assent.NewClient(assent.Options{})\n"
            "  Java    Assent assent = Assent.open();\n"
            "  C       int rc = tx_client_open(&client, NULL, &error);\n\n"
+           "Start a participant of your own with ASSENT_IDENTITY=$PARTICIPANT_KEY.\n"
            "Transactions appear below. Ctrl-C stops %s.\n\n",
            d->is_scratch ? "everything and deletes the data" : "Assent");
 }
