@@ -38,8 +38,8 @@ extern "C" {
 
 typedef struct tx_participant tx_participant;
 
-/* Size of a branch's name in bytes, including the terminating NUL. A name is printable, has no blanks, and is
- * never used twice. */
+/* Size of a branch's name in bytes, including the terminating NUL. A name has only letters, digits and
+ * hyphens, and is never used twice. */
 #define TX_BRANCH_SIZE 100
 
 /* What a callback can return besides TX_OK and errors. */
@@ -112,11 +112,12 @@ struct tx_participant_options {
     int insecure;
 };
 
-/* Opens a participant. It connects to the coordinators once it is started or dispatched, and keeps trying.
+/* Opens a participant. It waits up to two seconds for a coordinator to check the role of its key. Without an
+ * answer, or if the key is not added yet, it succeeds, and keeps trying once it is started or dispatched.
  * Options are copied. On success the caller owns *out and frees it with tx_participant_close(). Errors:
  * TX_EINVAL (wrong options, no identity, or a missing callback), TX_EREFUSED (other users may read the key
  * file; or `insecure` with an address on another machine), TX_EIO (cannot listen, or cannot read a file),
- * TX_ENOMEM. */
+ * TX_EDENIED (the key lacks the role agent), TX_ENOMEM. */
 TX_API TX_MUST_USE int tx_participant_open(tx_participant **out, const struct tx_participant_options *options,
                                            const struct tx_participant_callbacks *callbacks,
                                            struct tx_error *error);
@@ -161,7 +162,8 @@ TX_API void tx_participant_dispatch(tx_participant *p);
  * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was used before.
  * TX_EROLLBACK: the branch is over, or the service has lost an earlier request of it in a restart; do not do
  * the work. TX_EUNREACHABLE: not ready yet, because libtx has not reached a coordinator, or list_in_doubt has
- * not succeeded. The transaction cannot commit until each of its contexts has been joined successfully. */
+ * not succeeded. TX_EDENIED: the key has turned out to lack the role agent. The transaction cannot commit until
+ * each of its contexts has been joined successfully. */
 TX_API TX_MUST_USE int tx_participant_join(tx_participant *p, const char *context, char branch[TX_BRANCH_SIZE],
                                            struct tx_error *error);
 

@@ -298,6 +298,18 @@ bool coordinator_client_is_served(const struct coordinator_client *p)
     return coordinator_client_connected(p) && !p->is_foreign && coord_now(p) >= p->refused_until_ms;
 }
 
+const char *coordinator_client_why_locked_out(const struct coordinator_client *p)
+{
+    const char *why = NULL;
+
+    for (size_t i = 0; i < p->n_conns; i++) {
+        why = channel_why(&p->conns[i]->channel);
+        if (*why == '\0')
+            return NULL;
+    }
+    return why;
+}
+
 /* Looking for the leader */
 
 /* Logs once that there is no leader, after more time than an election takes. The line gives each coordinator's
@@ -420,6 +432,11 @@ static void coord_not_leader(struct coordinator_client *p, struct coordinator_co
 static void coord_error(struct coordinator_client *p, struct coordinator_conn *conn,
                         const struct wire_error *error, uint32_t request)
 {
+    /* Blame the key's role, because an agent offers its resources only after it has learned its group. */
+    if (error->code == TX_EDENIED && p->trusted.group == 0) {
+        p->lacks_role = true;
+        snprintf(conn->said, sizeof conn->said, "this agent's key lacks the role agent");
+    }
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
         coord_leads(p, conn); /* only a leader answers WIRE_LOCATE with these errors */
     } else if (error->code == TX_ENOTLEADER) {
@@ -472,6 +489,7 @@ static void coord_take_work(struct coordinator_client *p, const struct wire_work
     p->trusted.group = p->trusted.group == 0 ? work->group : p->trusted.group;
     p->is_foreign = work->group != p->trusted.group;
     p->reception = RECEPTION_WORK;
+    p->lacks_role = false;
     if (p->is_foreign) {
         coord_avoid_leader(p, "it leads another group");
         coord_begin_search(p);

@@ -81,6 +81,7 @@ struct coordinator_client {
     uint64_t
         refused_until_ms; /* after a refused PULL, coordinator_client_is_served() is false until this time */
     bool is_foreign;      /* the newest WORK came from another group */
+    bool lacks_role;      /* a coordinator has denied the agent before it offered any resource */
     enum coordinator_reception reception;
     struct trusted_keys trusted;
     struct buf out;
@@ -101,6 +102,8 @@ bool coordinator_client_reports_availability(const struct coordinator_client *p)
 bool coordinator_client_leader_is_older(const struct coordinator_client *p, uint8_t version);
 /* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
 bool coordinator_client_is_served(const struct coordinator_client *p);
+/* Returns why the handshake fails with every coordinator, or NULL. Valid until the loop runs again. */
+const char *coordinator_client_why_locked_out(const struct coordinator_client *p);
 /* Closes all connections and handles; the handles close on the loop. Also allowed if coordinator_client_open()
  * has failed or was never called (all zeros). Call coordinator_client_release() when the loop has ended. */
 void coordinator_client_close(struct coordinator_client *p);

@@ -99,8 +99,12 @@ void agent_exec_send_rows_error(struct agent_server *s, const struct reply_to *t
  * TX_EREFUSED: it works for another one. */
 static int exec_admit(const struct agent_server *s, const struct txid *id, struct tx_error *e)
 {
-    if (s->agent->group == 0)
-        return err_set(e, TX_EUNREACHABLE, "the agent has not reached a coordinator yet");
+    if (s->agent->group == 0) {
+        const char *why = coordinator_client_why_locked_out(&s->agent->coordinator);
+
+        return err_set(e, TX_EUNREACHABLE, "the agent has not reached a coordinator yet%s%s",
+                       why != NULL ? ": " : "", why != NULL ? why : "");
+    }
     if (s->agent->group != id->group)
         return err_set(e, TX_EREFUSED, "the agent works for another coordinator group");
     return TX_OK;

@@ -18,13 +18,17 @@
 #include "libtx/libtx_participant.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/thread.h"
 #include "participant/agent/agent.h"
 #include "participant/service/service.h"
 
-enum { PARTICIPANT_SCAN_MS = 5000 };
+enum {
+    PARTICIPANT_SCAN_MS = 5000,
+    PARTICIPANT_KEY_CHECK_MS = 2000, /* tx_participant_open() waits this long for the leader's first answer */
+};
 
 struct tx_participant {
     pid_t process;         /* the process that opened the participant */
@@ -222,6 +226,33 @@ static int participant_begin(tx_participant *p, unsigned scan_interval_ms, struc
     return rc;
 }
 
+static int participant_check_role(const tx_participant *p, struct tx_error *e)
+{
+    if (!p->agent.coordinator.lacks_role)
+        return TX_OK;
+    return err_set(
+        e, TX_EDENIED,
+        "identity: this key lacks the role agent. Name another in this option or ASSENT_IDENTITY: "
+        "$PARTICIPANT_KEY with txadmin dev, or one from txadmin keygen FILE and txadmin key add NAME "
+        "agent KEY %s",
+        p->resource.name);
+}
+
+/* Waits for the leader's first answer, which shows the key's role. Only a wrong role is an error, because it is
+ * final: a coordinator may still start, and an operator may still add the key or grant the resource. */
+static int participant_check_key(tx_participant *p, struct tx_error *e)
+{
+    const struct coordinator_client *c = &p->agent.coordinator;
+    const uint64_t deadline_ms = clock_now_ms() + PARTICIPANT_KEY_CHECK_MS;
+
+    log_divert(p->log, p->log_arg);
+    while (c->reception == RECEPTION_NONE && !c->lacks_role && coordinator_client_why_locked_out(c) == NULL &&
+           clock_now_ms() < deadline_ms)
+        uv_run(&p->loop, UV_RUN_ONCE); /* the agent's ticks end each turn */
+    log_divert(NULL, NULL);
+    return participant_check_role(p, e);
+}
+
 int tx_participant_open(tx_participant **out, const struct tx_participant_options *options,
                         const struct tx_participant_callbacks *callbacks, struct tx_error *error)
 {
@@ -247,6 +278,8 @@ int tx_participant_open(tx_participant **out, const struct tx_participant_option
         return err_set(error, rc, "%s", e.msg);
     }
     rc = participant_begin(p, options->scan_interval_ms, &e);
+    if (rc == TX_OK && !p->security.insecure)
+        rc = participant_check_key(p, &e);
     if (rc != TX_OK) {
         participant_end(p);
         return err_set(error, rc, "%s", e.msg);
@@ -407,7 +440,9 @@ int tx_participant_join(tx_participant *p, const char *context, char branch[TX_B
     participant_lock(p);
     uv_update_time(&p->loop);
     rc = p->stopping ? err_set(&e, TX_EROLLBACK, "this service is being stopped")
-                     : agent_exec_join(&p->agent.server, &x, &e);
+                     : participant_check_role(p, &e);
+    if (rc == TX_OK)
+        rc = agent_exec_join(&p->agent.server, &x, &e);
     participant_unlock(p);
     participant_wake(p);
     if (rc != TX_OK)

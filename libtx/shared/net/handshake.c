@@ -284,9 +284,9 @@ static const char *why_refused(const struct secure_initiator *c, const uint8_t s
     if (group != 0 && own != 0 && group != own)
         return "it now belongs to another group. If it has lost its data directory, stop it and bring the "
                "directory back, or restore a backup";
-    if (secret[0] == READY_REFUSED_YOUNG)
+    if (secret[0] == READY_REFUSED_YOUNG && own == 0)
         return "it does not know this program's key; an operator can add it: txadmin key add. Its "
-               "group is new; if that is unexpected, it has lost its data directory";
+               "group is new, so if this key has worked before, check its data_dir first";
     return "it does not know this program's key; an operator can add it: txadmin key add";
 }
 

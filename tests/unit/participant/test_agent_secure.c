@@ -40,7 +40,7 @@ static bool accept_agent(void *ctx, const uint8_t key[KEY_SIZE])
     return key_equal(key, x.agent.public_key);
 }
 
-/* Like a real coordinator, answers a PULL only when there is something new to send. */
+/* Like a real coordinator, answers the first PULL, and later ones only if there is something new. */
 static int coordinate(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     static struct wire_client_key list[CLIENTS];
@@ -51,7 +51,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
         *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.listen, x.agent.public_key, NULL}};
         return 1;
     }
-    if (x.version == 0 || in->pull.keys_version == x.version)
+    if (in->pull.number > 1 && in->pull.keys_version == x.version)
         return 0;
     for (int i = 0; i < CLIENTS; i++) {
         if ((x.keys_sent & 1U << i) != 0)
