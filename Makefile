@@ -113,6 +113,7 @@ $(B)/libtx-core.so: $(CORE) ; $(call shared,$(CORE_LIBS))
 
 # Examples include the headers by their installed names, as a user's program does.
 $(B)/examples/%.o: CPPFLAGS += -Ilibtx
+$(B)/examples/participant.o: ALL_CFLAGS += -Wno-unused-parameter
 $(B)/examples/mariadb: TX_LIBS += $(MARIADB_LIBS)
 $(B)/examples/event_loop: $(B)/examples/event_loop.o $(B)/libtx-core.a
 	$(say) LINK $@

@@ -19,10 +19,16 @@ static const char prelude[] =
     "await() { until grep -q \"$1\" dev.log; do kill -0 $dev; sleep 0.1; done; };"
     "transfer() { $build/examples/mariadb $A 127.0.0.1 $b app '' bank 10; };"
     "crash() { if ASSENT_CRASH=client.$1=kill transfer; then false; fi; };"
+    "serve() { (cd notes; ASSENT_IDENTITY=$PARTICIPANT_KEY exec $build/examples/participant ipc://$PWD/socket) "
+    "&"
+    "  notes=$!; };"
+    "withdraw() { until said=$($build/examples/withdraw); do kill -0 $notes; sleep 0.1; done; echo $said; };"
+    "await_finished() { until txadmin transactions --json | grep -q 'transactions.:.*\\[\\]'; do sleep 0.1; "
+    "done; };"
     "is_clean() { test -z \"$(ls -A \"$TMPDIR\")\"; };"
     "children() { grep -ls \"^PPid:.$dev$\" /proc/[0-9]*/status || :; };"
     "await_end() { while grep -qs '^State:.[^Z]' \"$@\"; do sleep 0.1; done; };"
-    "trap '[ -z \"$dev\" ] || kill -9 $dev || :; cat dev.log' EXIT; : >dev.log; eval \"$7\"";
+    "trap '[ -z \"$dev$notes\" ] || kill -9 $dev $notes || :; cat dev.log' EXIT; : >dev.log; eval \"$7\"";
 
 static void assert_script(const char *script, int code, const char *const *parts)
 {
@@ -79,8 +85,10 @@ TEST(test_an_ordinary_user_commits_on_scratch_servers_and_nothing_remains)
         "eval \"$(grep '^  eval' dev.log | sed \"s/txadmin/$as txadmin/\")\"; txadmin status;"
         "$build/examples/transfer $BANK_A_URL $BANK_B_URL 10; await 'committed  *bank_a,bank_b .* transfer';"
         "$build/examples/transfer $BANK_A_URL $BANK_B_URL 9999 || await '  local ';"
-        "exec 3<>/dev/tcp/127.0.0.1/$(grep -oP 'http://127.0.0.1:\\K\\d+' dev.log);"
-        "printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; head -n 1 <&3;"
+        "page=$(grep -o 'http://.*' dev.log); get() { exec 3<>/dev/tcp/127.0.0.1/$(basename ${page##*:});"
+        "  printf 'GET /%s HTTP/1.0\\r\\n%b\\r\\n' \"$1\" \"$2\" >&3; head -n 1 <&3; };"
+        "get '' \"Authorization: Basic $(grep -oP '//\\K[^@]+' <<<$page | tr -d '\\n' | base64)\\r\\n\";"
+        "for path in '' api/locks metrics; do get \"$path\" | grep 401; done;"
         "pids=$(children); test $(wc -l <<<\"$pids\") = 4; stop; is_clean;"
         "for pid in $pids; do test ! -e $pid; done; test $(grep -c ' transfer' dev.log) = 2",
         0, WORLD_ARGS("bank_a: 990\nbank_b: 1010", "200 OK", "assent.Client()"));
@@ -164,6 +172,54 @@ TEST(test_decisions_stay_until_every_database_has_followed_them)
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
     assert_script("start $R; stop; is_clean", 0, WORLD_ARGS("Finishing the transactions of an earlier run"));
     assert_moved(10);
+}
+
+/* The participant of the guide. It dies inside commit() because its directory is gone, and then after commit()
+ * but before libtx has reported that. */
+TEST(test_a_participant_finishes_its_commits_after_crashes)
+{
+    assert_script(
+        "mkdir notes; start bank_a=$A; serve; withdraw; await_finished; cat notes/committed/*;"
+        "rm -r notes/committed; withdraw; wait $notes || echo \"exit $?\"; test -s notes/prepared/*;"
+        "txadmin transactions | grep notes; touch notes/active/stale;"
+        "ASSENT_CRASH=agent.committed=kill serve; wait $notes || echo \"exit $?\"; test -s notes/committed/*;"
+        "serve; await_finished; find notes -type f -printf '%h: ' -exec cat {} ';' | sed 's/.*/[&]/' | paste "
+        "-s;"
+        "txadmin doctor | grep 'no heuristic outcome'; kill $notes; notes=; stop; rm -r notes; is_clean",
+        0,
+        WORLD_ARGS("committed\nwithdrew 10\n", "rename: No such", "exit 1\n", "exit 137\n",
+                   "\n[notes/committed: withdrew 10]\n"));
+    assert_int_equal(world_prepared_count(kit.bank[0]), 0);
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT balance FROM accounts WHERE id = 1"),
+                     KIT_BALANCE - 20);
+    world_sql(kit.bank[0], "UPDATE accounts SET balance = 1000");
+}
+
+/* The database votes no, but only after the participant has died. */
+TEST(test_a_participant_rolls_back_what_it_has_prepared_before_a_crash)
+{
+    world_sql(kit.bank[0],
+              "CREATE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';"
+              "CREATE CONSTRAINT TRIGGER hang AFTER UPDATE ON accounts INITIALLY DEFERRED FOR EACH ROW EXECUTE "
+              "FUNCTION hang()");
+    assert_script(
+        "mkdir notes; start bank_a=$A; ASSENT_CRASH=agent.prepared=kill serve;"
+        "withdraw & wait $notes || test -s notes/prepared/*;"
+        "until psql -XAt $A -c \"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = "
+        "'PgSleep'\" | grep t; do sleep 0.1; done;"
+        "wait $! || serve; until test -z \"$(find notes -type f)\"; do sleep 0.1; done; await_finished;"
+        "kill $notes; notes=; stop; rm -r notes; is_clean",
+        0, WORLD_ARGS("bank_a voted no"));
+    world_sql(kit.bank[0], "DROP FUNCTION hang CASCADE");
+    assert_moved(0);
+}
+
+TEST(test_a_participant_with_the_key_of_the_application_does_not_start)
+{
+    assert_script(
+        "mkdir notes; start $R; (cd notes; $build/examples/participant ipc://$PWD/socket) || echo \"exit $?\";"
+        "stop; rm -r notes; is_clean",
+        0, WORLD_ARGS("lacks the role agent", "$PARTICIPANT_KEY", "KEY notes\nexit 1\n"));
 }
 
 TEST(test_a_taken_port_is_reported_and_leaves_nothing)

@@ -1,0 +1,29 @@
+/* withdraw: takes 10 from an account in bank_a, and leaves a note with examples/participant.c. Both happen, or
+ * neither does. docs/guide/participant.md has the commands. */
+#include <error.h>
+#include <stdio.h>
+
+#include <libtx.h>
+
+int main(void)
+{
+    tx_client *client;
+    struct tx_error e;
+    txn *t = NULL;
+    int rc = tx_client_open(&client, NULL, &e);
+
+    if (rc != TX_OK)
+        error(1, 0, "%s", e.msg);
+    rc = txn_begin(client, &t, &e);
+    if (rc == TX_OK)
+        rc =
+            txn_exec(t, "bank_a", "UPDATE accounts SET balance = balance - 10 WHERE id = 1", 0, NULL, NULL, &e);
+    if (rc == TX_OK)
+        rc = txn_exec(t, "notes", "withdrew 10", 0, NULL, NULL, &e);
+    if (rc == TX_OK)
+        rc = txn_commit(t, TXN_DECISION_LOGGED, &e);
+    puts(rc == TX_OK ? "committed" : e.msg);
+    txn_free(t);
+    tx_client_close(client);
+    return rc != TX_OK;
+}
