@@ -13,6 +13,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -155,29 +156,30 @@ struct stale_count {
 struct stale {
     struct stale_count decided, in_doubt;
     uint64_t left; /* transactions that only an operator can decide, of any age */
+    uint64_t n_in_doubt; /* transactions with a branch in doubt, of any age */
 };
-
-static bool has_finishing_branch(const struct leader_transaction *t)
-{
-    for (size_t i = 0; i < t->n_branches; i++) {
-        if (view_branch_is_finishing(t->branches[i].state))
-            return true;
-    }
-    return false;
-}
 
 static bool count_stale(void *arg, const struct leader_transaction *t)
 {
     struct stale *s = arg;
     struct stale_count *count = t->verdict != VERDICT_NONE ? &s->decided : &s->in_doubt;
+    uint64_t age_ms = t->age_ms;
+    bool is_in_doubt = false;
 
-    s->left += t->lacking_resource == NULL && t->left_to_operator;
-    if (t->left_to_operator || t->age_ms < STALE_MS || t->state == VIEW_TXN_OPEN ||
-        t->state == VIEW_TXN_FINISHED || (t->state == VIEW_TXN_HEURISTIC && !has_finishing_branch(t)))
+    for (size_t i = 0; i < t->n_branches; i++) {
+        is_in_doubt = is_in_doubt || t->branches[i].is_in_doubt;
+        age_ms = MAX(age_ms, t->branches[i].in_doubt_ms);
+    }
+    s->n_in_doubt += is_in_doubt;
+    if (t->left_to_operator && t->lacking_resource == NULL) {
+        s->left++;
+        return true;
+    }
+    if (age_ms < STALE_MS || t->state == VIEW_TXN_OPEN || t->state == VIEW_TXN_FINISHED ||
+        (t->state == VIEW_TXN_HEURISTIC && !is_in_doubt))
         return true;
     count->n++;
-    if (t->age_ms > count->oldest_ms)
-        count->oldest_ms = t->age_ms;
+    count->oldest_ms = MAX(count->oldest_ms, age_ms);
     return true;
 }
 
@@ -203,8 +205,14 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
         add_finding(findings, "warning", "transactions", remedy,
                     "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt.n,
                     s.in_doubt.oldest_ms / 1000);
-    if (s.decided.n + s.in_doubt.n == 0)
-        add_finding(findings, "ok", "transactions", NULL, "none has been unfinished for over a minute");
+    if (s.left + s.decided.n + s.in_doubt.n > 0 || !leader_is_active(rq->with->leader))
+        return;
+    if (s.n_in_doubt > 0)
+        add_finding(findings, "ok", "transactions", NULL,
+                    "%" PRIu64 " in doubt, for less than a minute: see txadmin transactions --in-doubt",
+                    s.n_in_doubt);
+    else
+        add_finding(findings, "ok", "transactions", NULL, "none is known to be in doubt");
 }
 
 static void check_disk(struct admin_request *rq, cJSON *findings)
@@ -413,6 +421,17 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
         add_finding(findings, "ok", "agent", NULL, "served by %s", r->agent);
 }
 
+static void check_waiting_branches(const struct leader_resource *r, cJSON *findings)
+{
+    char remedy[96 + NAME_LIMIT];
+
+    if (r->up || r->in_doubt == 0)
+        return;
+    snprintf(remedy, sizeof remedy, "bring it back; txadmin transactions --resource %s lists them", r->name);
+    add_finding(findings, "warning", "in doubt", remedy, "branches that wait for this resource: %" PRIu32,
+                r->in_doubt);
+}
+
 /* Warns of the first agent in this state and only counts the others, so that a page stays small. */
 static void check_agents_in(enum agent_state state, const char *resource, const struct agent_view *agents,
                             size_t n, cJSON *findings)
@@ -528,8 +547,10 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     check_agent(r, findings);
     if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
         check_balance(w->request, r->name, findings);
-    if (w->n <= DOCTOR_PAGE)
+    if (w->n <= DOCTOR_PAGE) {
         check_wrong_servers(w->request, r->name, findings);
+        check_waiting_branches(r, findings);
+    }
     check_lineage(r, findings);
     check_recovery(r, findings);
     if (!r->alive || !r->up)

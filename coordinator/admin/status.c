@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/admin/commands.h"
 #include "coordinator/leader/suspects.h"
@@ -147,12 +148,14 @@ static void add_resources(struct admin_request *rq)
 {
     cJSON *o = cJSON_AddObjectToObject(rq->answer, "resources");
     struct resource_sum sum = {0};
+    struct leader_doubts unlisted;
 
     leader_each_resource(rq->with->leader, rq->now, sum_resource, &sum);
+    unlisted = leader_unlisted_doubts(rq->with->leader);
     json_add_number(o, "total", sum.total);
     json_add_number(o, "up", sum.up);
-    json_add_number(o, "in_doubt", sum.in_doubt);
-    json_add_number(o, "oldest_ms", sum.oldest_ms);
+    json_add_number(o, "in_doubt", sum.in_doubt + unlisted.n);
+    json_add_number(o, "oldest_ms", MAX(sum.oldest_ms, unlisted.oldest_ms));
     admin_add_recovery(o, &sum.recovery);
 }
 

@@ -64,8 +64,8 @@ static void add_unseen(const struct admin_request *rq, cJSON *to)
         cJSON_AddStringToObject(to, "unseen", why);
 }
 
-/* transactions: {all, in_doubt, left_to_operator, older_ms, resource, limit, after} -> one page of transactions
- */
+/* transactions: {all, in_doubt, left_to_operator, older_ms, resource, id_part, limit, after} -> one page of
+ * transactions */
 
 struct walk {
     struct admin_list list;
@@ -74,19 +74,13 @@ struct walk {
     bool left_to_operator;
     uint64_t older_ms;
     const char *resource; /* list only transactions in this resource; NULL lists all */
+    const char *id_part;  /* list only those whose id begins or ends like this; NULL lists all */
 };
 
-/* In X/Open's terms a branch is in doubt from its prepare until it is finished. If its agent or resource is
- * down, nobody can see whether it is prepared; then every unfinished branch counts. */
 static bool is_in_doubt(const struct leader_transaction *t)
 {
-    if (t->state == VIEW_TXN_IN_DOUBT || t->state == VIEW_TXN_INSPECTING)
-        return true;
     for (size_t i = 0; i < t->n_branches; i++) {
-        const struct leader_branch *b = &t->branches[i];
-
-        if (b->prepared_ms > 0 || b->state == VIEW_BRANCH_PREPARED || b->state == VIEW_BRANCH_VOTED_YES ||
-            view_branch_is_finishing(b->state))
+        if (t->branches[i].is_in_doubt)
             return true;
     }
     return false;
@@ -111,6 +105,8 @@ static bool add_transaction(void *arg, const struct leader_transaction *t)
         (w->resource != NULL && !has_resource(t, w->resource)))
         return true;
     txid_format(&t->id, id);
+    if (w->id_part != NULL && !txid_has_part(id, w->id_part))
+        return true;
     return admin_list_add(&w->list, admin_list_full(&w->list) ? NULL : transaction_json(t), id);
 }
 
@@ -122,8 +118,8 @@ int admin_transactions(struct admin_request *rq, struct tx_error *e)
         .left_to_operator = json_is_true(rq->question, "left_to_operator"),
         .older_ms = admin_request_number(rq, "older_ms", 0),
         .resource = json_string(rq->question, "resource"),
+        .id_part = json_string(rq->question, "id_part"),
     };
-
     const char *text = json_string(rq->question, "after");
     struct txid after;
 
@@ -199,10 +195,18 @@ static void take_transaction(void *arg, const struct leader_transaction *t)
 }
 
 /* Sets an error that explains, from the ledger's status, why the leader cannot show the transaction. */
-static int nothing_known(const struct ledger *l, const struct txid *id, struct tx_error *e)
+static int nothing_known(struct leader *ld, const struct txid *id, struct tx_error *e)
 {
+    const struct ledger *l = leader_ledger(ld);
     enum ledger_status status = ledger_outcome(l, id);
+    char unseen[TEXT_LIMIT + 1];
 
+    if (status == STATUS_OPEN && open_branches_find_unseen(ld, unseen))
+        return err_set(
+            e, TX_ENOTFOUND,
+            "nothing is known of it yet: it asked for no commit, but may have a branch that no agent "
+            "can see: %s",
+            unseen);
     if (status == STATUS_FORGOTTEN && ledger_session_lost(l, id->session))
         status = STATUS_LOST;
     switch (status) {
@@ -251,7 +255,7 @@ int admin_show(struct admin_request *rq, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     if (!leader_show(leader, rq->now, rq->wall, &id, take_transaction, &transaction))
-        return nothing_known(leader_ledger(leader), &id, e);
+        return nothing_known(leader, &id, e);
     cJSON_AddItemToObject(rq->answer, "transaction", transaction);
     if (json_is_true(transaction, "incomplete"))
         add_unseen(rq, transaction);

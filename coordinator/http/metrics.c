@@ -258,15 +258,22 @@ static double if_up(const struct leader_resource *r, double value)
     return r->up ? value : NAN;
 }
 
+/* Returns NAN for a resource that is down and has no known branch in doubt, because it may have unknown ones.
+ */
+static double if_known(const struct leader_resource *r, double value)
+{
+    return r->in_doubt > 0 ? value : if_up(r, value);
+}
+
 static bool scrape_listed_resource(void *arg, const struct leader_resource *r)
 {
     struct resource_column *c = arg;
     const struct scrape_cell row[] = {
         {"assent_resource_up", r->up, "1 if a live agent reaches the resource."},
         {"assent_resource_agents", r->agents, "Live agents that serve the resource."},
-        {"assent_in_doubt_branches", if_up(r, r->in_doubt), "Prepared branches at the last scan."},
-        {"assent_in_doubt_oldest_seconds", if_up(r, (double)r->oldest_ms / 1000),
-         "Age of the oldest prepared branch at the last scan."},
+        {"assent_in_doubt_branches", if_known(r, r->in_doubt), "Branches that are prepared and not finished."},
+        {"assent_in_doubt_oldest_seconds", if_known(r, (double)r->oldest_ms / 1000),
+         "Age of the oldest branch in doubt."},
         {"assent_recovery_found_branches", if_up(r, r->found),
          "Overdue branches that the running recovery has discovered."},
         {"assent_recovery_resolved_branches", if_up(r, r->resolved),
@@ -282,6 +289,7 @@ static void scrape_listed_resources(struct scrape *s, const struct node_metrics_
 {
     struct resource_column column = {.scrape = s};
 
+    leader_count_doubts(with->leader, uv_now(with->loop));
     do {
         leader_each_listed_resource(with->leader, uv_now(with->loop), scrape_listed_resource, &column);
         column.index++;

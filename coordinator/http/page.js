@@ -188,7 +188,7 @@ function facts(t) {
 
 function preparedFor({ inspection, prepared_ms: ms }) {
   if (inspection && !inspection.prepared) return 'no';
-  return ms > 0 ? age(ms) : inspection && (inspection.prepared_at ?? 'yes');
+  return ms > 0 ? age(ms) : inspection && 'yes';
 }
 
 const detailTables = (t) => [
@@ -214,6 +214,8 @@ const detailTables = (t) => [
 
 const isExpanded = (id) => state.expanded.has(id);
 
+const HEADINGS = [ 'Transaction', 'State', 'Effect on others', 'Age' ];
+
 function transactionView(t) {
   const [explanation, ...commands] = remedy(t);
   return element('details', { id: t.id, ...isExpanded(t.id) && { open: '' } },
@@ -229,10 +231,13 @@ function transactionView(t) {
 function transactionsView(transactions, { total, unseen }) {
   const more = total > transactions.length;
   return [
-    total === 0 && note('None is older than a second.'),
-    unseen && note(`This list may be incomplete: ${unseen}.`),
-    more && note(`These are ${transactions.length} of ${total}; others may do more harm. `, code('txadmin transactions'), ' lists all.'),
-    element('div', { class: transactions.length > 12 ? 'long' : '' }, transactions.map(transactionView)),
+      total === 0 && note('None is older than a second.'),
+      unseen && note(`This list may be incomplete: ${unseen}.`),
+      more && note(`These are ${transactions.length} of ${total}; others may do more harm. `,
+                   code('txadmin transactions'), ' lists all.'),
+      transactions.length > 0 &&
+          element('p', {class : 'headings'}, HEADINGS.map((text) => element('span', {}, text))),
+      element('div', {class : transactions.length > 12 ? 'long' : ''}, transactions.map(transactionView)),
   ];
 }
 
@@ -298,7 +303,9 @@ function resourcesView({ resources, total, truncated }) {
               r.agent &&
               [ r.agent, r.agents > 1 && ` +${r.agents - 1}`, !r.alive && `, silent for ${age(r.heard_ms)}` ],
           'In doubt' : (r) =>
-              (r.up ? [ r.in_doubt, r.in_doubt > 0 && `, oldest ${age(r.oldest_ms)}` ] : 'not known'),
+              (r.in_doubt > 0 ? `${r.up ? '' : 'at least '}${r.in_doubt}, oldest ${age(r.oldest_ms)}`
+               : r.up ? 0
+                      : 'not known'),
           Recovery : (r) => r.recovery && `${r.recovery.resolved} of ${r.recovery.found}`,
       }),
       resources.map((r) => r.error && element('p', {class : 'bad'}, `${r.resource}: ${r.error}`)),

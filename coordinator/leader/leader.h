@@ -14,6 +14,7 @@
  *   commit pauses    commit_pause.c client_pause.c backlog.c
  *   operators        operator.c operator_keys.c transient.c suspects.c
  *                    view_transactions.c view_next.c view_state.c view_resources.c view_agents.c
+ *                    view_obstacle.c
  *
  * The leader owns the ledger, and one struct commit_fsm for each transaction under way, whose steps it turns
  * into messages and log records. All records that it proposes in one turn of the event loop go into one log
@@ -154,6 +155,12 @@ struct leader_branch {
     /* How long the branch had been prepared at its agent's last scan; 0 if no scan has seen it. */
     uint64_t prepared_ms;
     const char *owning_agent; /* the agent that has reported the branch as open; may be NULL */
+    /* In X/Open's terms a branch is in doubt from its prepare until it is finished. If its agent or resource is
+     * down, nobody can see whether it is prepared, so every unfinished branch counts. */
+    bool is_in_doubt;
+    /* How long it has been in doubt, at least. 0 if it only waits for another branch's commit: operators alert
+     * on this age, and such a branch is no fault of its resource. */
+    uint64_t in_doubt_ms;
 };
 
 /* A transaction as operators see it. It is under way, has a record in the ledger, or is known only from agents'
@@ -197,6 +204,17 @@ bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct tx
  * that were left to an operator and that the scan did not report, because somebody has finished them. */
 void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_ms);
 
+/* Some branches in doubt, and the age of the oldest. */
+struct leader_doubts {
+    uint32_t n;
+    uint64_t oldest_ms;
+};
+/* Counts the branches in doubt of each resource, for leader_each_listed_resource(). They are those that
+ * leader_each_transaction() shows. The cost grows with the unfinished transactions only. */
+void leader_count_doubts(struct leader *ld, uint64_t now);
+/* Returns the branches that the last count could not assign to a registered resource. */
+struct leader_doubts leader_unlisted_doubts(const struct leader *ld);
+
 struct leader_resource {
     /* `agent` is NULL if no agent has reported this resource to the present leader. */
     const char *name, *kind, *settings, *agent, *address, *error;
@@ -209,10 +227,11 @@ struct leader_resource {
     bool alive, up;
     /* How many live agents serve the resource; `agent` is the one that gets its tasks first. */
     uint32_t agents;
+    /* The branches in doubt that the leader knows of. Unless the resource is up, there may be more. */
     uint32_t in_doubt;
     /* The age of the oldest branch in doubt, and the time since the agent's last message. */
     uint64_t oldest_ms, heard_ms;
-    /* Progress of the running recovery, see struct wire_resource. */
+    /* Progress of the running recovery, see struct wire_resource. All 0 unless the resource is up. */
     uint32_t found, resolved, rate;
     /* Branches that agents must prepare or finish, and have not reported on. */
     size_t unfinished;
@@ -244,7 +263,7 @@ bool leader_take_denial(struct leader *ld, struct leader_denial *out);
 void leader_each_resource(struct leader *ld, uint64_t now,
                           bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 /* Like leader_each_resource(), but only for the resources in the ledger. It does not walk the transactions, so
- * `unfinished` is not valid. */
+ * `unfinished` is not valid, and the branches in doubt are those of the last leader_count_doubts(). */
 void leader_each_listed_resource(struct leader *ld, uint64_t now,
                                  bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 

@@ -179,6 +179,7 @@ struct agent_resource {
     uint64_t definition;            /* the hash of the definition that the agent has */
     uint32_t in_doubt;              /* prepared branches that the agent's last scan saw */
     uint64_t oldest_ms;             /* the age of the oldest of them */
+    uint32_t finished_since_scan;   /* discovered branches that were finished after that scan */
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
     uint64_t instance;       /* the agent's process that listed the resource */
@@ -230,6 +231,7 @@ struct served_resource {
         bool is_new_leader;
     } routed;          /* as routes_refresh() last saw them */
     size_t unfinished; /* unfinished branches; recounted whenever resources are listed */
+    struct leader_doubts doubts; /* see leader_count_doubts() */
     unsigned changes;  /* grows when the resource's agents change; invalidates what is known of its server */
     /* Each of these structs is private to one .c file, and NULL until needed. resources_clear() frees them. */
     struct served_identity *identity;
@@ -257,6 +259,7 @@ struct leader {
     struct leader_counters counters;
     char limit[TEXT_LIMIT + 1]; /* message of the last refusal because of a limit; "": none */
     uint64_t limit_ms;
+    struct leader_doubts unlisted_doubts;
 
     bool leading;
     uint64_t leader_id;

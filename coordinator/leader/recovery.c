@@ -195,9 +195,12 @@ bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t b
 {
     struct discovered_branch *discovered = recovery_find_branch(ld, id, branch, resource);
 
-    if (discovered != NULL)
-        discovered_free(ld, discovered);
-    return discovered != NULL;
+    if (discovered == NULL)
+        return false;
+    for (struct agent_resource *ar = resources_get(ld, resource)->agents; ar != NULL; ar = ar->resource_next)
+        ar->finished_since_scan += ar->finished_since_scan < ar->in_doubt;
+    discovered_free(ld, discovered);
+    return true;
 }
 
 void recovery_forget_ended(struct leader *ld, const struct record *r)
@@ -514,6 +517,7 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
                                     .problem = b->problem,
                                     .age_ms = b->age_ms,
                                     .heard_ms = b->heard_ms,
+                                    .awaits_check = b->check != 0,
                                     .needs_choice = recovery_needs_choice(ld, b),
                                     .choice = b->choice};
 }

@@ -14,6 +14,7 @@ struct discovered_view {
     const char *resource;
     const char *problem;       /* the last error that an agent reported; may be NULL */
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
+    bool awaits_check;         /* it is rolled back only after a check of its server (lineage.h) */
     bool needs_choice;         /* it waits for an operator, because its server lacks commits */
     enum verdict choice;       /* what the operator has chosen; VERDICT_NONE: nothing */
 };

@@ -283,6 +283,8 @@ static void agent_resource_take(struct leader *ld, struct agent_resource *ar, co
     ar->checks_lineage = r->checks_lineage != 0;
     ar->by_registry = r->by_registry != 0;
     ar->definition = r->definition;
+    if (r->in_doubt != ar->in_doubt || r->oldest_ms != ar->oldest_ms) /* the figures are from a new scan */
+        ar->finished_since_scan = 0;
     ar->in_doubt = r->in_doubt;
     ar->oldest_ms = r->oldest_ms;
     ar->found = r->found;

@@ -5,6 +5,16 @@
 
 #include "coordinator/leader/txn_name.h"
 
+static bool is_safe_abort(const char *reason)
+{
+    return reason != NULL && strcmp(reason, REASON_SAFE_ABORT) == 0;
+}
+
+const char *suspects_reword(const char *reason)
+{
+    return is_safe_abort(reason) ? "an operator aborted it with txadmin resolve" : reason;
+}
+
 static bool branches_followed(const struct decision *decision)
 {
     enum heuristic decided = decision->verdict == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
@@ -18,8 +28,6 @@ static bool branches_followed(const struct decision *decision)
 
 enum suspicion suspects_judge(const struct decision *decision)
 {
-    const char *reason = txn_name_reason(decision);
-
     if (decision->heuristic == HEURISTIC_NONE)
         return SUSPICION_NONE;
     if (!branches_followed(decision))
@@ -30,7 +38,7 @@ enum suspicion suspects_judge(const struct decision *decision)
         return decision->verdict == VERDICT_COMMIT ? SUSPICION_NONE : SUSPICION_BRANCH;
     if (decision->verdict == VERDICT_COMMIT)
         return SUSPICION_FORCED_COMMIT;
-    return reason != NULL && strcmp(reason, REASON_SAFE_ABORT) == 0 ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
+    return is_safe_abort(txn_name_reason(decision)) ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
 }
 
 struct suspect_walk {

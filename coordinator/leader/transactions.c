@@ -15,6 +15,7 @@
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/restore_xid.h"
+#include "coordinator/leader/suspects.h"
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/txn_name.h"
 #include "coordinator/ledger/ledger_locks.h"
@@ -161,6 +162,7 @@ static void explain_logged_abort(const struct decision *decision, const struct l
     if (t != NULL && t->reason != NULL && out->reason != NULL &&
         strncmp(t->reason, out->reason, strlen(out->reason)) == 0)
         out->reason = t->reason;
+    out->reason = suspects_reword(out->reason);
 }
 
 /* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. `t` may be

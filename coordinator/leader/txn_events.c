@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "coordinator/leader/suspects.h"
 #include "coordinator/leader/txn_name.h"
 
 /* A client chooses its ranges, so only this many numbers of one record are examined. */
@@ -53,7 +54,7 @@ void txn_events_note_decided(const struct leader *ld, const struct record *r)
     emit_event(ld, (struct txn_event){.id = d->id,
                                       .outcome = name_outcome(d->verdict),
                                       .resources = resources,
-                                      .reason = txn_name_reason(d)});
+                                      .reason = suspects_reword(txn_name_reason(d))});
 }
 
 void txn_events_note_recovered(const struct leader *ld, const struct wire_report *r, enum verdict verdict)

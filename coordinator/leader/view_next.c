@@ -5,19 +5,38 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/leader/balance.h"
 #include "coordinator/leader/lineage.h"
+#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
+#include "coordinator/leader/routes.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/transactions.h"
+#include "coordinator/leader/view_obstacle.h"
+#include "libtx/shared/util/utf8.h"
 
+/* Appends to the sentence. */
 static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void say(struct view *v, const char *format, ...)
 {
+    size_t n = strlen(v->next);
     va_list args;
 
     va_start(args, format);
-    vsnprintf(v->next, sizeof v->next, format, args);
+    utf8_vformat(v->next + n, sizeof v->next - n, format, args);
     va_end(args);
+}
+
+/* Says `before` and what keeps the resource from working. Returns false, and says nothing, if it works. */
+static bool say_obstacle(struct view *v, const char *before, const char *resource, const char *purpose)
+{
+    char obstacle[VIEW_OBSTACLE_SIZE];
+
+    if (!view_obstacle(v->ld, resource, purpose, obstacle))
+        return false;
+    say(v, "%s%s", before, obstacle);
+    return true;
 }
 
 static uint64_t seconds_left(uint64_t limit_ms, uint64_t gone_ms)
@@ -25,88 +44,160 @@ static uint64_t seconds_left(uint64_t limit_ms, uint64_t gone_ms)
     return gone_ms >= limit_ms ? 0 : (limit_ms - gone_ms + 999) / 1000;
 }
 
-static void next_vote(struct view *v)
+/* Choosing a branch */
+
+static bool is_with_client(const struct view *v, const struct leader_branch *b)
 {
-    uint64_t left = seconds_left(v->ld->options.vote_timeout_ms, v->now - v->txn->since_ms);
-
-    for (size_t i = 0; i < v->t.n_branches; i++) {
-        const char *resource = v->branches[i].resource;
-        const struct agent_resource *ar = resources_first_agent(v->ld, resource);
-
-        if (v->branches[i].state != VIEW_BRANCH_PREPARING)
-            continue;
-        if (ar == NULL)
-            say(v, "waits for an agent of %s to vote; in %llu s it is rolled back", resource,
-                (unsigned long long)left);
-        else
-            say(v, "%s votes on %s's branch; without a vote it is rolled back in %llu s", ar->agent->name,
-                resource, (unsigned long long)left);
-        return;
-    }
+    return view_branch_is_finishing(b->state) && v->txn != NULL && v->txn->client_session != NULL &&
+           b->kind == BRANCH_DIRECT && !branch_is_joined(b->number) && !v->txn->commit.agents_finish &&
+           v->now - v->txn->since_ms < v->ld->options.grace_ms;
 }
 
-static const char *kind_of(const struct leader *ld, const char *resource)
-{
-    const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
-
-    return r == NULL ? NULL : r->kind;
-}
-
-static void next_in_branch(struct view *v, const struct leader_branch *b)
-{
-    bool commit = v->t.verdict == VERDICT_COMMIT && !decision_omits_branch(v->decision, b->number);
-    const struct agent_resource *ar = resources_first_agent(v->ld, b->resource);
-    uint64_t grace = v->ld->options.grace_ms;
-    bool with_client = v->txn != NULL && v->txn->client_session != NULL && b->kind == BRANCH_DIRECT &&
-                       !branch_is_joined(b->number) && !v->txn->commit.agents_finish &&
-                       v->now - v->txn->since_ms < grace;
-
-    if (with_client)
-        say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",
-            (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
-            (unsigned long long)seconds_left(grace, v->now - v->txn->since_ms));
-    else if (ar == NULL)
-        say(v, "waits for an agent of %s to %s its branch: start %s", b->resource,
-            commit ? "commit" : "roll back", leader_server_of(kind_of(v->ld, b->resource)));
-    else if (b->problem != NULL)
-        say(v, "%s tries again to %s %s's branch: %s", ar->agent->name, commit ? "commit" : "roll back",
-            b->resource, b->problem);
-    else
-        say(v, "%s %s %s's branch", ar->agent->name, commit ? "commits" : "rolls back", b->resource);
-}
-
-static bool waits_for_another(const struct view *v, const struct leader_branch *b)
+bool view_waits_for_another(const struct view *v, const struct leader_branch *b)
 {
     return v->txn != NULL &&
            transactions_awaited(v->ld, v->txn, resources_commit_order(v->ld, b->resource)) != NULL;
 }
 
-/* Returns the first branch that is being committed or rolled back, and that waits for another one or does not.
- */
-static const struct leader_branch *find_finishing(const struct view *v, bool is_waiting)
+static bool is_preparing(const struct view *v, const struct leader_branch *b)
 {
-    for (size_t i = 0; i < v->t.n_branches; i++) {
-        const struct leader_branch *b = &v->branches[i];
+    (void)v;
+    return b->state == VIEW_BRANCH_PREPARING;
+}
 
-        if (view_branch_is_finishing(b->state) && waits_for_another(v, b) == is_waiting)
-            return b;
+static bool is_prepared(const struct view *v, const struct leader_branch *b)
+{
+    (void)v;
+    return b->state == VIEW_BRANCH_PREPARED;
+}
+
+static bool is_finishing_now(const struct view *v, const struct leader_branch *b)
+{
+    return view_branch_is_finishing(b->state) && !view_waits_for_another(v, b);
+}
+
+static bool is_finishing_later(const struct view *v, const struct leader_branch *b)
+{
+    return view_branch_is_finishing(b->state) && view_waits_for_another(v, b);
+}
+
+enum trouble { TROUBLE_NONE, TROUBLE_ERROR, TROUBLE_OBSTACLE };
+
+static enum trouble trouble_of(const struct view *v, const struct leader_branch *b)
+{
+    char obstacle[VIEW_OBSTACLE_SIZE];
+
+    if (is_with_client(v, b))
+        return TROUBLE_NONE;
+    if (view_obstacle(v->ld, b->resource, "", obstacle))
+        return TROUBLE_OBSTACLE;
+    return b->problem != NULL ? TROUBLE_ERROR : TROUBLE_NONE;
+}
+
+/* Of the branches that match, returns the first with the worst trouble, because the others end by themselves.
+ * Returns NULL if none matches. */
+static const struct leader_branch *
+find_worst(const struct view *v, bool (*matches)(const struct view *v, const struct leader_branch *b))
+{
+    const struct leader_branch *worst = NULL;
+
+    for (const struct leader_branch *b = v->branches; b < v->branches + v->t.n_branches; b++) {
+        if (matches(v, b) && (worst == NULL || trouble_of(v, b) > trouble_of(v, worst)))
+            worst = b;
     }
-    return NULL;
+    return worst;
+}
+
+/* Returns the agent that works on the branch. Its resource must have no obstacle. */
+static const struct agent_resource *agent_of(const struct view *v, const struct leader_branch *b)
+{
+    const struct served_resource *s = resources_find(v->ld, b->resource);
+    const struct commit_branch *listed =
+        v->txn != NULL ? commit_fsm_find(&v->txn->commit, b->number, b->resource) : NULL;
+    const struct branch_task *t = listed != NULL ? leader_txn_find_task(v->txn, listed) : NULL;
+    const struct agent_resource *ar =
+        t != NULL && t->task.id != NULL ? routes_preferred(v->ld, s, &t->task) : NULL;
+
+    return ar != NULL && balance_is_responsive(v->ld, ar) ? ar : view_shown_agent(v->ld, s);
+}
+
+static bool awaits_check(const struct view *v, const struct leader_branch *b)
+{
+    for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
+         d = recovery_next_branch(d)) {
+        const struct discovered_view f = recovery_view_branch(v->ld, d);
+
+        if (f.awaits_check && f.number == b->number)
+            return true;
+    }
+    return false;
+}
+
+/* Sentences */
+
+static void next_open(struct view *v)
+{
+    say(v, "waits for its application to commit or roll back, and keeps its locks until then");
+    if (open_branches_of(v->ld, &v->t.id) != NULL)
+        say(v, "; agents roll its remote branches back when its session ends");
+}
+
+static void next_vote(struct view *v)
+{
+    const struct leader_branch *b = find_worst(v, is_preparing);
+
+    if (b == NULL)
+        return;
+    if (!say_obstacle(v, "", b->resource, "vote"))
+        say(v, "%s votes on %s's branch", agent_of(v, b)->agent->name, b->resource);
+    say(v, "; without a vote it is rolled back in %llu s",
+        (unsigned long long)seconds_left(v->ld->options.vote_timeout_ms, v->now - v->txn->since_ms));
+}
+
+static void next_in_branch(struct view *v, const struct leader_branch *b)
+{
+    bool commit = b->state == VIEW_BRANCH_COMMITTING;
+    const char *agent;
+
+    if (is_with_client(v, b)) {
+        say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",
+            (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
+            (unsigned long long)seconds_left(v->ld->options.grace_ms, v->now - v->txn->since_ms));
+        return;
+    }
+    if (say_obstacle(v, "", b->resource, commit ? "commit its branch" : "roll back its branch"))
+        return;
+    agent = agent_of(v, b)->agent->name;
+    if (awaits_check(v, b))
+        say(v, "%s checks that the server of %s has all commits, and then rolls back its branch", agent,
+            b->resource);
+    else if (b->problem != NULL)
+        say(v, "%s tries again to %s %s's branch: %s", agent, commit ? "commit" : "roll back", b->resource,
+            b->problem);
+    else
+        say(v, "%s %s %s's branch", agent, commit ? "commits" : "rolls back", b->resource);
 }
 
 /* Describes the branch that holds the transaction up. Returns false if there is none. */
 static bool next_unfinished_branch(struct view *v)
 {
-    const struct leader_branch *b = find_finishing(v, false), *waiting = find_finishing(v, true);
-    size_t n;
+    const struct leader_branch *b = find_worst(v, is_finishing_now), *later = find_worst(v, is_finishing_later);
 
     if (b == NULL)
         return false;
     next_in_branch(v, b);
-    n = strlen(v->next);
-    if (waiting != NULL)
-        snprintf(v->next + n, sizeof v->next - n, "; %s's branch commits only after that", waiting->resource);
+    if (later != NULL)
+        say(v, "; %s's branch commits only after that", later->resource);
     return true;
+}
+
+/* A decision alone does not free the locks in a resource that is down. */
+static void add_prepared_obstacle(struct view *v)
+{
+    const struct leader_branch *b = find_worst(v, is_prepared);
+
+    if (b != NULL)
+        (void)say_obstacle(v, ". It also ", b->resource, "finish its branch");
 }
 
 static void next_in_doubt(struct view *v)
@@ -132,6 +223,7 @@ static void next_in_doubt(struct view *v)
             "at %llu s of silence; then it is rolled back",
             (unsigned long long)v->t.id.session, (unsigned long long)(silence / 1000), (unsigned long long)left,
             (unsigned long long)(v->session != NULL ? v->session->session_timeout_ms / 1000 : 0));
+    add_prepared_obstacle(v);
 }
 
 /* The client got its answer when the transaction was staged, and now reports whether all branches are prepared.
@@ -148,31 +240,36 @@ static void next_staged(struct view *v)
         (unsigned long long)seconds_left(timeout, v->now - v->txn->since_ms));
 }
 
-/* Describes the first branch whose state is unknown. */
+/* Describes a branch whose state is unknown. */
 static void next_inspected(struct view *v)
 {
-    for (size_t i = 0; i < v->t.n_branches; i++) {
-        const struct leader_branch *b = &v->branches[i];
-        const struct agent_resource *ar = resources_first_agent(v->ld, b->resource);
+    const struct leader_branch *b = find_worst(v, is_preparing);
+    const struct agent_resource *ar;
 
-        if (b->state != VIEW_BRANCH_PREPARING)
-            continue;
-        if (ar == NULL)
-            say(v,
-                "waits for an agent of %s to find out whether its branch is prepared, and commits it if all "
-                "are: "
-                "start %s",
-                b->resource, leader_server_of(kind_of(v->ld, b->resource)));
-        else if (b->problem != NULL)
-            say(v, "%s tries again to find out whether %s's branch is prepared: %s", ar->agent->name,
-                b->resource, b->problem);
-        else
-            say(v,
-                "%s ends the session that still works in %s's branch and finds out whether it is "
-                "prepared; the transaction commits if all branches are",
-                ar->agent->name, b->resource);
+    if (b == NULL ||
+        say_obstacle(v, "", b->resource, "find out whether its branch is prepared, and commits it if all are"))
         return;
-    }
+    ar = agent_of(v, b);
+    if (ar->server.standing == STANDING_BEHIND)
+        say(v,
+            "waits for an operator: the server of %s lacks commits, so it cannot prove whether its branch was "
+            "prepared; see txadmin doctor",
+            b->resource);
+    else if (b->problem != NULL)
+        say(v, "%s tries again to find out whether %s's branch is prepared: %s", ar->agent->name, b->resource,
+            b->problem);
+    else
+        say(v,
+            "%s ends the session that still works in %s's branch and finds out whether it is prepared; the "
+            "transaction commits if all branches are",
+            ar->agent->name, b->resource);
+}
+
+static void next_unchecked(struct view *v, const char *resource)
+{
+    say(v, "it ends when an agent of %s has checked its server", resource);
+    if (!say_obstacle(v, ", so it ", resource, "do that"))
+        say(v, "; if that lasts, see txadmin resources");
 }
 
 static void next_of_heuristic(struct view *v)
@@ -200,8 +297,7 @@ static void next_of_record(struct view *v)
     if (v->decision != NULL && v->decision->heuristic != HEURISTIC_NONE)
         next_of_heuristic(v);
     else if (unchecked != NULL)
-        say(v, "it ends when an agent of %s has checked its server; if that lasts, see txadmin resources",
-            unchecked);
+        next_unchecked(v, unchecked);
     else if (v->decision != NULL && !v->decision->ended)
         say(v, "the coordinator logs that it is finished");
     else if (v->session != NULL && v->session->state == SESSION_OPEN)
@@ -227,7 +323,10 @@ void view_next(struct view *v)
 {
     enum commit_state state = v->txn != NULL ? v->txn->commit.state : COMMIT_NEW;
 
-    if (v->t.lacking_resource != NULL)
+    v->next[0] = '\0';
+    if (v->t.state == VIEW_TXN_OPEN)
+        next_open(v);
+    else if (v->t.lacking_resource != NULL)
         next_forgotten(v);
     else if (state == COMMIT_PREPARING)
         next_vote(v);

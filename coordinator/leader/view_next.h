@@ -14,9 +14,12 @@ struct view {
     enum ledger_status status;
     struct leader_transaction t;
     struct leader_branch branches[BRANCH_LIMIT];
-    char next[512];
+    char next[1024];
     char label[NAME_LIMIT + 1];
 };
+
+/* Returns whether the branch may commit only after another one. */
+bool view_waits_for_another(const struct view *v, const struct leader_branch *b);
 
 /* Sets t.next. Everything else must be filled in. */
 void view_next(struct view *v);

@@ -1,12 +1,14 @@
 /* view_resources: shows operators the state of resources, agents and sessions. See leader.h. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/denials.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/resources.h"
+#include "coordinator/leader/view_obstacle.h"
 #include "libtx/shared/db/kind.h"
 
 static void count_unfinished(struct leader *ld)
@@ -70,13 +72,24 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
     return n;
 }
 
-/* Returns the age of the oldest prepared branch, apart from those that wait for another branch's commit.
- * Operators alert on this age, and such a branch is no fault of its resource. */
-static uint64_t view_oldest_ms(const struct leader *ld, const struct agent_resource *ar)
+/* Raises the figures to those of the agent's last scan, which also sees branches that are too young or too many
+ * to be reported. The age leaves out branches that wait for another branch's commit, like in_doubt_ms. */
+static void view_add_scan(const struct leader *ld, const struct agent_resource *ar, struct leader_resource *r)
 {
+    uint32_t n = ar->in_doubt - ar->finished_since_scan;
     uint64_t oldest_ms;
 
-    return recovery_has_waiting(ld, ar->served, &oldest_ms) ? oldest_ms : ar->oldest_ms;
+    if (!recovery_has_waiting(ld, ar->served, &oldest_ms))
+        oldest_ms = ar->oldest_ms;
+    if (n > r->in_doubt)
+        r->in_doubt = n;
+    if (n > 0 && oldest_ms > r->oldest_ms)
+        r->oldest_ms = oldest_ms;
+    r->found = ar->found;
+    r->resolved = ar->resolved;
+    r->rate = ar->rate;
+    if (r->found > r->resolved)
+        r->resolved += MIN(ar->finished_since_scan, r->found - r->resolved);
 }
 
 static bool view_emit_resource(const struct resource_walk *w, struct leader_resource *r)
@@ -95,9 +108,9 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
-    ar = resources_first_agent_of(w->ld, s);
-    if (ar == NULL)
-        ar = s->agents; /* no agent is usable, so show the one that connected first */
+    r->in_doubt = s->doubts.n;
+    r->oldest_ms = s->doubts.oldest_ms;
+    ar = view_shown_agent(w->ld, s);
     if (ar != NULL) {
         r->agent = ar->agent->name;
         r->address = ar->agent->address[0] != '\0' ? ar->agent->address : NULL;
@@ -105,13 +118,10 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
         view_set_error(w->ld, s, ar, r);
         r->by_registry = ar->by_registry;
         r->heard_ms = w->now - ar->agent->heard_ms;
-        r->alive = r->heard_ms <= w->ld->options.agent_timeout_ms;
-        r->up = r->alive && ar->up && ar->kind_matches;
-        r->in_doubt = ar->in_doubt;
-        r->oldest_ms = view_oldest_ms(w->ld, ar);
-        r->found = ar->found;
-        r->resolved = ar->resolved;
-        r->rate = ar->rate;
+        r->alive = leader_agent_is_alive(w->ld, ar->agent);
+        r->up = view_is_up(w->ld, ar);
+        if (r->up)
+            view_add_scan(w->ld, ar, r);
     }
     return w->f(w->arg, r);
 }
@@ -161,7 +171,7 @@ void leader_each_resource(struct leader *ld, uint64_t now,
 {
     struct resource_walk w = {.ld = ld, .now = now, .f = f, .arg = arg};
 
-    ld->now = now;
+    leader_count_doubts(ld, now);
     count_unfinished(ld);
     ledger_each_resource(ld->ledger, walk_resource, &w);
     if (ld->leading) {

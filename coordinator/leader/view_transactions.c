@@ -8,6 +8,7 @@
 #include "coordinator/leader/joins.h"
 #include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/recovery.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/txn_name.h"
@@ -136,6 +137,8 @@ static bool is_finished(const struct view *v, uint16_t number, const char *resou
 {
     const struct commit_branch *b = v->txn == NULL ? NULL : commit_fsm_find(&v->txn->commit, number, resource);
 
+    if (v->decision != NULL && v->decision->ended)
+        return recorded_branch(v, number) != NULL;
     return b != NULL && b->state == BRANCH_DONE;
 }
 
@@ -148,15 +151,17 @@ static enum view_branch_state discovered_state(const struct view *v, uint16_t nu
 }
 
 /* Adds what agents' scans saw: the age of a branch that is listed already, or a branch that is not. Skips
- * finished branches, because the scan saw them before they were finished. */
+ * finished branches, because the scan saw them before they were finished. But if an agent fails to finish such
+ * a branch once more, it really is prepared again. */
 static void add_discovered_branches(struct view *v)
 {
     for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
          d = recovery_next_branch(d)) {
         const struct discovered_view f = recovery_view_branch(v->ld, d);
         struct leader_branch *b = branch_find(v, f.number, f.resource);
+        bool was_finished = is_finished(v, f.number, f.resource);
 
-        if (is_finished(v, f.number, f.resource))
+        if (was_finished && f.problem == NULL)
             continue;
         if (b == NULL) {
             if (v->t.n_branches == BRANCH_LIMIT)
@@ -165,9 +170,9 @@ static void add_discovered_branches(struct view *v)
             b->state = discovered_state(v, f.number);
         }
         b->prepared_ms = f.age_ms + (v->now - f.heard_ms);
-        if (v->status == STATUS_LOST)
+        if (v->status == STATUS_LOST || was_finished)
             b->state = discovered_state(v, f.number);
-        if (b->problem == NULL)
+        if (b->problem == NULL || was_finished)
             b->problem = f.problem;
     }
 }
@@ -223,10 +228,10 @@ static void add_client_branches(struct view *v, enum view_branch_state state)
     }
 }
 
-static bool has_holder(const struct view *v)
+static bool has_unfinished_branch(const struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++)
-        if (v->branches[i].owning_agent != NULL)
+        if (v->branches[i].owning_agent != NULL || view_branch_is_finishing(v->branches[i].state))
             return true;
     return false;
 }
@@ -265,11 +270,11 @@ static void set_decided(struct view *v)
     v->t.origin = decision->origin;
     v->t.heuristic = decision->heuristic;
     v->t.suspect = suspects_judge(decision) != SUSPICION_NONE;
-    v->t.reason = txn_name_reason(decision);
+    v->t.reason = suspects_reword(txn_name_reason(decision));
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)
         v->t.state = VIEW_TXN_HEURISTIC;
-    else if (decision->ended && !has_holder(v))
+    else if (decision->ended && !has_unfinished_branch(v))
         v->t.state = VIEW_TXN_FINISHED;
     else
         v->t.state = decision->verdict == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
@@ -289,7 +294,7 @@ static void set_undecided(struct view *v)
     if (v->txn != NULL) {
         v->t.state = txn_state(v->txn);
         v->t.age_ms = v->now - v->txn->started_ms;
-        v->t.reason = v->txn->reason;
+        v->t.reason = suspects_reword(v->txn->reason);
     } else if (v->status == STATUS_ABORT) {
         v->t.state = VIEW_TXN_ABORTING;
         v->t.verdict = VERDICT_ABORT;
@@ -333,7 +338,6 @@ static void set_open(struct view *v)
     struct open_txn_view t;
 
     v->t.state = VIEW_TXN_OPEN;
-    v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
     if (deadlock_view_txn(v->ld, &v->t.id, &t)) {
         v->t.age_ms = t.age_ms + (v->now - t.heard_ms);
         v->t.label = t.label;
@@ -347,12 +351,21 @@ static void set_open(struct view *v)
             v->t.age_ms = u.age_ms + (v->now - u.heard_ms);
         if (v->t.label == NULL && *u.label != '\0')
             v->t.label = u.label;
-        v->t.next = "waits for its application to commit or roll back, and keeps its locks until then; agents "
-                    "roll its remote branches back when its session ends";
     }
 }
 
-/* Returns false if nothing is known of the transaction. */
+static void mark_doubts(struct view *v)
+{
+    for (struct leader_branch *b = v->branches; b < v->branches + v->t.n_branches; b++) {
+        b->is_in_doubt = b->prepared_ms > 0 || b->state == VIEW_BRANCH_PREPARED ||
+                         b->state == VIEW_BRANCH_VOTED_YES || view_branch_is_finishing(b->state) ||
+                         (b->state == VIEW_BRANCH_PREPARING && v->t.state == VIEW_TXN_INSPECTING);
+        if (b->is_in_doubt && !(view_branch_is_finishing(b->state) && view_waits_for_another(v, b)))
+            b->in_doubt_ms = b->prepared_ms > 0 ? b->prepared_ms : v->t.age_ms;
+    }
+}
+
+/* Fills in everything but the next step. Returns false if nothing is known of the transaction. */
 static bool view_make(struct view *v, const struct txid *id)
 {
     bool is_unasked, is_open;
@@ -373,8 +386,7 @@ static bool view_make(struct view *v, const struct txid *id)
         add_txn_branches(v);
     else if (v->decision != NULL)
         add_decision_branches(v);
-    if (v->decision == NULL || !v->decision->ended)
-        add_discovered_branches(v);
+    add_discovered_branches(v);
     is_unasked = v->txn == NULL && v->status == STATUS_OPEN;
     is_open = is_unasked && v->t.n_branches == 0;
     add_unprepared_branches(v);
@@ -392,9 +404,9 @@ static bool view_make(struct view *v, const struct txid *id)
     v->t.label = txn_name_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->txn == NULL;
     set_forgotten(v);
-    view_next(v);
     if (is_open)
         set_open(v);
+    mark_doubts(v);
     return v->txn != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
 
@@ -405,12 +417,12 @@ bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct tx
 
     if (!view_make(&v, id))
         return false;
+    view_next(&v);
     f(arg, &v.t);
     return true;
 }
 
 struct txid_list {
-    const struct leader *ld;
     struct txid *items; /* owned */
     size_t n, cap;
 };
@@ -437,15 +449,6 @@ static bool list_decision(void *arg, const struct decision *decision)
     return true;
 }
 
-static void list_discovered(void *arg, const struct txid *id)
-{
-    const struct leader *ld = ((struct txid_list *)arg)->ld;
-
-    if (ledger_decision(ld->ledger, id->session, id->sequence) == NULL &&
-        transactions_find(ld, id->session, id->sequence) == NULL)
-        list_add(arg, id);
-}
-
 static int compare_txid(const void *pa, const void *pb)
 {
     const struct txid *a = pa, *b = pb;
@@ -455,37 +458,86 @@ static int compare_txid(const void *pa, const void *pb)
     return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
 }
 
-/* Lists the ids in order. A transaction may appear more than once. */
-static void list_all(struct leader *ld, struct txid_list *l)
+/* Lists the transactions that may have an unfinished branch. */
+static void list_unfinished(struct leader *ld, struct txid_list *l)
 {
-    struct leader_txn *running, *next;
-
-    ledger_each_decision(ld->ledger, list_decision, l);
-    HASH_ITER(hh, ld->txns, running, next)
-    {
-        if (ledger_decision(ld->ledger, running->id.session, running->id.sequence) == NULL)
-            list_add(l, &running->id);
-    }
-    recovery_each_txn(ld, list_discovered, l);
-    deadlock_each_txn(ld, list_add, l);
+    for (const struct leader_txn *t = ld->txns; t != NULL; t = t->hh.next)
+        list_add(l, &t->id);
+    recovery_each_txn(ld, list_add, l);
     open_branches_each_txn(ld, list_add, l);
+}
+
+/* Sorts the ids, and drops the duplicates. */
+static void list_sort(struct txid_list *l)
+{
+    size_t n = 0;
+
     if (l->n > 0)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);
+    for (size_t i = 0; i < l->n; i++) {
+        if (n == 0 || compare_txid(&l->items[n - 1], &l->items[i]) != 0)
+            l->items[n++] = l->items[i];
+    }
+    l->n = n;
 }
 
 void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *after,
                              bool (*f)(void *arg, const struct leader_transaction *t), void *arg)
 {
     struct view v = {.ld = ld, .now = now, .wall = wall};
-    struct txid_list list = {.ld = ld};
+    struct txid_list list = {0};
 
-    list_all(ld, &list);
+    ledger_each_decision(ld->ledger, list_decision, &list);
+    list_unfinished(ld, &list);
+    deadlock_each_txn(ld, list_add, &list);
+    list_sort(&list);
     for (size_t i = 0; i < list.n; i++) {
-        if ((i > 0 && compare_txid(&list.items[i - 1], &list.items[i]) == 0) ||
-            (after != NULL && compare_txid(&list.items[i], after) <= 0))
+        if ((after != NULL && compare_txid(&list.items[i], after) <= 0) || !view_make(&v, &list.items[i]))
             continue;
-        if (view_make(&v, &list.items[i]) && !f(arg, &v.t))
+        view_next(&v);
+        if (!f(arg, &v.t))
             break;
     }
     free(list.items);
+}
+
+/* Counting the branches in doubt */
+
+static void count_doubt(struct leader *ld, const struct leader_branch *b)
+{
+    struct served_resource *s = resources_find(ld, b->resource);
+    struct leader_doubts *doubts =
+        s != NULL && ledger_get_resource(ld->ledger, b->resource) != NULL ? &s->doubts : &ld->unlisted_doubts;
+
+    doubts->n++;
+    if (b->in_doubt_ms > doubts->oldest_ms)
+        doubts->oldest_ms = b->in_doubt_ms;
+}
+
+void leader_count_doubts(struct leader *ld, uint64_t now)
+{
+    struct view v = {.ld = ld, .now = now};
+    struct txid_list list = {0};
+
+    ld->now = now;
+    v.wall = leader_wall(ld);
+    ld->unlisted_doubts = (struct leader_doubts){0};
+    for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next)
+        s->doubts = (struct leader_doubts){0};
+    list_unfinished(ld, &list);
+    list_sort(&list);
+    for (size_t i = 0; i < list.n; i++) {
+        size_t n = view_make(&v, &list.items[i]) ? v.t.n_branches : 0;
+
+        for (const struct leader_branch *b = v.branches; b < v.branches + n; b++) {
+            if (b->is_in_doubt)
+                count_doubt(ld, b);
+        }
+    }
+    free(list.items);
+}
+
+struct leader_doubts leader_unlisted_doubts(const struct leader *ld)
+{
+    return ld->unlisted_doubts;
 }

@@ -5,26 +5,36 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/resolve_all.h"
+#include "coordinator/txadmin/short_id.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/json.h"
 
-/* Makes a question about the transaction that the operator has named. */
-static cJSON *transaction_question(const char *command, const struct arguments *a)
+static cJSON *transaction_question(const char *command, const char *id)
 {
     cJSON *question = request_question(command);
 
-    cJSON_AddStringToObject(question, "id", a->operands[0]);
+    cJSON_AddStringToObject(question, "id", id);
     return question;
 }
 
-/* Fetches the transaction, and shows it if the operator will be asked for a confirmation. */
-static enum exit_status show_first(const struct arguments *a, cJSON **answer)
+/* Finds the whole id. Without --yes, first checks that there is a terminal for the confirmation. */
+static enum exit_status find_id(const struct arguments *a, enum short_id_use use, char id[TXID_TEXT_SIZE])
 {
     enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
 
     if (status == EXIT_DONE)
-        status = request_ask(a, transaction_question("show", a), answer);
+        status = short_id_expand(a, use, id);
+    if (status == EXIT_DONE && a->yes && !a->json && strcmp(id, a->operands[0]) != 0)
+        printf("Transaction  %s\n", id);
+    return status;
+}
+
+/* Fetches the transaction, and shows it if the operator will be asked for a confirmation. */
+static enum exit_status show_first(const struct arguments *a, const char *id, cJSON **answer)
+{
+    enum exit_status status = request_ask(a, transaction_question("show", id), answer);
+
     if (status == EXIT_DONE && !a->yes)
         show_print(json_member(*answer, "transaction"));
     return status;
@@ -70,11 +80,11 @@ static enum exit_status confirm_verdict(const char *verdict, const cJSON *advice
 }
 
 /* Takes the recommended verdict if the operator has given none, and asks for a confirmation. */
-static enum exit_status choose_verdict(const struct arguments *a, const char **verdict)
+static enum exit_status choose_verdict(const struct arguments *a, const char *id, const char **verdict)
 {
     const cJSON *advice;
     cJSON *answer;
-    enum exit_status status = show_first(a, &answer);
+    enum exit_status status = show_first(a, id, &answer);
 
     if (status != EXIT_DONE)
         return status;
@@ -89,14 +99,14 @@ static enum exit_status choose_verdict(const struct arguments *a, const char **v
     return status;
 }
 
-static enum exit_status resolve_transaction(const struct arguments *a, const char *verdict)
+static enum exit_status resolve_transaction(const struct arguments *a, const char *id, const char *verdict)
 {
-    enum exit_status status = verdict != NULL && a->yes ? EXIT_DONE : choose_verdict(a, &verdict);
+    enum exit_status status = verdict != NULL && a->yes ? EXIT_DONE : choose_verdict(a, id, &verdict);
     cJSON *question;
 
     if (status != EXIT_DONE)
         return status;
-    question = transaction_question("resolve", a);
+    question = transaction_question("resolve", id);
     cJSON_AddStringToObject(question, "verdict", verdict);
     return request_act(a, question,
                        strcmp(verdict, "commit") == 0
@@ -116,28 +126,37 @@ static bool names_subject(const struct arguments *a, const char *usage)
 enum exit_status cmd_resolve(const struct arguments *a)
 {
     const char *verdict = a->n_operands == 2 ? a->operands[1] : NULL;
+    char id[TXID_TEXT_SIZE];
+    enum exit_status status;
 
     if (!names_subject(a, "resolve ID [commit|abort], or resolve --all"))
         return EXIT_USAGE;
     if (a->all)
         return resolve_all(a);
-    if (verdict == NULL || is_verdict(verdict))
-        return resolve_transaction(a, verdict);
-    complain("a transaction is resolved as commit or abort, not \"%s\"", verdict);
-    return EXIT_USAGE;
+    if (verdict != NULL && strcmp(verdict, "rollback") == 0)
+        verdict = "abort";
+    if (verdict != NULL && !is_verdict(verdict)) {
+        complain("a transaction is resolved as commit, abort or rollback, not \"%s\"", verdict);
+        return EXIT_USAGE;
+    }
+    status = find_id(a, a->yes ? SHORT_ID_CERTAIN : SHORT_ID_LISTED, id);
+    return status == EXIT_DONE ? resolve_transaction(a, id, verdict) : status;
 }
 
 enum exit_status cmd_forget(const struct arguments *a)
 {
-    enum exit_status status = EXIT_DONE;
+    char id[TXID_TEXT_SIZE];
+    enum exit_status status;
     cJSON *answer;
 
     if (!names_subject(a, "forget ID, or forget --all"))
         return EXIT_USAGE;
     if (a->all)
         return forget_all(a);
-    if (!a->yes) {
-        status = show_first(a, &answer);
+    /* An outage hides no heuristic outcome, because the ledger has them all. */
+    status = find_id(a, SHORT_ID_LISTED, id);
+    if (status == EXIT_DONE && !a->yes) {
+        status = show_first(a, id, &answer);
         if (status != EXIT_DONE)
             return status;
         status = confirm(show_is_harmless(json_member(answer, "transaction"))
@@ -146,5 +165,5 @@ enum exit_status cmd_forget(const struct arguments *a)
                                "first:\nnothing will remind you of it afterwards.");
         cJSON_Delete(answer);
     }
-    return status == EXIT_DONE ? request_act(a, transaction_question("forget", a), "Forgotten.") : status;
+    return status == EXIT_DONE ? request_act(a, transaction_question("forget", id), "Forgotten.") : status;
 }

@@ -64,7 +64,10 @@ static void add_resource_row(struct table *table, const cJSON *r)
     table_add(table, state_text(r));
     table_add(table, agent_text(r));
     table_add(table, has_agent ? age_text(number_of(r, "heard_ms")) : "-");
-    table_add_number(table, number_of(r, "in_doubt"));
+    if (json_is_true(r, "up") || number_of(r, "in_doubt") > 0)
+        table_add_number(table, number_of(r, "in_doubt"));
+    else
+        table_add(table, "?");
     table_add(table, number_of(r, "in_doubt") > 0 ? age_text(number_of(r, "oldest_ms")) : "-");
     table_add(table, recovery_text(r));
     table_add_number(table, number_of(r, "unfinished"));

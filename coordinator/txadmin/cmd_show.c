@@ -5,6 +5,7 @@
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/short_id.h"
 #include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/protocol/question.h"
@@ -23,6 +24,20 @@ bool show_is_harmless(const cJSON *transaction)
     return !is_none(json_text(transaction, "heuristic")) && cJSON_IsFalse(json_member(transaction, "suspect"));
 }
 
+bool show_is_finishing(const cJSON *transaction)
+{
+    const cJSON *b;
+
+    cJSON_ArrayForEach(b, json_member(transaction, "branches"))
+    {
+        const char *state = json_text(b, "state");
+
+        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0)
+            return true;
+    }
+    return false;
+}
+
 static void print_head(const cJSON *t)
 {
     printf("Transaction  %s\n", json_text(t, "id"));
@@ -36,7 +51,7 @@ static void print_head(const cJSON *t)
     if (*json_text(t, "reason") != '\0')
         printf("Reason       %s\n", json_text(t, "reason"));
     if (show_is_harmless(t))
-        printf("Outcome      as decided\n");
+        printf("Outcome      as decided%s\n", show_is_finishing(t) ? " so far" : "");
     else if (!is_none(json_text(t, "heuristic")))
         printf("Outcome      %s\n", json_text(t, "heuristic"));
     printf("Age          %s\n", age_text(number_of(t, "age_ms")));
@@ -45,8 +60,8 @@ static void print_head(const cJSON *t)
            *json_text(t, "application") != '\0' ? ", application " : "", json_text(t, "application"));
 }
 
-/* Returns how long the branch has been prepared. The agent's inspection takes precedence, because it is newer
- * than the last scan. */
+/* Returns how long the branch has been prepared, or "yes" if no scan has measured that yet. The agent's
+ * inspection takes precedence, because it is newer than the last scan. */
 static const char *prepared_text(const cJSON *branch)
 {
     const cJSON *inspection = json_member(branch, "inspection");
@@ -56,9 +71,7 @@ static const char *prepared_text(const cJSON *branch)
         return "no";
     if (ms > 0)
         return age_text(ms);
-    if (inspection == NULL)
-        return "-";
-    return *json_text(inspection, "prepared_at") != '\0' ? json_text(inspection, "prepared_at") : "yes";
+    return inspection != NULL ? "yes" : "-";
 }
 
 static void add_problem(struct table *table, const cJSON *branch)
@@ -293,10 +306,14 @@ void show_print(const cJSON *transaction)
 
 enum exit_status cmd_show(const struct arguments *a)
 {
-    cJSON *question = request_question("show"), *answer;
-    enum exit_status status;
+    char id[TXID_TEXT_SIZE];
+    cJSON *question, *answer;
+    enum exit_status status = short_id_expand(a, SHORT_ID_LISTED, id);
 
-    cJSON_AddStringToObject(question, "id", a->operands[0]);
+    if (status != EXIT_DONE)
+        return status;
+    question = request_question("show");
+    cJSON_AddStringToObject(question, "id", id);
     if (a->json)
         return request_print(a, question);
     status = request_ask(a, question, &answer);

@@ -65,18 +65,36 @@ static void print_recovery(const cJSON *v)
     printf("\n");
 }
 
-static void print_resources(const cJSON *resources, const cJSON *ledger)
+static void print_in_doubt(const cJSON *resources)
 {
+    uint64_t n = number_of(resources, "in_doubt");
+    uint64_t down = number_of(resources, "total") - number_of(resources, "up");
+
+    if (n > 0)
+        printf("In doubt      %" PRIu64 " prepared and not finished, the oldest for %s", n,
+               age_text(number_of(resources, "oldest_ms")));
+    else
+        printf("In doubt      %s", down > 0 ? "none known" : "no branch");
+    if (down > 0)
+        printf("; %s down and may have %s: see txadmin doctor", down == 1 ? "a resource is" : "resources are",
+               n > 0 ? "more" : "some");
+    printf("\n");
+}
+
+static void print_resources(const cJSON *s)
+{
+    const cJSON *resources = json_member(s, "resources"), *ledger = json_member(s, "ledger");
     /* Coordinators before 0.3.0 don't count suspects. */
     uint64_t suspects = json_number(json_member(ledger, "suspect"), number_of(ledger, "heuristic"));
 
-    printf("Resources     %" PRIu64 ", of which %" PRIu64 " served and up\n", number_of(resources, "total"),
-           number_of(resources, "up"));
-    if (number_of(resources, "in_doubt") > 0)
-        printf("In doubt      %" PRIu64 " prepared and not finished, the oldest for %s\n",
-               number_of(resources, "in_doubt"), age_text(number_of(resources, "oldest_ms")));
-    else
-        printf("In doubt      no branch\n");
+    if (strcmp(json_text(s, "role"), "leader") == 0) {
+        printf("Resources     %" PRIu64 ", of which %" PRIu64 " served and up\n", number_of(resources, "total"),
+               number_of(resources, "up"));
+        print_in_doubt(resources);
+    } else {
+        printf("Resources     %" PRIu64 "; only the leader knows their state\n", number_of(resources, "total"));
+        printf("In doubt      only the leader knows\n");
+    }
     print_recovery(json_member(resources, "recovery"));
     if (suspects > 0)
         printf("Heuristic     %s to review: see txadmin transactions\n", count_text(suspects, "outcome"));
@@ -95,7 +113,7 @@ enum exit_status cmd_status(const struct arguments *a)
     print_node(s);
     print_log(json_member(s, "log"));
     print_ledger(json_member(s, "ledger"), json_member(s, "counters"));
-    print_resources(json_member(s, "resources"), json_member(s, "ledger"));
+    print_resources(s);
     if (cJSON_GetArraySize(json_member(s, "nodes")) > 1) {
         printf("\n");
         nodes_print(s);

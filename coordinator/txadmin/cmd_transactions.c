@@ -48,13 +48,20 @@ static void branches_text(const cJSON *t, char *out, size_t size)
         snprintf(out + n, size - n, ", maybe more");
 }
 
+static const char *state_text(const cJSON *t)
+{
+    if (!show_is_harmless(t))
+        return json_text(t, "state");
+    return show_is_finishing(t) ? "heuristic, unfinished" : "heuristic, harmless";
+}
+
 static void add_transaction_row(struct table *table, const cJSON *t)
 {
     char branches[256];
 
     branches_text(t, branches, sizeof branches);
     table_add(table, json_text(t, "id"));
-    table_add(table, show_is_harmless(t) ? "heuristic, harmless" : json_text(t, "state"));
+    table_add(table, state_text(t));
     table_add(table, age_text(number_of(t, "age_ms")));
     table_add(table, or_dash(json_text(t, "application")));
     table_add(table, or_dash(branches));

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/secret_file.h"
 #include "participant/postgresql/settings.h"
 
@@ -33,15 +34,15 @@ static int check_service(const char *service, struct tx_error *e)
     PGconn *none = PQconnectStartParams((const char *const[]){"service", "sslmode", NULL},
                                         (const char *const[]){service, "invalid", NULL}, 0);
     PQconninfoOption *options = PQconninfo(none);
-    const char *why = PQerrorMessage(none);
+    char why[256];
     bool is_read = false;
 
+    pg_join_lines(why, sizeof why, PQerrorMessage(none));
     for (const PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
         is_read = is_read || (strcmp(o->keyword, "sslmode") == 0 && o->val != NULL);
     if (!is_read)
-        err_set(e, TX_EINVAL,
-                "%.*s. The agent reads .pg_service.conf in its user's home, and the system's file",
-                (int)strcspn(why, "\n"), why);
+        err_set(e, TX_EINVAL, "%s. The agent reads .pg_service.conf in its user's home, and the system's file",
+                why);
     PQconninfoFree(options);
     PQfinish(none);
     return is_read ? TX_OK : TX_EINVAL;

@@ -8,10 +8,10 @@
 
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/short_id.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/net/keys.h"
-#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/conf.h"
 
 struct command {
@@ -51,7 +51,8 @@ static const struct command commands[] = {
      "Transactions that are still open appear when they are older than deadlock_timeout."},
     {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
      "Asks the agents which locks each branch holds and which sessions wait for them.\n"
-     "For a Redis branch it lists the commands and their keys, without the values."},
+     "For a Redis branch it lists the commands and their keys, without the values.\n"
+     "ID may be the unique beginning or end of an id, also in resolve and forget."},
     {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", cmd_deadlocks,
      "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
      "Only operators see the statements. A new leader starts with an empty list."},
@@ -73,7 +74,7 @@ static const struct command commands[] = {
      "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
      "the session expires and its undecided transactions are rolled back."},
     {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", cmd_resolve,
-     "resolve ID commit|abort   decide it yourself\n"
+     "resolve ID commit|abort   decide it yourself; rollback means abort\n"
      "resolve ID                follow the advice of txadmin show\n"
      "resolve --all             follow the advice for every transaction that is left to an operator;\n"
      "                          exit status 3 if some remain\n"
@@ -382,17 +383,13 @@ static int arguments_complete(struct tx_error *e)
 
 static enum exit_status command_run(const struct command *command)
 {
-    struct txid id;
-
     if (command == NULL)
         complain("a verb is missing; txadmin --help lists the verbs");
     else if (parsed.n_operands < command->min_operands || parsed.n_operands > command->max_operands)
         complain("usage: txadmin [OPTION...] %s%s%s", command->name, *command->operands != '\0' ? " " : "",
                  command->operands);
-    else if (strncmp(command->operands, "ID", 2) == 0 && parsed.n_operands > 0 &&
-             !txid_parse(parsed.operands[0], &id))
-        complain("\"%s\" is not a transaction's id; txadmin transactions lists them", parsed.operands[0]);
-    else
+    else if (strncmp(command->operands, "ID", 2) != 0 || parsed.n_operands == 0 ||
+             short_id_check(parsed.operands[0]))
         return command->run(&parsed);
     return EXIT_USAGE;
 }

@@ -109,6 +109,8 @@ void show_print(const cJSON *transaction);
 /* Returns whether the transaction has a heuristic outcome, and the coordinator knows that its databases agree.
  */
 bool show_is_harmless(const cJSON *transaction);
+/* Returns whether a branch of the transaction is still being committed or rolled back. */
+bool show_is_finishing(const cJSON *transaction);
 /* Prints the group's nodes, and a warning if something is wrong with the group. */
 void nodes_print(const cJSON *answer);
 #endif

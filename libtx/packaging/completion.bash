@@ -35,7 +35,7 @@ _assent_next_operands() {
     case ${#operands[@]}:${operands[*]} in
         0: | 1:help) sed -nE 's/^  ([a-z][a-z-]*).*/\1/p' <<<"$help" ;;
         1:*) awk -v verb="${operands[0]}" '$1 == verb && /  / && $2 ~ /^[a-z-]+$/ && /^[^ ]+ [a-z]/ { print $2 }' <<<"$help" ;;
-        '2:resolve '*) echo commit abort ;;
+        '2:resolve '*) echo commit abort rollback ;;
         '3:key add '*) echo client agent operator observer coordinator ;;
         '3:resource add '*) sed -nE '/KIND is /{s/.*KIND is //; s/(,| or) / /g; p}' <<<"$help" ;;
     esac

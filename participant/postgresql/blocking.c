@@ -76,7 +76,7 @@ void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *ou
     else if (b->pg == NULL)
         snprintf(out, size, "%s", b->login_error.code != TX_OK ? b->login_error.msg : "out of memory");
     else
-        rm_pg_one_line(PQstatus(b->pg) == CONNECTION_OK ? "" : PQerrorMessage(b->pg), out, size);
+        pg_join_lines(out, size, PQstatus(b->pg) == CONNECTION_OK ? "" : PQerrorMessage(b->pg));
     if (out[0] == '\0')
         snprintf(out, size, "no answer within %u s", b->within_ms / 1000);
 }

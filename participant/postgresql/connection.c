@@ -109,8 +109,10 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 {
     struct pg_conn *c = (struct pg_conn *)conn;
     const char *said = c->pg == NULL ? c->login_error.msg : PQerrorMessage(c->pg);
+    char line[TEXT_LIMIT + 1];
 
-    rm_pg_one_line(*said == '\0' ? why : said, why, TEXT_LIMIT + 1);
+    pg_join_lines(line, sizeof line, *said == '\0' ? why : said);
+    memcpy(why, line, strlen(line) + 1);
     for (int i = 0; i < c->reply.n; i++)
         PQclear(c->reply.results[i]);
     PQfinish(c->pg);

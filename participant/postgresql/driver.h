@@ -302,8 +302,6 @@ void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb don
 const PGresult *rm_pg_result(const struct pg_reply *reply, int i);
 /* Writes "SQLSTATE: message", without a newline. `r` may be NULL. */
 void rm_pg_error_text(const PGresult *r, char *out, size_t size);
-/* Copies libpq's message `said` to `out` without newlines. Both may be the same buffer. */
-void rm_pg_one_line(const char *said, char *out, size_t size);
 
 bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
 /* Whether the command has succeeded, with this tag. */

@@ -63,21 +63,6 @@ bool rm_pg_is_true(const PGresult *r, int column)
     return strcmp(rm_pg_text(r, column), "t") == 0 || strcmp(rm_pg_text(r, column), "on") == 0;
 }
 
-void rm_pg_one_line(const char *said, char *out, size_t size)
-{
-    size_t n = 0;
-
-    for (; *said != '\0' && n + 1 < size; said++) {
-        char ch = *said == '\n' || *said == '\t' ? ' ' : *said;
-
-        if (ch != ' ' || (n > 0 && out[n - 1] != ' '))
-            out[n++] = ch;
-    }
-    while (n > 0 && out[n - 1] == ' ')
-        n--;
-    out[n] = '\0';
-}
-
 /* Evidence */
 
 static struct pg_xid_info evidence_here(const struct pg_conn *c)

@@ -189,3 +189,27 @@ bool pg_backend_parse(const char *text, struct pg_backend *b)
     pg_backend_format(b, again);
     return strcmp(again, text) == 0;
 }
+
+void pg_join_lines(char *out, size_t size, const char *text)
+{
+    static const char blanks[] = " \t\r\n";
+    size_t n = 0;
+
+    out[0] = '\0';
+    while (n + 1 < size) {
+        size_t gap = strspn(text, blanks), word = strcspn(text + gap, blanks);
+        /* libpq indents a line that continues a sentence, and begins it in lower case. */
+        bool continues = gap > 0 && text[gap - 1] == '\t' && text[gap] >= 'a' && text[gap] <= 'z';
+        bool needs_stop =
+            n > 0 && memchr(text, '\n', gap) != NULL && !continues && strchr(".,:;?!", out[n - 1]) == NULL;
+
+        if (word == 0)
+            return;
+        n += (size_t)snprintf(out + n, size - n, "%s%.*s",
+                              needs_stop ? ". "
+                              : n > 0    ? " "
+                                         : "",
+                              (int)word, text + gap);
+        text += gap + word;
+    }
+}

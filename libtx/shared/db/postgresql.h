@@ -27,6 +27,7 @@
 #define ASSENT_DB_POSTGRESQL_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "libtx/shared/protocol/protocol.h"
@@ -178,5 +179,9 @@ struct pg_backend {
 void pg_backend_format(const struct pg_backend *b, char out[PG_BACKEND_SIZE]);
 /* Returns false if `text` is NULL or has another format. */
 bool pg_backend_parse(const char *text, struct pg_backend *b);
+
+/* Copies a message of libpq as one line, cut to size. Its lines become sentences. size > 0, and the buffers
+ * must not overlap. */
+void pg_join_lines(char *out, size_t size, const char *text);
 
 #endif

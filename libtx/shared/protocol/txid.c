@@ -85,6 +85,13 @@ bool txid_parse(const char *text, struct txid *id)
     return strcmp(again, text) == 0;
 }
 
+bool txid_has_part(const char *text, const char *part)
+{
+    size_t n = strlen(part), len = strlen(text);
+
+    return n <= len && (strncmp(text, part, n) == 0 || strcmp(text + len - n, part) == 0);
+}
+
 bool gid_parse(const char *gid, struct txid *id, unsigned *branch)
 {
     char again[GID_SIZE];

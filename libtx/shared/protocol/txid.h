@@ -40,6 +40,8 @@ bool txid_parse(const char *text, struct txid *id);
 bool gid_parse(const char *gid, struct txid *id, unsigned *branch);
 
 bool txid_equal(const struct txid *a, const struct txid *b);
+/* Returns whether the text of an id begins or ends with `part`. */
+bool txid_has_part(const char *text, const char *part);
 
 /* The text that one request to a service carries about its transaction (libtx.h, txn_export()):
  *

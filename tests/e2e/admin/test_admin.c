@@ -237,6 +237,41 @@ TEST(test_resolve_commit)
     forget(id);
 }
 
+TEST(test_a_part_of_an_id_names_a_transaction)
+{
+    char first[KIT_ID_SIZE], second[KIT_ID_SIZE], group[17], words[256], *dash;
+    tx_client *client = kit_default_client(&kit);
+    PGconn *conn = kit_connect(&kit, 0);
+    txn *t = kit_begin(client);
+
+    leave_in_doubt(first);
+    snprintf(second, sizeof second, "%s", txn_id(t));
+    snprintf(words, sizeof words, "BEGIN; PREPARE TRANSACTION 'assent-%s-1'", second);
+    kit_exec(conn, words);
+    await_json(WORLD_ARGS("transactions", "--in-doubt"), second);
+    snprintf(group, sizeof group, "%.16s", first);
+    snprintf(words, sizeof words, "give more of the id|%s  in doubt|%s  in doubt", first, second);
+    assert_admin(WORLD_ARGS("resolve", group, "rollback", "--yes"), REFUSED, words);
+    assert_admin(WORLD_ARGS("--json", "show", group), REFUSED, "\"ok\":\tfalse");
+    assert_admin(WORLD_ARGS("resolve", "ffff-ffff", "rollback", "--yes"), REFUSED, "no listed transaction");
+    assert_admin(WORLD_ARGS("resolve", "", "rollback", "--yes"), USAGE, "at least 4 characters");
+    assert_int_equal(world_prepared_count(kit.bank[0]), 2);
+    assert_true(json_has(WORLD_ARGS("show", first + strlen(first) - 6), first));
+    assert_admin(WORLD_ARGS("resolve", first + strlen(first) - 6, "rollback", "--yes"), DONE, first);
+    dash = strrchr(second, '-');
+    *dash = '\0';
+    assert_admin(WORLD_ARGS("resolve", second, "rollback", "--yes"), DONE, "Decided: abort");
+    await_json(WORLD_ARGS("show", second), "an operator aborted it with txadmin resolve");
+    *dash = '-';
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, first), 0);
+    forget(first);
+    forget(second);
+    txn_free(t);
+    PQfinish(conn);
+    tx_client_close(client);
+}
+
 /* `resolve` needs a confirmation. If it cannot ask for one, it changes nothing. */
 TEST(test_resolve_without_yes)
 {

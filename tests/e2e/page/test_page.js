@@ -143,6 +143,8 @@ const steps = {
         await see('details tr', new RegExp(`bank_a${pid}appbilling.*UPDATE accounts`));
         await see('#summary', '1 transaction blocks others');
         assert.equal(await focusedRow(), checkout);
+        assert.deepEqual(await page.locator('.headings span').allTextContents(),
+                         [ 'Transaction', 'State', 'Effect on others', 'Age' ]);
         await pictures('stuck');
     },
 
@@ -291,7 +293,7 @@ const steps = {
         const responses =
             await Promise.all(transactions.slice(-10).map(({id}) => fetch(url(1, `api/show/${id}`))));
         assert.deepEqual(new Set(responses.map((r) => r.status)), new Set([ 200, 429 ]));
-        await see('#resources tr', /bank_a.*no agent/);
+        await see('#resources tr', /bank_a.*no agent.*at least \d+, oldest/);
         await see('details[open] summary', 'locks in bank_a not known');
         await pictures('outage');
     },

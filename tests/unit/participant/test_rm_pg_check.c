@@ -126,12 +126,16 @@ TEST(test_no_connection)
 
 TEST(test_one_line)
 {
-    char out[8];
+    char out[64];
 
-    rm_pg_one_line("\n a\n\tb \n", out, sizeof out);
+    pg_join_lines(out, sizeof out, "failed: Connection refused\n\tIs the server running?\nsecond  host\n");
+    assert_string_equal(out, "failed: Connection refused. Is the server running? second host");
+    pg_join_lines(out, sizeof out, "closed\n\tIt ended abnormally\n\tbefore the request\nnext host\n");
+    assert_string_equal(out, "closed. It ended abnormally before the request. next host");
+    pg_join_lines(out, 8, "\n a\n\tb \n");
     assert_string_equal(out, "a b");
-    rm_pg_one_line("too long for it", out, sizeof out);
+    pg_join_lines(out, 8, "too long for it");
     assert_string_equal(out, "too lon");
-    rm_pg_one_line(" \n", out, sizeof out);
+    pg_join_lines(out, 8, " \n");
     assert_string_equal(out, "");
 }

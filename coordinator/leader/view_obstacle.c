@@ -1,0 +1,86 @@
+/* view_obstacle: judges a resource by its best agent, and words what its branches wait for. */
+#include "coordinator/leader/view_obstacle.h"
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/denials.h"
+#include "coordinator/leader/resources.h"
+#include "libtx/shared/db/kind.h"
+#include "libtx/shared/util/utf8.h"
+
+const struct agent_resource *view_shown_agent(const struct leader *ld, const struct served_resource *s)
+{
+    const struct agent_resource *ar = resources_first_agent_of(ld, s);
+
+    if (ar != NULL)
+        return ar;
+    DL_FOREACH2(s->agents, ar, resource_next)
+    {
+        if (leader_agent_is_alive(ld, ar->agent))
+            return ar;
+    }
+    return s->agents;
+}
+
+bool view_is_up(const struct leader *ld, const struct agent_resource *ar)
+{
+    return leader_agent_is_alive(ld, ar->agent) && ar->up && ar->kind_matches;
+}
+
+static void explain_absence(const struct leader *ld, const char *resource, const char *purpose, char *out)
+{
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
+    const char *denied = denials_explain(ld, resource);
+
+    utf8_format(out, VIEW_OBSTACLE_SIZE, "waits for an agent of %s to %s: %s%s", resource, purpose,
+                denied != NULL ? "" : "start ",
+                denied != NULL ? denied : leader_server_of(r != NULL ? r->kind : NULL));
+}
+
+/* The agent is alive, but not up. */
+static void explain_outage(const struct agent_resource *ar, char *out)
+{
+    const char *resource = ar->served->name, *agent = ar->agent->name;
+
+    if (!ar->kind_matches)
+        utf8_format(out, VIEW_OBSTACLE_SIZE,
+                    "waits for an agent that can open %s, which %s cannot: run txadmin resource test %s",
+                    resource, agent, resource);
+    else if (ar->server.standing == STANDING_OTHER)
+        utf8_format(out, VIEW_OBSTACLE_SIZE,
+                    "waits for an agent on the right server of %s, because %s reaches another one: see txadmin "
+                    "doctor",
+                    resource, agent);
+    else if (ar->is_reachable)
+        utf8_format(
+            out, VIEW_OBSTACLE_SIZE,
+            "waits for the check of the server that %s reaches for %s: if that lasts, see txadmin doctor",
+            agent, resource);
+    else if (resources_is_service(ar))
+        utf8_format(out, VIEW_OBSTACLE_SIZE,
+                    "waits for the service %s, which runs but is not ready: run txadmin resource test %s",
+                    resource, resource);
+    else
+        utf8_format(out, VIEW_OBSTACLE_SIZE,
+                    "waits for the server of %s, which %s cannot %s: start it, or run txadmin resource test %s",
+                    resource, agent, kind_get(ar->kind)->can_be_unfit ? "use" : "reach", resource);
+}
+
+bool view_obstacle(const struct leader *ld, const char *resource, const char *purpose,
+                   char out[VIEW_OBSTACLE_SIZE])
+{
+    const struct served_resource *s = resources_find(ld, resource);
+    const struct agent_resource *ar = s != NULL ? view_shown_agent(ld, s) : NULL;
+
+    if (ar == NULL || !leader_agent_is_alive(ld, ar->agent))
+        explain_absence(ld, resource, purpose, out);
+    else if (!view_is_up(ld, ar))
+        explain_outage(ar, out);
+    else if (balance_state(ld, ar) == AGENT_SILENT)
+        utf8_format(out, VIEW_OBSTACLE_SIZE,
+                    "waits for an agent of %s to %s: %s has been silent for %llu s; if that lasts, restart it",
+                    resource, purpose, ar->agent->name,
+                    (unsigned long long)(balance_silence_ms(ld, ar->agent) / 1000));
+    else
+        return false;
+    return true;
+}

@@ -1,0 +1,19 @@
+/* short_id: lets an operator name a transaction by the beginning or the end of its id. */
+#ifndef ASSENT_TXADMIN_SHORT_ID_H
+#define ASSENT_TXADMIN_SHORT_ID_H
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/protocol/txid.h"
+
+enum short_id_use {
+    SHORT_ID_LISTED,  /* one listed transaction must match */
+    SHORT_ID_CERTAIN, /* also, no outage may hide another one: for a decision that nobody confirms */
+};
+
+/* Returns whether the text can be an id or a part of one. If not, prints why. */
+bool short_id_check(const char *text);
+/* Writes the whole id for the command's first operand. A whole id needs no question, and need not be listed.
+ * After any status but EXIT_DONE the error is printed, as by request_ask(). */
+enum exit_status short_id_expand(const struct arguments *a, enum short_id_use use, char id[TXID_TEXT_SIZE]);
+
+#endif
