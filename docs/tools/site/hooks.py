@@ -1,4 +1,4 @@
-"""Gives mkdocs the manual: the pages of docs/index.md, and every file of the repository that a link reaches.
+"""Gives mkdocs the manual: a start page from README.md, the pages of docs/index.md, and every file that a link reaches.
 
 Paths are relative to the repository's root, in which mkdocs must run. Each warning fails the build.
 """
@@ -22,6 +22,20 @@ from render import Document, plain_text
 
 INDEX = Path("docs/index.md")
 NPM_STUB = INDEX.with_name("node.md")  # an installed path; npm packs no symbolic links
+README = Path("README.md")
+START = "index.md"  # the start page's name; the index becomes CONTENTS
+CONTENTS = "contents.md"
+START_END = "\n## Languages and databases\n"  # the start page has all of the README before this
+START_PICTURE = "![A commit in three steps. If the program dies, an agent finishes it.](docs/guide/concepts.svg)"
+START_NEXT = """
+## Next
+
+- [Quick start](docs/guide/quickstart.md): a first commit and a first crash, in C, Python, Node, Go or Java
+- [Languages and databases](README.md#languages-and-databases), followed by the cost and the limits
+- [All pages of the manual](docs/index.md)
+"""
+# A search for one of these words finds the section first, although its title lacks them.
+SEARCH_WORDS = {"operations/troubleshooting.html#a-transaction-is-stuck": ["recover", "recovery", "resolve", "stuck"]}
 PICTURES = (".png", ".svg")
 LANGUAGES = {".conf": "ini", ".h": "c", ".mjs": "js", ".yml": "yaml"}  # other suffixes name their language
 BUILD_FOLDERS = ("__pycache__", "build", "node_modules", "target")
@@ -32,6 +46,8 @@ documents: dict[str, Document] = {}  # by site_path()
 
 def site_path(path: Path) -> str:
     """Return mkdocs's name for a file. It makes a page of each name that ends in .md."""
+    if path == INDEX:
+        return CONTENTS
     if path.is_relative_to("docs") and path.suffix in (".md", *PICTURES):
         return str(path.relative_to("docs"))
     return f"source/{path}" + ("" if path.suffix in PICTURES else ".md")
@@ -53,16 +69,24 @@ def read_as_markdown(path: Path) -> str:
     return f"# `{path}`\n{fence}{language}\n{text.rstrip()}\n{fence}\n"
 
 
-def add_file(path: Path, files: Files, config: MkDocsConfig) -> File:
+def read_start_page() -> str:
+    title, _, text = README.read_text("utf-8").partition("\n")
+    text, end, _ = text.partition(START_END)
+    if not end:
+        log.warning("%s lacks the heading that ends the start page: %s", README, START_END.strip())
+    return f"{title}\n\n{START_PICTURE}\n{text}{START_NEXT}"
+
+
+def add_file(path: Path, files: Files, config: MkDocsConfig, name: str = "") -> File:
     """Add a file to the site, with all that it links to."""
-    name = site_path(path)
+    name = name or site_path(path)
     if file := files.get_file_from_path(name):
         return file
     file = File(name, config.docs_dir, config.site_dir, config.use_directory_urls)
     file.abs_src_path = str(path.absolute())
     files.append(file)
     if path.suffix not in PICTURES:
-        documents[name] = Document(read_as_markdown(path))
+        documents[name] = Document(read_start_page() if name == START else read_as_markdown(path))
         resolve_links(path, file, files, config)
     return file
 
@@ -73,6 +97,8 @@ def resolve_links(path: Path, file: File, files: Files, config: MkDocsConfig) ->
         if url.scheme or url.netloc:
             if token.type == "image":
                 log.warning("%s: the picture %s is on another host. Add it to docs/.", path, url.geturl())
+            continue
+        if not url.path and unquote(url.fragment) in documents[file.src_uri].anchors:
             continue
         target = Path(os.path.relpath(path.parent / unquote(url.path))) if url.path else path
         if ".." in target.parts or not target.exists():
@@ -88,7 +114,7 @@ def resolve_links(path: Path, file: File, files: Files, config: MkDocsConfig) ->
 def read_navigation() -> list[Any]:
     """Make a section of each heading of the index. A page stands in the first section that links to it."""
     unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path not in (INDEX, NPM_STUB)}
-    sections: list[list[Any]] = [[{"Home": INDEX.name}]]  # from the top to the current one
+    sections: list[list[Any]] = [[{"Home": START}, {"Contents": CONTENTS}]]  # from the top to the current one
     for opening, inline in itertools.pairwise(Document(read_as_markdown(INDEX)).tokens):
         if opening.type == "heading_open" and opening.tag != "h1":
             sections[int(opening.tag[1]) - 1:] = [[]]
@@ -109,6 +135,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     logging.getLogger("mkdocs.structure.nav").setLevel(logging.WARNING)
     warnings.filterwarnings("ignore", "invalid escape sequence")  # in a template of Debian 12's theme
     config.nav = read_navigation()
+    add_file(README, files, config, START)
     add_file(INDEX, files, config)
     return files
 
@@ -128,9 +155,12 @@ def on_page_content(html: str, page: Page, **_: Any) -> str:
 
 
 def on_post_build(config: MkDocsConfig) -> None:
-    """Keep source code out of the search."""
+    """Keep source code out of the search, and add SEARCH_WORDS as tags, which outweigh titles."""
     path = Path(config.site_dir, "search/search_index.json")
     index = json.loads(path.read_text("utf-8"))
     index["docs"] = [entry for entry in index["docs"]
                      if not entry["location"].startswith("source/") or ".md.html" in entry["location"]]
+    for entry in index["docs"]:
+        if entry["location"] in SEARCH_WORDS:
+            entry["tags"] = SEARCH_WORDS[entry["location"]]
     path.write_text(json.dumps(index), "utf-8")
