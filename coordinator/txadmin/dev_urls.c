@@ -4,22 +4,9 @@
 
 #include "coordinator/txadmin/dev.h"
 #include "participant/kinds.h"
+#include "participant/settings/url.h"
 
 #define EXAMPLE "orders=postgresql://app:secret@localhost/orders"
-
-/* An "s" after the kind means TLS, as in rediss://. */
-static const struct resource_kind *find_kind(const char *url)
-{
-    char scheme[16];
-    size_t n = strcspn(url, ":");
-
-    if (n == 0 || n >= sizeof scheme || strncmp(url + n, "://", 3) != 0)
-        return NULL;
-    snprintf(scheme, sizeof scheme, "%.*s", (int)n, url);
-    if (setup_find_kind(kind_normalize(scheme)) == NULL && scheme[n - 1] == 's')
-        scheme[n - 1] = '\0';
-    return setup_find_kind(kind_normalize(scheme)) != NULL ? kind_get(kind_normalize(scheme)) : NULL;
-}
 
 static int read_settings(struct setup_database *db, const char *url, struct tx_error *e)
 {
@@ -45,17 +32,18 @@ static int read_settings(struct setup_database *db, const char *url, struct tx_e
 /* No message quotes the operand, which may contain a password anywhere. */
 static int read_operand(struct setup_database *db, const char *operand, struct tx_error *e)
 {
-    size_t n = strcspn(operand, "=:");
+    size_t n = strcspn(operand, "=:@");
     const char *url = operand[n] == '=' ? operand + n + 1 : operand, *name = operand;
+    const char *kind = url_kind(url, e);
     char dbname[SETUP_TEXT_SIZE];
 
-    db->kind = find_kind(url);
-    if (db->kind == NULL)
-        return err_set(e, TX_EINVAL, "the URL's scheme must be " KIND_DATABASE_CHOICE ", as in " EXAMPLE);
+    if (kind == NULL)
+        return err_wrap(e, TX_EINVAL, "not a URL such as " EXAMPLE);
+    db->kind = kind_get(kind);
     if (read_settings(db, url, e) != TX_OK)
-        return strchr(url, '?') != NULL
-                   ? err_wrap(e, e->code, "in the URL, which takes no driver's parameters")
-                   : e->code;
+        return e->code;
+    if (strcmp(kind, "mysql") == 0 && dev_greets_as_mariadb(db->settings))
+        db->kind = kind_get("mariadb");
     if (url == operand) {
         name = setup_find_pair(db->settings, "dbname", db->kind->name, dbname);
         n = strlen(name);

@@ -60,6 +60,16 @@ static int settings_complete_tls(struct rm_mariadb_settings *s, const struct pai
     return TX_OK;
 }
 
+/* pairs_parse() has turned every mode but PREFERRED into other settings. */
+static int settings_prefer_tls(void *settings, const char *rest, const char *mode, struct tx_error *e)
+{
+    (void)rest;
+    (void)mode;
+    (void)e;
+    ((struct rm_mariadb_settings *)settings)->prefers_tls = true;
+    return TX_OK;
+}
+
 static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, struct tx_error *e)
 {
     const struct conf_key keys[] = {
@@ -70,6 +80,7 @@ static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, 
         {.name = "password_file", .type = CONF_STRING, .target = &s->passfile},
         {.name = "dbname", .type = CONF_STRING, .target = &s->dbname},
         TLS_KEYWORDS(s),
+        {.name = "ssl-mode", .type = CONF_EACH, .target = s, .each = settings_prefer_tls},
         RECEIPTS_KEYWORD(s),
         {.name = NULL},
     };

@@ -15,6 +15,7 @@ struct rm_mariadb_settings {
     char *ssl_ca, *ssl_cert, *ssl_key;
     unsigned port;
     bool tls, ssl_verify; /* TLS is required if the settings ask for it or for verification, or name a file */
+    bool prefers_tls;     /* counts if `tls` is false: use TLS if the server has it */
     unsigned receipts_ms; /* receipts older than this are deleted */
 };
 

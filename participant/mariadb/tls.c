@@ -1,4 +1,5 @@
-/* tls: sets the client library's TLS options, so that a connection never falls back to clear text.
+/* tls: sets the client library's TLS options, so that a connection that needs TLS never falls back to clear
+ * text.
  *
  * Connector/C insists on TLS only if it must verify the certificate. Otherwise it logs in to a server without
  * TLS in clear text, despite MYSQL_OPT_SSL_ENFORCE. So every TLS connection begins with verification on. The
@@ -39,12 +40,12 @@ bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s)
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)
 {
     static bool is_observing;
-    my_bool tls = s->tls;
+    my_bool tls = s->tls, tries_tls = s->tls || s->prefers_tls;
 
     if (tls)
         mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
     /* Both are set without TLS too, because Connector/C 3.4 has them on by default. */
-    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
+    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tries_tls);
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &tls);
     if (!tls || rm_mariadb_tls_verifies(s))
         return;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "participant/settings/foreign.h"
 #include "participant/settings/url.h"
 
 /* The list */
@@ -15,6 +16,7 @@ static int pairs_append(struct pairs *p, const char *keyword, const char *value,
     if (p->n == PAIRS_LIMIT)
         return err_set(e, TX_EINVAL, "there are more than %d settings", PAIRS_LIMIT);
     snprintf(p->items[p->n].keyword, PAIR_KEYWORD_SIZE, "%s", keyword);
+    p->items[p->n].is_quotable = false;
     p->items[p->n].value = strdup(value);
     if (p->items[p->n].value == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
@@ -31,13 +33,33 @@ const char *pairs_find(const struct pairs *p, const char *keyword)
     return NULL;
 }
 
+bool pairs_has(const struct pairs *p, const char *keyword, const char *value)
+{
+    const char *found = pairs_find(p, keyword);
+
+    return found != NULL && (value == NULL || strcmp(found, value) == 0);
+}
+
+void pairs_remove_at(struct pairs *p, size_t i)
+{
+    explicit_bzero(p->items[i].value, strlen(p->items[i].value));
+    free(p->items[i].value);
+    memmove(&p->items[i], &p->items[i + 1], (--p->n - i) * sizeof *p->items);
+    p->is_rewritten = true;
+}
+
+void pairs_remove(struct pairs *p, const char *keyword)
+{
+    for (size_t i = p->n; i-- > 0;) {
+        if (strcmp(p->items[i].keyword, keyword) == 0)
+            pairs_remove_at(p, i);
+    }
+}
+
 void pairs_release(struct pairs *p)
 {
-    for (size_t i = 0; i < p->n; i++) {
-        explicit_bzero(p->items[i].value, strlen(p->items[i].value));
-        free(p->items[i].value);
-    }
-    p->n = 0;
+    while (p->n > 0)
+        pairs_remove_at(p, p->n - 1);
 }
 
 /* Adding one pair */
@@ -87,7 +109,9 @@ static int pairs_add_switch(struct pairs *p, const char *keyword, const char *va
     bool is_on = false;
 
     if (conf_value_set(&(struct conf_key){.type = CONF_BOOL, .target = &is_on}, NULL, value, NULL) != TX_OK)
-        return err_set(e, TX_EINVAL, "%s: write on or off, and a blank before the next setting", keyword);
+        return strcmp(keyword, "ssl") == 0
+                   ? pairs_append(p, keyword, value, e) /* foreign_translate() knows more values */
+                   : err_set(e, TX_EINVAL, "%s: write on or off, and a blank before the next setting", keyword);
     if (!is_on && p->has_tls_url && strcmp(keyword, "ssl") == 0)
         return err_set(e, TX_EINVAL, "the URL's scheme needs TLS; write redis://, or remove ssl=off");
     for (; *value != '\0'; value++)
@@ -166,7 +190,9 @@ int pairs_parse(struct pairs *p, enum pairs_syntax syntax, const char *text, str
     }
     explicit_bzero(word, size);
     free(word);
-    return rc;
+    if (rc == TX_OK)
+        rc = foreign_translate(p, e);
+    return rc == TX_OK && p->has_url ? url_complete_address(p, e) : rc;
 }
 
 static char *pair_format(char *out, const struct pair *pair)
@@ -203,6 +229,9 @@ int pairs_refuse_keyword(const struct pairs *p, size_t i, const char *known, str
 {
     const char *keyword = p->items[i].keyword;
 
+    if (p->items[i].is_quotable)
+        return err_set(e, TX_EINVAL, "the URL's \"%s\" is not a keyword; remove it, or write %s", keyword,
+                       known);
     /* The wrong keyword may be a part of the password. */
     if (i > 0 && strcmp(p->items[i - 1].keyword, "password") == 0)
         return err_set(e, TX_EINVAL,

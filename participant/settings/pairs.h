@@ -14,7 +14,8 @@ enum pairs_syntax { PAIRS_POSTGRESQL, PAIRS_MYSQL, PAIRS_REDIS };
 
 struct pair {
     char keyword[PAIR_KEYWORD_SIZE];
-    char *value; /* owned */
+    char *value;      /* owned */
+    bool is_quotable; /* the keyword is a URL's parameter that cannot be a part of a password */
 };
 
 struct pairs {
@@ -23,8 +24,10 @@ struct pairs {
     size_t n;
     bool has_secret;
     bool has_host_port; /* a port came from host=HOST:PORT */
-    bool has_tls_url;   /* the scheme is rediss or valkeys */
-    bool is_rewritten;  /* agents before 0.4.0 cannot read the text, but can read that of pairs_format() */
+    bool has_url;
+    bool ssl_means_verified; /* the URL is for a JDBC driver that verifies the server by default */
+    bool has_tls_url;        /* the scheme is rediss or valkeys */
+    bool is_rewritten;       /* agents before 0.4.0 cannot read the text, but can read that of pairs_format() */
 };
 
 /* How a kind of database reads its settings. Each kind defines one as settings_KIND (db/kind.h). */
@@ -42,6 +45,11 @@ void pairs_release(struct pairs *p);
 int pairs_add(struct pairs *p, const char *keyword, const char *value, struct tx_error *e);
 /* Returns the keyword's last value, or NULL. */
 const char *pairs_find(const struct pairs *p, const char *keyword);
+/* Whether the keyword's last value is `value`; NULL: any. */
+bool pairs_has(const struct pairs *p, const char *keyword, const char *value);
+/* These remove one item, or all with the keyword, and keep the order of the others. */
+void pairs_remove_at(struct pairs *p, size_t i);
+void pairs_remove(struct pairs *p, const char *keyword);
 /* Returns the pairs as text, without the keyword `except` ("": none). The caller frees it. NULL: out of memory.
  */
 char *pairs_format(const struct pairs *p, const char *except);

@@ -3,31 +3,121 @@
 
 #include <ctype.h>
 #include <libpq-fe.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/kind.h"
+
+#define JDBC "jdbc:"
+#define PG_DRIVERS " psycopg psycopg_async psycopg2 psycopg2cffi asyncpg pg8000 aiopg "
+#define MYSQL_DRIVERS " pymysql mysqldb mysqlconnector mariadbconnector aiomysql asyncmy cymysql "
+
+/* Lists have a blank on both sides of each word. */
 static const struct url_scheme {
-    const char *prefix;
+    const char *kind, *names;
+    const char *drivers; /* SQLAlchemy writes NAME+DRIVER */
     enum pairs_syntax syntax;
-    bool has_tls;
+    enum { URL_PLAIN, URL_TLS, URL_SOCKET } form;
 } url_schemes[] = {
-    {"postgresql://", PAIRS_POSTGRESQL, false}, {"postgres://", PAIRS_POSTGRESQL, false},
-    {"mysql://", PAIRS_MYSQL, false},           {"mariadb://", PAIRS_MYSQL, false},
-    {"redis://", PAIRS_REDIS, false},           {"rediss://", PAIRS_REDIS, true},
-    {"valkey://", PAIRS_REDIS, false},          {"valkeys://", PAIRS_REDIS, true},
+    {"postgresql", " postgresql postgres pgsql psql postgis timescale timescalegis timescaledb pgx pgx5 ",
+     PG_DRIVERS, PAIRS_POSTGRESQL, URL_PLAIN},
+    {"mysql", " mysql mysql2 mysqlgis mysql-connector ", MYSQL_DRIVERS, PAIRS_MYSQL, URL_PLAIN},
+    {"mariadb", " mariadb ", MYSQL_DRIVERS, PAIRS_MYSQL, URL_PLAIN},
+    {"redis", " redis valkey ", "", PAIRS_REDIS, URL_PLAIN},
+    {"redis", " rediss valkeys ", "", PAIRS_REDIS, URL_TLS},
+    {"redis", " unix socket redis+socket redis+unix redis-socket valkey+socket ", "", PAIRS_REDIS, URL_SOCKET},
 };
 
-static int url_refuse(const struct pairs *p, struct tx_error *e)
+static int url_refuse(const struct pairs *p, const char *part, struct tx_error *e)
 {
     const struct url_scheme *s = url_schemes;
 
     while (s->syntax != p->syntax)
         s++;
     return err_set(e, TX_EINVAL,
-                   "for this kind, a URL is %s[USER@]HOST[:PORT][/DATABASE][?KEYWORD=VALUE&…]; within a part, "
-                   "encode a blank and %% @ / ? # & as %%XX",
-                   s->prefix);
+                   "cannot read the URL's %s; a URL is %s://[USER@]HOST[:PORT][/DATABASE][?KEYWORD=VALUE&…]; "
+                   "within a part, encode a blank and %% @ / ? # & as %%XX",
+                   part, s->kind);
 }
+
+/* Schemes */
+
+static size_t url_jdbc_length(const char *text)
+{
+    return strncasecmp(text, JDBC, strlen(JDBC)) == 0 ? strlen(JDBC) : 0;
+}
+
+/* Returns the length of the scheme without its "://", or 0. JDBC has schemes such as jdbc:mysql:replication. */
+static size_t url_scheme_length(const char *text)
+{
+    size_t n = strspn(text, url_jdbc_length(text) > 0 ? PAIR_LETTERS ":" : PAIR_LETTERS "+");
+
+    n -= n > 0 && text[n - 1] == ':';
+    return strncmp(text + n, "://", 3) == 0 ? n : 0;
+}
+
+static bool is_listed(const char *list, const char *word, size_t n)
+{
+    char text[PAIR_KEYWORD_SIZE];
+
+    return snprintf(text, sizeof text, " %.*s ", (int)n, word) < (int)sizeof text &&
+           strcasestr(list, text) != NULL;
+}
+
+static const struct url_scheme *url_find_scheme(const char *url)
+{
+    size_t skipped = url_jdbc_length(url), n = url_scheme_length(url), base;
+
+    if (n <= skipped)
+        return NULL;
+    url += skipped;
+    n -= skipped;
+    base = strcspn(url, "+");
+    for (size_t i = 0; i < sizeof url_schemes / sizeof *url_schemes; i++) {
+        const struct url_scheme *s = &url_schemes[i];
+
+        if (is_listed(s->names, url, n) ||
+            (base < n && is_listed(s->names, url, base) && is_listed(s->drivers, url + base + 1, n - base - 1)))
+            return s;
+    }
+    return NULL;
+}
+
+/* Go's MySQL driver writes USER[:PASSWORD]@tcp(HOST:PORT)/DATABASE, or unix(PATH), and encodes nothing in the
+ * login. Returns the length of that login with its @, or 0 for any other text. */
+static size_t url_go_login_length(const char *text)
+{
+    size_t n = strcspn(text, PAIR_BLANKS);
+
+    if (text[strcspn(text, "=:@")] == '=' || strncmp(strchrnul(text, ':'), "://", 3) == 0)
+        return 0;
+    while (n > 0 && strncmp(text + n - 1, "@tcp(", 5) != 0 && strncmp(text + n - 1, "@unix(", 6) != 0)
+        n--;
+    return n;
+}
+
+static int url_refuse_scheme(const char *url, struct tx_error *e)
+{
+    int n = (int)url_scheme_length(url);
+
+    return err_set(e, TX_EINVAL, "the URL's scheme must be " KIND_DATABASE_CHOICE "%s%.*s",
+                   n > 0 ? ", not " : "", n, url);
+}
+
+const char *url_kind(const char *url, struct tx_error *e)
+{
+    const struct url_scheme *s = url_find_scheme(url);
+
+    if (s != NULL)
+        return s->kind;
+    if (url_scheme_length(url) == 0 && url_go_login_length(url) > 0)
+        return "mysql";
+    (void)url_refuse_scheme(url, e);
+    return NULL;
+}
+
+/* The end of a URL */
 
 static bool begins_pair(const char *text)
 {
@@ -59,9 +149,9 @@ static size_t url_login_length(const char *authority)
 
 size_t url_length(enum pairs_syntax syntax, const char *text)
 {
-    const char *next = text + strspn(text, PAIR_LETTERS "+"), *end;
+    const char *next = text + url_scheme_length(text), *end;
 
-    if (strncmp(next, "://", 3) != 0)
+    if (next == text && (syntax != PAIRS_MYSQL || url_go_login_length(text) == 0))
         return 0;
     if (syntax != PAIRS_POSTGRESQL)
         return strcspn(text, PAIR_BLANKS);
@@ -72,6 +162,8 @@ size_t url_length(enum pairs_syntax syntax, const char *text)
     } while (*next != '\0' && !begins_pair(next) && strncasecmp(next, "password", strlen("password")) != 0);
     return (size_t)(end - text);
 }
+
+/* Its parts */
 
 static bool cut_trailing_slash(char *text)
 {
@@ -138,13 +230,19 @@ static bool url_decode(char *text)
 }
 
 /* Adds the parts before the parameters. libpq has more forms of them, such as lists of hosts. */
-static int url_add_libpq_parts(struct pairs *p, const char *url, struct tx_error *e)
+static int url_add_libpq_parts(struct pairs *p, const char *authority, struct tx_error *e)
 {
-    PQconninfoOption *options = PQconninfoParse(url, NULL);
+    PQconninfoOption *options;
+    char *url;
     int rc = TX_OK;
 
+    if (asprintf(&url, "postgresql://%s", authority) < 0)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    options = PQconninfoParse(url, NULL);
+    explicit_bzero(url, strlen(url));
+    free(url);
     if (options == NULL)
-        return url_refuse(p, e);
+        return url_refuse(p, "login, host or database", e);
     for (const PQconninfoOption *o = options; rc == TX_OK && o->keyword != NULL; o++) {
         if (o->val != NULL)
             rc = pairs_add(p, o->keyword, o->val, e);
@@ -153,76 +251,134 @@ static int url_add_libpq_parts(struct pairs *p, const char *url, struct tx_error
     return rc;
 }
 
-static int url_add_parts(struct pairs *p, char *rest, struct tx_error *e)
+/* Does nothing if the value is NULL or empty. Django writes a socket's encoded path as the host. */
+static int url_add_part(struct pairs *p, const char *keyword, char *value, struct tx_error *e)
+{
+    if (value == NULL || *value == '\0')
+        return TX_OK;
+    if (!url_decode(value))
+        return url_refuse(p, keyword, e);
+    return pairs_add(p, strcmp(keyword, "host") == 0 && *value == '/' ? "unix_socket" : keyword, value, e);
+}
+
+static int url_add_parts(struct pairs *p, const struct url_scheme *s, char *rest, struct tx_error *e)
 {
     const char *const keywords[] = {"host", p->syntax == PAIRS_REDIS ? "db" : "dbname", "user", "password"};
     char *authority = strsep(&rest, "/"), *at = strrchr(authority, '@');
     char *values[] = {at != NULL ? at + 1 : authority, rest, NULL, NULL};
     int rc = TX_OK;
 
-    if (strchr(values[0], '#') != NULL || (rest != NULL && strpbrk(rest, "@/#") != NULL))
-        return url_refuse(p, e);
+    if (strchr(values[0], '#') != NULL || (s->form == URL_SOCKET && (*values[0] != '\0' || rest == NULL)))
+        return url_refuse(p, s->form == URL_SOCKET ? "path, which must be absolute" : "host", e);
+    if (rest != NULL && strpbrk(rest, s->form == URL_SOCKET ? "@#" : "@/#") != NULL)
+        return url_refuse(p, "path", e);
     if (at != NULL) {
         *at = '\0';
         if (strchr(strchrnul(authority, '@'), ':') != NULL && strcspn(authority, "@") < strcspn(authority, ":"))
-            return url_refuse(p, e); /* secret_within() would miss this password */
+            return url_refuse(p, "user", e); /* secret_within() would miss this password */
         values[2] = strsep(&authority, ":");
         values[3] = authority;
     }
-    for (size_t i = 0; rc == TX_OK && i < sizeof values / sizeof *values; i++) {
-        if (values[i] != NULL && *values[i] != '\0')
-            rc = url_decode(values[i]) ? pairs_add(p, keywords[i], values[i], e) : url_refuse(p, e);
+    if (s->form == URL_SOCKET) { /* gives the path its first slash back */
+        *values[0] = '/';
+        values[1] = NULL;
+    } else if (strncmp(values[0], "tcp(", 4) == 0 && strchr(values[0], '\0')[-1] == ')') { /* golang-migrate */
+        strchr(values[0], '\0')[-1] = '\0';
+        values[0] += 4;
     }
+    for (size_t i = 0; rc == TX_OK && i < sizeof values / sizeof *values; i++)
+        rc = url_add_part(p, keywords[i], values[i], e);
     return rc;
 }
 
+/* A password with a ? or & in it looks like parameters. They follow password=, or come before an @. */
 static int url_add_parameters(struct pairs *p, char *rest, struct tx_error *e)
 {
-    int rc = TX_OK;
+    bool follows_secret = false;
 
-    while (rc == TX_OK && rest != NULL && *rest != '\0') {
-        char *value = strsep(&rest, "&"), *keyword = strsep(&value, "=");
+    for (int number = 1; rest != NULL && *rest != '\0'; number++) {
+        bool precedes_at = strchr(rest, '@') != NULL;
+        char *value = strsep(&rest, "&"), *keyword, part[32];
+        size_t before = p->n;
+        int rc;
 
+        follows_secret = follows_secret || secret_suspected(value);
+        keyword = strsep(&value, "=");
+        snprintf(part, sizeof part, "parameter %d", number);
         if (value != NULL && strchr(value, '=') != NULL) /* libpq refuses that */
             p->is_rewritten = true;
-        rc = value != NULL && url_decode(keyword) && url_decode(value) ? pairs_add(p, keyword, value, e)
-                                                                       : url_refuse(p, e);
+        if (value == NULL || !url_decode(keyword) || !url_decode(value))
+            return url_refuse(p, part, e);
+        rc = pairs_add(p, p->ssl_means_verified && strcmp(keyword, "ssl") == 0 ? "useSSL" : keyword, value, e);
+        if (rc != TX_OK)
+            return rc;
+        if (p->n > before)
+            p->items[before].is_quotable = !follows_secret && !precedes_at &&
+                                           keyword[strspn(keyword, PAIR_LETTERS ".")] == '\0' &&
+                                           strcasestr(keyword, "password") == NULL;
     }
-    return rc;
+    return TX_OK;
 }
 
-static const struct url_scheme *url_find_scheme(const char *url)
+static int url_add_go_pairs(struct pairs *p, char *login, struct tx_error *e)
 {
-    for (size_t i = 0; i < sizeof url_schemes / sizeof *url_schemes; i++) {
-        if (strncasecmp(url, url_schemes[i].prefix, strlen(url_schemes[i].prefix)) == 0)
-            return &url_schemes[i];
-    }
-    return NULL;
+    char *network = login + url_go_login_length(login), *address = strchr(network, '(') + 1,
+         *path = strstr(address, ")/"), *parameters;
+    int rc;
+
+    if (path == NULL)
+        return url_refuse(p, "path", e);
+    network[-1] = *path = '\0';
+    parameters = path + 2;
+    rc = pairs_add(p, *network == 't' ? "host" : "unix_socket", address, e);
+    if (rc == TX_OK)
+        rc = url_add_part(p, "dbname", strsep(&parameters, "?"), e);
+    if (rc == TX_OK)
+        rc = pairs_add(p, "user", strsep(&login, ":"), e);
+    if (rc == TX_OK && login != NULL)
+        rc = pairs_add(p, "password", login, e);
+    return rc == TX_OK ? url_add_parameters(p, parameters, e) : rc;
 }
 
 int url_add_pairs(struct pairs *p, char *url, struct tx_error *e)
 {
     const struct url_scheme *s = url_find_scheme(url);
     char *authority, *parameters, *path;
-    size_t n;
     int rc;
 
+    p->has_url = true;
+    if (url_scheme_length(url) == 0)
+        return url_add_go_pairs(p, url, e);
+    if (s == NULL && p->n == 0) /* after a pair, it may be the rest of a password */
+        return url_refuse_scheme(url, e);
     if (s == NULL || s->syntax != p->syntax)
-        return url_refuse(p, e);
-    n = strlen(s->prefix);
-    authority = url + n;
+        return url_refuse(p, "scheme for this kind", e);
+    p->ssl_means_verified = url_jdbc_length(url) > 0 && strcmp(s->kind, "mysql") != 0;
+    authority = url + url_scheme_length(url) + 3;
     parameters = authority + (p->syntax == PAIRS_POSTGRESQL ? url_login_length(authority) : 0);
     path = strchrnul(strsep(&parameters, "?"), '/');
-    if (cut_trailing_slash(path) || memcmp(url, s->prefix, n) != 0)
+    if (cut_trailing_slash(path) ||
+        (strncmp(url, "postgresql://", 13) != 0 && strncmp(url, "postgres://", 11) != 0))
         p->is_rewritten = true;
-    memcpy(url, s->prefix, n);
     /* A slash in the password moves its rest and the host into the path. */
     if (strpbrk(strchrnul(path, '@'), ":/") != NULL)
-        return url_refuse(p, e);
-    rc = p->syntax == PAIRS_POSTGRESQL ? url_add_libpq_parts(p, url, e) : url_add_parts(p, authority, e);
-    if (rc == TX_OK && s->has_tls) {
+        return url_refuse(p, "login or path", e);
+    rc = p->syntax == PAIRS_POSTGRESQL ? url_add_libpq_parts(p, authority, e)
+                                       : url_add_parts(p, s, authority, e);
+    if (rc == TX_OK && s->form == URL_TLS) {
         p->has_tls_url = true;
         rc = pairs_add(p, "ssl", "on", e);
     }
     return rc == TX_OK ? url_add_parameters(p, parameters, e) : rc;
+}
+
+int url_complete_address(struct pairs *p, struct tx_error *e)
+{
+    if (p->syntax == PAIRS_POSTGRESQL || pairs_has(p, "sentinels", NULL))
+        return TX_OK;
+    if (!pairs_has(p, "unix_socket", NULL))
+        return pairs_has(p, "host", NULL) ? TX_OK : pairs_add(p, "host", "localhost", e);
+    if (pairs_has(p, "host", "localhost"))
+        pairs_remove(p, "host");
+    return TX_OK;
 }

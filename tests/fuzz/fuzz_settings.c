@@ -106,6 +106,9 @@ void fuzz_settings_seed(struct fuzz_sink *to)
     fuzz_put_text(to, "postgresql://user@host:5432/bank?sslmode=require&application_name=a%20b");
     fuzz_put_text(to, "mysql://u:p%40@[::1]:1/bank/?ssl=False receipts=2d");
     fuzz_put_text(to, "valkeys://u@h:1/2 password_file=/nowhere");
+    fuzz_put_text(to, "u:p@tcp(h:1)/bank?tls=skip-verify&parseTime=true");
+    fuzz_put_text(to, "jdbc:postgresql://h/bank?ssl=true&schema=A%20b&sslcert=ca");
+    fuzz_put_text(to, "redis+socket://:p@/run/s?virtual_host=1");
     fuzz_put_text(to, "password=a b=c");
     fuzz_put_text(to, "postgres://user:pass@host/bank");
     fuzz_put_text(to, "postgres://user@host/bank?p%61ssfile=/x&user=u&password=secret");

@@ -114,6 +114,23 @@ static bool has_login(const char *settings)
     return false;
 }
 
+/* Finds user:secret@tcp(host), as Go's MySQL driver writes it. The secret may contain anything except a blank.
+ */
+static bool has_go_login(const char *settings)
+{
+    bool has_colon = false;
+
+    for (const char *p = settings; *p != '\0'; p++) {
+        if (has_colon && (strncmp(p, "@tcp(", 5) == 0 || strncmp(p, "@unix(", 6) == 0))
+            return true;
+        if (strchr(PAIR_BLANKS, *p) != NULL)
+            has_colon = false;
+        else if (*p == ':' && strncmp(p, "://", 3) != 0)
+            has_colon = true;
+    }
+    return false;
+}
+
 bool secret_within(const char *settings)
 {
     static const char *const keywords[] = {"password", "passwd", "pwd", "secret", "token"};
@@ -122,7 +139,7 @@ bool secret_within(const char *settings)
         if (has_keyword(settings, keywords[i]))
             return true;
     }
-    return has_login(settings);
+    return has_login(settings) || has_go_login(settings);
 }
 
 /* Whether the text begins with a misspelled password=, or with password: as in JSON and YAML. */

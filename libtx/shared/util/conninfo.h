@@ -20,7 +20,7 @@ bool pair_read_sized(const char **text, char keyword[PAIR_KEYWORD_SIZE], char *v
  */
 
 /* Returns whether the settings contain a password: password=… in the style of libpq and similar libraries, or
- * scheme://user:…@host. */
+ * scheme://user:…@host, or user:…@tcp(host). */
 bool secret_within(const char *settings);
 /* The same, but also for forms that no library reads, such as pass=…, password:… or user:…@host. */
 bool secret_suspected(const char *text);

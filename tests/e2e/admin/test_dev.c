@@ -116,6 +116,18 @@ TEST(test_urls_of_each_kind_work_and_their_passwords_stay_hidden)
     assert_moved(10);
 }
 
+/* They say mysql also for MariaDB. */
+TEST(test_urls_of_frameworks_work)
+{
+    assert_script(
+        "start \"bank_a=${A/ql:/ql+psycopg:}?schema=public\" \"bank_b=mysql+pymysql:${B#*:}?charset=utf8mb4\""
+        " \"java=jdbc:postgresql://127.0.0.1:$a/postgres?user=app\" \"$R/1?socket_timeout=5\";"
+        "transfer; stop; start \"root@tcp(127.0.0.1:$b)/bank?parseTime=true\"; txadmin resource test bank; "
+        "stop; is_clean",
+        0, WORLD_ARGS("committed"));
+    assert_moved(10);
+}
+
 TEST(test_it_says_what_each_database_lacks)
 {
     struct world_output o;
@@ -238,7 +250,9 @@ TEST(test_a_directory_that_others_can_write_to_is_refused)
 
 TEST(test_wrong_urls_are_refused_without_quoting_them)
 {
-    assert_script("txadmin dev jdbc:postgresql://app:hunter2@127.0.0.1/x", 2, WORLD_ARGS("scheme must be"));
+    assert_script("txadmin dev jdbc:oracle://app:hunter2@127.0.0.1/x", 2, WORLD_ARGS("not jdbc:oracle"));
+    assert_script("txadmin dev \"${A/app/app:hunter2}?colour=red\"", 2,
+                  WORLD_ARGS("\"colour\" is not a keyword"));
     assert_script("txadmin dev 'password=hunter2 host=127.0.0.1'", 2, WORLD_ARGS("scheme must be"));
     assert_script("txadmin dev $A $B", 2, WORLD_ARGS("database 2: bank is given twice"));
     assert_script("txadmin dev \"a b=$A\"", 2, WORLD_ARGS("give it a name"));

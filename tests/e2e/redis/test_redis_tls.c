@@ -79,6 +79,26 @@ TEST(test_the_servers_certificate_is_verified)
     unsetenv("SSL_CERT_FILE");
 }
 
+static void connect_as_redis_py(const char *parameters)
+{
+    char url[WORLD_PATH_SIZE];
+
+    snprintf(url, sizeof url, "rediss://localhost:%u/0?ssl_certfile=tls-agent.crt&ssl_keyfile=tls-agent.key&%s",
+             tls_port, parameters);
+    close_driver(&jobs);
+    open_with(&jobs, "jobs", url);
+}
+
+TEST(test_the_parameters_of_redis_py_and_celery)
+{
+    connect_as_redis_py("ssl_cert_reqs=required&ssl_ca_certs=tls-wrong.crt");
+    await_down(&jobs, "the server's certificate");
+    connect_as_redis_py("ssl_cert_reqs=CERT_REQUIRED&ssl_ca_certs=tls-right.crt");
+    await_up(&jobs);
+    connect_as_redis_py("ssl_cert_reqs=none");
+    await_up(&jobs);
+}
+
 TEST(test_the_server_wants_a_certificate)
 {
     connect_to("rediss://localhost", "ssl-ca=tls-right.crt");

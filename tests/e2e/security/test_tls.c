@@ -275,6 +275,42 @@ TEST(test_mariadb_unverified)
                    "switch TLS on");
 }
 
+/* For each resource, consecutive cases have different results, so that none passes on the old settings. The
+ * user on `maria` requires TLS. */
+TEST(test_tls_parameters_of_other_drivers)
+{
+    const struct {
+        struct world_server *server;
+        const char *start, *parameters, *authority, *why; /* NULL: it works */
+    } cases[] = {
+        {maria_plain, "mysql://localhost", "ssl-mode=REQUIRED", NULL, "the server does not support"},
+        {maria, "mysql://localhost", "ssl-mode=REQUIRED", NULL, NULL},
+        {maria, "mysql://localhost", "ssl-mode=DISABLED", NULL, "Access denied"},
+        {maria, "mysql://localhost", "ssl-mode=PREFERRED", NULL, NULL},
+        {maria, "mysql://localhost", "tls=true", NULL, "SSL error"},
+        {maria_plain, "mysql://localhost", "ssl-mode=PREFERRED", NULL, NULL},
+        {maria, "mysql+pymysql://localhost", "ssl_mode=VERIFY_CA&ssl_ca=", "wrong", "SSL error"},
+        {maria, "mysql://localhost", "sslaccept=strict&sslcert=", "right", NULL},
+        {maria, "jdbc:mariadb://127.1", "useSsl=true&serverSslCert=", "right", "SSL error"},
+        {pg_plain, "postgresql+asyncpg://localhost", "ssl=require", NULL, "does not support SSL"},
+        {pg, "postgresql://localhost", "sslaccept=strict&sslcert=", "right", NULL},
+        {pg, "postgresql://localhost", "sslaccept=strict&sslcert=", "wrong", "certificate verify failed"},
+        {pg, "jdbc:postgresql://127.0.0.1", "ssl=true&sslrootcert=", "right", "does not match host name"},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const char *resource = resource_of(cases[i].server);
+        char url[SETTINGS_SIZE];
+
+        snprintf(url, sizeof url, "%s:%u/bank?user=assent_agent&%s%s", cases[i].start,
+                 world_server_port(cases[i].server), cases[i].parameters,
+                 cases[i].authority != NULL ? file(cases[i].authority, "crt") : "");
+        kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", resource, url), DONE, "");
+        kit_await_admin(&kit, WORLD_ARGS("resource", "test", resource), cases[i].why != NULL ? FINDINGS : DONE,
+                        cases[i].why != NULL ? cases[i].why : "ok");
+    }
+}
+
 static void restart_agent(const char *variable, const char *value)
 {
     char env[SETTINGS_SIZE];

@@ -6,6 +6,7 @@
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
 #include "participant/kinds.h"
+#include "participant/settings/url.h"
 #include "tests/lib/test.h"
 
 static void assert_normalized(const char *kind, const char *text, const char *expected)
@@ -48,6 +49,81 @@ TEST(test_new_forms_become_pairs)
         assert_normalized(cases[i][0], cases[i][1], cases[i][2]);
         assert_normalized(cases[i][0], cases[i][2], cases[i][2]);
     }
+}
+
+static void assert_urls(const char *const (*cases)[2], size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const char *kind = url_kind(cases[i][0], NULL);
+
+        assert_non_null(kind);
+        assert_normalized(kind, cases[i][0], cases[i][1]);
+        assert_normalized(kind, cases[i][1], cases[i][1]);
+        assert_int_equal(secret_within(cases[i][0]), secret_within(cases[i][1]));
+    }
+}
+
+TEST(test_urls_of_frameworks)
+{
+    static const char *const cases[][2] = {
+        {"postgresql+psycopg://u:p@db/d", "user=u password=p dbname=d host=db"},
+        {"postgis://u@%2Frun%2Fpg/d?conn_max_age=60", "user=u dbname=d host=/run/pg"},
+        {"postgresql://db/d?schema=public&connection_limit=5",
+         "dbname=d host=db options='-c search_path=public'"},
+        {"postgresql://db?schema=My%20Shop&options=-v", "host=db options='-v -c search_path=\"My\\\\ Shop\"'"},
+        {"postgres://db?pool_max_conns=9&TimeZone=UTC", "host=db options='-c TimeZone=UTC'"},
+        {"jdbc:postgresql://db:1/d?user=u&password=p&currentSchema=a,b&ApplicationName=x",
+         "dbname=d host=db port=1 user=u password=p application_name=x options='-c search_path=a,b'"},
+        {"mysql+pymysql://u@db/d?charset=utf8mb4", "host=db dbname=d user=u"},
+        {"mariadb+mariadbconnector://u@localhost/d?unix_socket=/s", "dbname=d user=u unix_socket=/s"},
+        {"mysqlgis://u@%2Frun%2Fs/d", "unix_socket=/run/s dbname=d user=u"},
+        {"mysql://u@localhost/d?socket=/s", "dbname=d user=u unix_socket=/s"},
+        {"jdbc:mysql://db/d?user=u&serverTimezone=UTC&allowPublicKeyRetrieval=true", "host=db dbname=d user=u"},
+        {"u:p@/?%@tcp(db:1)/d?parseTime=true", "host=db port=1 dbname=d user=u password=p@/?%"},
+        {"u@unix(/run/s)/d", "unix_socket=/run/s dbname=d user=u"},
+        {"mysql://u:p@tcp(db:1)/d", "host=db port=1 dbname=d user=u password=p"},
+        {"mysql://u@tcp(db:1)/d", "host=db port=1 dbname=d user=u"},
+        {"unix://u:p@/run/s?db=2", "unix_socket=/run/s user=u password=p db=2"},
+        {"redis+socket:///run/s?virtual_host=2", "unix_socket=/run/s db=2"},
+        {"redis://", "host=localhost"},
+        {"redis://db//?health_check_interval=2&username=u", "host=db user=u"},
+    };
+
+    assert_urls(cases, sizeof cases / sizeof *cases);
+}
+
+TEST(test_tls_is_never_weaker_than_the_url_asks)
+{
+    static const char *const cases[][2] = {
+        {"postgresql+asyncpg://db?ssl=verify-full", "host=db sslmode=verify-full"},
+        {"postgres://db?sslmode=no-verify", "host=db sslmode=require"},
+        {"postgres://db?sslaccept=strict&sslmode=prefer&sslcert=/ca",
+         "host=db sslrootcert=/ca sslmode=verify-full"},
+        {"postgres://db?sslaccept=accept_invalid_certs&sslmode=verify-ca", "host=db sslmode=verify-ca"},
+        {"jdbc:postgresql://db?ssl=true", "host=db sslmode=verify-full"},
+        {"jdbc:postgresql://db?ssl=true&sslmode=require", "host=db sslmode=require"},
+        {"jdbc:postgresql://db?ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory",
+         "host=db sslmode=require"},
+        {"mysql://u@db?ssl-mode=DISABLED", "host=db user=u ssl=off"},
+        {"mysql://u@db?ssl-mode=preferred", "host=db user=u ssl-mode=PREFERRED"},
+        {"mysql://u@db?ssl-mode=REQUIRED", "host=db user=u ssl=on"},
+        {"mysql://u@db?ssl_mode=VERIFY_CA&ssl_ca=/ca", "host=db user=u ssl-ca=/ca ssl=on ssl-verify=on"},
+        {"mysql://u@db?ssl_verify_identity=true&ssl_verify_cert=false", "host=db user=u ssl=on ssl-verify=on"},
+        {"mysql://u@db?sslcert=/ca&sslaccept=strict", "host=db user=u ssl-ca=/ca ssl=on ssl-verify=on"},
+        {"mysql://u@db?ssl_cert=/c&ssl_key=/k", "host=db user=u ssl-cert=/c ssl-key=/k"},
+        {"mysql://u@db?ssl={\"rejectUnauthorized\":true}", "host=db user=u ssl=on ssl-verify=on"},
+        {"u@tcp(db)/?tls=true", "host=db user=u ssl=on ssl-verify=on"},
+        {"u@tcp(db)/?tls=skip-verify", "host=db user=u ssl=on ssl-verify=off"},
+        {"jdbc:mysql://u@db?useSSL=false&verifyServerCertificate=false", "host=db user=u ssl=off"},
+        {"jdbc:mysql://u@db?sslMode=VERIFY_IDENTITY", "host=db user=u ssl=on ssl-verify=on"},
+        {"jdbc:mariadb://u@db?useSsl=true", "host=db user=u ssl=on ssl-verify=on"},
+        {"jdbc:mariadb://u@db?sslMode=trust", "host=db user=u ssl=on ssl-verify=off"},
+        {"rediss://db?ssl_cert_reqs=CERT_NONE", "host=db ssl=on ssl-verify=off"},
+        {"rediss://db?ssl_cert_reqs=required&ssl_ca_certs=/ca&ssl_certfile=/c&ssl_keyfile=/k",
+         "host=db ssl-ca=/ca ssl-cert=/c ssl-key=/k ssl=on ssl-verify=on"},
+    };
+
+    assert_urls(cases, sizeof cases / sizeof *cases);
 }
 
 TEST(test_released_forms_stay_as_they_are)
@@ -94,7 +170,7 @@ TEST(test_contradictions)
     assert_refused("mysql", "redis://u@db", "a URL is mysql://");
     assert_refused("mysql", "mysql://u@db/a%00", "a URL is mysql://");
     assert_refused("postgresql", "postgres://db?password_file=%zz", "a URL is postgresql://");
-    assert_refused("mysql", "mysql://u@db?ssl-mode=REQUIRED", "\"ssl-mode\" is not a keyword");
+    assert_refused("mysql", "mysql://u@db?ssl-mod=REQUIRED", "\"ssl-mod\" is not a keyword");
     assert_refused("mysql", "mysql://u@db ssl=off ssl-verify=on", "needs TLS");
     assert_refused("mysql", "mysql://u@db ssl=off ssl-key=/k", "needs TLS");
     assert_refused("redis", "rediss://db ssl=off", "needs TLS");
@@ -102,6 +178,35 @@ TEST(test_contradictions)
     assert_refused("postgresql", "sslmode=verify-full ssl=off", "needs TLS");
     assert_refused("postgresql", "postgres://db?sslmode=require&ssl=False", "needs TLS");
     assert_refused("redis", "host=db ssl-key=/k", "write both");
+}
+
+TEST(test_a_refusal_names_the_part_of_the_url)
+{
+    static const char *const cases[][3] = {
+        {"postgresql", "postgresql://u:hunter@db?colour=red", "\"colour\" is not a keyword"},
+        {"postgresql", "jdbc:postgresql://db?colour=red&password=hunter", "\"colour\" is not a keyword"},
+        {"postgresql", "postgresql://db?password=hunter&sslidentity=a.p12", "cannot obey sslidentity"},
+        {"postgresql", "postgresql://db?sslaccept=strict&sslmode=disable", "needs TLS"},
+        {"postgresql", "prisma+postgres://db?api_key=hunter", "not prisma+postgres"},
+        {"mysql", "jdbc:mysql:replication://u:hunter@a,b", "not jdbc:mysql:replication"},
+        {"mysql", "mysql://u:hunter@db?ssl-mode=hunter", "ssl-mode: the value is unknown"},
+        {"mysql", "u:hunter@tcp(db)/?tls=custom", "tls: the value is unknown"},
+        {"mysql", "mysql://u@db?ssl=Amazon%20RDS", "ssl: write on or off"},
+        {"mysql", "mysql://u@db?ssl_cipher=AES", "cannot obey ssl_cipher"},
+        {"mysql", "mysql://u@db?ssl-mode=REQUIRED&useSSL=false", "needs TLS"},
+        {"mysql", "mysql://u@db?ssl-mode=VERIFY_CA ssl-verify=off", "needs verification"},
+        {"mysql", "mysql://u:hunter%@db", "the URL's password"},
+        {"mysql", "mysql://u:hunter@db?charset=a&b", "parameter 2"},
+        {"mysql", "mysql://u:a@b?hunter=c@db", "unknown"},
+        {"mysql", "mysql://u@db?password=a&b=c&hunter=d", "unknown"},
+        {"redis", "sentinel://:hunter@a;sentinel://b", "not sentinel"},
+        {"redis", "redis+cluster://db", "not redis+cluster"},
+        {"redis", "unix://run/s", "must be absolute"},
+        {"redis", "rediss://db?tls=false", "needs TLS"},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_refused(cases[i][0], cases[i][1], cases[i][2]);
 }
 
 #define NAME(name) #name,
