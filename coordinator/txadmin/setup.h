@@ -21,7 +21,8 @@ enum {
     SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
     SETUP_PASSWORD_SIZE = 65,
     SETUP_START_TIMEOUT_MS = 60000,
-    SETUP_TEXT_SIZE = PAIR_VALUE_SIZE, /* buffer size for an option, a typed answer or a setting */
+    SETUP_TEXT_SIZE = PAIR_VALUE_SIZE,         /* buffer size for an option, a typed answer or a setting */
+    SETUP_SETTINGS_SIZE = 8 * SETUP_TEXT_SIZE, /* for all settings of a database */
 };
 
 #define SETUP_SYSTEM_DIRECTORY "/etc/assent"
@@ -34,9 +35,10 @@ struct setup_database {
     const struct setup_kind *steps;
     char password_file[NAME_LIMIT +
                        sizeof ".pass"]; /* in the node's directory; the agent's password, if setup creates it */
-    char settings[SETUP_TEXT_SIZE];     /* the operator's connection settings, as keyword=value pairs */
-    char resolved[3 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
-    char password[SETUP_TEXT_SIZE];     /* from the service or the passfile; empty if they have none */
+    char settings[SETUP_SETTINGS_SIZE]; /* the operator's connection settings, as keyword=value pairs */
+    char resolved[SETUP_SETTINGS_SIZE +
+                  2 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
+    char password[SETUP_TEXT_SIZE];     /* from the settings, the service or the passfile; may be empty */
 };
 
 struct setup_owner {
@@ -75,6 +77,7 @@ struct setup_access {
 /* What setup does for one kind of database. The functions may change the environment, so no other thread may
  * run yet. */
 struct setup_kind {
+    enum pairs_syntax syntax;
     /* For the settings that setup suggests on a terminal. */
     unsigned usual_port;
     bool has_dbname;
@@ -113,6 +116,13 @@ int setup_read_plan(struct setup *s, struct tx_error *e);
 int setup_read_database(struct setup *s, const char *text, struct tx_error *e);
 int setup_add_database(struct setup *s, const struct setup_database *d, struct tx_error *e);
 
+/* setup_merge.c */
+
+/* Returns the given settings as text, together with those that the database already has in the agent's file.
+ * Prints which of those stay and go. The caller frees *out. */
+int setup_merge_settings(const struct setup *s, const struct setup_database *d, const struct pairs *given,
+                         char **out, struct tx_error *e);
+
 /* setup_conninfo.c: connection settings */
 
 /* Returns the keyword's last value in `out`, or `otherwise` if that is missing or empty. */
@@ -124,8 +134,10 @@ const char *setup_database_value(const struct setup_database *d, const char *key
 void setup_put_pair(FILE *f, const char *keyword, const char *value);
 /* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
 void setup_put_setting(FILE *f, const char *keyword, const char *value);
+/* Writes each of d->settings after a blank, except for passwords. */
+void setup_print_settings(FILE *f, const struct setup_database *d);
 /* Copies the operator's settings into d->settings as pairs, and with the agent's user into d->resolved. */
-int setup_copy_pairs(struct setup_database *d, enum pairs_syntax syntax, const char *text, struct tx_error *e);
+int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e);
 /* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
 int setup_close_text(FILE *f, size_t size, struct tx_error *e);
 bool setup_is_loopback(const char *host);
@@ -139,6 +151,8 @@ bool setup_may_use_socket(const struct setup *s, const char *path);
 int setup_check_text(const char *what, const char *text, struct tx_error *e);
 /* The same for text from setup_put_pair(), which may also contain double quotes. */
 int setup_check_pairs(const char *what, const char *text, struct tx_error *e);
+/* The same without the limit on the length. */
+int setup_check_characters(const char *what, const char *text, struct tx_error *e);
 /* Writes the text in single quotes, as libpq's settings, psql's \set and MariaDB read it. */
 void setup_quote(FILE *f, const char *text);
 const char *setup_path(const struct setup *s, const char *name, char out[PATH_MAX]);
@@ -149,9 +163,12 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
 /* Reads a daemon's setting. Leaves `out` unchanged if the file or the setting is missing. */
 int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
                        struct tx_error *e);
+/* The same for a resource's kind and settings. */
+int setup_read_resource(const struct setup *s, const char *resource, char out[SETUP_SETTINGS_SIZE],
+                        struct tx_error *e);
 /* Sets s->resources to all databases in the agent's settings, including those of earlier runs. */
 int setup_read_resources(struct setup *s, struct tx_error *e);
-/* Replaces or appends a daemon's setting, and keeps all other lines. */
+/* Replaces or appends a daemon's setting. Keeps its comment, and all other lines. */
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
                         struct tx_error *e);
 int setup_write_settings(const struct setup *s, const struct setup_setting *settings, size_t n,

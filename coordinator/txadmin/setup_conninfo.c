@@ -65,6 +65,17 @@ void setup_put_setting(FILE *f, const char *keyword, const char *value)
     setup_put_pair(f, keyword, value);
 }
 
+void setup_print_settings(FILE *f, const struct setup_database *d)
+{
+    char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE], name[PAIR_KEYWORD_SIZE + 1];
+
+    for (const char *next = d->settings, *pair = next; pair_read(&next, keyword, value); pair = next) {
+        snprintf(name, sizeof name, "%s=", keyword);
+        if (!secret_within(name))
+            fprintf(f, "%s%.*s", pair == d->settings ? " " : "", (int)(next - pair), pair);
+    }
+}
+
 int setup_close_text(FILE *f, size_t size, struct tx_error *e)
 {
     bool fits = fputc('\0', f) != EOF && fflush(f) == 0 && (size_t)ftell(f) < size;
@@ -73,7 +84,7 @@ int setup_close_text(FILE *f, size_t size, struct tx_error *e)
     return fits ? TX_OK : err_set(e, TX_EINVAL, "the settings are too long");
 }
 
-int setup_copy_pairs(struct setup_database *d, enum pairs_syntax syntax, const char *text, struct tx_error *e)
+int setup_copy_pairs(struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct pairs p;
     FILE *f = fmemopen(d->settings, sizeof d->settings, "w");
@@ -81,7 +92,7 @@ int setup_copy_pairs(struct setup_database *d, enum pairs_syntax syntax, const c
 
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = pairs_parse(&p, syntax, text, e);
+    rc = pairs_parse(&p, d->steps->syntax, text, e);
     for (size_t i = 0; i < p.n; i++)
         setup_put_setting(f, p.items[i].keyword, p.items[i].value);
     pairs_release(&p);

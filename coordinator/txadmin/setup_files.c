@@ -14,12 +14,17 @@
 #include "libtx/shared/util/textfile.h"
 #include "libtx/shared/util/utf8.h"
 
-enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for what setup adds to a resource's settings */ };
+enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for a directory before a file's name */ };
 
 int setup_check_pairs(const char *what, const char *text, struct tx_error *e)
 {
     if (strlen(text) > GIVEN_TEXT_LIMIT)
         return err_set(e, TX_EINVAL, "%s must not be longer than %d bytes", what, GIVEN_TEXT_LIMIT);
+    return setup_check_characters(what, text, e);
+}
+
+int setup_check_characters(const char *what, const char *text, struct tx_error *e)
+{
     for (const char *p = text; *p != '\0'; p += utf8_length(p)) {
         if (utf8_visible_length(p) == 0)
             return err_set(e, TX_EINVAL, "%s must be UTF-8 text without control characters", what);
@@ -85,10 +90,22 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
 
 struct setting_search {
     const char *key;
-    char *value;     /* receives the key's value; may be NULL */
-    FILE *others;    /* receives all other lines; may be NULL */
-    char *resources; /* collects the names of all resources; may be NULL */
+    char *value; /* receives the key's value; may be NULL */
+    size_t value_size;
+    FILE *copy;            /* receives all lines, with `new_value` in the key's; may be NULL */
+    const char *new_value; /* NULL once it is written */
+    char *resources;       /* collects the names of all resources; may be NULL */
 };
+
+/* Only a resource's pairs can contain a double quote. Each # in them is in single quotes. */
+static void put_new_value(struct setting_search *search, const char *comment)
+{
+    if (search->new_value == NULL)
+        return;
+    fprintf(search->copy, strchr(search->new_value, '"') != NULL ? "%s = %s%s%s\n" : "%s = \"%s\"%s%s\n",
+            search->key, search->new_value, *comment != '\0' ? " " : "", comment);
+    search->new_value = NULL;
+}
 
 static int collect_resource(char resources[KEY_GRANT_LIMIT + 1], const char *key, struct tx_error *e)
 {
@@ -101,23 +118,26 @@ static int collect_resource(char resources[KEY_GRANT_LIMIT + 1], const char *key
 
 static int search_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
-    const struct setting_search *search = arg;
+    struct setting_search *search = arg;
     char *copy = strdup(line), *key = NULL, *value = NULL;
     int rc = copy != NULL ? conf_line_split(copy, &key, &value, e) : err_set(e, TX_ENOMEM, "out of memory");
     bool matches = rc == TX_OK && key != NULL && strcmp(key, search->key) == 0;
 
     (void)number;
-    if (matches && search->value != NULL)
-        snprintf(search->value, SETUP_TEXT_SIZE, "%s", textfile_trim(value));
-    if (!matches && search->others != NULL)
-        fprintf(search->others, "%s\n", line);
+    if (matches && search->copy != NULL)
+        put_new_value(search, strchrnul(line + (value - copy) + strlen(value), '#'));
+    else if (search->copy != NULL)
+        fprintf(search->copy, "%s\n", line);
+    if (matches && search->value != NULL &&
+        (size_t)snprintf(search->value, search->value_size, "%s", textfile_trim(value)) >= search->value_size)
+        rc = err_set(e, TX_EINVAL, "%s is too long for setup", key);
     if (rc == TX_OK && key != NULL && search->resources != NULL)
         rc = collect_resource(search->resources, key, e);
     free(copy);
     return rc;
 }
 
-static int search_file(const struct setup *s, const char *name, struct setting_search search,
+static int search_file(const struct setup *s, const char *name, struct setting_search *search,
                        struct tx_error *e)
 {
     char path[PATH_MAX];
@@ -126,7 +146,7 @@ static int search_file(const struct setup *s, const char *name, struct setting_s
 
     if (f == NULL)
         return errno == ENOENT ? TX_OK : err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
-    rc = textfile_each_line(f, path, search_line, &search, e);
+    rc = textfile_each_line(f, path, search_line, search, e);
     fclose(f);
     return rc;
 }
@@ -134,12 +154,24 @@ static int search_file(const struct setup *s, const char *name, struct setting_s
 int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
                        struct tx_error *e)
 {
-    return search_file(s, name, (struct setting_search){.key = key, .value = out}, e);
+    return search_file(s, name,
+                       &(struct setting_search){.key = key, .value = out, .value_size = SETUP_TEXT_SIZE}, e);
+}
+
+int setup_read_resource(const struct setup *s, const char *resource, char out[SETUP_SETTINGS_SIZE],
+                        struct tx_error *e)
+{
+    char key[sizeof "resource." + NAME_LIMIT];
+
+    snprintf(key, sizeof key, "resource.%s", resource);
+    return search_file(s, "txagentd.conf",
+                       &(struct setting_search){.key = key, .value = out, .value_size = SETUP_SETTINGS_SIZE},
+                       e);
 }
 
 int setup_read_resources(struct setup *s, struct tx_error *e)
 {
-    return search_file(s, "txagentd.conf", (struct setting_search){.key = "", .resources = s->resources}, e);
+    return search_file(s, "txagentd.conf", &(struct setting_search){.key = "", .resources = s->resources}, e);
 }
 
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
@@ -148,13 +180,13 @@ int setup_write_setting(const struct setup *s, const char *name, const char *key
     char *text = NULL;
     size_t size;
     FILE *f = open_memstream(&text, &size);
+    struct setting_search search = {.key = key, .copy = f, .new_value = value};
     int rc;
 
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = search_file(s, name, (struct setting_search){.key = key, .others = f}, e);
-    /* Only a resource's pairs can contain a double quote. Each # in them is in single quotes. */
-    fprintf(f, strchr(value, '"') != NULL ? "%s = %s\n" : "%s = \"%s\"\n", key, value);
+    rc = search_file(s, name, &search, e);
+    put_new_value(&search, "");
     if (fclose(f) != 0)
         rc = err_set(e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK)

@@ -21,7 +21,7 @@ enum { USUAL_PORT = 3306 };
 static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct rm_mariadb_settings m;
-    int rc = setup_copy_pairs(d, PAIRS_MYSQL, text, e);
+    int rc = setup_copy_pairs(d, text, e);
 
     (void)s;
     if (rc != TX_OK)
@@ -29,7 +29,7 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
     rc = rm_mariadb_settings_parse(&m, d->resolved, e);
     if (rc == TX_OK && m.dbname != NULL && strchr(m.dbname, ',') != NULL)
         rc = err_set(e, TX_EINVAL, "a %s dbname must not contain a comma", d->kind->title);
-    if (rc == TX_OK && m.passfile != NULL)
+    if (rc == TX_OK && (m.passfile != NULL || m.password != NULL))
         rc = rm_mariadb_settings_password(&m, d->password, e);
     rm_mariadb_settings_release(&m);
     return rc;
@@ -229,7 +229,7 @@ static void pass_connection(struct client_options *c, const struct rm_mariadb_se
         c->argv[c->n++] = "--get-server-public-key"; /* for caching_sha2_password without TLS */
     } else {
         pass_option(c, "--init-command", m->tls ? is_encrypted : NULL);
-        if (m->tls)
+        if (m->tls || m->prefers_tls)
             c->argv[c->n++] = "--ssl";
         c->argv[c->n++] = verifies ? "--ssl-verify-server-cert" : "--skip-ssl-verify-server-cert";
     }
@@ -299,6 +299,7 @@ static const char *const server_variables[] = {"MYSQL_HOST", "MARIADB_HOST", "MY
 static const char *const login_variables[] = {"MYSQL_PWD", NULL};
 
 const struct setup_kind setup_mariadb = {
+    .syntax = PAIRS_MYSQL,
     .usual_port = USUAL_PORT,
     .has_dbname = true,
     .has_direct_branches = true,
@@ -310,6 +311,7 @@ const struct setup_kind setup_mariadb = {
 };
 
 const struct setup_kind setup_mysql = {
+    .syntax = PAIRS_MYSQL,
     .usual_port = USUAL_PORT,
     .has_dbname = true,
     .has_direct_branches = true,

@@ -14,6 +14,7 @@
 
 /* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
 #define KEYS_FIRST_LINE "# Created by txadmin setup."
+#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 /* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
 #define PASSWORD_PREFIX "Az1-By2_Cx3+"
@@ -144,12 +145,14 @@ static int create_password(const struct setup *s, const struct setup_database *d
 int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
                         struct tx_error *e)
 {
-    char line[SETUP_TEXT_SIZE], excess;
+    char line[SETUP_TEXT_SIZE], *text = line, excess;
 
     if (!setup_has_file(s, d->password_file))
         return create_password(s, d, out, e);
     read_first_line(s, d->password_file, line);
-    if (sscanf(line, d->steps->has_libpq_passfile ? ANY_SERVER "%64[^:\\]%c" : "%64[ -~]%c", out, &excess) != 1)
+    if (!d->steps->has_libpq_passfile && strncmp(line, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+        text += strlen(BYTE_ORDER_MARK); /* as the agent does, but not libpq */
+    if (sscanf(text, d->steps->has_libpq_passfile ? ANY_SERVER "%64[^:\\]%c" : "%64[ -~]%c", out, &excess) != 1)
         return err_set(e, TX_EINVAL,
                        "%s/%s: the first line must be %sPASSWORD, with up to 64 letters and digits",
                        s->directory, d->password_file, d->steps->has_libpq_passfile ? ANY_SERVER : "");
@@ -248,7 +251,7 @@ int setup_configure_daemons(const struct setup *s, struct tx_error *e)
 int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,
                          const char *password_keyword, struct tx_error *e)
 {
-    char key[sizeof "resource." + NAME_LIMIT], line[2 * SETUP_TEXT_SIZE], path[PATH_MAX];
+    char key[sizeof "resource." + NAME_LIMIT], line[SETUP_SETTINGS_SIZE + SETUP_TEXT_SIZE], path[PATH_MAX];
     FILE *f = fmemopen(line, sizeof line, "w");
 
     if (f == NULL)

@@ -1,5 +1,6 @@
 /* setup_plan: reads the databases and applications from the options or the terminal, and checks them. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -10,13 +11,23 @@
 
 static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
+    struct pairs given;
+    char *merged = NULL;
     int rc;
 
     if (secret_within(text))
         return err_set(e, TX_EINVAL,
                        "leave the password out. Setup creates one, or uses your password_file=FILE");
-    rc = d->steps->read(s, d, text, e);
-    return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
+    rc = pairs_parse(&given, d->steps->syntax, text, e);
+    for (size_t i = 0; rc == TX_OK && i < given.n; i++)
+        rc = setup_check_pairs("a setting", given.items[i].value, e);
+    if (rc == TX_OK)
+        rc = setup_merge_settings(s, d, &given, &merged, e);
+    if (rc == TX_OK)
+        rc = d->steps->read(s, d, merged, e);
+    pairs_release(&given);
+    free(merged);
+    return rc == TX_OK ? setup_check_characters("the settings", d->settings, e) : rc;
 }
 
 /* `text` is "NAME KIND SETTINGS". */

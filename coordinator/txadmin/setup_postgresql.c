@@ -236,6 +236,7 @@ static bool is_agents_login(const char *keyword)
     if (strcmp(keyword, "sslcert") == 0 || strcmp(keyword, "sslkey") == 0)
         return getenv("PGSSLCERT") != NULL;
     return strcmp(keyword, "passfile") == 0 || strstr(keyword, "password") != NULL ||
+           strstr(keyword, "secret") != NULL ||
            strcmp(keyword, "service") == 0; /* the service is resolved already, and may contain a password */
 }
 
@@ -310,6 +311,7 @@ static const char *const server_variables[] = {
 static const char *const login_variables[] = {"PGPASSWORD", "PGPASSFILE", "PGSSLCERT", "PGSSLKEY", NULL};
 
 const struct setup_kind setup_postgresql = {
+    .syntax = PAIRS_POSTGRESQL,
     .usual_port = 5432,
     .has_dbname = true,
     .has_direct_branches = true,

@@ -19,7 +19,7 @@ enum { REDIS_SCRIPT_SIZE = 8 * SETUP_TEXT_SIZE, REDIS_SERVER_LIMIT = 32 };
 static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct redis_settings r;
-    int rc = setup_copy_pairs(d, PAIRS_REDIS, text, e);
+    int rc = setup_copy_pairs(d, text, e);
 
     (void)s;
     if (rc != TX_OK)
@@ -326,10 +326,12 @@ static int print_commands(const struct setup_database *d, const char *user, cons
     char command[REDIS_SCRIPT_SIZE];
 
     fprintf(stderr,
-            "Resource %s: run this with redis-cli as an administrator, on the primary and each replica of %s. "
-            "If the server has an aclfile, "
-            "write ACL SAVE in place of CONFIG REWRITE. If the user exists, leave out \"on #...\".\n",
-            d->name, d->settings);
+            "Resource %s: run this with redis-cli as an administrator, on the primary and each replica of",
+            d->name);
+    setup_print_settings(stderr, d);
+    fputs(". If the server has an aclfile, write ACL SAVE in place of CONFIG REWRITE. If the user exists, "
+          "leave out \"on #...\".\n",
+          stderr);
     if (printf("%s\nCONFIG REWRITE\n", format_setuser(command, user, password)) < 0 || fflush(stdout) != 0)
         return err_set(e, TX_EIO, "cannot write the commands for %s: %s", d->name, strerror(errno));
     return TX_OK;
@@ -354,6 +356,7 @@ static int prepare(const struct setup *s, const struct setup_database *d, struct
 static const char *const login_variables[] = {"REDISCLI_AUTH", "VALKEYCLI_AUTH", NULL};
 
 const struct setup_kind setup_redis = {
+    .syntax = PAIRS_REDIS,
     .usual_port = 6379,
     .password_keyword = "password_file",
     .login_variables = login_variables,

@@ -30,8 +30,9 @@ static int put_script(FILE *f, const struct setup *s, const struct setup_databas
     installed = fopen(path, "re");
     if (installed == NULL)
         return err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
-    fprintf(f, "-- Resource %s: run this with %s as a superuser, in %s\n", d->name, script->client,
-            d->settings);
+    fprintf(f, "-- Resource %s: run this with %s as a superuser, in", d->name, script->client);
+    setup_print_settings(f, d);
+    fputc('\n', f);
     script->put_preamble(f, s, d, *d->password != '\0' ? d->password : password);
     for (int c; (c = fgetc(installed)) != EOF;)
         fputc(c, f);

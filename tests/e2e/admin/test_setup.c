@@ -19,6 +19,7 @@ static const char prelude[] =
     "\"$@\";"
     "txadmin setup --timeout 50s --directory \"$node\" \"$@\"; };"
     "add() { setup --applications app --database \"$@\"; };"
+    "anew() { sed -i \"/^resource.${1%% *} /d\" \"$node/txagentd.conf\"; add \"$@\"; };"
     "socket() { mariadb --no-defaults -N -h 127.0.0.1 -P $b -u root -e 'SELECT CONCAT(@@datadir, @@socket)'; };"
     "export K=$7; PATH=$PWD/clients:$PATH;"
     "export HOME=$PWD ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
@@ -269,6 +270,7 @@ TEST(test_every_form_of_postgresql_settings)
         "host = '127.0.0.1'\tport= $a dbname=ba\\nk application_name='\\\"it\\'s #1\\\"' options=",
         "host=localhost hostaddr=127.0.0.1 port=$a dbname=bank sslmode=verify-full sslrootcert=tls-right.crt",
         "service=bank",
+        "postgresql+psycopg://127.0.0.1:$a/bank?schema=Shop",
         "postgres://127.0.0.1:$a/bank/ ssl=False ",
     };
     char command[512];
@@ -281,7 +283,7 @@ TEST(test_every_form_of_postgresql_settings)
         world_sql(kit.bank[0], "DROP SCHEMA assent CASCADE");
         snprintf(command, sizeof command,
                  "PGHOST=$PWD PGHOSTADDR=invalid PGPORT=$b PGDATABASE=gone PGSERVICE=other PGPASSWORD=sesame "
-                 "PGOPTIONS='-c default_transaction_read_only=on' add \"bank_a postgresql %s\" --admin boss",
+                 "PGOPTIONS='-c default_transaction_read_only=on' anew \"bank_a postgresql %s\" --admin boss",
                  forms[i]);
         assert_command(command, 0, "The node is running");
         assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(to_regnamespace('assent'))"), 1);
@@ -297,6 +299,7 @@ static void assert_every_form_of_settings(void)
         "mysql://127.0.0.1:$b/bank/ ssl=False ",
         "host = localhost port='$b' dbname=bank ssl=on",
         "host=localhost port=$b dbname=bank ssl-ca=tls-right.crt",
+        "mysql+pymysql://localhost:$b/bank?ssl-mode=REQUIRED&charset=utf8mb4",
     };
     char command[512];
 
@@ -308,7 +311,7 @@ static void assert_every_form_of_settings(void)
     for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
         world_sql(kit.bank[1], "DROP PROCEDURE assent.binlog_status");
         snprintf(command, sizeof command,
-                 "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a add \"bank_b $K %s\" --admin boss", forms[i]);
+                 "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a anew \"bank_b $K %s\" --admin boss", forms[i]);
         assert_command(command, 0, "The node is running");
         assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM information_schema.routines WHERE "
                                                        "routine_name = 'binlog_status'"),

@@ -124,7 +124,8 @@ TEST(test_printed_commands_work_and_quote_names)
 
 TEST(test_the_user_has_just_enough_rights)
 {
-    assert_shell("add \"valkey://127.0.0.1:$PORT/2/ ssl=False \"", 0, "the user may run every command");
+    assert_shell("add \"valkey://127.0.0.1:$PORT/2/ ssl=False user=assent_agent \"", 0,
+                 "the user may run every command");
     assert_shell("admin resource test jobs", 0, "done with an empty branch");
     assert_shell("grep jobs node/txagentd.conf", 0, " db=2 ssl=off user=assent_agent password_file=/");
     assert_shell("stat -c %a node/redis.pass", 0, "600");
