@@ -1,4 +1,4 @@
-"""Gives mkdocs the manual: a start page from README.md, the pages of docs/index.md, and every file that a link reaches.
+"""Gives mkdocs the manual: a start page, the pages of docs/index.md, and every file that a link reaches.
 
 Paths are relative to the repository's root, in which mkdocs must run. Each warning fails the build.
 """
@@ -26,7 +26,7 @@ README = Path("README.md")
 START = "index.md"  # the start page's name; the index becomes CONTENTS
 CONTENTS = "contents.md"
 START_END = "\n## Languages and databases\n"  # the start page has all of the README before this
-START_PICTURE = "![A commit in three steps. If the program dies, an agent finishes it.](docs/guide/concepts.svg)"
+START_PICTURE = "![A commit, and the agent that finishes it after a crash](docs/guide/concepts.svg)"
 START_NEXT = """
 ## Next
 
@@ -35,7 +35,9 @@ START_NEXT = """
 - [All pages of the manual](docs/index.md)
 """
 # A search for one of these words finds the section first, although its title lacks them.
-SEARCH_WORDS = {"operations/troubleshooting.html#a-transaction-is-stuck": ["recover", "recovery", "resolve", "stuck"]}
+SEARCH_WORDS = {
+    "operations/troubleshooting.html#a-transaction-is-stuck": ["recover", "recovery", "resolve", "stuck"],
+}
 PICTURES = (".png", ".svg")
 LANGUAGES = {".conf": "ini", ".h": "c", ".mjs": "js", ".yml": "yaml"}  # other suffixes name their language
 BUILD_FOLDERS = ("__pycache__", "build", "node_modules", "target")
