@@ -18,7 +18,7 @@
  * Expected output of the first run, and of a run that asks for more money than there is:
  *   committed: moved 10
  *
- *   not committed: bank_a: ERROR:  new row for relation "accounts" violates check constraint …
+ *   rolled back: bank_a: a statement had failed: new row for relation "accounts" violates …
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,55 +26,26 @@
 #include <libtx_mariadb.h>
 #include <libtx_pg.h>
 
-static int take(PGconn *conn, long amount)
-{
-    char sql[96];
-    PGresult *res;
-    int rc;
+struct transfer {
+    PGconn *a;
+    MYSQL *b;
+    long amount;
+};
 
-    snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance - %ld WHERE id = 1", amount);
-    res = PQexec(conn, sql);
-    rc = PQresultStatus(res) == PGRES_COMMAND_OK ? 0 : -1;
-    if (rc != 0)
-        printf("not committed: bank_a: %s", PQerrorMessage(conn));
-    PQclear(res);
-    return rc;
-}
-
-static int give(MYSQL *conn, long amount)
+/* The transaction. txn_run() commits it, and calls it again after a deadlock or a lost connection. */
+static int transfer(txn *t, void *arg, struct tx_error *e)
 {
+    const struct transfer *x = arg;
     char sql[96];
 
-    snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %ld WHERE id = 1", amount);
-    if (mysql_query(conn, sql) == 0)
-        return 0;
-    printf("not committed: bank_b: %s\n", mysql_error(conn));
-    return -1;
-}
-
-static int transfer(tx_client *client, PGconn *a, MYSQL *b, long amount)
-{
-    struct tx_error e = {0};
-    txn *t;
-    int rc = txn_begin(client, &t, &e);
-
-    if (rc != 0) {
-        printf("not committed: %s\n", e.msg);
-        return rc;
-    }
-    /* give() writes and checks its result. Saying so makes a connection's later branches cheaper. */
-    if ((rc = txn_enlist_pg(t, "bank_a", a, &e)) != 0 ||
-        (rc = txn_enlist_mariadb_with(t, "bank_b", b, TXN_CHECKS_ERRORS | TXN_WRITES, &e)) != 0)
-        printf("not committed: %s\n", e.msg);
-    else if ((rc = take(a, amount)) == 0 && (rc = give(b, amount)) == 0) {
-        rc = txn_commit(t, TXN_COMPLETED, &e);
-        if (rc == 0)
-            printf("committed: moved %ld\n", amount);
-        else
-            printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
-    }
-    txn_free(t); /* rolls back if the transaction has not ended */
-    return rc;
+    /* Say that the branch writes and checks its result, which makes a connection's later branches cheaper. */
+    if (txn_enlist_pg(t, "bank_a", x->a, e) ||
+        txn_enlist_mariadb_with(t, "bank_b", x->b, TXN_CHECKS_ERRORS | TXN_WRITES, e))
+        return -1;
+    snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance - %ld WHERE id = 1", x->amount);
+    PQclear(PQexec(x->a, sql)); /* on PostgreSQL, a failed statement makes the commit fail */
+    snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %ld WHERE id = 1", x->amount);
+    return mysql_query(x->b, sql);
 }
 
 int main(int argc, char **argv)
@@ -92,10 +63,13 @@ int main(int argc, char **argv)
         printf("%s", PQerrorMessage(a));
     else if (!mysql_real_connect(b, argv[2], argv[4], argv[5], argv[6], (unsigned)atoi(argv[3]), NULL, 0))
         printf("%s\n", mysql_error(b));
-    else if (tx_client_open(&client, NULL, &e) != 0)
+    else if (tx_client_open(&client, NULL, &e) != TX_OK ||
+             txn_run(client, transfer, &(struct transfer){a, b, amount}, 0, NULL, &e) != TX_OK)
         printf("%s\n", e.msg);
     else
-        rc = transfer(client, a, b, amount) != 0;
+        rc = 0;
+    if (rc == 0)
+        printf("committed: moved %ld\n", amount);
     tx_client_close(client);
     mysql_close(b);
     PQfinish(a);

@@ -156,8 +156,9 @@ static bool transfer(tx_client *client, long amount)
     if (!begin(t) || !move(amount)) {
         if (txn_start_rollback(t, NULL) == 0 && run_steps(t, &e) != 0)
             printf("%s\n", e.msg);
-    } else if (txn_start_commit(t, TXN_COMPLETED, &e) != 0 || run_steps(t, &e) != 0) {
-        printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
+    } else if (txn_start_commit(t, TXN_COMPLETED, &e) != 0 ||
+               tx_result_of(run_steps(t, &e)) != TX_RESULT_COMMITTED) {
+        printf("%s\n", e.msg); /* rolled back, or in doubt */
     } else {
         printf("committed: moved %ld\n", amount);
         committed = true;

@@ -75,11 +75,13 @@ static int order(tx_client *client, PGconn *bank, const char *port, const char *
         printf("not committed: %s", answer);
     else if (record_order(bank, txn_id(t), item, n) != 0)
         printf("not committed: %s", PQerrorMessage(bank));
-    else if ((rc = txn_commit(t, TXN_COMPLETED, &e)) == 0)
-        printf("committed: %d of %s\n", n, item);
+    else if (tx_result_of(txn_commit(t, TXN_COMPLETED, &e)) != TX_RESULT_COMMITTED)
+        printf("%s\n", e.msg); /* rolled back, or in doubt */
     else
-        printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
-    txn_free(t);               /* rolls back if the transaction has not ended, in the service too */
+        rc = 0;
+    if (rc == 0)
+        printf("committed: %d of %s\n", n, item);
+    txn_free(t); /* rolls back if the transaction has not ended, in the service too */
     return rc;
 }
 

@@ -20,7 +20,7 @@
  *   bank_a: 990
  *   bank_b: 1010
  *
- *   not committed: bank_a: ERROR:  new row for relation "accounts" violates check constraint …
+ *   rolled back: bank_a: 23514 new row for relation "accounts" violates check constraint …
  *   bank_a: 990
  *   bank_b: 1010
  */
@@ -29,8 +29,13 @@
 
 #include <libtx_pg.h>
 
-/* Adds `amount` to the balance of account 1. Returns 0, or -1 after printing the error. */
-static int add(const char *resource, PGconn *conn, long amount)
+struct transfer {
+    PGconn *a, *b;
+    long amount;
+};
+
+/* Adds `amount` to the balance of account 1. Returns -1 after an error, which libtx has seen too. */
+static int add(PGconn *conn, long amount)
 {
     char text[32];
     const char *values[] = {text};
@@ -41,34 +46,17 @@ static int add(const char *resource, PGconn *conn, long amount)
     res = PQexecParams(conn, "UPDATE accounts SET balance = balance + $1 WHERE id = 1", 1, NULL, values, NULL,
                        NULL, 0);
     rc = PQresultStatus(res) == PGRES_COMMAND_OK ? 0 : -1;
-    if (rc != 0)
-        printf("not committed: %s: %s", resource, PQerrorMessage(conn));
     PQclear(res);
     return rc;
 }
 
-/* The transaction: enlists both databases, changes both, and ends with one commit. */
-static int transfer(tx_client *client, PGconn *a, PGconn *b, long amount)
+/* The transaction. txn_run() commits it, and calls it again after a deadlock or a lost connection. */
+static int transfer(txn *t, void *arg, struct tx_error *e)
 {
-    struct tx_error e = {0};
-    txn *t;
-    int rc = txn_begin(client, &t, &e);
+    const struct transfer *x = arg;
 
-    if (rc != 0) {
-        printf("not committed: %s\n", e.msg);
-        return rc;
-    }
-    if ((rc = txn_enlist_pg(t, "bank_a", a, &e)) != 0 || (rc = txn_enlist_pg(t, "bank_b", b, &e)) != 0)
-        printf("not committed: %s\n", e.msg);
-    else if ((rc = add("bank_a", a, -amount)) == 0 && (rc = add("bank_b", b, amount)) == 0) {
-        rc = txn_commit(t, TXN_COMPLETED, &e);
-        if (rc == 0)
-            printf("committed: moved %ld\n", amount);
-        else
-            printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
-    }
-    txn_free(t); /* rolls back if the transaction has not ended */
-    return rc;
+    return txn_enlist_pg(t, "bank_a", x->a, e) || txn_enlist_pg(t, "bank_b", x->b, e) ||
+           add(x->a, -x->amount) || add(x->b, x->amount);
 }
 
 static void show(const char *resource, PGconn *conn)
@@ -95,7 +83,11 @@ int main(int argc, char **argv)
     else if (tx_client_open(&client, NULL, &e) != 0)
         printf("%s\n", e.msg);
     else {
-        rc = transfer(client, a, b, amount) != 0;
+        rc = txn_run(client, transfer, &(struct transfer){a, b, amount}, 0, NULL, &e) != TX_OK;
+        if (rc == 0)
+            printf("committed: moved %ld\n", amount);
+        else
+            printf("%s\n", e.msg); /* rolled back, or in doubt */
         show("bank_a", a);
         show("bank_b", b);
     }

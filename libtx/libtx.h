@@ -1,8 +1,8 @@
 /* libtx: atomic commit across databases.
  *
- * A program opens one client and begins transactions on it. In each transaction it enlists the database
- * connections that it already has (libtx_pg.h, libtx_mariadb.h), or executes statements through an agent. Then
- * it commits: all branches commit, or none does.
+ * A program opens one client and runs transactions on it (txn_run()). In each transaction it enlists the
+ * database connections that it already has (libtx_pg.h, libtx_mariadb.h), or executes statements through an
+ * agent. Then it commits: all branches commit, or none does.
  *
  * The terms are those of X/Open (X/Open CAE Specification C504, "The TX Specification"; C193, "The XA
  * Specification"). The function names differ, so a program can link a TX library (tx_open, tx_commit, …) too.
@@ -198,6 +198,30 @@ enum txn_return {
     TXN_DECISION_LOGGED, /* as soon as the outcome is certain; agents commit the branches afterwards. See also
                             parallel_commit */
 };
+
+/* The statements of one transaction. Returns 0 to commit. Any other value rolls back, and `error` may say why.
+ * It must not use `t` after it has returned. */
+typedef int txn_work(txn *t, void *arg, struct tx_error *error);
+
+/* Size of a transaction's id in bytes, including the terminating NUL. */
+#define TXN_ID_SIZE 128
+
+/* Begins a transaction, calls `work`, and commits. After a temporary error, such as a deadlock, a serialization
+ * failure or a lost connection, it pauses and starts again, for at most `attempts` attempts (0: five). So
+ * `work` must do nothing outside the transaction that must not happen twice. It should enlist its connections
+ * first.
+ *
+ * The library sees the errors of the statements on enlisted connections, and opens a lost one again when `work`
+ * enlists it. At the transaction's timeout it cancels a running statement, and frees the locks.
+ *
+ * `id` may be NULL. Otherwise it gets what txn_id() returns after the last attempt. Returns:
+ * 0              committed
+ * TX_EROLLBACK   nothing is committed; msg says why
+ * TX_EINDOUBT    the outcome is unknown; look it up with `id`, or as msg says if that is ""
+ * TX_EHEURISTIC, TX_EHAZARD   as from txn_commit()
+ * TX_EINVAL      nothing was done: an argument is NULL, or the client is another process's */
+TX_API TX_MUST_USE int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts,
+                               char id[TXN_ID_SIZE], struct tx_error *error);
 
 /* Begins a transaction without sending a message. The caller frees it with txn_free(). If the session has
  * expired, the library opens a new one by itself, so TX_ESESSION never appears here. Errors: TX_EUNREACHABLE,

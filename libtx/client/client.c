@@ -75,6 +75,7 @@ static void client_free(struct tx_client *c)
         directory_close(&c->directory);
     rpcs_free(c->rpcs);
     security_release(&c->security);
+    expiry_timer_release(&c->expiry_timer);
     pthread_mutex_destroy(&c->mutex);
     free(c);
 }
@@ -95,6 +96,7 @@ int tx_client_create(tx_client **out, const struct tx_client_options *options, s
     c->process = own_pid();
     c->knows_deadlock = version >= 2;
     pthread_mutex_init(&c->mutex, NULL);
+    expiry_timer_init(&c->expiry_timer);
     rc = client_configure(c, &filled, error);
     if (rc == TX_OK)
         rc = session_open(&c->session, !connects, error);

@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "libtx/client/agent_directory.h"
+#include "libtx/client/expiry.h"
 #include "libtx/client/rpc.h"
 #include "libtx/client/session.h"
 #include "libtx/client/settings.h"
@@ -32,6 +33,7 @@ struct tx_client {
     struct rpcs *rpcs;
     struct directory directory; /* open if `rpcs` is set */
     struct app_session session;
+    struct expiry_timer expiry_timer;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
     bool knows_deadlock;   /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
     bool parallel;         /* parallel commit is allowed */

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
-#include <time.h>
 #include <utlist.h>
 
 #include "libtx/client/poller.h"
@@ -432,15 +431,10 @@ static uint64_t session_due(struct app_session *s, uint64_t now)
 
 static void session_sleep(struct app_session *s, uint64_t now, uint64_t due)
 {
-    struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
-
     /* A short sleep ends in time for any new acknowledgement, so nobody needs to interrupt it. A busy client
      * therefore wakes the background thread at most once in ACK_DELAY_MS. */
     s->sleeps_long = due - now > ACK_DELAY_MS;
-    if (due == UINT64_MAX)
-        pthread_cond_wait(&s->changed, &s->mutex);
-    else
-        pthread_cond_timedwait(&s->changed, &s->mutex, &until);
+    thread_wait_until(&s->changed, &s->mutex, due);
     s->sleeps_long = false;
 }
 
@@ -499,13 +493,8 @@ static void *session_keep(void *arg)
 
 static void session_init(struct app_session *s)
 {
-    pthread_condattr_t attributes;
-
     pthread_mutex_init(&s->mutex, NULL);
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&s->changed, &attributes);
-    pthread_condattr_destroy(&attributes);
+    thread_init_condition(&s->changed);
     ranges_init(&s->acknowledged);
     ranges_init(&s->resolved);
     ranges_init(&s->over);

@@ -8,76 +8,24 @@
 #include <stdlib.h>
 
 #include "libtx/mariadb/begin.h"
+#include "libtx/mariadb/cancel.h"
 #include "libtx/mariadb/handles.h"
 #include "libtx/mariadb/library.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/mariadb/status.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/run.h"
 
 struct mariadb_link {
     struct mariadb_branch branch;
-    MYSQL *conn;  /* the application's connection */
-    MYSQL *login; /* login data for a second connection that cancels statements; may be NULL */
-    bool over;    /* the operation ended without asking the server */
+    MYSQL *conn;                   /* the application's connection */
+    struct mariadb_cancel *cancel; /* may be NULL */
+    bool over;                     /* the operation ended without asking the server */
     struct mariadb_query query;
     struct mariadb_origin origin;
     unsigned long greeted_thread;  /* mysql_thread_id() at the start; a proxy gives a number of its own */
     struct mariadb_status *status; /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
-
-/* Stops the waiting statement of a deadlock's victim. MariaDB has no cancel request, but lets
- * every user kill its own statements from a second connection. */
-
-/* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
- * The cancelling thread needs this copy, because mysql_change_user() and a reconnect free the originals. */
-static MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
-{
-    MYSQL *login = mysql_init(NULL);
-
-    if (login == NULL)
-        return NULL;
-    mariadb_copy_options(login, from, has_tls);
-    (void)mysql_options(login, MARIADB_OPT_HOST, from->host);
-    (void)mysql_options(login, MARIADB_OPT_PORT, &from->port);
-    (void)mysql_options(login, MARIADB_OPT_UNIXSOCKET, from->unix_socket);
-    (void)mysql_options(login, MARIADB_OPT_USER, from->user);
-    (void)mysql_options(login, MARIADB_OPT_PASSWORD, from->passwd);
-    return login;
-}
-
-/* Does nothing if the new connection leads to another server, where the same numbers mean another session and
- * statement. The session cannot have left the victim's branch, because the transaction's end waits for this
- * thread. */
-static void cancel_send(MYSQL *conn, const struct mariadb_origin *origin, uint64_t statement)
-{
-    char sql[MARIADB_CANCEL_SQL_SIZE];
-    struct mariadb_query q;
-
-    mariadb_query_run(&q, conn, origin->dialect, "SELECT " MARIADB_STAMP " LIMIT 1");
-    if (!q.reply.rows || strtoull(q.reply.column[0], NULL, 10) != origin->stamp)
-        return;
-    mariadb_cancel_sql(origin->dialect, origin->thread, statement, sql);
-    mariadb_query_run(&q, conn, origin->dialect, sql);
-}
-
-/* Kills the statement with this query id, from a second connection. Runs in its own thread. */
-static void mariadb_cancel_statement(void *link, uint64_t statement)
-{
-    static const unsigned seconds = 3;
-    const struct mariadb_link *l = link;
-    const struct st_mysql_options *to;
-    MYSQL *conn = l->login != NULL ? mysql_init(NULL) : NULL;
-
-    if (conn == NULL)
-        return;
-    to = &l->login->options;
-    mariadb_copy_options(conn, l->login, l->origin.tls);
-    (void)mysql_options(conn, MYSQL_OPT_READ_TIMEOUT, &seconds);
-    if (mysql_real_connect(conn, to->host, to->user, to->password, NULL, to->port, to->unix_socket, 0) != NULL)
-        cancel_send(conn, &l->origin, statement);
-    mysql_close(conn);
-}
 
 /* The operations of struct branch_driver */
 
@@ -229,8 +177,44 @@ static void mariadb_release(struct txn_branch *b)
     struct mariadb_link *l = b->link;
 
     mariadb_status_free(l->status);
-    mysql_close(l->login);
+    mariadb_cancel_free(l->cancel);
     free(l);
+}
+
+/* The session cannot have left the victim's branch, because the transaction's end waits for this thread. */
+static void mariadb_cancel_statement(void *link, uint64_t statement)
+{
+    const struct mariadb_link *l = link;
+
+    if (l->cancel != NULL)
+        mariadb_cancel_send(l->cancel, statement);
+}
+
+/* Asks the server if the handle shows no error, because mysql_stmt_close() and other calls clear that. */
+static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_error *e,
+                               struct tx_cause *cause)
+{
+    struct mariadb_link *l = b->link;
+    const struct mariadb_reply *r = &l->query.reply;
+    unsigned number = mysql_errno(l->conn);
+    const char *text = mysql_error(l->conn);
+
+    if (!has_failed && l->branch.facts.allows_undo)
+        return false;
+    if (number == 0 && has_failed && mariadb_can_send(b)) {
+        mariadb_query_run(&l->query, l->conn, NULL, "SHOW ERRORS LIMIT 1");
+        number = r->rows ? (unsigned)strtoul(r->column[1], NULL, 10) : r->error;
+        text = r->rows ? r->column[2] : r->text;
+    }
+    if (number == 0 && mysql_get_socket(l->conn) < 0) {
+        number = MARIADB_CONNECTION_LOST;
+        text = "the connection is lost";
+    }
+    err_set(e, TX_ESTATEMENT, "%u %s", number, text);
+    *cause = cause_of_database("", number);
+    /* After a deadlock, all further statements get this error. */
+    cause->is_temporary |= number == MARIADB_RMFAIL && strstr(text, "ROLLBACK ONLY") != NULL;
+    return number != 0;
 }
 
 static const struct branch_driver mariadb_driver = {
@@ -243,6 +227,7 @@ static const struct branch_driver mariadb_driver = {
     .leave = mariadb_leave,
     .identity = mariadb_branch_identity,
     .cancel = mariadb_cancel_statement,
+    .find_error = mariadb_find_error,
 };
 
 /* Enlisting a connection */
@@ -329,13 +314,89 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
         return rc;
     rc = mariadb_begin(b, e);
     if (rc == TX_OK) {
-        l->login = mariadb_copy_login(l->conn, l->origin.tls);
+        l->cancel = mariadb_cancel_new(l->conn, &l->origin);
         txn_list_branch(b, l->origin.thread, l->origin.stamp);
         return rc;
     }
     mariadb_run(l, SQL_END_AND_ROLLBACK);
     txn_drop_branch(t, b);
     return rc;
+}
+
+static int mariadb_enlist(struct txn *t, const char *resource, MYSQL *conn, unsigned flags, struct tx_error *e)
+{
+    struct mariadb_link *l;
+    int rc = mariadb_check_free(conn, e);
+
+    if (rc == TX_OK)
+        rc = mariadb_check_enlisted(t, conn, e);
+    if (rc == TX_OK)
+        rc = mariadb_begin_check_idle((conn->server_status & SERVER_STATUS_IN_TRANS) != 0, e);
+    if (rc != TX_OK)
+        return rc;
+    l = calloc(1, sizeof *l);
+    if (l == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    l->conn = conn;
+    l->branch.facts.allows_undo = (flags & TXN_CHECKS_ERRORS) != 0;
+    l->branch.is_writer = (flags & TXN_WRITES) != 0;
+    rc = mariadb_join(t, resource, l, e);
+    if (rc != TX_OK)
+        free(l);
+    return rc;
+}
+
+/* Opens the connection again. The library does that only with MYSQL_OPT_RECONNECT, and outside a transaction.
+ */
+static int mariadb_reopen(MYSQL *conn, struct tx_error *e)
+{
+    my_bool was_on = 0, on = 1;
+    int rc = TX_OK;
+
+    (void)mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &was_on);
+    (void)mysql_options(conn, MYSQL_OPT_RECONNECT, &on);
+    conn->server_status &= ~(unsigned)SERVER_STATUS_IN_TRANS;
+    if (mariadb_reconnect(conn) != 0)
+        rc = err_set(e, TX_EUNREACHABLE, "cannot connect: %u %s", mysql_errno(conn), mysql_error(conn));
+    (void)mysql_options(conn, MYSQL_OPT_RECONNECT, &was_on);
+    return rc;
+}
+
+/* Looks at the socket too, because the handle does not notice mariadb_break() before its next call. */
+static bool mariadb_is_gone(MYSQL *conn)
+{
+    struct pollfd fd = {.events = POLLRDHUP};
+
+    if (!mariadb_has_connected(conn))
+        return false;
+    fd.fd = mysql_get_socket(conn);
+    return fd.fd < 0 || poll(&fd, 1, 0) > 0;
+}
+
+static void mariadb_cancel_any(void *cancel)
+{
+    mariadb_cancel_send(cancel, 0);
+}
+
+static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *conn, unsigned flags,
+                                 struct tx_error *e)
+{
+    static const struct expiry_canceller canceller = {mariadb_cancel_any, mariadb_cancel_free};
+    enum run_connection found = RUN_IDLE;
+    const struct mariadb_link *l;
+    int rc = mariadb_enlist(t, resource, conn, flags, e);
+
+    if (rc == TX_EINVAL && mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn)) {
+        found = RUN_RECONNECTED;
+        if ((rc = mariadb_reopen(conn, e)) == TX_OK &&
+            (rc = mariadb_enlist(t, resource, conn, flags, e)) != TX_OK && mariadb_is_gone(conn))
+            rc = e->code = TX_EUNREACHABLE;
+    }
+    if (rc != TX_OK)
+        return rc;
+    l = txn_find_branch(t, resource)->link;
+    rc = expiry_add(&t->expiry, mysql_get_socket(conn), &canceller, mariadb_cancel_new(conn, &l->origin), e);
+    return rc == TX_OK ? run_note_branch(t, resource, found, e) : rc;
 }
 
 int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)
@@ -345,29 +406,14 @@ int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_erro
 
 int txn_enlist_mariadb_with(txn *t, const char *resource, MYSQL *conn, unsigned flags, struct tx_error *error)
 {
-    struct mariadb_link *l = NULL;
     struct tx_error e;
     int rc = client_check_process(t->client, &e);
 
     if (rc == TX_OK && flags != 0 && (flags & ~(unsigned)TXN_WRITES) != TXN_CHECKS_ERRORS)
         rc = err_set(&e, TX_EINVAL, "flags: 0x%x is not 0, TXN_CHECKS_ERRORS, or that with TXN_WRITES", flags);
     if (rc == TX_OK)
-        rc = mariadb_check_free(conn, &e);
-    if (rc == TX_OK)
-        rc = mariadb_check_enlisted(t, conn, &e);
-    if (rc == TX_OK)
-        rc = mariadb_begin_check_idle((conn->server_status & SERVER_STATUS_IN_TRANS) != 0, &e);
-    if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
-        rc = err_set(&e, TX_ENOMEM, "out of memory");
-    if (rc == TX_OK) {
-        l->conn = conn;
-        l->branch.facts.allows_undo = (flags & TXN_CHECKS_ERRORS) != 0;
-        l->branch.is_writer = (flags & TXN_WRITES) != 0;
-        rc = mariadb_join(t, resource, l, &e);
-    }
-    if (rc != TX_OK) {
-        free(l);
+        rc = (run_is_working(t) ? mariadb_enlist_in_run : mariadb_enlist)(t, resource, conn, flags, &e);
+    if (rc != TX_OK)
         err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
-    }
     return txn_end_call(t, rc, &e, error);
 }

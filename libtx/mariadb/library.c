@@ -34,7 +34,7 @@ static int check_handle(const MYSQL *conn, struct tx_error *e)
     return TX_OK;
 }
 
-int mariadb_check_library(const MYSQL *conn, struct tx_error *e)
+static int check_process(struct tx_error *e)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -45,5 +45,16 @@ int mariadb_check_library(const MYSQL *conn, struct tx_error *e)
     pthread_once(&once, detect_mixture);
     if (is_mixed)
         return err_set(e, TX_EINVAL, "libmysqlclient hides libmariadb in this program" REMEDY);
-    return check_handle(conn, e);
+    return TX_OK;
+}
+
+int mariadb_check_library(const MYSQL *conn, struct tx_error *e)
+{
+    return check_process(e) != TX_OK ? TX_EINVAL : check_handle(conn, e);
+}
+
+bool mariadb_has_connected(const MYSQL *conn)
+{
+    return check_process(NULL) == TX_OK && conn != NULL && conn->protocol_version == PROTOCOL_VERSION &&
+           conn->host_info != NULL;
 }

@@ -9,6 +9,7 @@
 #include <mysql.h>
 
 #pragma weak mariadb_connection
+#pragma weak mariadb_reconnect
 #pragma weak mysql_close
 #pragma weak mysql_errno
 #pragma weak mysql_error

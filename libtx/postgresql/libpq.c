@@ -9,10 +9,11 @@
 #include <sys/socket.h>
 
 #include "libtx/postgresql/query.h"
+#include "libtx/postgresql/reconnect.h"
 #include "libtx/postgresql/status.h"
 #include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/txn.h"
+#include "libtx/txn/run.h"
 
 enum { PG_BEGIN_SIZE = GID_SIZE + 64 };
 
@@ -350,6 +351,8 @@ static void pg_let_go(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
 
+    if (b->txn->run != NULL && !l->gone)
+        pg_save_session(l->watch);
     pg_watch_release(l->watch);
     l->watch = NULL;
 }
@@ -375,6 +378,22 @@ static void pg_release(struct txn_branch *b)
     free(l);
 }
 
+static bool pg_find_error(struct txn_branch *b, bool has_failed, struct tx_error *e, struct tx_cause *cause)
+{
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    const char *advice = pg_advice(w->track.sqlstate);
+
+    if (!has_failed || w->conn == NULL) /* the commit reports every error */
+        return false;
+    *cause = w->track.failed ? cause_of_database(w->track.sqlstate, 0) : cause_of_code(TX_EUNREACHABLE);
+    if (w->track.failed)
+        err_set(e, TX_ESTATEMENT, "%s %s%s%s", w->track.sqlstate, w->track.text, *advice != '\0' ? "; " : "",
+                advice);
+    else
+        err_set(e, TX_EUNREACHABLE, "the connection is lost");
+    return w->track.failed || PQstatus(w->conn) != CONNECTION_OK;
+}
+
 static const struct branch_driver pg_driver = {
     .ready = pg_ready,
     .start = pg_start,
@@ -388,6 +407,7 @@ static const struct branch_driver pg_driver = {
     .writes = pg_writes,
     .let_go = pg_let_go,
     .cancel = pg_cancel_statement,
+    .find_error = pg_find_error,
 };
 
 /* Enlisting a connection */
@@ -487,6 +507,8 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
     if (rc != TX_OK)
         return rc;
     rc = pg_learn_session(l->watch, e);
+    if (rc == TX_OK && t->run != NULL)
+        pg_save_session(l->watch);
     if (rc == TX_OK)
         rc = pg_begin(b, e);
     if (rc != TX_OK) {
@@ -499,26 +521,66 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
     return TX_OK;
 }
 
-int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)
+static int pg_enlist(struct txn *t, const char *resource, PGconn *conn, struct tx_error *e)
 {
     struct pg_watch *watch = NULL;
-    struct pg_link *l = NULL;
+    struct pg_link *l;
+    int rc = pg_check_free(conn, e);
+
+    if (rc == TX_OK)
+        rc = pg_check_enlisted(t, conn, &watch, e);
+    if (rc != TX_OK)
+        return rc;
+    l = calloc(1, sizeof *l);
+    if (l == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    l->watch = watch;
+    rc = pg_join(t, resource, l, e);
+    if (rc != TX_OK)
+        free(l);
+    return rc;
+}
+
+static void pg_send_cancel(void *cancel)
+{
+    char error[256];
+
+    (void)PQcancel(cancel, error, sizeof error);
+}
+
+static void pg_free_cancel(void *cancel)
+{
+    PQfreeCancel(cancel);
+}
+
+static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, struct tx_error *e)
+{
+    static const struct expiry_canceller canceller = {pg_send_cancel, pg_free_cancel};
+    enum run_connection found = PQtransactionStatus(conn) == PQTRANS_INTRANS ? RUN_IN_BLOCK : RUN_IDLE;
+    struct pg_watch *w;
+    int rc = pg_enlist(t, resource, conn, e);
+
+    if (rc == TX_EINVAL && conn != NULL && PQstatus(conn) == CONNECTION_BAD) {
+        if (found == RUN_IN_BLOCK)
+            run_note_block(t, resource);
+        found = RUN_RECONNECTED;
+        if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK && (rc = pg_reconnect(w, e)) == TX_OK &&
+            (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
+            rc = e->code = TX_EUNREACHABLE;
+    }
+    if (rc == TX_OK)
+        rc = expiry_add(&t->expiry, PQsocket(conn), &canceller, PQgetCancel(conn), e);
+    return rc == TX_OK ? run_note_branch(t, resource, found, e) : rc;
+}
+
+int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)
+{
     struct tx_error e;
     int rc = client_check_process(t->client, &e);
 
     if (rc == TX_OK)
-        rc = pg_check_free(conn, &e);
-    if (rc == TX_OK)
-        rc = pg_check_enlisted(t, conn, &watch, &e);
-    if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
-        rc = err_set(&e, TX_ENOMEM, "out of memory");
-    if (rc == TX_OK) {
-        l->watch = watch;
-        rc = pg_join(t, resource, l, &e);
-    }
-    if (rc != TX_OK) {
-        free(l);
+        rc = run_is_working(t) ? pg_enlist_in_run(t, resource, conn, &e) : pg_enlist(t, resource, conn, &e);
+    if (rc != TX_OK)
         err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
-    }
     return txn_end_call(t, rc, &e, error);
 }

@@ -17,8 +17,25 @@ static void watch_status(struct pg_watch *w)
         pg_track_status(&w->track, BLOCK_OPEN);
 }
 
+/* Ignores a SET in a transaction block, which is mostly SET LOCAL or SET TRANSACTION. PQprepare() has no tag.
+ */
+static void watch_session_state(struct pg_watch *w, const char *tag)
+{
+    bool sets = strcmp(tag, "SET") == 0 || strcmp(tag, "RESET") == 0 || strcmp(tag, "DISCARD ALL") == 0;
+
+    if (strcmp(tag, "BEGIN") == 0 || strcmp(tag, "START TRANSACTION") == 0)
+        w->saved.is_in_block = true;
+    else if (strcmp(tag, "ROLLBACK") == 0 || pg_tag_commits(tag))
+        w->saved.is_in_block = false;
+    else if (sets && !w->saved.is_in_block)
+        w->saved = (struct pg_saved_session){.rows = w->saved.rows, .lacks_setting = true};
+    else if (*tag == '\0' || strncmp(tag, "DEALLOCATE", strlen("DEALLOCATE")) == 0)
+        w->saved.is_current = false;
+}
+
 static void watch_tag(struct pg_watch *w, const char *tag)
 {
+    watch_session_state(w, tag);
     vote_cache_note_tag(&w->vote_cache, tag);
     if (!w->runs_cached_vote || strcmp(tag, "SAVEPOINT") != 0)
         pg_track_command(&w->track, tag);
@@ -56,6 +73,8 @@ static void watch_reset(struct pg_watch *w)
     w->vote_cache = (struct vote_cache){.name = ""};
     w->system = (struct pg_system){.until_ms = 0};
     w->session = (struct pg_session){.is_known = false};
+    PQclear(w->saved.rows);
+    w->saved = (struct pg_saved_session){.rows = NULL};
 }
 
 static void watch_free_if_unused(struct pg_watch *w)
@@ -122,6 +141,7 @@ void pg_watch_release(struct pg_watch *w)
     if (w == NULL)
         return;
     w->branch = NULL;
+    w->saved.is_in_block = false;
     watch_free_if_unused(w);
 }
 

@@ -18,6 +18,14 @@
  * over, because another thread may use the connection before the transaction is freed.
  */
 
+/* The session's settings and prepared statements; see reconnect.h. */
+struct pg_saved_session {
+    PGresult *rows;     /* NULL: never saved */
+    bool is_current;    /* no command that changes them was seen since */
+    bool lacks_setting; /* one of those commands has changed a setting */
+    bool is_in_block;   /* unlike pg_track's, false if in doubt */
+};
+
 struct pg_watch {
     _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
     PGconn *conn;                    /* NULL after the application has closed the connection */
@@ -30,6 +38,7 @@ struct pg_watch {
     struct pg_track track;
     struct pg_system system;
     struct pg_session session;
+    struct pg_saved_session saved;
 };
 
 /* Returns the connection's watch, and creates it if necessary. NULL: out of memory. */

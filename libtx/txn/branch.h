@@ -100,6 +100,10 @@ struct branch_driver {
     void (*let_go)(struct txn_branch *b);
     /* Cancels the statement of a deadlock's victim; see struct open_txns_branch. */
     void (*cancel)(void *link, uint64_t statement);
+    /* For txn_run(): returns true if one of the application's own statements has failed, and describes that.
+     * If the function `has_failed`, it also counts an error that the application may ignore, and may ask the
+     * server. NULL: libtx does not have the connection. */
+    bool (*find_error)(struct txn_branch *b, bool has_failed, struct tx_error *e, struct tx_cause *cause);
 };
 
 struct txn_branch {

@@ -131,6 +131,7 @@ int txn_set_timeout(txn *t, unsigned timeout_ms)
     if (is_unused)
         t->timeout_ms = timeout_ms != 0 ? timeout_ms : t->client->transaction_timeout_ms;
     pthread_mutex_unlock(&t->client->mutex);
+    expiry_set_timeout(&t->expiry, t->timeout_ms);
     return is_unused ? TX_OK : TX_EINVAL;
 }
 

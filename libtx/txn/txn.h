@@ -13,6 +13,7 @@
 
 struct join;
 struct operation;
+struct run;
 struct steps;
 
 struct txn {
@@ -33,6 +34,8 @@ struct txn {
     struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
     const struct operation *operation; /* the step-wise operation in progress, or NULL */
     struct open_txn_entry listed;
+    struct run *run; /* see run.h; NULL: the transaction is not one of txn_run() */
+    struct expiry expiry;
     uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
     struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
     struct tx_cause failure_cause;

@@ -6,6 +6,7 @@
 
 #include "libtx/client/stats.h"
 #include "libtx/txn/join.h"
+#include "libtx/txn/run.h"
 #include "libtx/txn/step.h"
 
 static int txn_end_out_of_memory(struct tx_error *e)
@@ -29,6 +30,7 @@ int txn_end_prepare(struct txn *t, struct txn_end *end, bool commits, enum txn_r
     *end = (struct txn_end){malloc(sizeof *end->commit), commits, when, clock_now_us()};
     if (end->commit == NULL)
         return txn_end_out_of_memory(e);
+    expiry_stop(&t->expiry);
     open_txns_begin_end(&t->listed);
     return TX_OK;
 }
@@ -64,6 +66,8 @@ int txn_end_finish(struct txn *t, struct txn_end *end, struct tx_error *e)
     t->waiter = NULL;
     t->over = true;
     t->may_be_committed = rc == TX_OK ? end->commits : rc != TX_EROLLBACK;
+    end->commit->error.code = rc;
+    run_note_end(t, &end->commit->error);
     if (rc != TX_OK && e != NULL)
         *e = end->commit->error;
     if (rc != TX_OK)
@@ -95,7 +99,7 @@ static void txn_wait(struct txn *t, struct commit *c)
         (void)poll(fds, (nfds_t)n, rpcs_poll_ms(until_ms));
 }
 
-static int txn_run(struct txn *t, bool commits, enum txn_return when, struct tx_error *e)
+static int txn_end_run(struct txn *t, bool commits, enum txn_return when, struct tx_error *e)
 {
     struct waiter *w = rpcs_waiter_take(t->client->rpcs);
     struct txn_end end;
@@ -125,29 +129,29 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 {
     if (!txn_may_run(t, error) || txn_end_check_role(t, false, error) != TX_OK)
         return txn_note_code(t, TX_EINVAL);
-    return txn_run(t, true, when, error);
+    return txn_end_run(t, true, when, error);
 }
 
 int txn_vote(txn *t, struct tx_error *error)
 {
     if (!txn_may_run(t, error) || txn_end_check_role(t, true, error) != TX_OK)
         return txn_note_code(t, TX_EINVAL);
-    return txn_run(t, true, TXN_COMPLETED, error);
+    return txn_end_run(t, true, TXN_COMPLETED, error);
 }
 
 int txn_rollback(txn *t, struct tx_error *error)
 {
-    return txn_may_run(t, error) ? txn_run(t, false, TXN_COMPLETED, error) : txn_note_code(t, TX_EINVAL);
+    return txn_may_run(t, error) ? txn_end_run(t, false, TXN_COMPLETED, error) : txn_note_code(t, TX_EINVAL);
 }
 
 void txn_free(txn *t)
 {
-    if (t == NULL || client_check_process(t->client, NULL) != TX_OK)
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->run != NULL)
         return;
     if (t->steps != NULL)
         steps_stop(t);
     if (!t->over)
-        (void)txn_run(t, false, TXN_COMPLETED, NULL);
+        (void)txn_end_run(t, false, TXN_COMPLETED, NULL);
     open_txns_remove(&t->listed);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];

@@ -161,7 +161,7 @@ enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char
 void mariadb_cancel_sql(const struct mariadb_dialect *d, uint64_t thread, uint64_t query,
                         char out[MARIADB_CANCEL_SQL_SIZE])
 {
-    if (!d->has_compounds) {
+    if (!d->has_compounds || query == 0) {
         snprintf(out, MARIADB_CANCEL_SQL_SIZE, "KILL QUERY %" PRIu64, thread);
         return;
     }

@@ -152,8 +152,9 @@ enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char
 
 enum { MARIADB_CANCEL_SQL_SIZE = 224 };
 /* Writes the statement that stops a session's query. With compound statements it does nothing if the session
- * has gone on to another query. Without them it stops whatever the session executes. So the caller must then
- * know that this is the session's server (MARIADB_STAMP), and that the session is still in the victim's branch.
+ * has gone on to another query. Without them, or if `query` is 0, it stops whatever the session executes. So
+ * the caller must then know that this is the session's server (MARIADB_STAMP), and that the session is still in
+ * the victim's branch.
  */
 void mariadb_cancel_sql(const struct mariadb_dialect *d, uint64_t thread, uint64_t query,
                         char out[MARIADB_CANCEL_SQL_SIZE]);

@@ -4,10 +4,16 @@
 #define ASSENT_UTIL_THREAD_H
 
 #include <pthread.h>
+#include <stdint.h>
 
 /* Starts a thread that blocks every signal, except those that the kernel sends to a thread for its own fault
  * (SIGSEGV and the like). If such a signal were blocked, the process would end without running the program's
  * handler. The caller's signal mask stays the same. Returns what pthread_create() returns. */
 int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
+
+/* Makes a condition for thread_wait_until(). */
+void thread_init_condition(pthread_cond_t *condition);
+/* Waits for the condition, at most until this time of clock_now_ms(); UINT64_MAX: without a limit. */
+void thread_wait_until(pthread_cond_t *condition, pthread_mutex_t *mutex, uint64_t until_ms);
 
 #endif

@@ -192,10 +192,12 @@ TEST(test_a_participant_finishes_its_commits_after_crashes)
 {
     assert_script(
         "mkdir notes; start bank_a=$A; serve; withdraw; await_finished; cat notes/committed/*;"
-        "rm -r notes/committed; withdraw; wait $notes || echo \"exit $?\"; test -s notes/prepared/*;"
+        "rm -r notes/committed; withdraw & caller=$!; wait $notes || echo \"exit $?\"; test -s "
+        "notes/prepared/*;"
         "txadmin transactions | grep notes; touch notes/active/stale;"
         "ASSENT_CRASH=agent.committed=kill serve; wait $notes || echo \"exit $?\"; test -s notes/committed/*;"
-        "serve; await_finished; find notes -type f -printf '%h: ' -exec cat {} ';' | sed 's/.*/[&]/' | paste "
+        "serve; wait $caller; await_finished; find notes -type f -printf '%h: ' -exec cat {} ';' | sed "
+        "'s/.*/[&]/' | paste "
         "-s;"
         "txadmin doctor | grep 'no heuristic outcome'; kill $notes; notes=; stop; rm -r notes; is_clean",
         0,

@@ -1,0 +1,104 @@
+/* reconnect: saves a session's state as the rows of one query, and replays them after PQreset(). */
+#include "libtx/postgresql/reconnect.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "libtx/postgresql/query.h"
+#include "libtx/shared/util/err.h"
+
+enum { SAVED_NAME, SAVED_VALUE, SAVED_TYPES };
+
+/* Lists the settings, then the roles, which may lack the right to change those, and then the statements, which
+ * depend on both. Only a statement has types. */
+#define SAVE_SQL                                                                                          \
+    "SELECT name, setting, NULL, 1 FROM pg_catalog.pg_settings WHERE source = 'session' AND name NOT IN " \
+    "('transaction_isolation', 'transaction_read_only', 'transaction_deferrable') "                       \
+    "UNION ALL SELECT 'session_authorization', session_user::pg_catalog.text, NULL, 2 "                   \
+    "UNION ALL SELECT 'role', pg_catalog.current_setting('role'), NULL, 3 "                               \
+    "UNION ALL SELECT name, statement, CASE WHEN from_sql THEN 'sql' ELSE "                               \
+    "pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ') END, 4 "                          \
+    "FROM pg_catalog.pg_prepared_statements WHERE name !~ '^assent_[0-9a-f]+_[0-9a-f]+$' ORDER BY 4"
+
+void pg_save_session(struct pg_watch *w)
+{
+    PGresult *rows;
+
+    /* Behind a pooler, the session and its state belong to the pooler. */
+    if (w->saved.is_current || w->session.is_pooled || PQtransactionStatus(w->conn) != PQTRANS_IDLE ||
+        PQpipelineStatus(w->conn) != PQ_PIPELINE_OFF)
+        return;
+    rows = PQexec(w->conn, SAVE_SQL);
+    if (PQresultStatus(rows) != PGRES_TUPLES_OK) {
+        PQclear(rows);
+        return;
+    }
+    PQclear(w->saved.rows);
+    w->saved = (struct pg_saved_session){.rows = rows, .is_current = true};
+}
+
+/* Ignores a failure, because the statement's next use reports it. Skips SQL's PREPARE, whose saved text is the
+ * whole request and may contain other statements. */
+static void restore_statement(PGconn *conn, const char *name, const char *sql, const char *types)
+{
+    Oid *oids = calloc(strlen(types) / 2 + 1, sizeof *oids);
+    char *end;
+    int n = 0;
+
+    if (oids != NULL && strcmp(types, "sql") != 0) {
+        for (; *types != '\0'; types = end)
+            oids[n++] = (Oid)strtoul(types, &end, 10);
+        PQclear(PQprepare(conn, name, sql, n, oids));
+    }
+    free(oids);
+}
+
+static bool restore_setting(PGconn *conn, const char *name, const char *value)
+{
+    PGresult *res = PQexecParams(conn, "SELECT pg_catalog.set_config($1, $2, false)", 2, NULL,
+                                 (const char *const[]){name, value}, NULL, NULL, 0);
+    bool is_set = PQresultStatus(res) == PGRES_TUPLES_OK;
+
+    PQclear(res);
+    return is_set;
+}
+
+static bool restore_session(PGconn *conn, const PGresult *rows)
+{
+    for (int i = 0; i < PQntuples(rows); i++) {
+        const char *name = PQgetvalue(rows, i, SAVED_NAME), *value = PQgetvalue(rows, i, SAVED_VALUE);
+
+        if (!PQgetisnull(rows, i, SAVED_TYPES))
+            restore_statement(conn, name, value, PQgetvalue(rows, i, SAVED_TYPES));
+        else if (!restore_setting(conn, name, value))
+            return false;
+    }
+    return PQstatus(conn) == CONNECTION_OK;
+}
+
+int pg_reconnect(struct pg_watch *w, struct tx_error *e)
+{
+    PGresult *rows = w->saved.rows;
+    char why[200];
+    int rc = TX_OK;
+
+    if (w->saved.lacks_setting && !w->session.is_pooled)
+        return err_set(e, TX_EREFUSED,
+                       "the connection was lost after a SET that cannot be restored; call PQreset(), and "
+                       "repeat the SET");
+    w->saved.rows = NULL; /* the reset would free them */
+    PQreset(w->conn);
+    if (PQstatus(w->conn) != CONNECTION_OK || !restore_session(w->conn, rows)) {
+        pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
+        rc = PQstatus(w->conn) != CONNECTION_OK
+                 ? err_set(e, TX_EUNREACHABLE, "cannot connect: %s", why)
+                 : err_set(e, TX_EREFUSED, "cannot restore the settings of the lost connection: %s", why);
+    }
+    if (rc == TX_EREFUSED) { /* end the session, so that nobody uses it without its settings */
+        (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
+        PQclear(PQexec(w->conn, ""));
+    }
+    w->saved = (struct pg_saved_session){.rows = rows, .is_current = rows != NULL};
+    return rc;
+}

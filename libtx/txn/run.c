@@ -1,0 +1,269 @@
+/* run: runs the application's function in a transaction, ends that, and repeats while that is safe. */
+#include "libtx/txn/run.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/random.h>
+
+#include "libtx/shared/util/clock.h"
+
+enum { DEFAULT_ATTEMPTS = 5, FIRST_PAUSE_MS = 20, MAX_PAUSE_MS = 1000 };
+
+_Static_assert(TXN_ID_SIZE >= TXID_TEXT_SIZE, "an id fits the caller's buffer");
+
+/* A resource on which the function has enlisted a connection. */
+struct run_resource {
+    char name[NAME_LIMIT + 1];
+    unsigned call;     /* the last call that enlisted it */
+    bool was_in_block; /* some call found a transaction open on the connection */
+};
+
+struct run {
+    txn_work *work;
+    void *arg;
+    unsigned call;       /* counts the calls of the function, from 1 */
+    bool must_restart;   /* this call has only made a connection fit, so it is no attempt */
+    bool has_lost_work;  /* a rollback has undone statements that the function does not repeat */
+    struct tx_error end; /* the result of the last commit or rollback */
+    size_t n_resources;
+    struct run_resource resources[BRANCH_LIMIT];
+};
+
+/* Enlisted connections */
+
+bool run_is_working(const struct txn *t)
+{
+    return t->expiry.timer != NULL;
+}
+
+/* Returns NULL if the table is full. */
+static struct run_resource *run_find_resource(struct run *r, const char *name)
+{
+    for (size_t i = 0; i < r->n_resources; i++) {
+        if (strcmp(r->resources[i].name, name) == 0)
+            return &r->resources[i];
+    }
+    if (r->n_resources == BRANCH_LIMIT)
+        return NULL;
+    r->resources[r->n_resources] = (struct run_resource){0};
+    snprintf(r->resources[r->n_resources].name, NAME_LIMIT + 1, "%s", name);
+    return &r->resources[r->n_resources++];
+}
+
+void run_note_block(struct txn *t, const char *resource)
+{
+    struct run_resource *known = run_find_resource(t->run, resource);
+
+    if (known != NULL)
+        known->was_in_block = true;
+}
+
+static int run_restart(struct run *r, const char *why, struct tx_error *e)
+{
+    r->must_restart = true;
+    return err_set(e, TX_EUNREACHABLE, "%s; run the transaction again", why);
+}
+
+/* Keeps each call's work whole, although libtx does not see what precedes the enlisting:
+ * - After a reconnect the function starts again, because what it has sent to the old session is missing.
+ * - So it does if an earlier call may have left work in the block, which would otherwise commit twice.
+ * - If a connection was in a block once and is idle now, that block was older than the function. */
+int run_note_branch(struct txn *t, const char *resource, enum run_connection found, struct tx_error *e)
+{
+    struct run *r = t->run;
+    struct run_resource *known = run_find_resource(r, resource);
+    bool is_rolled_back;
+
+    if (known == NULL)
+        return err_set(e, TX_EREFUSED, BRANCH_LIMIT_TEXT, BRANCH_LIMIT);
+    is_rolled_back = known->call == r->call - 1;
+    known->call = r->call;
+    known->was_in_block |= found == RUN_IN_BLOCK;
+    if (found == RUN_RECONNECTED)
+        return run_restart(r, "the connection was lost, and is open again", e);
+    if (found == RUN_IN_BLOCK && !is_rolled_back)
+        return run_restart(r, "the connection was still in the transaction of an earlier attempt", e);
+    if (found == RUN_IN_BLOCK || !known->was_in_block)
+        return TX_OK;
+    r->has_lost_work = true;
+    return err_set(e, TX_EREFUSED,
+                   "the first attempt has failed, and its rollback has also undone the statements from before "
+                   "txn_run(); move them into the function");
+}
+
+/* One call of the function */
+
+static _Thread_local uint64_t n_thread_commits;
+
+void run_note_end(struct txn *t, const struct tx_error *result)
+{
+    n_thread_commits += t->may_be_committed;
+    if (t->run != NULL)
+        t->run->end = *result;
+}
+
+/* Gets the error of the application's own failed statement. Prefers a temporary one, because it may have caused
+ * the others. Returns false if there is none. */
+static bool run_find_statement_error(struct txn *t, bool has_failed, struct tx_error *e, struct tx_cause *cause)
+{
+    bool is_found = false;
+
+    for (size_t i = 0; i < t->n_branches && !(is_found && cause->is_temporary); i++) {
+        struct txn_branch *b = t->branches[i];
+        struct tx_error error;
+        struct tx_cause detail;
+
+        if (b->driver->find_error == NULL || !b->driver->find_error(b, has_failed, &error, &detail) ||
+            (is_found && !detail.is_temporary))
+            continue;
+        err_set(e, TX_EROLLBACK, "%s: %s", b->resource, error.msg);
+        *cause = detail;
+        is_found = true;
+    }
+    return is_found;
+}
+
+/* Returns whether the transaction must roll back, and then says why. `rc` and `own` are the function's. */
+static bool run_find_failure(struct txn *t, int rc, const struct tx_error *own, struct tx_error *e,
+                             struct tx_cause *cause)
+{
+    bool has_own = rc != 0 && *own->msg != '\0';
+
+    *cause = (struct tx_cause){0};
+    if (clock_now_ms() >= t->begun_ms + t->timeout_ms) {
+        err_set(e, TX_EROLLBACK, EXPIRY_TEXT, (unsigned)t->timeout_ms);
+        return true;
+    }
+    if (txn_check(t, e) != TX_OK) {
+        *cause = txn_cause_of_code(t, TX_EROLLBACK);
+        return true;
+    }
+    if (t->failure.code != TX_OK) {
+        *e = t->failure;
+        *cause = t->failure_cause;
+    } else if (!run_find_statement_error(t, rc != 0, e, cause)) {
+        if (rc == 0)
+            return false;
+        /* Trust a code only if libtx has produced it: -EINVAL, for example, equals TX_ELOCKED. */
+        if (rc == own->code || (rc == TX_ELOCKED && t->lock_requests > 0))
+            *cause = cause_of_code(rc);
+        err_set(e, TX_EROLLBACK, "the function has returned %d", rc);
+    }
+    if (has_own)
+        err_set(e, TX_EROLLBACK, "%.*s", (int)sizeof own->msg - 1, own->msg);
+    err_wrap(e, TX_EROLLBACK, "rolled back");
+    return true;
+}
+
+/* Returns the outcome of a transaction that is over or could not end. `rc` is the result of its end. */
+static int run_judge_end(const struct txn *t, int rc)
+{
+    if (!t->may_be_committed)
+        return TX_EROLLBACK;
+    return tx_result_of(rc) == TX_RESULT_COMMITTED ? TX_OK : rc;
+}
+
+/* Calls the function, and ends the transaction unless the function has. Returns a result of txn_run(). */
+static int run_work(struct run *r, struct txn *t, struct tx_error *e, bool *is_temporary)
+{
+    struct tx_error own = {0}, end;
+    struct tx_cause cause;
+    int rc = r->work(t, r->arg, &own);
+
+    if (client_check_process(t->client, e) != TX_OK)
+        return TX_EINVAL;
+    expiry_stop(&t->expiry);
+    if (t->over) {
+        *e = r->end;
+        rc = e->code;
+        if (rc == TX_OK) {
+            err_set(e, TX_EROLLBACK, "rolled back by the function");
+            txn_note_cause(t, (struct tx_cause){0});
+        }
+    } else if (run_find_failure(t, rc, &own, e, &cause)) {
+        rc = txn_rollback(t, &end);
+        if (rc != TX_OK && t->may_be_committed)
+            *e = end;
+        txn_note_cause(t, cause);
+    } else {
+        rc = txn_commit(t, TXN_COMPLETED, e);
+    }
+    txn_cause(t, &cause, sizeof cause);
+    *is_temporary = t->over && cause.is_temporary && !r->has_lost_work;
+    return run_judge_end(t, rc);
+}
+
+static int run_once(struct run *r, struct tx_client *client, char id[TXN_ID_SIZE], struct tx_error *e,
+                    bool *is_temporary)
+{
+    uint64_t n_commits = n_thread_commits;
+    struct txn *t;
+    int rc = txn_begin(client, &t, e);
+
+    *id = '\0';
+    r->must_restart = false;
+    *is_temporary = cause_of_code(rc).is_temporary;
+    if (rc != TX_OK)
+        return TX_EROLLBACK;
+    rc = TX_EROLLBACK;
+    if (expiry_start(&t->expiry, &client->expiry_timer, &t->listed, t->timeout_ms, e) == TX_OK) {
+        r->call++;
+        t->run = r;
+        rc = run_work(r, t, e, is_temporary);
+        t->run = NULL;
+        strcpy(id, txn_id(t));
+    }
+    txn_free(t);
+    if (rc == TX_EROLLBACK && *is_temporary && n_thread_commits != n_commits) {
+        *is_temporary = false;
+        err_wrap(e, rc, "not repeated, because the function has committed another transaction");
+    }
+    return rc;
+}
+
+/* The loop */
+
+/* Sleeps for a random time, so that the transactions of a conflict do not meet again. */
+static void run_pause(unsigned most_ms)
+{
+    unsigned random = 0;
+    uint64_t until_ms;
+
+    if (getrandom(&random, sizeof random, GRND_NONBLOCK) < 0)
+        random = (unsigned)clock_now_us();
+    until_ms = clock_now_ms() + most_ms - random % (most_ms / 2 + 1);
+    while (clock_now_ms() < until_ms)
+        (void)poll(NULL, 0, rpcs_poll_ms(until_ms));
+}
+
+int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts, char id[TXN_ID_SIZE],
+            struct tx_error *error)
+{
+    struct run r = {.work = work, .arg = arg};
+    unsigned attempt = 1, n_restarts = 0, pause_ms = FIRST_PAUSE_MS;
+    char unused[TXN_ID_SIZE];
+    struct tx_error e;
+    bool is_temporary;
+    int rc;
+
+    id = id != NULL ? id : unused;
+    *id = '\0';
+    if (client == NULL || work == NULL)
+        return err_set(error, TX_EINVAL, "txn_run() needs a client and a function");
+    if (client_check_process(client, error) != TX_OK)
+        return TX_EINVAL;
+    attempts = attempts != 0 ? attempts : DEFAULT_ATTEMPTS;
+    while ((rc = run_once(&r, client, id, &e, &is_temporary)) == TX_EROLLBACK && is_temporary && attempts > 1) {
+        if (r.must_restart && n_restarts++ < BRANCH_LIMIT)
+            continue;
+        if (attempt++ == attempts) {
+            err_wrap(&e, rc, "after %u attempts", attempts);
+            break;
+        }
+        run_pause(pause_ms);
+        pause_ms = MIN(2 * pause_ms, MAX_PAUSE_MS);
+    }
+    return rc == TX_OK ? TX_OK : err_set(error, rc, "%s", e.msg);
+}

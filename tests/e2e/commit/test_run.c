@@ -1,0 +1,544 @@
+/* test_run: txn_run() with bank_a on PostgreSQL, and bank_b on MariaDB or MySQL. */
+#include <errno.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/libtx_lock.h"
+#include "tests/lib/banks_kit.h"
+
+KIT(.mariadb = true);
+
+enum { A, B, SHORT_MS = 500 };
+
+#define WRITE "INSERT INTO receipts VALUES ('run')"
+#define LOCK_ROW "UPDATE accounts SET balance = balance WHERE id = 1"
+#define RAISE(sqlstate) "DO $$ BEGIN RAISE 'planned' USING ERRCODE = '" sqlstate "'; END $$"
+#define SIGNAL(number) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = " #number ", MESSAGE_TEXT = 'planned'"
+
+static tx_client *client;
+static PGconn *pg;
+static MYSQL *my;
+static struct tx_error e;
+static char id[TXN_ID_SIZE];
+static unsigned n_calls, n_writes, timeout_ms;
+
+FIXTURE(set_up)
+{
+    client = kit_default_client(&kit);
+    pg = kit_connect(&kit, A);
+    my = kit_connect_mariadb(world_server_port(kit.bank[B]));
+    n_calls = n_writes = timeout_ms = 0;
+}
+
+FIXTURE(tear_down)
+{
+    mysql_close(my);
+    PQfinish(pg);
+    tx_client_close(client);
+}
+
+SUITE(.set_up = set_up, .tear_down = tear_down);
+
+/* Returns 1 after an error. */
+static int query(int bank, const char *sql)
+{
+    PGresult *res;
+    int has_failed;
+
+    if (bank == B) {
+        has_failed = mysql_query(my, sql) != 0;
+        if (!has_failed)
+            mysql_free_result(mysql_store_result(my));
+        return has_failed;
+    }
+    res = PQexec(pg, sql);
+    has_failed = PQresultStatus(res) != PGRES_COMMAND_OK && PQresultStatus(res) != PGRES_TUPLES_OK;
+    PQclear(res);
+    return has_failed;
+}
+
+static int write_both(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    n_calls++;
+    assert_int_equal(txn_set_timeout(t, timeout_ms), TX_OK);
+    if (txn_enlist_pg(t, "bank_a", pg, error) || txn_enlist_mariadb(t, "bank_b", my, error))
+        return -1;
+    n_writes++;
+    return query(A, WRITE) || query(B, WRITE);
+}
+
+/* Checks the result, and that the receipts agree with it. */
+static void assert_run(txn_work *work, const void *arg, unsigned attempts, int code, const char *part)
+{
+    int rc = txn_run(client, work, (void *)(uintptr_t)arg, attempts, id, &e);
+
+    if (rc != code || (rc != TX_OK && (e.code != rc || strstr(e.msg, part) == NULL)))
+        fail_msg("got %d \"%s\", expected %d \"%s\"", rc, rc != TX_OK ? e.msg : "", code, part);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(kit_receipts(&kit, "run"), code == TX_OK ? 2 : 0);
+}
+
+static void forget_receipts(void)
+{
+    world_sql(kit.bank[A], "DELETE FROM receipts");
+    world_sql(kit.bank[B], "DELETE FROM receipts");
+    n_calls = n_writes = 0;
+}
+
+TEST(commits_and_gives_the_id)
+{
+    assert_run(write_both, NULL, 0, TX_OK, "");
+    assert_int_equal(n_calls, 1);
+    assert_true(strlen(id) > 20);
+    assert_int_equal(txn_run(client, NULL, NULL, 0, NULL, NULL), TX_EINVAL);
+}
+
+/* The program's own statements */
+
+enum manner { CHECKS, IGNORES, PREPARES };
+
+struct failure {
+    int bank;
+    const char *sql;
+    enum manner manner;
+    unsigned n_failures, n_calls;
+    const char *message; /* NULL: it commits */
+};
+
+static int fail_a_statement(txn *t, void *arg, struct tx_error *error)
+{
+    const struct failure *f = arg;
+    MYSQL_STMT *statement;
+    int rc = write_both(t, NULL, error);
+
+    if (rc != 0 || n_writes > f->n_failures)
+        return rc;
+    if (f->manner != PREPARES)
+        return query(f->bank, f->sql) && f->manner == CHECKS;
+    statement = mysql_stmt_init(my);
+    rc = mysql_stmt_prepare(statement, f->sql, strlen(f->sql)) || mysql_stmt_execute(statement);
+    mysql_stmt_close(statement);
+    return rc;
+}
+
+TEST(repeats_only_after_a_temporary_error)
+{
+    static const struct failure failures[] = {
+        {A, RAISE("40001"), CHECKS, 1, 2, NULL},
+        {A, RAISE("40001"), IGNORES, 2, 3, NULL},
+        {A, RAISE("40P01"), CHECKS, 9, 5, "after 5 attempts: rolled back: bank_a: 40P01 planned"},
+        {A, RAISE("23505"), CHECKS, 1, 1, "rolled back: bank_a: 23505 planned"},
+        {A, RAISE("23505"), IGNORES, 1, 1, "planned"},
+        {B, SIGNAL(1205), CHECKS, 1, 2, NULL},
+        {B, SIGNAL(1205), IGNORES, 1, 2, NULL},
+        {B, WRITE, CHECKS, 1, 1, "rolled back: bank_b: 1062 Duplicate"},
+        {B, WRITE, PREPARES, 1, 1, "rolled back: bank_b: 1062 Duplicate"},
+        {B, "SELEKT", IGNORES, 1, 1, "rolled back: bank_b: 1064"},
+    };
+
+    for (size_t i = 0; i < sizeof failures / sizeof *failures; i++) {
+        const struct failure *f = &failures[i];
+
+        assert_run(fail_a_statement, f, 0, f->message != NULL ? TX_EROLLBACK : TX_OK, f->message);
+        assert_int_equal(n_calls, f->n_calls);
+        forget_receipts();
+    }
+    assert_run(fail_a_statement, &failures[2], 2, TX_EROLLBACK, "after 2 attempts");
+    assert_int_equal(n_calls, 2);
+}
+
+TEST(sees_a_lock_timeout_of_a_closed_statement)
+{
+    const struct failure waits = {B, LOCK_ROW, PREPARES, 1, 2, NULL};
+    MYSQL *other = kit_connect_mariadb(world_server_port(kit.bank[B]));
+
+    assert_int_equal(mysql_query(other, "BEGIN") || mysql_query(other, LOCK_ROW), 0);
+    assert_int_equal(query(B, "SET innodb_lock_wait_timeout = 1"), 0);
+    assert_run(fail_a_statement, &waits, 0, TX_OK, "");
+    assert_int_equal(n_calls, 2);
+    mysql_close(other);
+}
+
+static int give_up(txn *t, void *arg, struct tx_error *error)
+{
+    assert_int_equal(write_both(t, NULL, error), 0);
+    if (arg != NULL)
+        snprintf(error->msg, sizeof error->msg, "%s", (const char *)arg);
+    return -EINVAL; /* equals the temporary TX_ELOCKED */
+}
+
+TEST(the_functions_own_error_is_final)
+{
+    assert_run(give_up, "not enough money", 0, TX_EROLLBACK, "rolled back: not enough money");
+    assert_run(give_up, NULL, 0, TX_EROLLBACK, "the function has returned -22");
+    assert_int_equal(n_calls, 2);
+    kit_assert_usable(pg);
+}
+
+static int write_remotely(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = txn_set_timeout(t, timeout_ms);
+
+    if (rc == TX_OK)
+        rc = txn_exec(t, "bank_b", WRITE, 0, NULL, NULL, error);
+    return rc != TX_OK ? rc : txn_exec(t, "bank_a", n_calls++ == 0 ? arg : WRITE, 0, NULL, NULL, error);
+}
+
+TEST(repeats_after_a_remote_statement)
+{
+    assert_run(write_remotely, RAISE("40001"), 0, TX_OK, "");
+    assert_int_equal(n_calls, 2);
+}
+
+static int try_lock(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = write_both(t, NULL, error);
+
+    return rc != 0 ? rc : txn_lock(t, n_calls == 1 ? arg : "free", TX_LOCK_EXCLUSIVE, 0, NULL);
+}
+
+TEST(repeats_after_a_busy_lock)
+{
+    txn *owner = kit_begin(client);
+
+    assert_int_equal(txn_lock(owner, "busy", TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
+    assert_run(try_lock, "busy", 0, TX_OK, "");
+    assert_int_equal(n_calls, 2);
+    txn_free(owner);
+}
+
+static pthread_barrier_t both_have_a_row;
+
+/* Locks a row in one bank, and then in the other. */
+static int cross(txn *t, void *arg, struct tx_error *error)
+{
+    static _Thread_local bool has_met;
+    int first = arg != NULL ? A : B;
+    int rc = first == A ? txn_enlist_pg(t, "bank_a", pg, error) : txn_enlist_mariadb(t, "bank_b", my, error);
+
+    rc = rc || query(first, LOCK_ROW);
+    if (!has_met)
+        pthread_barrier_wait(&both_have_a_row);
+    has_met = true;
+    return rc || txn_exec(t, first == A ? "bank_b" : "bank_a", LOCK_ROW, 0, NULL, NULL, error);
+}
+
+static void *run_cross(void *arg)
+{
+    return txn_run(client, cross, arg, 0, NULL, NULL) == TX_OK ? client : NULL;
+}
+
+TEST(repeats_a_deadlocks_victim)
+{
+    pthread_t threads[2];
+    struct tx_stats stats;
+    void *result;
+
+    pthread_barrier_init(&both_have_a_row, NULL, 2);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, run_cross, i == 0 ? client : NULL), 0);
+    for (int i = 0; i < 2; i++) {
+        pthread_join(threads[i], &result);
+        assert_non_null(result);
+    }
+    assert_int_equal(tx_client_stats(client, &stats, sizeof stats), TX_OK);
+    assert_true(stats.begun > 2);
+}
+
+/* What must not happen twice, or get lost */
+
+static int write_alone(txn *t, void *arg, struct tx_error *error)
+{
+    return txn_exec(t, "bank_a", arg, 0, NULL, NULL, error);
+}
+
+static int commit_another(txn *t, void *arg, struct tx_error *error)
+{
+    assert_int_equal(txn_run(client, write_alone, arg, 0, NULL, error), TX_OK);
+    return write_both(t, NULL, error) || query(A, RAISE("40001"));
+}
+
+TEST(never_repeats_another_commit)
+{
+    assert_run(commit_another, "INSERT INTO receipts VALUES ('fee')", 0, TX_EROLLBACK, "not repeated");
+    assert_int_equal(kit_receipts(&kit, "fee"), 1);
+}
+
+static int commit_on_the_connection(txn *t, void *arg, struct tx_error *error)
+{
+    return write_both(t, arg, error) || query(A, "COMMIT") || query(A, RAISE("40001"));
+}
+
+TEST(reports_a_branch_that_the_function_has_committed)
+{
+    assert_int_equal(txn_run(client, commit_on_the_connection, NULL, 0, id, &e), TX_EHEURISTIC);
+    assert_int_equal(n_calls, 1);
+}
+
+static int end_itself(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = write_both(t, NULL, error) || (n_calls == 1 && !query(A, RAISE("40001")));
+
+    assert_int_equal(rc, 0);
+    rc = arg != NULL ? txn_commit(t, TXN_DECISION_LOGGED, error) : txn_rollback(t, error);
+    txn_free(t); /* does nothing */
+    return rc == TX_OK ? 7 : rc;
+}
+
+TEST(the_function_may_end_the_transaction)
+{
+    assert_run(end_itself, NULL, 0, TX_EROLLBACK, "rolled back by the function");
+    forget_receipts();
+    assert_run(end_itself, "commit", 0, TX_OK, "");
+    assert_int_equal(n_calls, 2);
+}
+
+TEST(never_commits_without_the_statements_from_before)
+{
+    const struct failure once = {A, RAISE("40001"), CHECKS, 1, 2, NULL};
+
+    kit_exec(pg, "BEGIN; INSERT INTO receipts VALUES ('older')");
+    assert_run(fail_a_statement, &once, 0, TX_EROLLBACK, "move them into the function");
+    kit_exec(pg, "BEGIN; INSERT INTO receipts VALUES ('older')");
+    kit_end_session(&kit, A, pg);
+    assert_run(write_both, NULL, 0, TX_EROLLBACK, "move them into the function");
+}
+
+/* Its first call leaves a write in a block that it has not enlisted. */
+static int write_before_enlisting(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    (void)query(A, "BEGIN; UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    return txn_enlist_mariadb(t, "bank_b", my, error) || (n_calls++ == 0 && query(B, SIGNAL(1205))) ||
+           txn_enlist_pg(t, "bank_a", pg, error) || query(A, WRITE) || query(B, WRITE);
+}
+
+TEST(never_commits_an_earlier_attempts_statements)
+{
+    long long before = world_sum_balances(kit.world);
+
+    assert_run(write_before_enlisting, NULL, 0, TX_OK, "");
+    assert_int_equal(world_sum_balances(kit.world), before + 1);
+    kit_exec(pg, "UPDATE accounts SET balance = balance - 1 WHERE id = 1");
+}
+
+/* Lost connections */
+
+static void end_session(int bank)
+{
+    if (bank == A) {
+        kit_end_session(&kit, A, pg);
+        return;
+    }
+    world_sql(kit.bank[B], "KILL %lu", mysql_thread_id(my));
+    UNTIL (world_sql_number(kit.bank[B], "SELECT count(*) FROM information_schema.PROCESSLIST WHERE ID = %lu",
+                            mysql_thread_id(my)) == 0,
+           KIT_SETTLE_MS)
+        world_sleep_ms(5);
+}
+
+static int lose_connection(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = write_both(t, NULL, error), bank = *(const int *)arg;
+
+    if (rc != 0 || n_writes > 1)
+        return rc;
+    end_session(bank);
+    return query(bank, "SELECT 1");
+}
+
+TEST(reconnects)
+{
+    for (int bank = A; bank <= B; bank++) {
+        assert_run(lose_connection, &bank, 2, TX_OK, "");
+        assert_int_equal(n_writes, 2);
+        forget_receipts();
+    }
+    end_session(A);
+    end_session(B);
+    assert_run(write_both, NULL, 2, TX_OK, "");
+    assert_int_equal(n_writes, 1);
+    forget_receipts();
+    end_session(A);
+    assert_run(write_both, NULL, 1, TX_EROLLBACK, "run the transaction again");
+    assert_int_equal(n_calls, 1);
+}
+
+TEST(gets_past_restarted_servers)
+{
+    for (int bank = A; bank <= B; bank++) {
+        world_server_stop(kit.bank[bank]);
+        assert_int_equal(txn_run(client, write_both, NULL, 3, id, &e), TX_EROLLBACK);
+        assert_non_null(strstr(e.msg, "after 3 attempts: rolled back: enlist bank_"));
+        assert_non_null(strstr(e.msg, "cannot connect"));
+        world_server_start(kit.bank[bank]);
+        assert_run(write_both, NULL, 0, TX_OK, "");
+        forget_receipts();
+    }
+}
+
+static int overlook_errors(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    n_writes += txn_enlist_pg(t, "bank_a", pg, error) == TX_OK;
+    n_writes += txn_enlist_mariadb(t, "bank_b", my, error) == TX_OK;
+    return query(A, WRITE) + query(B, WRITE) < 0;
+}
+
+TEST(a_new_session_commits_nothing_by_itself)
+{
+    end_session(A);
+    end_session(B);
+    assert_run(overlook_errors, NULL, 0, TX_OK, "");
+    assert_int_equal(n_writes, 2);
+}
+
+TEST(other_programs_get_no_reconnect)
+{
+    txn *t = kit_begin(client);
+
+    end_session(A);
+    end_session(B);
+    assert_int_equal(txn_enlist_pg(t, "bank_a", pg, &e), TX_EINVAL);
+    assert_int_equal(txn_enlist_mariadb(t, "bank_b", my, &e), TX_EINVAL);
+    assert_int_equal(PQstatus(pg), CONNECTION_BAD);
+    txn_free(t);
+}
+
+TEST(a_new_session_has_the_old_database)
+{
+    assert_int_equal(query(B, "USE information_schema"), 0);
+    end_session(B);
+    assert_run(write_both, NULL, 0, TX_EROLLBACK, "information_schema");
+}
+
+TEST(a_new_session_has_the_old_settings)
+{
+    PGresult *res;
+
+    kit_exec(pg, "SET search_path = \"it's\", public; SET lock_timeout = '7s'");
+    PQclear(PQprepare(pg, "sum",
+                      "SELECT current_setting('search_path') || current_setting('lock_timeout') || $1 + $2", 2,
+                      (const Oid[]){23, 20}));
+    assert_run(write_both, NULL, 0, TX_OK, "");
+    forget_receipts();
+    end_session(A);
+    assert_run(write_both, NULL, 0, TX_OK, "");
+    res = PQexecPrepared(pg, "sum", 2, (const char *const[]){"1", "2"}, NULL, NULL, 0);
+    assert_int_equal(PQntuples(res), 1);
+    assert_string_equal(PQgetvalue(res, 0, 0), "\"it's\", public7s3");
+    PQclear(res);
+    forget_receipts();
+    kit_exec(pg, "SET search_path = public");
+    end_session(A);
+    assert_run(write_both, NULL, 0, TX_EROLLBACK, "repeat the SET");
+    PQreset(pg);
+    assert_run(write_both, NULL, 0, TX_OK, "");
+}
+
+/* The timeout */
+
+static int wait_in_statement(txn *t, void *arg, struct tx_error *error)
+{
+    int bank = *(const int *)arg;
+
+    return write_both(t, NULL, error) || query(bank, bank == A ? "SELECT pg_sleep(3600)" : "DO SLEEP(3600)");
+}
+
+TEST(the_timeout_cancels_a_statement)
+{
+    timeout_ms = SHORT_MS;
+    for (int bank = A; bank <= B; bank++)
+        assert_run(wait_in_statement, &bank, 0, TX_EROLLBACK, "has exceeded its timeout of 500 ms");
+    assert_int_equal(n_calls, 2);
+    n_calls = 0;
+    assert_run(write_remotely, "SELECT pg_sleep(3600)", 0, TX_EROLLBACK, "has exceeded its timeout");
+    timeout_ms = 0;
+    assert_run(write_both, NULL, 0, TX_OK, ""); /* needs the locks */
+}
+
+/* Waits, on other connections, for the rows that it has locked itself. */
+static int wait_elsewhere(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    if (write_both(t, NULL, error) || query(A, LOCK_ROW) || query(B, LOCK_ROW))
+        return -1;
+    world_sql(kit.bank[A], LOCK_ROW);
+    world_sql(kit.bank[B], LOCK_ROW);
+    return 0;
+}
+
+TEST(the_timeout_frees_the_locks_of_a_function_that_does_not_return)
+{
+    timeout_ms = SHORT_MS;
+    assert_run(wait_elsewhere, NULL, 0, TX_EROLLBACK, "has exceeded its timeout");
+    timeout_ms = 0;
+    assert_run(write_both, NULL, 0, TX_OK, "");
+}
+
+static int freeze_server(txn *t, void *arg, struct tx_error *error)
+{
+    int rc = write_both(t, NULL, error);
+
+    kill(*(const pid_t *)arg, SIGSTOP);
+    kill(PQbackendPID(pg), SIGSTOP);
+    return rc || query(A, "SELECT 1");
+}
+
+TEST(the_timeout_does_not_wait_for_a_frozen_server)
+{
+    pid_t backend = PQbackendPID(pg);
+    pid_t server =
+        (pid_t)world_sql_number(kit.bank[A], "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)");
+    int rc;
+
+    timeout_ms = 2 * SHORT_MS;
+    rc = txn_run(client, freeze_server, &server, 0, NULL, &e);
+    kill(server, SIGCONT);
+    kill(backend, SIGCONT);
+    assert_int_equal(rc, TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "has exceeded its timeout"));
+}
+
+/* Outcomes */
+
+static int lose_coordinator(txn *t, void *arg, struct tx_error *error)
+{
+    world_process_signal(kit.coordinator, SIGSTOP);
+    return write_both(t, arg, error);
+}
+
+TEST(an_unknown_outcome_has_its_id)
+{
+    tx_client *hasty = kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = SHORT_MS});
+
+    assert_int_equal(txn_run(hasty, lose_coordinator, NULL, 0, id, &e), TX_EINDOUBT);
+    assert_int_equal(n_calls, 1);
+    world_process_signal(kit.coordinator, SIGCONT);
+    assert_int_equal(kit_await_outcome(client, id), TX_OUTCOME_COMMITTED);
+    tx_client_close(hasty);
+}
+
+static int write_through_agent(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    return txn_enlist_pg(t, "bank_a", pg, error) || query(A, WRITE) ||
+           txn_exec(t, "bank_b", WRITE, 0, NULL, NULL, error);
+}
+
+TEST(an_unfinished_commit_is_a_commit)
+{
+    tx_client *hasty = kit_open_client(kit.world, (struct tx_client_options){.commit_timeout_ms = 4000});
+    struct tx_stats stats;
+
+    world_process_kill(kit.agent[B]);
+    world_process_start_ready(kit.agent[B], "ASSENT_CRASH=agent.before_commit=kill");
+    kit_await_agents(&kit);
+    assert_int_equal(txn_run(hasty, write_through_agent, NULL, 0, NULL, &e), TX_OK);
+    assert_int_equal(tx_client_stats(hasty, &stats, sizeof stats), TX_OK);
+    assert_int_equal(stats.unfinished, 1);
+    tx_client_close(hasty);
+}
