@@ -66,11 +66,11 @@ void dev_print_welcome(const struct dev *d)
     else
         printf("  eval \"$(txadmin dev --env)\"\n");
     printf("\nThen txadmin works there, and your program connects with:\n\n"
+           "  C       int rc = tx_client_open(&client, NULL, &error);\n"
            "  Python  client = assent.Client()\n"
            "  Node    const client = new Client();\n"
            "  Go      client, err := assent.NewClient(assent.Options{})\n"
-           "  Java    Assent assent = Assent.open();\n"
-           "  C       int rc = tx_client_open(&client, NULL, &error);\n\n"
+           "  Java    Assent assent = Assent.open();\n\n"
            "Start a participant of your own with ASSENT_IDENTITY=$PARTICIPANT_KEY.\n"
            "Transactions appear below. Ctrl-C stops %s.\n\n",
            d->is_scratch ? "everything and deletes the data" : "Assent");
