@@ -70,6 +70,14 @@ TEST(test_a_clean_abort_is_listed_without_an_alarm)
     kit_assert_admin(&kit, WORLD_ARGS("forget", "--all", "--yes"), 0, "Forgotten: 1 transaction");
 }
 
+TEST(test_a_follower_does_not_deny_branches_in_doubt)
+{
+    const char *follower = world_node_address(kit.world, kit_await_group(&kit) % NODES + 1);
+
+    kit_assert_admin(&kit, WORLD_ARGS("--coordinators", follower, "status"), 0,
+                     "In doubt      only the leader knows");
+}
+
 /* The transaction may have had a branch that was never prepared. */
 TEST(test_a_forced_commit_raises_the_alarm)
 {

@@ -89,6 +89,7 @@ static void assert_held(const char *why)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, why);
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
     kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, "in doubt");
+    kit_await_admin(&kit, WORLD_ARGS("status"), 0, "In doubt      1 prepared and not finished");
     kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, LACKS);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, id);
     assert_int_equal(world_prepared_count(kit.bank[1]), 1);

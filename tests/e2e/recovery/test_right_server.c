@@ -253,19 +253,39 @@ static void assert_second_agent_is_refused(enum route route)
     assert_commits_reach(RIGHT, ONE_PHASE);
 }
 
+/* Kills the first agent, and leaves it a branch in PostgreSQL to commit. */
+static void leave_a_commit(char id[KIT_ID_SIZE])
+{
+    txn *t = begin(TWO_PHASES);
+    PGconn *conn;
+
+    kit.bank[0] = servers[POSTGRESQL][RIGHT];
+    conn = kit_connect(&kit, 0);
+    kit_enlist(t, resources[POSTGRESQL], conn);
+    kit_exec(conn, "INSERT INTO marks VALUES (0)");
+    snprintf(id, KIT_ID_SIZE, "%s", txn_id(t));
+    world_process_kill(agents[0]);
+    kit_commit(t, TXN_DECISION_LOGGED);
+    PQfinish(conn);
+}
+
 SUITE(.open = open_world, .set_up = set_up, .tear_down = tear_down);
 
 /* Without a position, only the first agent shows which server is right. That must outlast it, and the leader.
  */
 TEST(test_a_second_agent_on_another_server_gets_no_work)
 {
+    char id[KIT_ID_SIZE];
+
     start_serving_agent(0, TO_RIGHT);
     assert_second_agent_is_refused(TO_OTHER);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[POSTGRESQL]), 3, "wrong server");
-    world_process_kill(agents[0]);
+    leave_a_commit(id);
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "reaches another server");
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "Next: waits for an agent on the right server");
+    kit_assert_admin(&kit, WORLD_ARGS("status"), 0, "In doubt      1 prepared and not finished");
     assert_commits_fail("wrong server");
     world_process_start_ready(agents[0], NULL);
     await_logged(0, "resource", "standing=primary");

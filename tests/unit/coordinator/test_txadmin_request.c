@@ -1,11 +1,12 @@
-/* test_txadmin_request: which coordinator gets txadmin's question, and how often. The coordinators are
- * scripted. */
+/* test_txadmin_request: which coordinator gets txadmin's question, and how often; and when a short id
+ * is certain. The coordinators are scripted. */
 #include <sys/syscall.h>
 #include <time.h>
 
 #include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/short_id.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/rpc_internal.h"
 #include "tests/lib/test.h"
@@ -161,3 +162,61 @@ static void run_case(void **state)
     assert_in_range(nodes[1].questions, 1, c->may_repeat ? 100 : 1);
 }
 TEST_ROWS(cases, run_case);
+
+/* Short ids. The lists are not filtered, as from an older coordinator. */
+
+#define MEANT "0000000000000007-2-1-000000000000abcd"
+#define BOTH "\"transactions\":[{\"id\":\"0000000000000007-1-1-0000000000000005\"},{\"id\":\"" MEANT "\"}]"
+#define WHOLE "{\"ok\":true," BOTH "}"
+#define UNSEEN "{\"ok\":true,\"unseen\":\"a is down\"," BOTH "}"
+
+static const struct short_case {
+    const char *name, *part, *list;
+    enum short_id_use use;
+    const char *complaint; /* NULL: the result is MEANT */
+} short_cases[] = {
+    {"an end", "abcd", WHOLE, SHORT_ID_CERTAIN, NULL},
+    {"a beginning", "0000000000000007-2", WHOLE, SHORT_ID_CERTAIN, NULL},
+    {"a middle", "7-2-1", WHOLE, SHORT_ID_LISTED, "no listed transaction"},
+    {"two matches", "0000", WHOLE, SHORT_ID_LISTED, "matches 2 transactions"},
+    {"a whole id needs no list", MEANT, "{\"ok\":false}", SHORT_ID_CERTAIN, NULL},
+    {"an outage allows a look", "abcd", UNSEEN, SHORT_ID_LISTED, NULL},
+    {"an outage may hide a match", "abcd", UNSEEN, SHORT_ID_CERTAIN, "a is down"},
+    {"a list that is cut off proves nothing", "abcd", NULL, SHORT_ID_LISTED, "too many transactions"},
+};
+
+static const char *short_list;
+
+static int answer_with_list(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    static char endless[16384];
+    char *end = stpcpy(endless, "{\"ok\":true,\"next\":\"more\",\"transactions\":[");
+
+    (void)k;
+    for (int i = 0; i < 2000; i++)
+        end = stpcpy(end, "{},");
+    strcpy(end, strstr(in->admin.json, "\"after\"") == NULL ? "{\"id\":\"" MEANT "\"}]}" : "{}]}");
+    out->type = WIRE_ADMIN_REPLY;
+    out->admin.json = short_list != NULL ? short_list : endless;
+    return 1;
+}
+
+static void expand_short_id(void **state)
+{
+    const struct short_case *c = *state;
+    struct arguments a = {.timeout_ms = 20000, .insecure = true, .n_operands = 1, .operands = {c->part}};
+    char id[TXID_TEXT_SIZE] = "";
+    enum exit_status status;
+    struct kit *node;
+
+    short_list = c->list;
+    node = kit_start(answer_with_list);
+    a.coordinators = node->address;
+    status = short_id_expand(&a, c->use, id);
+    credentials_close();
+    kit_stop(node);
+    assert_int_equal(status, c->complaint == NULL ? EXIT_DONE : EXIT_REFUSED);
+    assert_string_equal(id, c->complaint == NULL ? MEANT : "");
+    assert_true(c->complaint == NULL || strstr(complaint(), c->complaint) != NULL);
+}
+TEST_ROWS(short_cases, expand_short_id);
