@@ -160,7 +160,8 @@ int expiry_add(struct expiry *x, int socket, const struct expiry_canceller *canc
     }
     *target = (struct expiry_target){.socket = duplicate, .canceller = canceller, .data = data, .n_owners = 1};
     pthread_mutex_lock(&x->timer->mutex);
-    LL_PREPEND(x->targets, target);
+    target->next = x->targets;
+    x->targets = target;
     if (x->due_ms == UINT64_MAX)
         (void)shutdown(duplicate, SHUT_RDWR);
     pthread_mutex_unlock(&x->timer->mutex);
