@@ -458,15 +458,6 @@ static int compare_txid(const void *pa, const void *pb)
     return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
 }
 
-/* Lists the transactions that may have an unfinished branch. */
-static void list_unfinished(struct leader *ld, struct txid_list *l)
-{
-    for (const struct leader_txn *t = ld->txns; t != NULL; t = t->hh.next)
-        list_add(l, &t->id);
-    recovery_each_txn(ld, list_add, l);
-    open_branches_each_txn(ld, list_add, l);
-}
-
 /* Sorts the ids, and drops the duplicates. */
 static void list_sort(struct txid_list *l)
 {
@@ -488,7 +479,10 @@ void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, con
     struct txid_list list = {0};
 
     ledger_each_decision(ld->ledger, list_decision, &list);
-    list_unfinished(ld, &list);
+    for (const struct leader_txn *t = ld->txns; t != NULL; t = t->hh.next)
+        list_add(&list, &t->id);
+    recovery_each_txn(ld, list_add, &list);
+    open_branches_each_txn(ld, list_add, &list);
     deadlock_each_txn(ld, list_add, &list);
     list_sort(&list);
     for (size_t i = 0; i < list.n; i++) {
@@ -501,39 +495,90 @@ void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, con
     free(list.items);
 }
 
-/* Counting the branches in doubt */
+/* Counting the branches in doubt
+ *
+ * A view takes microseconds, and commits wait while the leader counts. So only the oldest transactions get one.
+ * The rest of a backlog is counted by its state machines, or by the agents' scans if it has none. */
 
-static void count_doubt(struct leader *ld, const struct leader_branch *b)
+enum { COUNTED_VIEW_LIMIT = 128 }; /* for transactions with a state machine, and again for the others */
+
+static void count_doubt(struct leader *ld, const char *resource, uint64_t age_ms)
 {
-    struct served_resource *s = resources_find(ld, b->resource);
-    struct leader_doubts *doubts =
-        s != NULL && ledger_get_resource(ld->ledger, b->resource) != NULL ? &s->doubts : &ld->unlisted_doubts;
+    struct served_resource *s = resources_find(ld, resource);
+    struct leader_doubts *doubts = s != NULL ? &s->doubts : &ld->unlisted_doubts;
 
     doubts->n++;
-    if (b->in_doubt_ms > doubts->oldest_ms)
-        doubts->oldest_ms = b->in_doubt_ms;
+    if (age_ms > doubts->oldest_ms)
+        doubts->oldest_ms = age_ms;
+}
+
+static void count_without_view(struct leader *ld, const struct leader_txn *t)
+{
+    for (const struct commit_branch *b = t->commit.branches; b < t->commit.branches + t->commit.n; b++) {
+        if (b->state == BRANCH_FINISHING || b->state == BRANCH_VOTED_YES ||
+            (b->state == BRANCH_VOTING && t->commit.state == COMMIT_INSPECTING))
+            count_doubt(ld, b->resource, commit_fsm_is_waiting(&t->commit, b) ? 0 : ld->now - t->since_ms);
+    }
+}
+
+struct untracked_walk {
+    const struct leader *ld;
+    struct txid_list *list;
+    size_t room;
+};
+
+static void list_untracked(void *arg, const struct txid *id)
+{
+    struct untracked_walk *w = arg;
+
+    if (w->room == 0 || transactions_find(w->ld, id->session, id->sequence) != NULL)
+        return;
+    list_add(w->list, id);
+    w->room--;
+}
+
+/* Moves the count of each resource that is not registered, because no list of resources need show it. */
+static void collect_unlisted(struct leader *ld)
+{
+    for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
+        if (s->doubts.n == 0 || ledger_get_resource(ld->ledger, s->name) != NULL)
+            continue;
+        ld->unlisted_doubts.n += s->doubts.n;
+        if (s->doubts.oldest_ms > ld->unlisted_doubts.oldest_ms)
+            ld->unlisted_doubts.oldest_ms = s->doubts.oldest_ms;
+        s->doubts = (struct leader_doubts){0};
+    }
 }
 
 void leader_count_doubts(struct leader *ld, uint64_t now)
 {
     struct view v = {.ld = ld, .now = now};
     struct txid_list list = {0};
+    struct untracked_walk untracked = {ld, &list, COUNTED_VIEW_LIMIT};
 
     ld->now = now;
     v.wall = leader_wall(ld);
     ld->unlisted_doubts = (struct leader_doubts){0};
     for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next)
         s->doubts = (struct leader_doubts){0};
-    list_unfinished(ld, &list);
+    for (const struct leader_txn *t = ld->txns; t != NULL; t = t->hh.next) {
+        if (list.n < COUNTED_VIEW_LIMIT)
+            list_add(&list, &t->id);
+        else
+            count_without_view(ld, t);
+    }
+    recovery_each_txn(ld, list_untracked, &untracked);
+    open_branches_each_txn(ld, list_untracked, &untracked);
     list_sort(&list);
     for (size_t i = 0; i < list.n; i++) {
         size_t n = view_make(&v, &list.items[i]) ? v.t.n_branches : 0;
 
         for (const struct leader_branch *b = v.branches; b < v.branches + n; b++) {
             if (b->is_in_doubt)
-                count_doubt(ld, b);
+                count_doubt(ld, b->resource, b->in_doubt_ms);
         }
     }
+    collect_unlisted(ld);
     free(list.items);
 }
 

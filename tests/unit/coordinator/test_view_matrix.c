@@ -340,6 +340,20 @@ TEST(test_a_new_leader_counts_branches_before_any_agent_connects)
     assert_int_equal(s.in_resources, 2);
 }
 
+TEST(test_a_backlog_is_counted_whole)
+{
+    enum { BACKLOG = 300 };
+    struct seen s;
+
+    bank_b.up = 0;
+    for (uint64_t i = 1; i <= BACKLOG; i++)
+        (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    pass(1500);
+    s = look();
+    assert_int_equal(s.resource.in_doubt, BACKLOG);
+    assert_int_equal(s.in_resources, s.in_transactions);
+}
+
 /* Nodes of every release recognize a harmless abort by the stored text. */
 TEST(test_an_operators_abort_is_stored_as_ever_and_reworded)
 {
