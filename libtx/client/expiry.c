@@ -19,7 +19,7 @@ struct expiry_target {
     struct expiry_target *next;
     int socket; /* a duplicate, because the driver may close its own descriptor at any time */
     const struct expiry_canceller *canceller;
-    void *data;
+    void *data;           /* NULL: there is no canceller */
     atomic_uint n_owners; /* the entry, and each thread that is cancelling */
 };
 
@@ -27,7 +27,8 @@ static void target_release(struct expiry_target *target)
 {
     if (--target->n_owners > 0)
         return;
-    target->canceller->release(target->data);
+    if (target->data != NULL)
+        target->canceller->release(target->data);
     free(target);
 }
 
@@ -62,7 +63,8 @@ static void expiry_ring(struct expiry *x, uint64_t now)
     for (struct expiry_target *target = x->targets; target != NULL; target = target->next) {
         if (x->has_expired)
             (void)shutdown(target->socket, SHUT_RDWR);
-        target_cancel(target);
+        if (target->data != NULL)
+            target_cancel(target);
     }
     x->due_ms = x->has_expired ? UINT64_MAX : now + GRACE_MS;
     x->has_expired = true;
@@ -146,19 +148,16 @@ void expiry_set_timeout(struct expiry *x, uint32_t timeout_ms)
     pthread_mutex_unlock(&x->timer->mutex);
 }
 
-int expiry_add(struct expiry *x, int socket, const struct expiry_canceller *canceller, void *data,
-               struct tx_error *e)
+int expiry_add(struct expiry *x, int socket, struct tx_error *e)
 {
-    struct expiry_target *target = data != NULL ? malloc(sizeof *target) : NULL;
+    struct expiry_target *target = malloc(sizeof *target);
     int duplicate = target != NULL ? fcntl(socket, F_DUPFD_CLOEXEC, 0) : -1;
 
     if (duplicate < 0) {
         free(target);
-        if (data != NULL)
-            canceller->release(data);
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     }
-    *target = (struct expiry_target){.socket = duplicate, .canceller = canceller, .data = data, .n_owners = 1};
+    *target = (struct expiry_target){.socket = duplicate, .n_owners = 1};
     pthread_mutex_lock(&x->timer->mutex);
     target->next = x->targets;
     x->targets = target;
@@ -166,6 +165,14 @@ int expiry_add(struct expiry *x, int socket, const struct expiry_canceller *canc
         (void)shutdown(duplicate, SHUT_RDWR);
     pthread_mutex_unlock(&x->timer->mutex);
     return TX_OK;
+}
+
+void expiry_set_canceller(struct expiry *x, const struct expiry_canceller *canceller, void *data)
+{
+    pthread_mutex_lock(&x->timer->mutex);
+    x->targets->canceller = canceller;
+    x->targets->data = data;
+    pthread_mutex_unlock(&x->timer->mutex);
 }
 
 void expiry_stop(struct expiry *x)

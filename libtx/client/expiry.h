@@ -53,10 +53,11 @@ int expiry_start(struct expiry *x, struct expiry_timer *timer, struct open_txn_e
                  uint32_t timeout_ms, struct tx_error *e);
 /* Does nothing if `x` is stopped or has expired. */
 void expiry_set_timeout(struct expiry *x, uint32_t timeout_ms);
-/* Adds the connection with this socket, and takes over `data`, also after an error. TX_ENOMEM, also if `data`
- * is NULL. */
-int expiry_add(struct expiry *x, int socket, const struct expiry_canceller *canceller, void *data,
-               struct tx_error *e);
+/* Adds the connection with this socket. TX_ENOMEM. */
+int expiry_add(struct expiry *x, int socket, struct tx_error *e);
+/* Says how to cancel on the connection that was added last, and takes over `data`. If that is NULL, because
+ * memory has run out, the connection can only be cut. */
+void expiry_set_canceller(struct expiry *x, const struct expiry_canceller *canceller, void *data);
 /* Waits up to a second for cancel requests, and then cuts the connections whose request is still under way. So
  * no request hits a later statement. A second call is harmless. */
 void expiry_stop(struct expiry *x);

@@ -12,6 +12,7 @@
 #include "libtx/mariadb/handles.h"
 #include "libtx/mariadb/library.h"
 #include "libtx/mariadb/query.h"
+#include "libtx/mariadb/reconnect.h"
 #include "libtx/mariadb/status.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/run.h"
@@ -190,7 +191,8 @@ static void mariadb_cancel_statement(void *link, uint64_t statement)
         mariadb_cancel_send(l->cancel, statement);
 }
 
-/* Asks the server if the handle shows no error, because mysql_stmt_close() and other calls clear that. */
+/* Asks the server after a call without a result, such as mysql_stmt_close(), which clears the handle's error.
+ * Otherwise it does not, because the server may still list the error of an earlier transaction. */
 static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_error *e,
                                struct tx_cause *cause)
 {
@@ -201,7 +203,7 @@ static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_
 
     if (!has_failed && l->branch.facts.allows_undo)
         return false;
-    if (number == 0 && has_failed && mariadb_can_send(b)) {
+    if (number == 0 && has_failed && (long long)l->conn->affected_rows < 0 && mariadb_can_send(b)) {
         mariadb_query_run(&l->query, l->conn, NULL, "SHOW ERRORS LIMIT 1");
         number = r->rows ? (unsigned)strtoul(r->column[1], NULL, 10) : r->error;
         text = r->rows ? r->column[2] : r->text;
@@ -312,6 +314,10 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
 
     if (rc != TX_OK)
         return rc;
+    if (run_is_working(t) && expiry_add(&t->expiry, mysql_get_socket(l->conn), e) != TX_OK) {
+        txn_drop_branch(t, b);
+        return TX_ENOMEM;
+    }
     rc = mariadb_begin(b, e);
     if (rc == TX_OK) {
         l->cancel = mariadb_cancel_new(l->conn, &l->origin);
@@ -346,33 +352,6 @@ static int mariadb_enlist(struct txn *t, const char *resource, MYSQL *conn, unsi
     return rc;
 }
 
-/* Opens the connection again. The library does that only with MYSQL_OPT_RECONNECT, and outside a transaction.
- */
-static int mariadb_reopen(MYSQL *conn, struct tx_error *e)
-{
-    my_bool was_on = 0, on = 1;
-    int rc = TX_OK;
-
-    (void)mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &was_on);
-    (void)mysql_options(conn, MYSQL_OPT_RECONNECT, &on);
-    conn->server_status &= ~(unsigned)SERVER_STATUS_IN_TRANS;
-    if (mariadb_reconnect(conn) != 0)
-        rc = err_set(e, TX_EUNREACHABLE, "cannot connect: %u %s", mysql_errno(conn), mysql_error(conn));
-    (void)mysql_options(conn, MYSQL_OPT_RECONNECT, &was_on);
-    return rc;
-}
-
-/* Looks at the socket too, because the handle does not notice mariadb_break() before its next call. */
-static bool mariadb_is_gone(MYSQL *conn)
-{
-    struct pollfd fd = {.events = POLLRDHUP};
-
-    if (!mariadb_has_connected(conn))
-        return false;
-    fd.fd = mysql_get_socket(conn);
-    return fd.fd < 0 || poll(&fd, 1, 0) > 0;
-}
-
 static void mariadb_cancel_any(void *cancel)
 {
     mariadb_cancel_send(cancel, 0);
@@ -386,17 +365,20 @@ static int mariadb_enlist_in_run(struct txn *t, const char *resource, MYSQL *con
     const struct mariadb_link *l;
     int rc = mariadb_enlist(t, resource, conn, flags, e);
 
-    if (rc == TX_EINVAL && mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn)) {
+    if (rc == TX_EINVAL && mariadb_check_enlisted(t, conn, NULL) == TX_OK && mariadb_is_gone(conn) &&
+        txn_check(t, NULL) == TX_OK) {
         found = RUN_RECONNECTED;
-        if ((rc = mariadb_reopen(conn, e)) == TX_OK &&
+        if ((rc = mariadb_reconnect_handle(conn, e)) == TX_OK &&
             (rc = mariadb_enlist(t, resource, conn, flags, e)) != TX_OK && mariadb_is_gone(conn))
             rc = e->code = TX_EUNREACHABLE;
     }
     if (rc != TX_OK)
         return rc;
     l = txn_find_branch(t, resource)->link;
-    rc = expiry_add(&t->expiry, mysql_get_socket(conn), &canceller, mariadb_cancel_new(conn, &l->origin), e);
-    return rc == TX_OK ? run_note_branch(t, resource, found, e) : rc;
+    expiry_set_canceller(&t->expiry, &canceller, mariadb_cancel_new(conn, &l->origin));
+    mariadb_save_session(conn, l->origin.dialect);
+    conn->affected_rows = 0; /* see mariadb_find_error() */
+    return run_note_branch(t, resource, found, e);
 }
 
 int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)

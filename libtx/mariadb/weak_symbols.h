@@ -10,6 +10,7 @@
 
 #pragma weak mariadb_connection
 #pragma weak mariadb_reconnect
+#pragma weak mysql_autocommit
 #pragma weak mysql_close
 #pragma weak mysql_errno
 #pragma weak mysql_error

@@ -351,8 +351,6 @@ static void pg_let_go(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
 
-    if (b->txn->run != NULL && !l->gone)
-        pg_save_session(l->watch);
     pg_watch_release(l->watch);
     l->watch = NULL;
 }
@@ -485,6 +483,7 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
     }
     gid_format(&b->txn->id, b->number, gid);
     snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block ? "" : "BEGIN; ", gid);
+    w->saved.is_in_block = true;
     res = PQexec(w->conn, sql);
     if (PQresultStatus(res) != PGRES_COMMAND_OK) {
         pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
@@ -506,8 +505,11 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
 
     if (rc != TX_OK)
         return rc;
-    rc = pg_learn_session(l->watch, e);
-    if (rc == TX_OK && t->run != NULL)
+    if (run_is_working(t))
+        rc = expiry_add(&t->expiry, PQsocket(l->watch->conn), e);
+    if (rc == TX_OK)
+        rc = pg_learn_session(l->watch, e);
+    if (rc == TX_OK && run_is_working(t))
         pg_save_session(l->watch);
     if (rc == TX_OK)
         rc = pg_begin(b, e);
@@ -560,7 +562,7 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
     struct pg_watch *w;
     int rc = pg_enlist(t, resource, conn, e);
 
-    if (rc == TX_EINVAL && conn != NULL && PQstatus(conn) == CONNECTION_BAD) {
+    if (rc == TX_EINVAL && conn != NULL && PQstatus(conn) == CONNECTION_BAD && txn_check(t, NULL) == TX_OK) {
         if (found == RUN_IN_BLOCK)
             run_note_block(t, resource);
         found = RUN_RECONNECTED;
@@ -568,9 +570,10 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
             (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
             rc = e->code = TX_EUNREACHABLE;
     }
-    if (rc == TX_OK)
-        rc = expiry_add(&t->expiry, PQsocket(conn), &canceller, PQgetCancel(conn), e);
-    return rc == TX_OK ? run_note_branch(t, resource, found, e) : rc;
+    if (rc != TX_OK)
+        return rc;
+    expiry_set_canceller(&t->expiry, &canceller, PQgetCancel(conn));
+    return run_note_branch(t, resource, found, e);
 }
 
 int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)

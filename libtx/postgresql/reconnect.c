@@ -10,16 +10,17 @@
 
 enum { SAVED_NAME, SAVED_VALUE, SAVED_TYPES };
 
-/* Lists the settings, then the roles, which may lack the right to change those, and then the statements, which
- * depend on both. Only a statement has types. */
+/* Lists the settings that the session has changed, and then the statements. Only a statement has types. */
 #define SAVE_SQL                                                                                          \
     "SELECT name, setting, NULL, 1 FROM pg_catalog.pg_settings WHERE source = 'session' AND name NOT IN " \
     "('transaction_isolation', 'transaction_read_only', 'transaction_deferrable') "                       \
-    "UNION ALL SELECT 'session_authorization', session_user::pg_catalog.text, NULL, 2 "                   \
-    "UNION ALL SELECT 'role', pg_catalog.current_setting('role'), NULL, 3 "                               \
+    "UNION ALL SELECT 'session_user', session_user::pg_catalog.text, NULL, 1 "                            \
+    "UNION ALL SELECT 'current_user', current_user::pg_catalog.text, NULL, 1 "                            \
     "UNION ALL SELECT name, statement, CASE WHEN from_sql THEN 'sql' ELSE "                               \
-    "pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ') END, 4 "                          \
+    "pg_catalog.array_to_string(parameter_types::pg_catalog.oid[], ' ') END, 2 "                          \
     "FROM pg_catalog.pg_prepared_statements WHERE name !~ '^assent_[0-9a-f]+_[0-9a-f]+$' ORDER BY 4"
+
+#define REMEDY "; use SET LOCAL or the connection string's options, or call PQreset() and repeat the SET"
 
 void pg_save_session(struct pg_watch *w)
 {
@@ -35,7 +36,8 @@ void pg_save_session(struct pg_watch *w)
         return;
     }
     PQclear(w->saved.rows);
-    w->saved = (struct pg_saved_session){.rows = rows, .is_current = true};
+    w->saved.rows = rows;
+    w->saved.is_current = true;
 }
 
 /* Ignores a failure, because the statement's next use reports it. Skips SQL's PREPARE, whose saved text is the
@@ -54,17 +56,22 @@ static void restore_statement(PGconn *conn, const char *name, const char *sql, c
     free(oids);
 }
 
+/* Only compares the users, and fails for the search path. */
 static bool restore_setting(PGconn *conn, const char *name, const char *value)
 {
-    PGresult *res = PQexecParams(conn, "SELECT pg_catalog.set_config($1, $2, false)", 2, NULL,
-                                 (const char *const[]){name, value}, NULL, NULL, 0);
-    bool is_set = PQresultStatus(res) == PGRES_TUPLES_OK;
+    const char *sql =
+        "SELECT CASE $1 WHEN 'session_user' THEN session_user::pg_catalog.text = $2 "
+        "WHEN 'current_user' THEN current_user::pg_catalog.text = $2 WHEN 'search_path' THEN false "
+        "ELSE pg_catalog.set_config($1, $2, false) IS NOT NULL END";
+    PGresult *res = PQexecParams(conn, sql, 2, NULL, (const char *const[]){name, value}, NULL, NULL, 0);
+    bool is_set = PQntuples(res) == 1 && *PQgetvalue(res, 0, 0) == 't';
 
     PQclear(res);
     return is_set;
 }
 
-static bool restore_session(PGconn *conn, const PGresult *rows)
+/* Returns the name of a setting that could not be restored, or NULL. */
+static const char *restore_session(PGconn *conn, const PGresult *rows)
 {
     for (int i = 0; i < PQntuples(rows); i++) {
         const char *name = PQgetvalue(rows, i, SAVED_NAME), *value = PQgetvalue(rows, i, SAVED_VALUE);
@@ -72,30 +79,30 @@ static bool restore_session(PGconn *conn, const PGresult *rows)
         if (!PQgetisnull(rows, i, SAVED_TYPES))
             restore_statement(conn, name, value, PQgetvalue(rows, i, SAVED_TYPES));
         else if (!restore_setting(conn, name, value))
-            return false;
+            return name;
     }
-    return PQstatus(conn) == CONNECTION_OK;
+    return NULL;
 }
 
 int pg_reconnect(struct pg_watch *w, struct tx_error *e)
 {
     PGresult *rows = w->saved.rows;
+    const char *missing = NULL;
     char why[200];
     int rc = TX_OK;
 
-    if (w->saved.lacks_setting && !w->session.is_pooled)
-        return err_set(e, TX_EREFUSED,
-                       "the connection was lost after a SET that cannot be restored; call PQreset(), and "
-                       "repeat the SET");
+    if (w->saved.has_varied)
+        return err_set(e, TX_EREFUSED, "the connection is lost, and a new one would lack a SET" REMEDY);
     w->saved.rows = NULL; /* the reset would free them */
     PQreset(w->conn);
-    if (PQstatus(w->conn) != CONNECTION_OK || !restore_session(w->conn, rows)) {
+    if (PQstatus(w->conn) == CONNECTION_OK)
+        missing = restore_session(w->conn, rows);
+    if (PQstatus(w->conn) != CONNECTION_OK) {
         pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
-        rc = PQstatus(w->conn) != CONNECTION_OK
-                 ? err_set(e, TX_EUNREACHABLE, "cannot connect: %s", why)
-                 : err_set(e, TX_EREFUSED, "cannot restore the settings of the lost connection: %s", why);
-    }
-    if (rc == TX_EREFUSED) { /* end the session, so that nobody uses it without its settings */
+        rc = err_set(e, TX_EUNREACHABLE, "cannot connect: %s", why);
+    } else if (missing != NULL) {
+        rc = err_set(e, TX_EREFUSED, "the connection is lost, and a new one would lack its %s" REMEDY, missing);
+        /* End the session, so that nobody uses it without its settings. */
         (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
         PQclear(PQexec(w->conn, ""));
     }

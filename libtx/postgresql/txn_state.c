@@ -17,8 +17,7 @@ static void watch_status(struct pg_watch *w)
         pg_track_status(&w->track, BLOCK_OPEN);
 }
 
-/* Ignores a SET in a transaction block, which is mostly SET LOCAL or SET TRANSACTION. PQprepare() has no tag.
- */
+/* Ignores a SET in a transaction block, which is mostly SET LOCAL or SET TRANSACTION. */
 static void watch_session_state(struct pg_watch *w, const char *tag)
 {
     bool sets = strcmp(tag, "SET") == 0 || strcmp(tag, "RESET") == 0 || strcmp(tag, "DISCARD ALL") == 0;
@@ -27,10 +26,10 @@ static void watch_session_state(struct pg_watch *w, const char *tag)
         w->saved.is_in_block = true;
     else if (strcmp(tag, "ROLLBACK") == 0 || pg_tag_commits(tag))
         w->saved.is_in_block = false;
-    else if (sets && !w->saved.is_in_block)
-        w->saved = (struct pg_saved_session){.rows = w->saved.rows, .lacks_setting = true};
+    else if (sets && !w->saved.is_in_block && w->branch == NULL)
+        w->saved.has_varied = true;
     else if (*tag == '\0' || strncmp(tag, "DEALLOCATE", strlen("DEALLOCATE")) == 0)
-        w->saved.is_current = false;
+        w->saved.is_current = false; /* PQprepare() has the empty tag */
 }
 
 static void watch_tag(struct pg_watch *w, const char *tag)

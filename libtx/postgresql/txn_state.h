@@ -20,10 +20,10 @@
 
 /* The session's settings and prepared statements; see reconnect.h. */
 struct pg_saved_session {
-    PGresult *rows;     /* NULL: never saved */
-    bool is_current;    /* no command that changes them was seen since */
-    bool lacks_setting; /* one of those commands has changed a setting */
-    bool is_in_block;   /* unlike pg_track's, false if in doubt */
+    PGresult *rows;   /* NULL: never saved */
+    bool is_current;  /* no statement was prepared or deallocated since */
+    bool has_varied;  /* the application has sent SET outside a transaction block, so `rows` may be outdated */
+    bool is_in_block; /* BEGIN was seen, and no command that may have ended its block */
 };
 
 struct pg_watch {

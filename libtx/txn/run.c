@@ -68,22 +68,23 @@ static int run_restart(struct run *r, const char *why, struct tx_error *e)
 
 /* Keeps each call's work whole, although libtx does not see what precedes the enlisting:
  * - After a reconnect the function starts again, because what it has sent to the old session is missing.
- * - So it does if an earlier call may have left work in the block, which would otherwise commit twice.
+ * - It also starts again if an earlier call may have left work in the block, which would otherwise commit
+ * twice.
  * - If a connection was in a block once and is idle now, that block was older than the function. */
 int run_note_branch(struct txn *t, const char *resource, enum run_connection found, struct tx_error *e)
 {
     struct run *r = t->run;
     struct run_resource *known = run_find_resource(r, resource);
-    bool is_rolled_back;
+    bool has_no_leftovers;
 
     if (known == NULL)
         return err_set(e, TX_EREFUSED, BRANCH_LIMIT_TEXT, BRANCH_LIMIT);
-    is_rolled_back = known->call == r->call - 1;
+    has_no_leftovers = known->call == r->call - 1; /* the first call, or the last one has rolled back */
     known->call = r->call;
     known->was_in_block |= found == RUN_IN_BLOCK;
     if (found == RUN_RECONNECTED)
         return run_restart(r, "the connection was lost, and is open again", e);
-    if (found == RUN_IN_BLOCK && !is_rolled_back)
+    if (found == RUN_IN_BLOCK && !has_no_leftovers)
         return run_restart(r, "the connection was still in the transaction of an earlier attempt", e);
     if (found == RUN_IN_BLOCK || !known->was_in_block)
         return TX_OK;

@@ -14,6 +14,7 @@ enum { A, B, SHORT_MS = 500 };
 
 #define WRITE "INSERT INTO receipts VALUES ('run')"
 #define LOCK_ROW "UPDATE accounts SET balance = balance WHERE id = 1"
+#define SETTINGS(isolation) "SELECT CONCAT_WS(' ', @@autocommit + 0, @@time_zone, @@sql_mode, @@" isolation ")"
 #define RAISE(sqlstate) "DO $$ BEGIN RAISE 'planned' USING ERRCODE = '" sqlstate "'; END $$"
 #define SIGNAL(number) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = " #number ", MESSAGE_TEXT = 'planned'"
 
@@ -160,6 +161,23 @@ TEST(sees_a_lock_timeout_of_a_closed_statement)
     assert_run(fail_a_statement, &waits, 0, TX_OK, "");
     assert_int_equal(n_calls, 2);
     mysql_close(other);
+}
+
+static int only_enlist_a_writer(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    n_calls++;
+    assert_int_equal(txn_enlist_mariadb_with(t, "bank_b", my, TXN_CHECKS_ERRORS | TXN_WRITES, error), TX_OK);
+    return 7;
+}
+
+TEST(does_not_blame_an_earlier_error)
+{
+    for (unsigned i = 1; i <= 2; i++) {
+        assert_int_equal(query(B, SIGNAL(1205)), 1);
+        assert_run(only_enlist_a_writer, NULL, 0, TX_EROLLBACK, "the function has returned 7");
+        assert_int_equal(n_calls, i);
+    }
 }
 
 static int give_up(txn *t, void *arg, struct tx_error *error)
@@ -415,28 +433,68 @@ TEST(a_new_session_has_the_old_database)
     assert_run(write_both, NULL, 0, TX_EROLLBACK, "information_schema");
 }
 
+static void assert_result_after_loss(int bank, int code, const char *part)
+{
+    assert_run(write_both, NULL, 0, TX_OK, "");
+    forget_receipts();
+    end_session(bank);
+    assert_run(write_both, NULL, 0, code, part);
+}
+
 TEST(a_new_session_has_the_old_settings)
 {
     PGresult *res;
+    MYSQL_RES *rows;
 
-    kit_exec(pg, "SET search_path = \"it's\", public; SET lock_timeout = '7s'");
-    PQclear(PQprepare(pg, "sum",
-                      "SELECT current_setting('search_path') || current_setting('lock_timeout') || $1 + $2", 2,
-                      (const Oid[]){23, 20}));
-    assert_run(write_both, NULL, 0, TX_OK, "");
-    forget_receipts();
-    end_session(A);
-    assert_run(write_both, NULL, 0, TX_OK, "");
+    kit_exec(pg, "SET application_name = 'it''s'; SET lock_timeout = '7s'");
+    PQclear(PQprepare(
+        pg, "sum", "SELECT current_setting('application_name') || current_setting('lock_timeout') || $1 + $2",
+        2, (const Oid[]){23, 20}));
+    assert_int_equal(query(B, "SET autocommit = 0, time_zone = '+03:00', sql_mode = 'ANSI_QUOTES'") ||
+                         query(B, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE"),
+                     0);
+    assert_result_after_loss(A, TX_OK, "");
     res = PQexecPrepared(pg, "sum", 2, (const char *const[]){"1", "2"}, NULL, NULL, 0);
     assert_int_equal(PQntuples(res), 1);
-    assert_string_equal(PQgetvalue(res, 0, 0), "\"it's\", public7s3");
+    assert_string_equal(PQgetvalue(res, 0, 0), "it's7s3");
     PQclear(res);
     forget_receipts();
-    kit_exec(pg, "SET search_path = public");
-    end_session(A);
-    assert_run(write_both, NULL, 0, TX_EROLLBACK, "repeat the SET");
+    assert_result_after_loss(B, TX_OK, "");
+    assert_int_equal(
+        mysql_query(my, world_is_mysql() ? SETTINGS("transaction_isolation") : SETTINGS("tx_isolation")), 0);
+    rows = mysql_store_result(my);
+    assert_string_equal(mysql_fetch_row(rows)[0], "0 +03:00 ANSI_QUOTES SERIALIZABLE");
+    mysql_free_result(rows);
+}
+
+TEST(never_reconnects_into_another_tenants_tables)
+{
+    kit_exec(pg, "SET search_path = tenant, public");
+    assert_result_after_loss(A, TX_EROLLBACK, "would lack its search_path");
+    assert_run(write_both, NULL, 0, TX_EROLLBACK, "would lack its search_path");
+    assert_int_equal(PQstatus(pg), CONNECTION_BAD);
     PQreset(pg);
-    assert_run(write_both, NULL, 0, TX_OK, "");
+    kit_exec(pg, "SET app.tenant = '42'");
+    assert_result_after_loss(A, TX_EROLLBACK, "would lack a SET");
+    PQfinish(pg);
+    pg = world_server_connect(kit.bank[A], "postgres");
+    kit_exec(pg, "SET ROLE app");
+    assert_result_after_loss(A, TX_EROLLBACK, "would lack its current_user");
+}
+
+static int set_locally(txn *t, void *arg, struct tx_error *error)
+{
+    if (write_both(t, arg, error) ||
+        query(A, "SAVEPOINT s; ROLLBACK TO s; SET LOCAL search_path = tenant, public"))
+        return -1;
+    if (n_writes == 1)
+        end_session(A);
+    return query(A, "SELECT 1");
+}
+
+TEST(set_local_allows_a_reconnect)
+{
+    assert_run(set_locally, NULL, 0, TX_OK, "");
 }
 
 /* The timeout */
@@ -498,6 +556,19 @@ TEST(the_timeout_does_not_wait_for_a_frozen_server)
     timeout_ms = 2 * SHORT_MS;
     rc = txn_run(client, freeze_server, &server, 0, NULL, &e);
     kill(server, SIGCONT);
+    kill(backend, SIGCONT);
+    assert_int_equal(rc, TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "has exceeded its timeout"));
+}
+
+TEST(the_timeout_also_ends_the_enlisting)
+{
+    pid_t backend = PQbackendPID(pg);
+    int rc;
+
+    timeout_ms = SHORT_MS;
+    kill(backend, SIGSTOP);
+    rc = txn_run(client, write_both, NULL, 0, NULL, &e);
     kill(backend, SIGCONT);
     assert_int_equal(rc, TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "has exceeded its timeout"));
