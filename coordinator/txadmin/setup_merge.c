@@ -29,7 +29,7 @@ static const struct contradiction {
     {"ssl=off|sslmode=disable", "ssl*", false},
     {"ssl*", "ssl=off|ssl-mode|" WEAK_MODES, false},
     {PG_SERVICE, WEAK_MODES, true},
-    {"ssl=on|ssl-ca", "ssl-verify=off", false},
+    {"ssl=on|ssl-ca", "ssl-verify=off", true},
 };
 
 static bool matches(const char *patterns, const struct pair *pair)

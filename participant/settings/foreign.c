@@ -251,6 +251,12 @@ static const struct parameter {
 
 static const struct parameter *find_parameter(const struct pairs *p, const char *keyword)
 {
+    static const struct parameter session_zone = {MYSQL, REFUSE, NULL,
+                                                  "remove it, or set the server's default_time_zone"};
+
+    /* Go's time_zone is a variable of the session, while Node's timezone only converts values. */
+    if (p->syntax == PAIRS_MYSQL && strcmp(keyword, "time_zone") == 0)
+        return &session_zone;
     for (size_t i = 0; i < sizeof parameters / sizeof *parameters; i++) {
         if ((parameters[i].kinds & 1u << p->syntax) != 0 && has_word(parameters[i].keywords, keyword))
             return &parameters[i];
@@ -261,8 +267,12 @@ static const struct parameter *find_parameter(const struct pairs *p, const char 
 /* Prisma's sslcert is the server's authority. For libpq it is the client's certificate. */
 static bool is_prismas_authority(const struct pairs *p, const char *keyword)
 {
-    if (strcmp(keyword, "sslcert") != 0 || pairs_has(p, "sslkey", NULL) || pairs_has(p, "sslrootcert", NULL))
+    if (strcmp(keyword, "sslcert") != 0)
         return false;
+    for (const struct pair *pair = p->items; pair < p->items + p->n; pair++) {
+        if (has_word("sslkey sslkeyfile sslrootcert sslca sslcacerts serversslcert", pair->keyword))
+            return false;
+    }
     return p->syntax != PAIRS_POSTGRESQL || pairs_has(p, "sslaccept", NULL) || pairs_has(p, "schema", NULL) ||
            pairs_has(p, "connection_limit", NULL) || pairs_has(p, "pgbouncer", NULL);
 }

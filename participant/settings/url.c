@@ -65,9 +65,17 @@ static bool is_listed(const char *list, const char *word, size_t n)
            strcasestr(list, text) != NULL;
 }
 
+/* Returns the length of what JDBC or Celery puts before the database's own scheme. */
+static size_t url_prefix_length(const char *text)
+{
+    if (strncmp(text, "db+", 3) == 0 || strncmp(text, "sqla+", 5) == 0)
+        return strcspn(text, "+") + 1;
+    return url_jdbc_length(text);
+}
+
 static const struct url_scheme *url_find_scheme(const char *url)
 {
-    size_t skipped = url_jdbc_length(url), n = url_scheme_length(url), base;
+    size_t skipped = url_prefix_length(url), n = url_scheme_length(url), base;
 
     if (n <= skipped)
         return NULL;
