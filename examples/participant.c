@@ -32,7 +32,7 @@ static int move(int from, int to, const char *branch)
 {
     if (has(from, branch))
         must(renameat(from, branch, to, branch), "rename");
-    must(fsync(to) | fsync(from), "fsync");
+    must(fsync(to) ? -1 : fsync(from), "fsync");
     return has(to, branch);
 }
 
@@ -102,7 +102,7 @@ int main(int argc, char **argv)
         for (size_t i = 0; i < unprepared.gl_pathc; i++)
             must(unlink(unprepared.gl_pathv[i]), "active");
     globfree(&unprepared);
-    must(fsync(open_directory(".")) | fsync(prepared), "fsync");
+    must(fsync(open_directory(".")) || fsync(committed) ? -1 : fsync(prepared), "fsync");
     if (tx_participant_open(&p, &options, &callbacks, &e) != TX_OK || tx_participant_start(p, &e) != TX_OK)
         error(1, 0, "%s", e.msg);
     pause();
