@@ -80,6 +80,7 @@ static int configure_for_development(const struct dev *d, struct tx_error *e)
     const struct setup_setting settings[] = {
         {"txcoordd.conf", "http_listen", d->http_listen},
         {"txcoordd.conf", "http_token_file", setup_path(&d->setup, "http.token", token)},
+        {"txcoordd.conf", "http_public_metrics", strncmp(d->http_listen, "127.", 4) == 0 ? "true" : "false"},
         {"txcoordd.conf", "log_level", "debug"},
         {"txcoordd.conf", "snapshot_clients", "*"},
         {"txagentd.conf", "scan_interval", "1s"},

@@ -118,6 +118,7 @@ int http_guard_load(struct http_guard *g, const struct http_settings *settings, 
         return err_set(e, TX_EINVAL,
                        "http_hosts: \"%s\": write host names separated by commas, without ports or wildcards",
                        g->hosts);
+    g->has_public_metrics = settings->public_metrics;
     if (settings->token_file != NULL && read_token(g, settings->token_file, e) != TX_OK)
         return err_wrap(e, e->code, "http_token_file");
     if (!g->has_token && !is_loopback_address(&g->address))
@@ -274,12 +275,14 @@ static const char *http_header(struct MHD_Connection *c, const char *name)
 
 /* Checks the request's token. A browser cannot prompt for a bearer token, so the token is also accepted as the
  * Basic password of any user. */
-static bool is_authorized(const struct http_guard *g, struct MHD_Connection *c)
+static bool is_authorized(const struct http_guard *g, struct MHD_Connection *c, const char *path)
 {
     const char *header = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization");
     char *password = NULL;
     bool is_admitted;
 
+    if (g->has_public_metrics && strcmp(path, "/metrics") == 0)
+        return true;
     if (header != NULL && strncasecmp(header, "Bearer ", 7) == 0)
         return http_guard_admits(g, header + 7 + strspn(header + 7, " "));
     MHD_free(MHD_basic_auth_get_username_password(c, &password));
@@ -304,7 +307,7 @@ static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection
     if (!is_probe && !http_guard_knows_host(&h->guard, host))
         return http_refuse(c, MHD_HTTP_MISDIRECTED_REQUEST,
                            "Unknown host name. Use the IP address, or add the name to http_hosts.\n");
-    if (needs_token(path) && !is_authorized(&h->guard, c))
+    if (needs_token(path) && !is_authorized(&h->guard, c, path))
         return http_refuse(c, MHD_HTTP_UNAUTHORIZED,
                            "Send the content of http_token_file as a bearer token, or as the password.\n");
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
@@ -320,7 +323,7 @@ static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection
 static enum MHD_Result visit_advance(struct http *h, struct http_visit *v, const char *path)
 {
     struct MHD_Response *response;
-    bool waits, is_anonymous = !is_authorized(&h->guard, v->connection);
+    bool waits, is_anonymous = !is_authorized(&h->guard, v->connection, path);
 
     pthread_mutex_lock(&h->lock);
     waits = v->state == VISIT_OPEN && !h->is_closing;

@@ -30,9 +30,10 @@ enum {
 
 struct http;
 
-/* The settings whose names begin with http_. Each may be NULL. */
+/* The settings whose names begin with http_. Each text may be NULL. */
 struct http_settings {
     char *listen, *token_file, *hosts, *tls_cert, *tls_key;
+    bool public_metrics;
 };
 
 /* The rows for the HTTP settings in a daemon's table of struct conf_key. */
@@ -42,6 +43,8 @@ struct http_settings {
      "address to serve metrics and health checks on, over HTTP [off]", 0, 0, NULL}, \
     {"http_token_file", CONF_STRING, &(settings).token_file, NULL, "FILE", \
      "file with the token for HTTP requests other than probes; required unless http_listen is loopback", 0, 0, NULL}, \
+    {"http_public_metrics", CONF_BOOL, &(settings).public_metrics, "false", "BOOL", \
+     "serve /metrics without the token", 0, 0, NULL}, \
     {"http_hosts", CONF_STRING, &(settings).hosts, NULL, "NAME[,NAME]", \
      "host names that HTTP requests may use, besides localhost and IP addresses", 0, 0, NULL}, \
     {"http_tls_cert", CONF_STRING, &(settings).tls_cert, NULL, "FILE", \
@@ -92,7 +95,7 @@ enum { HTTP_TOKEN_MIN = 16, HTTP_TOKEN_LIMIT = 1024 };
 struct http_guard {
     union socket_address address;
     const char *hosts;
-    bool has_token;
+    bool has_token, has_public_metrics;
     uint8_t token_hash[32];
 };
 

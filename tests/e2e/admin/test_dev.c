@@ -88,7 +88,7 @@ TEST(test_an_ordinary_user_commits_on_scratch_servers_and_nothing_remains)
         "page=$(grep -o 'http://.*' dev.log); get() { exec 3<>/dev/tcp/127.0.0.1/$(basename ${page##*:});"
         "  printf 'GET /%s HTTP/1.0\\r\\n%b\\r\\n' \"$1\" \"$2\" >&3; head -n 1 <&3; };"
         "get '' \"Authorization: Basic $(grep -oP '//\\K[^@]+' <<<$page | tr -d '\\n' | base64)\\r\\n\";"
-        "for path in '' api/locks metrics; do get \"$path\" | grep 401; done;"
+        "for path in '' api/locks; do get \"$path\" | grep 401; done; get metrics | grep 200;"
         "pids=$(children); test $(wc -l <<<\"$pids\") = 4; stop; is_clean;"
         "for pid in $pids; do test ! -e $pid; done; test $(grep -c ' transfer' dev.log) = 2",
         0, WORLD_ARGS("bank_a: 990\nbank_b: 1010", "200 OK", "assent.Client()"));
