@@ -35,15 +35,22 @@ struct player {
     struct tx_error error;
 };
 
+/* Leaves a gap after the last begin. The leader learns ages from reports, so on a busy machine a late report
+ * would make the older of two close transactions look younger. */
 static inline void player_begin(struct player *p)
 {
+    enum { GAP_MS = 100 };
+    static _Thread_local uint64_t last_ms;
     const struct tx_client_options o = {.coordinators = world_coordinators(kit.world), .parallel_commit = 1};
 
     if (p->client == NULL && p->is_old_program)
         assert_int_equal(open_as_released(&p->client, &o, NULL), TX_OK);
     else if (p->client == NULL)
         assert_int_equal(tx_client_open(&p->client, &o, NULL), TX_OK);
+    while (world_now_ms() < last_ms + GAP_MS)
+        world_sleep_ms(10);
     p->t = kit_begin(p->client);
+    last_ms = world_now_ms();
     p->enlisted = 0;
     snprintf(p->id, sizeof p->id, "%s", txn_id(p->t));
 }

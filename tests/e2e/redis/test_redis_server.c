@@ -19,7 +19,7 @@ TEST(test_wrong_settings_get_a_remedy_without_the_password)
         {"host=h dbname=0", "write host, port"},
         {"host=h port=70000", "port"},
         {"host=h receipts=1s", "receipts"},
-        {"redis://u:secret@h/0?a=b", "unknown keyword"},
+        {"redis://u:secret@h/0?a=b", "\"a\" is not a keyword"},
         {"host=h password=top secret=1", "single quotes"},
         {"host=h password=secret password_file=/f", "one of them"},
         {"host=h password_file=/nonexistent", "password_file"},

@@ -274,7 +274,7 @@ TEST(test_details)
         {COMMIT, NULL, {"!53100"}, "53100: as the test says; hint: make room"},
         {COMMIT_APPLICATIONS, NULL, {"(app|7|9|t|f)", "(1)", "=SET", "!55000", "=RESET"}, "is busy with it"},
         {COMMIT, NULL, {"=SELECT"}, "unexpected answer PGRES_COMMAND_OK"},
-        {COMMIT, NULL, {"lost"}, "server closed the connection unexpectedly This"},
+        {COMMIT, NULL, {"lost"}, "server closed the connection unexpectedly. This"},
         {LOOK, NULL, {"(0)", "()"}, "WHERE false"},
     };
 
