@@ -57,7 +57,7 @@ struct tx_participant_callbacks {
      * TX_OK                     yes: the branch is durably prepared, or was before, or is already committed.
      *                           From now on only commit or rollback may end it, whatever happens to this
      *                           process
-     * TX_PARTICIPANT_READ_ONLY  the branch has changed nothing
+     * TX_PARTICIPANT_READ_ONLY  the branch has changed nothing. This is 1, so never return 1 for a failure
      * TX_EROLLBACK              no: the service has undone the branch. Any other value also means no */
     int (*prepare)(void *arg, const char *branch);
     /* Commits a prepared branch.

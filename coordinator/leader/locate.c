@@ -78,7 +78,8 @@ static void refuse_without_listener(struct leader *ld, const struct reply_to *fr
 
     if (ar != NULL)
         reply_not_found(ld, from, WIRE_CAUSE_REFUSED,
-                        "agent %s of resource %s accepts no statements; start it with --listen",
+                        "agent %s of resource %s accepts no statements; start it with --listen, or set "
+                        "options.listen if it is a participant",
                         ar->agent->name, resource);
     else if (agents_may_appear(ld, resource))
         leader_reply_error(ld, from, TX_EUNREACHABLE,

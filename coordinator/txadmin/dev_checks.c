@@ -3,12 +3,25 @@
 #include "coordinator/txadmin/dev.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "participant/rm/report.h"
+
+/* Points to the URL in place of the agent's settings and password file, because dev writes those from it. */
+static void print_remedy(const char *remedy)
+{
+    const char *edit = strstr(remedy, RM_REMEDY_IN_SETTINGS);
+
+    if (strstr(remedy, "password_file") != NULL)
+        puts("  → correct the user and password in the URL, and check that the server admits this user");
+    else if (edit != NULL)
+        printf("  → %.*s(in the URL%s\n", (int)(edit - remedy), remedy, strchrnul(edit, ')'));
+    else if (*remedy != '\0')
+        printf("  → %s\n", remedy);
+}
 
 static void print_problem(const char *resource, const cJSON *problem)
 {
     printf("\n%s: %s: %s\n", resource, json_text(problem, "check"), json_text(problem, "text"));
-    if (*json_text(problem, "remedy") != '\0')
-        printf("  → %s\n", json_text(problem, "remedy"));
+    print_remedy(json_text(problem, "remedy"));
 }
 
 /* For a resource that is down, doctor only recommends `resource test`, which needs a running node. So this runs

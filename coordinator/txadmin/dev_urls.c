@@ -29,14 +29,32 @@ static int read_settings(struct setup_database *db, const char *url, struct tx_e
     return setup_check_pairs("the URL", db->settings, e);
 }
 
+/* Removes the quotes that a line of a .env file has around its URL. */
+static int unquote(char **url, struct tx_error *e)
+{
+    char *end = strrchr(*url, **url);
+
+    if (**url != '"' && **url != '\'')
+        return TX_OK;
+    if (end == *url || end[1 + strspn(end + 1, PAIR_BLANKS)] != '\0')
+        return err_set(e, TX_EINVAL,
+                       "the URL begins with a quote, but does not end with one; remove the quotes");
+    *end = '\0';
+    ++*url;
+    return TX_OK;
+}
+
 /* No message quotes the operand, which may contain a password anywhere. */
-static int read_operand(struct setup_database *db, const char *operand, struct tx_error *e)
+static int read_operand(struct setup_database *db, char *operand, struct tx_error *e)
 {
     size_t n = strcspn(operand, "=:@");
-    const char *url = operand[n] == '=' ? operand + n + 1 : operand, *name = operand;
-    const char *kind = url_kind(url, e);
-    char dbname[SETUP_TEXT_SIZE];
+    bool has_name = operand[n] == '=';
+    char *url = has_name ? operand + n + 1 : operand, dbname[SETUP_TEXT_SIZE];
+    const char *name = operand, *kind;
 
+    if (unquote(&url, e) != TX_OK)
+        return e->code;
+    kind = url_kind(url, e);
     if (kind == NULL)
         return err_wrap(e, TX_EINVAL, "not a URL such as " EXAMPLE);
     db->kind = kind_get(kind);
@@ -44,7 +62,7 @@ static int read_operand(struct setup_database *db, const char *operand, struct t
         return e->code;
     if (strcmp(kind, "mysql") == 0 && dev_greets_as_mariadb(db->settings))
         db->kind = kind_get("mariadb");
-    if (url == operand) {
+    if (!has_name) {
         name = setup_find_pair(db->settings, "dbname", db->kind->name, dbname);
         n = strlen(name);
     }
@@ -60,11 +78,13 @@ int dev_read_urls(struct dev *d, const struct arguments *a, struct tx_error *e)
 {
     for (int i = 0; i < a->n_operands; i++) {
         struct setup_database db = {0};
+        char *operand = (char *)(uintptr_t)a->operands[i]; /* points into argv */
+        size_t length = strlen(operand);
 
-        if (read_operand(&db, a->operands[i], e) != TX_OK || setup_add_database(&d->setup, &db, e) != TX_OK)
+        if (read_operand(&db, operand, e) != TX_OK || setup_add_database(&d->setup, &db, e) != TX_OK)
             return err_wrap(e, e->code, "database %d", i + 1);
-        if (*db.password != '\0') /* the operands point into argv */
-            memset((char *)(uintptr_t)a->operands[i], '*', strlen(a->operands[i]));
+        if (*db.password != '\0')
+            memset(operand, '*', length);
     }
     return TX_OK;
 }

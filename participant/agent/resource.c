@@ -219,11 +219,17 @@ static void resource_note_kind_mismatch(struct resource *r, const struct wire_de
 {
     char text[TEXT_LIMIT + 1];
 
-    snprintf(
-        text, sizeof text,
-        "the registry has it as %s, and this agent's --resource.%s as %s: it gets no work here until one of "
-        "them is corrected",
-        d->kind, r->name, r->ops->kind);
+    if (r->agent->options.find_kind == NULL) /* a participant has no flags */
+        snprintf(text, sizeof text,
+                 "the registry has it as %s, and this participant has the same name: it gets no work until you "
+                 "change its options.resource",
+                 d->kind);
+    else
+        snprintf(text, sizeof text,
+                 "the registry has it as %s, and this agent's --resource.%s as %s: it gets no work here until "
+                 "one of "
+                 "them is corrected",
+                 d->kind, r->name, r->ops->kind);
     resource_problem(r, text);
 }
 

@@ -34,6 +34,7 @@ static const struct rm_remedy redis_remedies[] = {
     {"ACL", "run txadmin setup for this resource, or give the user the ACL rules in docs/operations/redis.md"},
     {"password", "put the user's password into the agent's password_file. If the server has restarted, check "
                  "that it still has the user: ACL SETUSER lasts only with ACL SAVE or CONFIG REWRITE"},
+    {"refuses db=", "correct the database's number (txadmin resource alter)"},
     {"connect", "start the server, or correct the settings (txadmin resource alter)"},
     {"", "correct that in the server, or name another server (txadmin resource alter)"},
 };

@@ -123,7 +123,8 @@ static void redirect_remedies(cJSON *entries, const char *resource)
 
         if (start == NULL)
             continue;
-        snprintf(text, sizeof text, "%.*s(edit resource.%s in the agent's settings, and restart the agent%s",
+        snprintf(text, sizeof text,
+                 "%.*s" RM_REMEDY_IN_SETTINGS "%s in the agent's settings, and restart the agent%s",
                  (int)(start - remedy), remedy, resource, start + strcspn(start, ")"));
         cJSON_SetValuestring(cJSON_GetObjectItem(entry, "remedy"), text);
     }

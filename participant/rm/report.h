@@ -10,6 +10,9 @@
 /* Calls `done` with the answer and frees it. If `answer` is NULL, calls it with the error. */
 void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg);
 
+/* How a remedy's pointer to the agent's settings begins. It ends with the next ")". */
+#define RM_REMEDY_IN_SETTINGS "(edit resource."
+
 /* A remedy names the command that changes a definition as "(txadmin resource …)". For a resource that the
  * agent's own settings define, this replaces that command in the answer's checks and findings. */
 void rm_report_redirect_remedies(cJSON *answer, const char *resource);

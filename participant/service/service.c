@@ -1,6 +1,7 @@
 /* service: queues operations, and runs each as a call of one of the program's callbacks. */
 #include "participant/service/service.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -130,12 +131,35 @@ void service_answer(struct service *s, const char *branch, int answer, const cha
     snprintf(op->later_text, sizeof op->later_text, "%s", text != NULL ? text : "");
 }
 
+/* Names the callback and its result. Use this if tx_strerror() would mislead. */
+static void service_explain(struct service_operation *op, int answer)
+{
+    static const char *const names[] = {
+        [SERVICE_NOTHING] = "callback", [SERVICE_EXEC] = "exec",         [SERVICE_PREPARE] = "prepare",
+        [SERVICE_COMMIT] = "commit",    [SERVICE_ROLLBACK] = "rollback", [SERVICE_LIST] = "list_in_doubt"};
+
+    snprintf(op->text, sizeof op->text,
+             "the participant's %s returned %d; to report an error, return tx_participant_fail() with a "
+             "negative TX_E code and a reason",
+             names[op->action], answer);
+}
+
+/* -1 is TX_EINVAL, but a C program usually means any failure by it. */
+static bool is_vague_failure(const struct service_operation *op)
+{
+    if (op->answer == TX_OK || (op->action == SERVICE_PREPARE && op->answer == TX_PARTICIPANT_READ_ONLY))
+        return false;
+    return op->answer >= -1 || strcmp(tx_strerror(op->answer), tx_strerror(INT_MIN)) == 0;
+}
+
 void service_done(struct service *s, struct service_operation *op)
 {
     TAILQ_REMOVE(&s->running, op, link);
     if (op->later)
         memcpy(op->text, op->later_text, sizeof op->text);
     op->text[sizeof op->text - 1] = '\0'; /* the program may have left out the final zero */
+    if (*op->text == '\0' && is_vague_failure(op))
+        service_explain(op, op->answer);
     if (s->rm != NULL)
         op->done(op);
     service_operation_free(op);
@@ -174,8 +198,10 @@ static int service_list(const struct tx_participant_callbacks *cb, struct servic
 
     op->answer = TX_OK;
     rc = cb->list_in_doubt(cb->arg, service_found, op);
-    if (rc == TX_PARTICIPANT_LATER)
-        return TX_EINVAL; /* the program has no way to send a list later */
+    if (rc == TX_PARTICIPANT_LATER) { /* the program has no way to send a list later */
+        service_explain(op, rc);
+        return TX_EINVAL;
+    }
     return rc != TX_OK ? rc : op->answer;
 }
 

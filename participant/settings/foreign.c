@@ -234,7 +234,8 @@ static const struct parameter {
      "connectiontimezone uselegacydatetimecode zerodatetimebehavior tinyint1isbit datestrings decimalnumbers "
      "supportbignumbers bignumberstrings interpolateparams multistatements multiplestatements "
      "allowmultiqueries rewritebatchedstatements cacheprepstmts prepstmtcachesize prepstmtcachesqllimit "
-     "useserverprepstmts autoreconnect allowpublickeyretrieval waitforconnections queuelimit",
+     "useserverprepstmts autoreconnect allowpublickeyretrieval waitforconnections queuelimit authplugin "
+     "autocommit",
      NULL},
     {REDIS, DROP,
      "socketconnecttimeout socketkeepalive retryontimeout healthcheckinterval maxconnections decoderesponses "
@@ -342,6 +343,28 @@ static int translate_others(struct pairs *p, struct tx_error *e)
     return rc;
 }
 
+/* pg8000 names the socket's file. libpq takes its directory and the port. */
+static int translate_socket_file(struct pairs *p, struct tx_error *e)
+{
+    static const char name[] = "/.s.PGSQL.";
+    const char *file = pairs_find(p, "unix_sock"), *end;
+    char path[PAIR_VALUE_SIZE];
+    int rc;
+
+    if (p->syntax != PAIRS_POSTGRESQL || file == NULL)
+        return TX_OK;
+    end = strrchr(file, '/');
+    if (*file != '/' || strlen(file) >= sizeof path || strncmp(end, name, strlen(name)) != 0 ||
+        end[strlen(name)] == '\0')
+        return err_set(e, TX_EINVAL, "unix_sock: write /DIRECTORY/.s.PGSQL.PORT");
+    snprintf(path, sizeof path, "%.*s", end > file ? (int)(end - file) : 1, file);
+    rc = set_pair(p, "host", path, e);
+    if (rc == TX_OK)
+        rc = set_pair(p, "port", end + strlen(name), e);
+    pairs_remove(p, "unix_sock");
+    return rc;
+}
+
 int foreign_translate(struct pairs *p, struct tx_error *e)
 {
     int rc;
@@ -350,6 +373,8 @@ int foreign_translate(struct pairs *p, struct tx_error *e)
         if (is_prismas_authority(p, pair->keyword))
             rename_pair(p, pair, p->syntax == PAIRS_POSTGRESQL ? "sslrootcert" : "ssl-ca");
     }
-    rc = translate_tls(p, e);
+    rc = translate_socket_file(p, e);
+    if (rc == TX_OK)
+        rc = translate_tls(p, e);
     return rc == TX_OK ? translate_others(p, e) : rc;
 }

@@ -26,6 +26,7 @@ struct pairs {
     bool has_host_port; /* a port came from host=HOST:PORT */
     bool has_url;
     bool ssl_means_verified; /* the URL is for a JDBC driver that verifies the server by default */
+    bool has_driver_url;     /* the URL's scheme is NAME+DRIVER */
     bool has_tls_url;        /* the scheme is rediss or valkeys */
     bool is_rewritten;       /* agents before 0.4.0 cannot read the text, but can read that of pairs_format() */
 };

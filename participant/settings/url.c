@@ -299,9 +299,29 @@ static int url_add_parts(struct pairs *p, const struct url_scheme *s, char *rest
     return rc;
 }
 
+/* Adds a host= parameter; `hosts` collects them. SQLAlchemy repeats it for a list, while libpq takes the last.
+ * So they form a list only in a URL that libpq would not take: with a driver's name, or with HOST:PORT. */
+static int url_add_host(struct pairs *p, char hosts[PAIR_VALUE_SIZE], const char *value, struct tx_error *e)
+{
+    size_t n = strlen(hosts);
+    bool has_port = *value == '[' ||
+                    (strchr("/@", *value) == NULL && strchr(value, ':') != NULL && !looks_like_ipv6(value));
+
+    if (n + 1 + strlen(value) >= PAIR_VALUE_SIZE)
+        return err_set(e, TX_EINVAL, "host: the value is too long");
+    snprintf(hosts + n, PAIR_VALUE_SIZE - n, "%s%s", n > 0 ? "," : "", value);
+    if (n == 0 || !(p->has_driver_url || p->has_host_port || has_port))
+        return pairs_add(p, "host", value, e);
+    pairs_remove(p, "host");
+    if (p->has_host_port)
+        pairs_remove(p, "port");
+    return pairs_add(p, "host", hosts, e);
+}
+
 /* A password with a ? or & in it looks like parameters. They follow password=, or come before an @. */
 static int url_add_parameters(struct pairs *p, char *rest, struct tx_error *e)
 {
+    char hosts[PAIR_VALUE_SIZE] = "";
     bool follows_secret = false;
 
     for (int number = 1; rest != NULL && *rest != '\0'; number++) {
@@ -317,7 +337,11 @@ static int url_add_parameters(struct pairs *p, char *rest, struct tx_error *e)
             p->is_rewritten = true;
         if (value == NULL || !url_decode(keyword) || !url_decode(value))
             return url_refuse(p, part, e);
-        rc = pairs_add(p, p->ssl_means_verified && strcmp(keyword, "ssl") == 0 ? "useSSL" : keyword, value, e);
+        if (p->syntax == PAIRS_POSTGRESQL && strcmp(keyword, "host") == 0)
+            rc = url_add_host(p, hosts, value, e);
+        else
+            rc = pairs_add(p, p->ssl_means_verified && strcmp(keyword, "ssl") == 0 ? "useSSL" : keyword, value,
+                           e);
         if (rc != TX_OK)
             return rc;
         if (p->n > before)
@@ -348,6 +372,15 @@ static int url_add_go_pairs(struct pairs *p, char *login, struct tx_error *e)
     return rc == TX_OK ? url_add_parameters(p, parameters, e) : rc;
 }
 
+static bool has_second_url(const char *url)
+{
+    while ((url = strchr(url, ';')) != NULL) {
+        if (url_find_scheme(++url) != NULL)
+            return true;
+    }
+    return false;
+}
+
 int url_add_pairs(struct pairs *p, char *url, struct tx_error *e)
 {
     const struct url_scheme *s = url_find_scheme(url);
@@ -361,6 +394,11 @@ int url_add_pairs(struct pairs *p, char *url, struct tx_error *e)
         return url_refuse_scheme(url, e);
     if (s == NULL || s->syntax != p->syntax)
         return url_refuse(p, "scheme for this kind", e);
+    if (has_second_url(url))
+        return err_set(e, TX_EINVAL,
+                       "this is a list of URLs with ; between them, as for Celery's failover. A resource is "
+                       "one database; give only its URL");
+    p->has_driver_url = memchr(url, '+', url_scheme_length(url)) != NULL;
     p->ssl_means_verified = url_jdbc_length(url) > 0 && strcmp(s->kind, "mysql") != 0;
     authority = url + url_scheme_length(url) + 3;
     parameters = authority + (p->syntax == PAIRS_POSTGRESQL ? url_login_length(authority) : 0);

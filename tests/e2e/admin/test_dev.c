@@ -236,6 +236,21 @@ TEST(test_a_participant_with_the_key_of_the_application_does_not_start)
         0, WORLD_ARGS("lacks the role agent", "$PARTICIPANT_KEY", "KEY notes\nexit 1\n"));
 }
 
+TEST(test_advice_for_a_participant_with_the_name_of_a_database)
+{
+    assert_script("mkdir notes; start; txadmin resource add notes postgresql \"$A\"; serve 2>>dev.log;"
+                  "await 'change its options.resource'; kill $notes; notes=; stop; rm -r notes; is_clean",
+                  0, WORLD_ARGS("this participant has the same name"));
+}
+
+TEST(test_advice_points_to_the_url)
+{
+    assert_script("txadmin dev \"DATABASE_URL=\\\"$R/99\\\"\" ${B/root/root:hunter2} || is_clean", 0,
+                  WORLD_ARGS("DATABASE_URL: connection", "correct the database's number (in the URL)",
+                             "correct the user and password in the URL"));
+    assert_script("txadmin dev \"x='$R\"", 2, WORLD_ARGS("begins with a quote"));
+}
+
 TEST(test_a_taken_port_is_reported_and_leaves_nothing)
 {
     assert_script("txadmin dev $R --listen tcp://127.0.0.1:$a || is_clean", 0,

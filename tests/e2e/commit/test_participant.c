@@ -149,6 +149,8 @@ static int on_exec(void *arg, const char *branch, const char *statement, int n_v
     (void)arg;
     if (strcmp(statement, "add") == 0 && n_values == 1)
         return later("exec", branch, atol(values[0]));
+    if (strcmp(statement, "return 1") == 0)
+        return 1;
     snprintf(result, size, "there is only: add AMOUNT");
     return TX_ESTATEMENT;
 }
@@ -227,12 +229,12 @@ static bool is_up(void *arg)
     return world_resources_up(kit.world, WORLD_ARGS("shop")) > 0 && __atomic_load_n(&ready, __ATOMIC_ACQUIRE);
 }
 
-static void open_participant(void)
+static void open_participant_at(const char *listen)
 {
     char identity[WORLD_PATH_SIZE];
     const struct tx_participant_options options = {.resource = "shop",
                                                    .coordinators = world_coordinators(kit.world),
-                                                   .listen = address,
+                                                   .listen = listen,
                                                    .identity = world_identity(kit.world, "service", identity),
                                                    .scan_interval_ms = 300,
                                                    .log = on_line,
@@ -255,6 +257,11 @@ static void open_participant(void)
         fail_msg("%s", e.msg);
     if (!world_wait(KIT_SETTLE_MS, is_up, NULL))
         fail_msg("no coordinator knows the service");
+}
+
+static void open_participant(void)
+{
+    open_participant_at(address);
 }
 
 /* Stops libtx's thread before joining the workers, because its callbacks start new ones. */
@@ -659,4 +666,33 @@ TEST(closed_while_at_work)
     assert_int_equal(commit(t), TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "closed"), 0);
     assert_int_equal(read_count(&total), 0);
+}
+
+TEST(test_an_exec_that_returns_1_is_named)
+{
+    struct tx_error e;
+    txn *t = kit_begin(client);
+
+    assert_int_equal(txn_exec(t, "shop", "return 1", 0, NULL, NULL, &e), TX_ESTATEMENT);
+    assert_non_null(strstr(e.msg, "exec returned 1;"));
+    txn_free(t);
+}
+
+static bool is_told_to_listen(void *arg)
+{
+    struct tx_error e;
+    txn *t = kit_begin(client);
+    int rc = txn_exec(t, "shop", "anything", 0, NULL, NULL, &e);
+
+    (void)arg;
+    txn_free(t);
+    return rc != TX_OK && strstr(e.msg, "set options.listen") != NULL;
+}
+
+/* Repeats the request, because the coordinator may still have the previous participant's address. */
+TEST(test_advice_for_a_participant_that_does_not_listen)
+{
+    close_participant();
+    open_participant_at(NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, is_told_to_listen, NULL));
 }

@@ -85,6 +85,11 @@ TEST(test_urls_of_frameworks)
         {"mysql://u@tcp(db:1)/d", "host=db port=1 dbname=d user=u"},
         {"unix://u:p@/run/s?db=2", "unix_socket=/run/s user=u password=p db=2"},
         {"redis+socket:///run/s?virtual_host=2", "unix_socket=/run/s db=2"},
+        {"postgresql:///d?host=a:1&host=b%3A2&host=c", "dbname=d host=a,b,c port=1,2,"},
+        {"postgresql:///d?host=a&host=[::1]:2", "dbname=d host=a,::1 port=,2"},
+        {"postgresql+psycopg:///d?port=1&host=a&host=b", "dbname=d port=1 host=a,b"},
+        {"postgresql+pg8000://u@/d?unix_sock=/run/pg/.s.PGSQL.1", "user=u dbname=d host=/run/pg port=1"},
+        {"mysql://u@db?auth_plugin=mysql_native_password&autocommit=true", "host=db user=u"},
         {"redis://", "host=localhost"},
         {"redis://db//?health_check_interval=2&username=u", "host=db user=u"},
     };
@@ -138,6 +143,7 @@ TEST(test_released_forms_stay_as_they_are)
         {"postgresql", "postgresql://u@a:1,b:2/bank?password_file=/p&sslnegotiation=direct"},
         {"postgresql", "postgresql://db:1/?application_name=a@b"},
         {"postgresql", "host=/cloudsql/a:b:c user=CN=a,OU=b options='-c password_encryption=md5'"},
+        {"postgresql", "postgresql:///d?host=a&host=b"},
         {"oracle", "anything"},
     };
 
@@ -204,6 +210,8 @@ TEST(test_a_refusal_names_the_part_of_the_url)
         {"mysql", "mysql://u:a@b?hunter=c@db", "unknown"},
         {"mysql", "mysql://u@db?password=a&b=c&hunter=d", "unknown"},
         {"redis", "sentinel://:hunter@a;sentinel://b", "not sentinel"},
+        {"redis", "redis://:hunter@a/0;redis://:hunter@b/0", "list of URLs"},
+        {"postgresql", "postgresql+pg8000://u:hunter@/d?unix_sock=/run/pg", "unix_sock: write"},
         {"redis", "redis+cluster://db", "not redis+cluster"},
         {"redis", "unix://run/s", "must be absolute"},
         {"redis", "rediss://db?tls=false", "needs TLS"},

@@ -558,6 +558,28 @@ TEST(closing_rolls_back_what_is_at_work)
     service_ops.end(busy);
 }
 
+TEST(a_vague_failure_names_the_callback_and_its_result)
+{
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_prepared f = finish_of(BRANCH);
+
+    answers[n_answers++] = -1;
+    service_ops.prepare(w, BRANCH, on_reported, NULL);
+    run_all();
+    assert_int_equal(reported.outcome, RM_REFUSED);
+    assert_non_null(
+        strstr(reported_text, "prepare returned -1; to report an error, return tx_participant_fail()"));
+    answers[n_answers++] = 1;
+    service_ops.commit(rm, &f, on_reported, NULL);
+    run_all();
+    assert_non_null(strstr(reported_text, "commit returned 1;"));
+    answers[n_answers++] = -999;
+    service_ops.rollback(rm, &f, on_reported, NULL);
+    run_all();
+    assert_non_null(strstr(reported_text, "rollback returned -999;"));
+    service_ops.end(w);
+}
+
 /* A duplicate request may have begun work under the name of a prepared branch. */
 TEST(closing_spares_what_is_prepared)
 {
