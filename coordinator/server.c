@@ -155,6 +155,8 @@ static void server_dispatch(struct server *s, const struct sender *sender, const
                             const struct wire_message *m)
 {
     s->sender = sender;
+    if (m->type == WIRE_PULL && m->pull.name != NULL)
+        audit_admit_agent(s->options.audit, m->pull.name);
     if (m->type == WIRE_ADMIN)
         admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), sender, from, &m->admin);
     else if (wire_is_for_coordinator(m->type))
@@ -173,6 +175,7 @@ static void server_deny(struct server *s, const struct sender *sender, const str
                                       .act = wire_type_name(m->type),
                                       .outcome = AUDIT_DENIED,
                                       .locked_out = true,
+                                      .agent = m->type == WIRE_PULL ? m->pull.name : NULL,
                                       .error = why};
 
     audit_write(s->options.audit, uv_now(s->loop), &entry);

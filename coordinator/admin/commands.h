@@ -40,6 +40,10 @@ int admin_advise(struct admin_request *rq, const struct txid *id, cJSON *transac
 int admin_ask_recollections(struct admin_request *rq, const struct txid *id, struct tx_error *e);
 /* Returns the number of a branch that one of those agents began and none sees prepared; 0 if there is none. */
 unsigned admin_find_unprepared(const struct admin_request *rq);
+/* Makes an agent of each resource scan for prepared branches, and adds the list "resources" to the answer. */
+int admin_ask_scans(struct admin_request *rq, struct tx_error *e);
+/* Returns a registered resource that was asked and has not answered with a scan, or NULL. */
+const char *admin_find_unscanned(const struct admin_request *rq);
 
 /* resolve.c */
 

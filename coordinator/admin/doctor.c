@@ -155,7 +155,7 @@ struct stale_count {
 
 struct stale {
     struct stale_count decided, in_doubt;
-    uint64_t left; /* transactions that only an operator can decide, of any age */
+    uint64_t left;       /* transactions that only an operator can decide, of any age */
     uint64_t n_in_doubt; /* transactions with a branch in doubt, of any age */
 };
 
@@ -411,6 +411,9 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
     else if (!r->alive)
         add_finding(findings, "error", "agent", start, "its agent %s has been silent for %" PRIu64 " s",
                     r->agent, r->heard_ms / 1000);
+    else if (r->is_silent)
+        add_finding(findings, "error", "agent", "if that lasts, restart it",
+                    "its agent %s has been silent for %" PRIu64 " s", r->agent, r->heard_ms / 1000);
     else if (!r->up && kind_get(r->kind)->can_be_unfit)
         add_finding(findings, "error", "agent", fix, "its agent %s cannot use it: %s", r->agent,
                     r->error != NULL ? r->error : "no reason given");

@@ -242,12 +242,33 @@ unsigned admin_find_unprepared(const struct admin_request *rq)
     return (unsigned)__builtin_ffsll((long long)(begun & ~known));
 }
 
+int admin_ask_scans(struct admin_request *rq, struct tx_error *e)
+{
+    const struct agent_question question = {.kind = QUESTION_SCAN, .repeats_resource = true};
+
+    return ask_agents(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", &question, e);
+}
+
+const char *admin_find_unscanned(const struct admin_request *rq)
+{
+    const cJSON *r;
+    size_t n = 0;
+
+    cJSON_ArrayForEach(r, json_member(rq->answer, "resources"))
+    {
+        const char *name = json_text(r, "resource");
+
+        if (n++ < RECOLLECTION_LIMIT && json_member(r, "scan") == NULL &&
+            ledger_get_resource(leader_ledger(rq->with->leader), name) != NULL)
+            return name;
+    }
+    return NULL;
+}
+
 /* look: {} -> resources: [{resource, scan | unanswered}]. Makes the agents scan for prepared branches now. When
  * the answer arrives, the lists of transactions contain what they found. */
 int admin_scan(struct admin_request *rq, struct tx_error *e)
 {
-    const struct agent_question question = {.kind = QUESTION_SCAN, .repeats_resource = true};
-
     rq->before_answer = take_scans;
-    return ask_agents(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", &question, e);
+    return admin_ask_scans(rq, e);
 }

@@ -114,9 +114,39 @@ int admin_resolve(struct admin_request *rq, struct tx_error *e)
 
 /* forget: {id} -> id */
 
+static int begin_forget(struct admin_request *rq, const struct txid *id, struct tx_error *e)
+{
+    struct leader *ld = rq->with->leader;
+    const struct decision *d = ledger_decision(leader_ledger(ld), id->session, id->sequence);
+    bool is_heuristic = d != NULL && d->heuristic != HEURISTIC_NONE;
+    int rc = leader_forget(ld, leader_now(ld), leader_wall(ld), id, admin_act_done, rq, e);
+
+    rq->is_in_effect = rc == TX_ENOTFOUND || (rc == TX_EREFUSED && !is_heuristic);
+    return admin_act_begin(rq, rc);
+}
+
+static void forget_if_scanned(struct admin_request *rq)
+{
+    const char *unscanned = admin_find_unscanned(rq);
+    struct txid id;
+
+    if (rq->error.code == TX_OK && unscanned != NULL)
+        (void)leader_refuse_unscanned(unscanned, &rq->error);
+    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "resources");
+    if (rq->error.code == TX_OK && txid_parse(json_text(rq->answer, "id"), &id))
+        (void)begin_forget(rq, &id, &rq->error);
+}
+
+static void note_forced_commit(void *arg, const struct leader_transaction *t)
+{
+    *(bool *)arg =
+        t->state == VIEW_TXN_HEURISTIC && t->verdict == VERDICT_COMMIT && t->origin == ORIGIN_OPERATOR;
+}
+
 int admin_forget(struct admin_request *rq, struct tx_error *e)
 {
     char id_text[TXID_TEXT_SIZE];
+    bool is_forced_commit = false;
     struct txid id;
     int rc = admin_request_id(rq, &id, e);
 
@@ -127,9 +157,12 @@ int admin_forget(struct admin_request *rq, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     (void)leader_show(rq->with->leader, rq->now, rq->wall, &id, audit_label, rq);
-    rc = leader_forget(rq->with->leader, rq->now, rq->wall, &id, admin_act_done, rq, e);
-    rq->is_in_effect = rc == TX_ENOTFOUND || rc == TX_EREFUSED; /* it has no heuristic outcome */
-    return admin_act_begin(rq, rc);
+    (void)leader_show(rq->with->leader, rq->now, rq->wall, &id, note_forced_commit, &is_forced_commit);
+    if (!is_forced_commit || !leader_is_active(rq->with->leader))
+        return begin_forget(rq, &id, e);
+    /* Scan first, because a database that has just returned may have a branch that no agent has reported. */
+    rq->before_answer = forget_if_scanned;
+    return admin_ask_scans(rq, e);
 }
 
 /* locks: {name, limit, after} -> locks: owners and waiters, by lock. `after` is a row number. */

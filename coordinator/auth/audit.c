@@ -36,15 +36,14 @@ static struct lockout *lockouts_find_slot(struct lockouts *l, const uint8_t key[
     return oldest;
 }
 
-/* Records that a program was refused. `name` and `why` may be NULL. */
-static void lockouts_note(struct lockouts *l, uint64_t now, const uint8_t key[KEY_SIZE], const char *name,
-                          const char *why)
+static void lockouts_note(struct lockouts *l, uint64_t now, const struct audit_entry *entry)
 {
-    struct lockout *o = lockouts_find_slot(l, key);
+    struct lockout *o = lockouts_find_slot(l, entry->key);
 
-    memcpy(o->key, key, KEY_SIZE);
-    snprintf(o->name, sizeof o->name, "%s", name != NULL ? name : "");
-    snprintf(o->why, sizeof o->why, "%s", why != NULL ? why : "");
+    memcpy(o->key, entry->key, KEY_SIZE);
+    snprintf(o->name, sizeof o->name, "%s", entry->name != NULL ? entry->name : "");
+    snprintf(o->why, sizeof o->why, "%s", entry->error != NULL ? entry->error : "");
+    snprintf(o->agent, sizeof o->agent, "%s", entry->agent != NULL ? entry->agent : "");
     o->seen_ms = now;
 }
 
@@ -384,10 +383,18 @@ const struct lockouts *audit_lockouts(const struct audit *a)
     return &a->lockouts;
 }
 
+void audit_admit_agent(struct audit *a, const char *agent)
+{
+    for (struct lockout *o = a->lockouts.items; o < a->lockouts.items + LOCKOUT_LIMIT; o++) {
+        if (*o->agent != '\0' && strcmp(o->agent, agent) == 0)
+            *o = (struct lockout){0};
+    }
+}
+
 void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry)
 {
     if (entry->locked_out && entry->key != NULL)
-        lockouts_note(&a->lockouts, now, entry->key, entry->name, entry->error);
+        lockouts_note(&a->lockouts, now, entry);
     if (entry->outcome == AUDIT_DENIED)
         record_denial(a, now, entry);
     else

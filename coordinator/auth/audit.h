@@ -31,6 +31,7 @@ enum {
 struct lockout {
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1], why[TEXT_LIMIT + 1]; /* `name` is empty if the key is unknown */
+    char agent[NAME_LIMIT + 1];                     /* see struct audit_entry; may be empty */
     uint64_t seen_ms;                               /* time of the last refusal; 0 marks a free slot */
 };
 
@@ -59,6 +60,7 @@ struct audit_entry {
     } more[AUDIT_MORE];
     enum audit_outcome outcome;
     bool locked_out;   /* the denial keeps a program from doing its work; audit_lockouts() then lists it */
+    const char *agent; /* the name under which a locked out program wanted to serve; may be NULL */
     const char *error; /* may be NULL */
     uint64_t count;    /* how many repeated denials this line sums up; 0 for a single action */
 };
@@ -82,6 +84,8 @@ void audit_reopen(struct audit *a);
 void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry);
 /* Returns the programs that were recently refused. */
 const struct lockouts *audit_lockouts(const struct audit *a);
+/* Drops the agent from the refused programs, because it now serves, perhaps with another key. */
+void audit_admit_agent(struct audit *a, const char *agent);
 /* Reports the counted denials. Call it several times a second. */
 void audit_tick(struct audit *a, uint64_t now);
 

@@ -225,6 +225,7 @@ struct leader_resource {
     /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
+    bool is_silent; /* the agent is alive, but has missed its last messages; the resource is not up then */
     /* How many live agents serve the resource; `agent` is the one that gets its tasks first. */
     uint32_t agents;
     /* The branches in doubt that the leader knows of. Unless the resource is up, there may be more. */
@@ -298,10 +299,13 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
  * owner. TX_EREFUSED: all of them are decided transactions. Also TX_EBUSY, TX_ENOTLEADER. */
 int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char *name, uint64_t token,
                       leader_done_cb done, void *arg, struct tx_error *e);
-/* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome. Also
- * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
+/* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome, or a
+ * branch may still need the record. Also TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
 int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
                   void *arg, struct tx_error *e);
+/* Sets and returns the error for an operator's COMMIT that must stay, because the resource cannot be scanned.
+ */
+int leader_refuse_unscanned(const char *resource, struct tx_error *e);
 
 /* An operator's definition of a resource. It is borrowed for the call; the caller has checked its strings. */
 struct leader_declaration {

@@ -17,6 +17,7 @@
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/transactions.h"
+#include "coordinator/leader/view_obstacle.h"
 
 /* Admitting a request */
 
@@ -111,6 +112,15 @@ static bool has_called_services(const struct leader *ld, const struct txid *id)
     return joins_has_any(ld, id);
 }
 
+static int refuse_as_unprepared(const struct leader *ld, const struct txid *id, struct tx_error *e)
+{
+    char advice[VIEW_OBSTACLE_SIZE];
+
+    if (view_advise_on_direct(ld, id, advice))
+        return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it. To roll it back, %s", advice);
+    return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
+}
+
 /* An operator may decide a transaction that has no decision, if nobody is committing it and agents see a branch
  * of it. An open branch allows only ABORT, and so does a call to a service unless a restore has lost the
  * decision. */
@@ -147,7 +157,7 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
                        "it has called services, and only its application knows whether each call has succeeded "
                        "once, so a commit could lose or repeat work; resolve it as abort");
     if (n_discovered == 0 && (!has_open || status != STATUS_OPEN))
-        return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
+        return refuse_as_unprepared(ld, id, e);
     return transactions_full(ld)
                ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
                : 0;
@@ -211,6 +221,39 @@ static uint64_t drop_leftover(struct leader *ld, const struct txid *id)
     return leader_log(ld, &end);
 }
 
+static void refuse_if_finishing(void *arg, const struct leader_transaction *t)
+{
+    for (const struct leader_branch *b = t->branches; b < t->branches + t->n_branches; b++) {
+        if (view_branch_is_finishing(b->state)) {
+            err_set(arg, TX_EREFUSED, "its branch in %s is still %s; txadmin show says what it waits for",
+                    b->resource, view_branch_state_name(b->state));
+            return;
+        }
+    }
+}
+
+int leader_refuse_unscanned(const char *resource, struct tx_error *e)
+{
+    return err_set(e, TX_EREFUSED,
+                   "%s cannot be asked, and a branch there would be rolled back once this commit is forgotten. "
+                   "Bring it back, or if it is gone for good, run txadmin resource remove %s",
+                   resource, resource);
+}
+
+/* Keeps the record while a branch may need it: without a record, recovery presumes an abort. */
+static int may_forget(struct leader *ld, const struct decision *decision, struct tx_error *e)
+{
+    const char *unscanned = decision->verdict == VERDICT_COMMIT ? view_find_unscanned(ld, decision) : NULL;
+    struct tx_error refusal = {0};
+
+    if (decision->heuristic == HEURISTIC_NONE)
+        return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
+    (void)leader_show(ld, ld->now, ld->wall, &decision->id, refuse_if_finishing, &refusal);
+    if (refusal.code != TX_OK)
+        return err_set(e, refusal.code, "%s", refusal.msg);
+    return unscanned != NULL ? leader_refuse_unscanned(unscanned, e) : TX_OK;
+}
+
 int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
                   void *arg, struct tx_error *e)
 {
@@ -226,10 +269,10 @@ int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct t
         pending_add_proposal(ld, drop_leftover(ld, id), done, arg);
         return 0;
     }
-    if (decision->heuristic == HEURISTIC_NONE)
-        return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
-    pending_add_verdict(ld, leader_log(ld, &r), decision->verdict, done, arg);
-    return 0;
+    rc = may_forget(ld, decision, e);
+    if (rc == TX_OK)
+        pending_add_verdict(ld, leader_log(ld, &r), decision->verdict, done, arg);
+    return rc;
 }
 
 /* Locks */

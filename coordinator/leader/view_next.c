@@ -137,9 +137,13 @@ static bool awaits_check(const struct view *v, const struct leader_branch *b)
 
 static void next_open(struct view *v)
 {
+    char advice[VIEW_OBSTACLE_SIZE];
+
     say(v, "waits for its application to commit or roll back, and keeps its locks until then");
     if (open_branches_of(v->ld, &v->t.id) != NULL)
         say(v, "; agents roll its remote branches back when its session ends");
+    if (view_advise_on_direct(v->ld, &v->t.id, advice))
+        say(v, ". If you cannot wait, %s", advice);
 }
 
 static void next_vote(struct view *v)
@@ -282,10 +286,20 @@ static void next_of_heuristic(struct view *v)
         [SUSPICION_FORCED_ABORT] = "waits for an operator: the listed branches are rolled back, but its "
                                    "application may have been told that it committed; check the data, then",
     };
+    const char *unscanned = view_find_unscanned(v->ld, v->decision);
+    enum suspicion suspicion = suspects_judge(v->decision);
     char id[TXID_TEXT_SIZE];
 
+    if (unscanned != NULL) {
+        say(v, "%s may have a prepared branch that is not listed", unscanned);
+        (void)say_obstacle(v, ", so it ", unscanned, "look for one");
+        say(v, ". If %s is gone for good, run txadmin resource remove %s", unscanned, unscanned);
+        if (suspicion == SUSPICION_NONE)
+            return;
+        say(v, ". After that it ");
+    }
     txid_format(&v->t.id, id);
-    say(v, "%s run txadmin forget %s", steps[suspects_judge(v->decision)], id);
+    say(v, "%s run txadmin forget %s", steps[suspicion], id);
 }
 
 static void next_of_record(struct view *v)

@@ -1,7 +1,10 @@
 /* view_obstacle: judges a resource by its best agent, and words what its branches wait for. */
 #include "coordinator/leader/view_obstacle.h"
 
+#include <string.h>
+
 #include "coordinator/leader/balance.h"
+#include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/denials.h"
 #include "coordinator/leader/resources.h"
 #include "libtx/shared/db/kind.h"
@@ -83,4 +86,46 @@ bool view_obstacle(const struct leader *ld, const char *resource, const char *pu
     else
         return false;
     return true;
+}
+
+struct unscanned_search {
+    const struct leader *ld;
+    const char *resource;
+};
+
+static bool search_unscanned(void *arg, const struct ledger_resource *r)
+{
+    struct unscanned_search *search = arg;
+    char obstacle[VIEW_OBSTACLE_SIZE];
+
+    if (view_obstacle(search->ld, r->name, "", obstacle))
+        search->resource = r->name;
+    return search->resource == NULL;
+}
+
+const char *view_find_unscanned(const struct leader *ld, const struct decision *decision)
+{
+    struct unscanned_search search = {.ld = ld};
+
+    if (decision->origin == ORIGIN_OPERATOR)
+        ledger_each_resource(ld->ledger, search_unscanned, &search);
+    return search.resource;
+}
+
+bool view_advise_on_direct(const struct leader *ld, const struct txid *id, char out[VIEW_OBSTACLE_SIZE])
+{
+    struct open_txn_view t;
+
+    *out = '\0';
+    if (!deadlock_view_txn(ld, id, &t))
+        return false;
+    for (const struct open_txn_branch *b = t.branches; b < t.branches + t.n_branches; b++) {
+        size_t n = strlen(out);
+
+        if (b->backend != 0)
+            utf8_format(out + n, VIEW_OBSTACLE_SIZE - n, "%s %llu in %s",
+                        n == 0 ? "end the program, or its own database sessions:" : ",",
+                        (unsigned long long)b->backend, b->resource);
+    }
+    return *out != '\0';
 }

@@ -18,4 +18,12 @@ bool view_is_up(const struct leader *ld, const struct agent_resource *ar);
 bool view_obstacle(const struct leader *ld, const char *resource, const char *purpose,
                    char out[VIEW_OBSTACLE_SIZE]);
 
+/* An operator's decision lists only the branches that scans had seen. If `decision` is one, returns a
+ * registered resource that cannot be scanned now, and so may have another branch. Otherwise returns NULL. */
+const char *view_find_unscanned(const struct leader *ld, const struct decision *decision);
+
+/* If the open transaction has branches on its application's own connections, writes how to end them, and
+ * returns true. */
+bool view_advise_on_direct(const struct leader *ld, const struct txid *id, char out[VIEW_OBSTACLE_SIZE]);
+
 #endif

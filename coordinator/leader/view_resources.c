@@ -119,7 +119,10 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
         r->by_registry = ar->by_registry;
         r->heard_ms = w->now - ar->agent->heard_ms;
         r->alive = leader_agent_is_alive(w->ld, ar->agent);
-        r->up = view_is_up(w->ld, ar);
+        r->is_silent = balance_state(w->ld, ar) == AGENT_SILENT;
+        r->up = view_is_up(w->ld, ar) && !r->is_silent;
+        if (r->is_silent && r->error == NULL)
+            r->error = "its agent is silent";
         if (r->up)
             view_add_scan(w->ld, ar, r);
     }

@@ -1,6 +1,7 @@
 /* cmd_resolve: the commands resolve and forget. They show the transaction, ask for a confirmation, and act. */
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -129,12 +130,14 @@ enum exit_status cmd_resolve(const struct arguments *a)
     char id[TXID_TEXT_SIZE];
     enum exit_status status;
 
-    if (!names_subject(a, "resolve ID [commit|abort], or resolve --all"))
+    if (!names_subject(a, "resolve ID [commit|abort|rollback], or resolve --all"))
         return EXIT_USAGE;
     if (a->all)
         return resolve_all(a);
-    if (verdict != NULL && strcmp(verdict, "rollback") == 0)
+    if (verdict != NULL && (strcasecmp(verdict, "rollback") == 0 || strcasecmp(verdict, "abort") == 0))
         verdict = "abort";
+    if (verdict != NULL && strcasecmp(verdict, "commit") == 0)
+        verdict = "commit";
     if (verdict != NULL && !is_verdict(verdict)) {
         complain("a transaction is resolved as commit, abort or rollback, not \"%s\"", verdict);
         return EXIT_USAGE;

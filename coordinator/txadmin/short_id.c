@@ -1,6 +1,7 @@
 /* short_id: looks a part of an id up in the leader's list of transactions. */
 #include "coordinator/txadmin/short_id.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -18,7 +19,7 @@ bool short_id_check(const char *text)
 {
     size_t n = strlen(text);
 
-    if (n >= TXID_TEXT_SIZE || strspn(text, "0123456789abcdef-") < n)
+    if (n >= TXID_TEXT_SIZE || strspn(text, "0123456789abcdefABCDEF-") < n)
         complain("\"%s\" is not a transaction's id; txadmin transactions lists them", text);
     else if (n < SHORTEST_PART)
         complain("\"%s\" is not a transaction's id; give at least %d characters of its beginning or end", text,
@@ -82,13 +83,15 @@ static void print_candidates(cJSON *transactions)
 
 enum exit_status short_id_expand(const struct arguments *a, enum short_id_use use, char id[TXID_TEXT_SIZE])
 {
-    const char *part = a->operands[0];
+    char part[TXID_TEXT_SIZE] = "";
     struct arguments limited = *a;
     cJSON *question, *answer, *matches;
     enum exit_status status;
     struct tx_error e;
     struct txid whole;
 
+    for (size_t i = 0; i < sizeof part - 1 && a->operands[0][i] != '\0'; i++)
+        part[i] = (char)tolower((unsigned char)a->operands[0][i]);
     if (txid_parse(part, &whole)) {
         txid_format(&whole, id);
         return EXIT_DONE;

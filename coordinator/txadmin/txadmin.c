@@ -73,7 +73,8 @@ static const struct command commands[] = {
     {"sessions", "", 0, 0, "limit ", "list the sessions of applications", cmd_sessions,
      "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
      "the session expires and its undecided transactions are rolled back."},
-    {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", cmd_resolve,
+    {"resolve", "ID [commit|abort|rollback]", 0, 2, "all yes ", "decide a transaction in doubt by hand",
+     cmd_resolve,
      "resolve ID commit|abort   decide it yourself; rollback means abort\n"
      "resolve ID                follow the advice of txadmin show\n"
      "resolve --all             follow the advice for every transaction that is left to an operator;\n"

@@ -96,7 +96,7 @@ static void forget(const char *id)
     struct expected e = {WORLD_ARGS("transactions"), id};
 
     await_json(WORLD_ARGS("show", id), "\"state\":\"heuristic\"");
-    assert_admin(WORLD_ARGS("forget", id, "--yes"), DONE, "");
+    kit_await_admin(&kit, WORLD_ARGS("forget", id, "--yes"), DONE, "");
     assert_true(world_wait(KIT_SETTLE_MS, disappears, &e));
 }
 
@@ -132,6 +132,9 @@ TEST(test_usage)
     assert_admin(WORLD_ARGS("dance"), USAGE, "dance");
     assert_admin(WORLD_ARGS("show"), USAGE, "show ID");
     assert_admin(WORLD_ARGS("resolve", "0000000000000001-1-1-0000000000000001", "perhaps"), USAGE, "perhaps");
+    assert_admin(WORLD_ARGS("resolve"), USAGE, "rollback]");
+    assert_admin(WORLD_ARGS("resolve", "ABCDEF", "ROLLBACK", "--yes"), REFUSED, "ends with \"abcdef\"");
+    assert_admin(WORLD_ARGS("resolve", "ABCDEF", "COMMIT", "--yes"), REFUSED, "ends with \"abcdef\"");
     assert_admin(WORLD_ARGS("show", "no id"), USAGE, "no id|not a transaction's id");
     assert_admin(WORLD_ARGS("forget", "foo"), USAGE, "foo");
     assert_admin(WORLD_ARGS("help"), DONE, "node list|form|add|...\n");
@@ -620,4 +623,18 @@ TEST(test_doctor_finds_a_server_that_is_down)
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "bank_b");
     world_server_start(kit.bank[1]);
     kit_assert_sound(&kit);
+}
+
+/* The agent has not noticed the outage yet, so only a new scan shows it. */
+TEST(test_an_operators_commit_is_kept_during_an_outage)
+{
+    char id[KIT_ID_SIZE];
+
+    leave_in_doubt(id);
+    assert_admin(WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "Decided: commit");
+    kit_await_admin(&kit, WORLD_ARGS("show", id), DONE, "the listed branches are committed");
+    world_server_kill(kit.bank[0]);
+    assert_admin(WORLD_ARGS("forget", id, "--yes"), REFUSED, "bank_a cannot be asked");
+    world_server_start(kit.bank[0]);
+    forget(id);
 }

@@ -40,7 +40,7 @@ static void await_metric(const char *name, const char *resource, double low, dou
 }
 
 /* One branch is left, in this resource. */
-static void assert_waiting(const char *resource, bool is_down, const char *next)
+static void assert_waiting(const char *resource, const char *next)
 {
     AWAIT_ADMIN(0, next, "show", id);
     ASSERT_ADMIN(0, id, "transactions", "--in-doubt", "--resource", resource);
@@ -49,8 +49,6 @@ static void assert_waiting(const char *resource, bool is_down, const char *next)
     await_metric("assent_in_doubt_oldest_seconds", resource, 0.001, 900);
     monitored_await(&node, "/api/transactions", next);
     monitored_await(&node, "/api/resources", "\"in_doubt\":1,");
-    if (!is_down)
-        return;
     await_metric("assent_resource_up", resource, 0, 0);
     ASSERT_ADMIN(0, "a resource is down and may have more", "status");
     ASSERT_ADMIN(3, "branches that wait for this resource: 1", "doctor");
@@ -92,7 +90,7 @@ static void lose_server(int bank, const char *resource, const char *next)
         AWAIT_ADMIN(3, "Connection refused. Is the server running", "doctor");
     ASSERT_ADMIN(1, "may also match a transaction that is not listed", "resolve", id_end(), "abort", "--yes");
     ASSERT_ADMIN(0, "Decided: abort", "resolve", id, "abort", "--yes");
-    assert_waiting(resource, true, next);
+    assert_waiting(resource, next);
     ASSERT_ADMIN(0, "heuristic, unfinished", "transactions");
     world_server_start(kit.bank[bank]);
     assert_over();
@@ -127,7 +125,7 @@ TEST(test_an_agent_is_down_and_then_redis)
     await_metric("assent_in_doubt_branches", "bank_a", 1, 1);
     world_server_kill(kit.redis);
     world_process_start_ready(kit.agent[0], NULL);
-    assert_waiting("jobs", true, "waits for the server of jobs, which agent_jobs cannot use: start it");
+    assert_waiting("jobs", "waits for the server of jobs, which agent_jobs cannot use: start it");
     world_server_start(kit.redis);
     assert_over();
     assert_int_equal(world_redis_number(kit.redis, "LLEN mail"), 1);
@@ -147,8 +145,8 @@ TEST(test_a_service_is_down)
     kit_hear(client, &heard, KIT_SETTLE_MS);
     kit_await_crash(kit.stock.process, "agent.before_commit");
     snprintf(id, sizeof id, "%s", heard.results[0].id);
-    assert_waiting("stock", false, "has been silent for");
-    assert_waiting("stock", true, "waits for an agent of stock to commit its branch: start the service itself");
+    assert_waiting("stock", "has been silent for");
+    assert_waiting("stock", "waits for an agent of stock to commit its branch: start the service itself");
     world_process_start_ready(kit.stock.process, NULL);
     assert_over();
 }

@@ -421,3 +421,17 @@ TEST(test_many_known_keys)
     assert_int_equal(count(content(path), "name=late"), 1);
     audit_close(a);
 }
+
+TEST(test_an_agent_that_serves_is_no_longer_locked_out)
+{
+    struct audit *a = open_audit();
+    const struct audit_entry denied = {
+        .key = key_one, .act = "PULL", .outcome = AUDIT_DENIED, .locked_out = true, .agent = "stock"};
+
+    audit_write(a, 1, &denied);
+    audit_admit_agent(a, "other");
+    assert_non_null(lockouts_get(audit_lockouts(a), 2, 0));
+    audit_admit_agent(a, "stock");
+    assert_null(lockouts_get(audit_lockouts(a), 2, 0));
+    audit_close(a);
+}

@@ -592,3 +592,21 @@ TEST(operators_see_the_parts_as_one_transaction)
     assert_true(deadlock_view_txn(s.k->d, &s.txn[0].id, &view));
     assert_int_equal(view.n_branches, 2);
 }
+
+static void expect_sessions(void *arg, const struct leader_transaction *t)
+{
+    assert_non_null(strstr(t->next, arg));
+}
+
+TEST(test_an_operator_learns_the_database_sessions_of_an_open_transaction)
+{
+    char advice[] = "end the program, or its own database sessions: 3 in bank_";
+    const struct txid id = kit_id(s.k, 3);
+    struct tx_error e;
+
+    pass(LONG_MS);
+    assert_true(leader_show(s.k->d, s.k->now, KIT_WALL + s.k->now, &id, expect_sessions, advice));
+    assert_int_equal(leader_resolve(s.k->d, s.k->now, KIT_WALL + s.k->now, &id, VERDICT_ABORT, NULL, NULL, &e),
+                     TX_ENOTFOUND);
+    assert_non_null(strstr(e.msg, advice));
+}

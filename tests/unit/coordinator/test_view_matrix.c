@@ -123,21 +123,29 @@ static void be_inspected(void)
     report(1, REPORT_PREPARED);
 }
 
-static void ignore_result(void *arg, int rc, enum verdict verdict)
+static void expect_verdict(void *arg, int rc, enum verdict verdict)
 {
-    (void)arg;
-    assert_true(rc == TX_OK && verdict == VERDICT_ABORT);
+    assert_true(rc == TX_OK && verdict == *(enum verdict *)arg);
+}
+
+static enum verdict chosen;
+
+/* Decides as an operator, and finishes the branch in bank_a. */
+static void resolve(enum verdict verdict)
+{
+    const struct txid id = kit_id(k, 1);
+
+    chosen = verdict;
+    assert_int_equal(
+        leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, expect_verdict, &chosen, NULL), TX_OK);
+    kit_turn(k);
+    report(1, verdict == VERDICT_COMMIT ? REPORT_COMMITTED : REPORT_ROLLED_BACK);
 }
 
 static void be_resolved(void)
 {
-    const struct txid id = kit_id(k, 1);
-
     be_undecided();
-    assert_int_equal(
-        leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, VERDICT_ABORT, ignore_result, k, NULL), TX_OK);
-    kit_turn(k);
-    report(1, REPORT_ROLLED_BACK);
+    resolve(VERDICT_ABORT);
 }
 
 static void be_finished(void)
@@ -198,11 +206,7 @@ static const struct condition {
     {"other_kind",
      {.name = "bank_b", .kind = "redis", .up = 1},
      .next = "waits for an agent that can open bank_b"},
-    {"agent_silent",
-     {PG, .up = 1},
-     .silence_ms = 4000,
-     .is_up = true,
-     .next = "agent-b has been silent for 4 s"},
+    {"agent_silent", {PG, .up = 1}, .silence_ms = 4000, .next = "agent-b has been silent for 4 s"},
     {"agent_dead", {PG, .up = 1, .in_doubt = 7}, .silence_ms = 11000, .next = ": start txagentd for it"},
     {"no_agent", {.name = "bank_c", .kind = "postgresql", .up = 1}, .next = "waits for an agent of bank_b to"},
 };
@@ -365,4 +369,62 @@ TEST(test_an_operators_abort_is_stored_as_ever_and_reworded)
     assert_int_equal(suspects_judge(record_of(k)), SUSPICION_NONE);
     assert_string_equal(look().reason, plain);
     assert_string_equal(kit_expect_decided(k, commit(k), VERDICT_ABORT).reason, plain);
+}
+
+static void assert_forget(int rc, const char *text)
+{
+    const struct txid id = kit_id(k, 1);
+    struct tx_error e = {0};
+
+    assert_int_equal(leader_forget(k->d, k->now, KIT_WALL + k->now, &id, expect_verdict, &chosen, &e), rc);
+    assert_non_null(strstr(e.msg, text));
+    kit_turn(k);
+}
+
+static void resolve_without_bank_b(enum verdict verdict)
+{
+    bank_b.up = 0;
+    report(1, REPORT_FOUND);
+    resolve(verdict);
+    pass(500);
+    assert_non_null(strstr(look().next, "not listed, so it waits for the server of bank_b"));
+}
+
+TEST(test_an_operators_commit_stays_until_an_unlisted_branch_is_committed)
+{
+    resolve_without_bank_b(VERDICT_COMMIT);
+    assert_forget(TX_EREFUSED, "txadmin resource remove bank_b");
+    bank_b.up = 1;
+    report(2, REPORT_FOUND);
+    assert_forget(TX_EREFUSED, "its branch in bank_b is still committing");
+    report(2, REPORT_COMMITTED);
+    assert_forget(TX_OK, "");
+}
+
+TEST(test_removing_a_lost_resource_releases_an_operators_commit)
+{
+    static enum verdict none = VERDICT_NONE;
+
+    resolve_without_bank_b(VERDICT_COMMIT);
+    is_silent = true;
+    pass(11000);
+    assert_forget(TX_EREFUSED, "bank_b cannot be asked");
+    assert_int_equal(
+        leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_b", expect_verdict, &none, NULL), TX_OK);
+    kit_turn(k);
+    assert_forget(TX_OK, "");
+}
+
+TEST(test_an_operators_abort_is_not_called_complete_during_an_outage)
+{
+    resolve_without_bank_b(VERDICT_ABORT);
+    assert_null(strstr(look().next, "nothing to repair"));
+    assert_forget(TX_OK, ""); /* a later branch is rolled back without the record, too */
+}
+
+TEST(test_an_unfinished_transaction_is_not_forgotten)
+{
+    be_resolved();
+    pass(500);
+    assert_forget(TX_EREFUSED, "its branch in bank_b is still rolling back");
 }
