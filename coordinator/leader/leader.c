@@ -467,6 +467,8 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
     case RECORD_LOCK:
     case RECORD_BREAK_LOCK:
     case RECORD_JOIN_TERM:
+    case RECORD_CONFIRM_RESTORE:
+    case RECORD_DRAIN:
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:

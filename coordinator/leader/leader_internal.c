@@ -152,7 +152,8 @@ int leader_check_record_version(const struct leader *ld, unsigned version, struc
 {
     if ((version <= RECORD_LOCKS && ledger_uses_locks(ld->ledger)) ||
         (version <= RECORD_POSITIONS && ledger_has_positions(ld->ledger)) ||
-        (version <= RECORD_JOINS && ledger_join_term(ld->ledger) != 0))
+        (version <= RECORD_JOINS && ledger_join_term(ld->ledger) != 0) ||
+        (version <= RECORD_SWITCHES && ledger_has_switches(ld->ledger)))
         return TX_OK; /* the log has such records already, so don't wait for a node that is down */
     for (size_t i = 0; i < ld->n_members; i++) {
         const struct group_member *m = &ld->members[i];

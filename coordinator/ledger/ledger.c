@@ -365,6 +365,15 @@ static int apply_remove_resource(struct ledger *l, const struct record *r)
     return 0;
 }
 
+/* Does nothing if the resource does not exist. */
+static void apply_drain(struct ledger *l, const struct record *r)
+{
+    struct resource_entry *e = ledger_find_resource(l, r->resource.name);
+
+    if (e != NULL)
+        e->is_draining = r->resource.is_draining != 0;
+}
+
 /* If the node is known, replaces its address. Does nothing if the ledger has NODE_LIMIT nodes; the group's
  * size is limited elsewhere. */
 static int apply_add_node(struct ledger *l, const struct record *r)
@@ -476,6 +485,12 @@ static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record
     case RECORD_JOIN_TERM:
         l->join_term++;
         break;
+    case RECORD_CONFIRM_RESTORE:
+        l->is_confirmed = ledger_was_restored(l);
+        break;
+    case RECORD_DRAIN:
+        apply_drain(l, r);
+        break;
     }
     return 0;
 }
@@ -484,7 +499,7 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
 {
     int rc;
 
-    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_JOIN_TERM);
+    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_DRAIN);
     memset(result, 0, sizeof *result);
     l->locks.now_ms = r->at_ms;
     rc = ledger_dispatch(l, index, r, result);

@@ -158,6 +158,10 @@ bool ledger_was_restored(const struct ledger *l);
 /* Returns a number that rises with each restore, and so orders the logs of a group: the last session number
  * that the latest restore skipped. 0: never restored. */
 uint64_t ledger_generation(const struct ledger *l);
+/* Returns whether this ledger was restored, and no operator has said since that the original group is gone. */
+bool ledger_awaits_confirmation(const struct ledger *l);
+/* Returns true if the session is known to have been open at the backup or restore point. */
+bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session);
 /* Returns whether a restore from a backup may have lost decisions of this session. */
 bool ledger_session_lost(const struct ledger *l, uint64_t session);
 
@@ -173,6 +177,11 @@ const struct ledger_resource *ledger_get_resource(const struct ledger *l, const 
 struct ledger_position ledger_get_position(const struct ledger *l, const char *resource);
 /* Returns whether a resource has a position. Then the log and its snapshots have version RECORD_POSITIONS. */
 bool ledger_has_positions(const struct ledger *l);
+/* Returns whether an operator has taken the resource out of service. */
+bool ledger_is_draining(const struct ledger *l, const char *resource);
+/* Returns whether a restore is confirmed or a resource is draining. Then snapshots have version
+ * RECORD_SWITCHES. */
+bool ledger_has_switches(const struct ledger *l);
 /* Counts the leaders that have admitted joins (leader/joins.h). If it is not 0, the log and its snapshots have
  * version RECORD_JOINS. */
 uint64_t ledger_join_term(const struct ledger *l);
@@ -211,7 +220,7 @@ size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
  * databases may be restored too, and older versions can read it. It needs no join term either, because a
  * restore ends all sessions. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
-/* Like ledger_snapshot(), with the positions and the join term. */
+/* Like ledger_snapshot(), with the positions, the join term and the operators' switches. */
 void ledger_snapshot_whole(const struct ledger *l, struct buf *out);
 /* Marks a valid snapshot, in place, as "rewound": the databases were restored to the same moment. A restore
  * from it treats sessions below `next_session` as expired instead of lost. */

@@ -66,11 +66,12 @@ static int complete_decisions(struct ledger *l)
 
 /* Sessions, counters and nodes */
 
-/* Backups never contain positions or a join term, so a ledger that has one is refused. */
+/* Backups never contain positions, a join term or switches, so a ledger that has one is refused. */
 bool ledger_may_begin(const struct ledger *l)
 {
-    return !ledger_has_positions(l) && l->join_term == 0 && l->next_session < RESTORE_LIMIT &&
-           l->keys_version < RESTORE_LIMIT && l->locks.next_token < RESTORE_LIMIT;
+    return !ledger_has_positions(l) && !ledger_has_switches(l) && l->join_term == 0 &&
+           l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
+           l->locks.next_token < RESTORE_LIMIT;
 }
 
 /* Returns the first number to use after a restore. `next` is the next number according to the backup, below
@@ -85,6 +86,16 @@ static uint64_t first_after_restore(uint64_t next, uint64_t at_ms)
 
     assert(after_gap > next);
     return at_ms < RESTORE_LIMIT >> RESTORE_PER_MS_BITS && by_time > after_gap ? by_time : after_gap;
+}
+
+/* Derives the time of the restore from its first session number. That fails, and returns false, if only the gap
+ * has counted. */
+bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session)
+{
+    const struct session *s = ledger_session(l, session);
+
+    return s != NULL && s->state == SESSION_EXPIRED &&
+           s->ended_ms << RESTORE_PER_MS_BITS == ledger_generation(l) + 1;
 }
 
 static bool has_staged(const struct session_entry *s)

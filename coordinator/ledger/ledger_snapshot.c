@@ -33,6 +33,9 @@ enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
 enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 /* Version 9 is another frame around any of these: magic number, version, the join term, and the snapshot. */
 enum { LEDGER_SNAPSHOT_JOINS = 9 };
+/* So is version 10: magic number, version, the snapshot, whether each resource is draining, and whether a
+ * restore is confirmed. */
+enum { LEDGER_SNAPSHOT_SWITCHES = 10 };
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in
  * front. Claims are grouped by lock, owners first, and keep their order. */
@@ -258,8 +261,12 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
 
 void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
 {
-    bool has_positions = ledger_has_positions(l);
+    bool has_positions = ledger_has_positions(l), has_switches = ledger_has_switches(l);
 
+    if (has_switches) {
+        buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
+        buf_put_u32(out, LEDGER_SNAPSHOT_SWITCHES);
+    }
     if (l->join_term != 0) {
         buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
         buf_put_u32(out, LEDGER_SNAPSHOT_JOINS);
@@ -274,6 +281,11 @@ void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
         buf_put_str(out, r->position);
         buf_put_str(out, r->problem);
     }
+    if (!has_switches)
+        return;
+    for (const struct resource_entry *r = l->resources; r != NULL; r = r->hh.next)
+        buf_put_u8(out, r->is_draining);
+    buf_put_u8(out, l->is_confirmed);
 }
 
 /* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
@@ -506,6 +518,14 @@ static int get_positions(struct ledger *l, struct cur *c)
     return ledger_has_positions(l) ? 0 : TX_ECORRUPT;
 }
 
+static int get_switches(struct ledger *l, struct cur *c)
+{
+    for (struct resource_entry *r = l->resources; r != NULL; r = r->hh.next)
+        r->is_draining = get_flag(c);
+    l->is_confirmed = get_flag(c);
+    return ledger_has_switches(l) && (!l->is_confirmed || ledger_was_restored(l)) ? 0 : TX_ECORRUPT;
+}
+
 /* Skips the head of a frame of this version. Returns false if there is none. */
 static bool get_frame(struct cur *c, uint32_t wanted)
 {
@@ -518,7 +538,7 @@ static bool get_frame(struct cur *c, uint32_t wanted)
     return true;
 }
 
-static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool has_positions)
+static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool has_positions, bool has_switches)
 {
     int rc;
 
@@ -542,6 +562,8 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool ha
         rc = get_locks(&l->locks, c);
     if (rc == 0 && has_positions)
         rc = get_positions(l, c);
+    if (rc == 0 && has_switches)
+        rc = get_switches(l, c);
     return rc == 0 && (!cur_done(c) || !is_collected(l)) ? TX_ECORRUPT : rc;
 }
 
@@ -558,7 +580,7 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
-            (unsigned)version, LEDGER_SNAPSHOT_JOINS);
+            (unsigned)version, LEDGER_SNAPSHOT_SWITCHES);
     if (group != l->group)
         return err_set(e, TX_ECORRUPT, "snapshot of the ledger of another group (%016llx, not %016llx)",
                        (unsigned long long)group, (unsigned long long)l->group);
@@ -573,10 +595,11 @@ int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_err
     struct cur c;
     uint32_t version = 0;
     uint64_t join_term = 0;
-    bool has_positions;
+    bool has_positions, has_switches;
     int rc;
 
     cur_init(&c, data, len);
+    has_switches = get_frame(&c, LEDGER_SNAPSHOT_SWITCHES);
     if (get_frame(&c, LEDGER_SNAPSHOT_JOINS)) {
         join_term = cur_u64(&c);
         c.bad = c.bad || join_term == 0 || join_term >= LEDGER_NUMBER_LIMIT;
@@ -586,7 +609,7 @@ int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_err
     if (rc != 0)
         return rc;
     fresh = ledger_new(l->group);
-    rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version, has_positions);
+    rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version, has_positions, has_switches);
     if (rc != 0) {
         err_set(e, rc, "snapshot of the ledger: %s", tx_strerror(rc));
         goto out;

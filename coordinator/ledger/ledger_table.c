@@ -495,6 +495,11 @@ bool ledger_was_restored(const struct ledger *l)
     return l->lost.n > 0;
 }
 
+bool ledger_awaits_confirmation(const struct ledger *l)
+{
+    return ledger_was_restored(l) && !l->is_confirmed;
+}
+
 uint64_t ledger_generation(const struct ledger *l)
 {
     return l->lost.n > 0 ? l->lost.items[l->lost.n - 1].to : 0;
@@ -547,6 +552,22 @@ struct ledger_position ledger_get_position(const struct ledger *l, const char *r
     const struct resource_entry *r = ledger_find_resource(l, resource);
 
     return r == NULL ? (struct ledger_position){"", ""} : (struct ledger_position){r->position, r->problem};
+}
+
+bool ledger_is_draining(const struct ledger *l, const char *resource)
+{
+    const struct resource_entry *r = ledger_find_resource(l, resource);
+
+    return r != NULL && r->is_draining;
+}
+
+bool ledger_has_switches(const struct ledger *l)
+{
+    const struct resource_entry *r = l->resources;
+
+    while (r != NULL && !r->is_draining)
+        r = r->hh.next;
+    return l->is_confirmed || r != NULL;
 }
 
 bool ledger_has_positions(const struct ledger *l)

@@ -44,6 +44,7 @@ struct resource_entry {
     struct ledger_resource r;
     char name[NAME_LIMIT + 1], kind[NAME_LIMIT + 1], settings[SETTINGS_LIMIT + 1];
     char position[TEXT_LIMIT + 1], problem[TEXT_LIMIT + 1]; /* see struct ledger_position */
+    bool is_draining;
     size_t n_heuristic; /* branches in this resource with a heuristic outcome */
     UT_hash_handle hh;
 };
@@ -75,6 +76,7 @@ struct ledger {
     /* Sessions that may have continued after the restored backup was made, so some of their decisions may be
      * missing. */
     struct ranges lost;
+    bool is_confirmed;   /* see ledger_awaits_confirmation() */
     struct buf incoming; /* the pieces of a backup that RECORD_RESTORE has delivered so far */
 };
 

@@ -107,6 +107,7 @@ static bool valid(const struct record *r)
     case RECORD_END:
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
+    case RECORD_CONFIRM_RESTORE:
         return true;
     case RECORD_DECIDE:
         return decide_valid(r);
@@ -123,6 +124,8 @@ static bool valid(const struct record *r)
         return name_valid(r->resource.name) && settings_valid(r->resource.settings);
     case RECORD_REMOVE_RESOURCE:
         return name_valid(r->resource.name);
+    case RECORD_DRAIN:
+        return name_valid(r->resource.name) && r->resource.is_draining <= 1;
     case RECORD_ADD_NODE:
         return r->node.id != 0 && address_valid(r->node.address);
     case RECORD_REMOVE_NODE:
@@ -203,6 +206,8 @@ static void record_put_resource(struct buf *b, const struct record *r)
         buf_put_str(b, r->resource.kind);
     if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
         buf_put_str(b, r->resource.settings);
+    if (r->type == RECORD_DRAIN)
+        buf_put_u8(b, r->resource.is_draining);
 }
 
 static void record_put_node(struct buf *b, const struct record *r)
@@ -232,6 +237,7 @@ static void record_put_body(struct buf *b, const struct record *r)
     case RECORD_END:
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
+    case RECORD_CONFIRM_RESTORE:
         break;
     case RECORD_DECIDE:
         put_decide(b, r);
@@ -246,6 +252,7 @@ static void record_put_body(struct buf *b, const struct record *r)
     case RECORD_DECLARE_RESOURCE:
     case RECORD_ALTER_RESOURCE:
     case RECORD_REMOVE_RESOURCE:
+    case RECORD_DRAIN:
         record_put_resource(b, r);
         break;
     case RECORD_ADD_NODE:
@@ -298,6 +305,8 @@ unsigned record_version(const struct record *r)
         return RECORD_POSITIONS;
     if (r->type == RECORD_JOIN_TERM)
         return RECORD_JOINS;
+    if (r->type == RECORD_CONFIRM_RESTORE || r->type == RECORD_DRAIN)
+        return RECORD_SWITCHES;
     return r->type == RECORD_GRANT_KEY ? RECORD_GRANTS : RECORD_COMMON;
 }
 
@@ -408,6 +417,8 @@ static void record_get_resource(struct cur *c, struct record *r)
         r->resource.kind = cur_str_required(c, NAME_LIMIT);
     if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
         r->resource.settings = cur_str_required(c, SETTINGS_LIMIT);
+    if (r->type == RECORD_DRAIN)
+        r->resource.is_draining = cur_u8(c);
 }
 
 static void record_get_node(struct cur *c, struct record *r)
@@ -439,6 +450,7 @@ static void record_get_body(struct record_reader *reader, struct record *r)
     case RECORD_END:
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
+    case RECORD_CONFIRM_RESTORE:
         break;
     case RECORD_DECIDE:
         get_decide(reader, r);
@@ -453,6 +465,7 @@ static void record_get_body(struct record_reader *reader, struct record *r)
     case RECORD_DECLARE_RESOURCE:
     case RECORD_ALTER_RESOURCE:
     case RECORD_REMOVE_RESOURCE:
+    case RECORD_DRAIN:
         record_get_resource(c, r);
         break;
     case RECORD_ADD_NODE:
@@ -530,6 +543,8 @@ const char *record_type_name(enum record_type t)
         [RECORD_BREAK_LOCK] = "break lock",
         [RECORD_POSITION] = "position",
         [RECORD_JOIN_TERM] = "join term",
+        [RECORD_CONFIRM_RESTORE] = "confirm restore",
+        [RECORD_DRAIN] = "drain",
     };
 
     if ((size_t)t >= sizeof names / sizeof names[0] || names[t] == NULL)

@@ -17,6 +17,7 @@
 
 /* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE to a restore
  * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION. Version 9 added JOIN_TERM.
+ * Version 10 added CONFIRM_RESTORE and DRAIN.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after
@@ -30,7 +31,8 @@ enum {
     RECORD_LOCKS = 7,
     RECORD_POSITIONS = 8,
     RECORD_JOINS = 9,
-    RECORD_VERSION = 9,
+    RECORD_SWITCHES = 10,
+    RECORD_VERSION = 10,
 };
 
 enum record_type {
@@ -55,17 +57,20 @@ enum record_type {
      * then on. */
     RECORD_ALTER_RESOURCE,
     RECORD_ADD_KEY,
-    RECORD_REVOKE_KEY, /* revokes a key for good, and expires the sessions opened with it */
-    RECORD_GRANT_KEY,  /* adds resources to all agent keys with the same name */
-    RECORD_LOCK,       /* a client's request for a named lock */
-    RECORD_BREAK_LOCK, /* an operator takes a lock from its owners */
-    RECORD_POSITION,   /* replaces the position of a resource's server; see struct ledger_position */
-    RECORD_JOIN_TERM,  /* a leader takes the next join term; see ledger_join_term() */
+    RECORD_REVOKE_KEY,      /* revokes a key for good, and expires the sessions opened with it */
+    RECORD_GRANT_KEY,       /* adds resources to all agent keys with the same name */
+    RECORD_LOCK,            /* a client's request for a named lock */
+    RECORD_BREAK_LOCK,      /* an operator takes a lock from its owners */
+    RECORD_POSITION,        /* replaces the position of a resource's server; see struct ledger_position */
+    RECORD_JOIN_TERM,       /* a leader takes the next join term; see ledger_join_term() */
+    RECORD_CONFIRM_RESTORE, /* an operator says that the group from before the restore is gone */
+    RECORD_DRAIN,           /* an operator takes a resource out of service, or back into it */
 };
 
 struct record {
     enum record_type type;
-    /* Unused in OPEN_SESSION, RESTORE, BREAK_LOCK, JOIN_TERM, and the records about resources, nodes and keys.
+    /* Unused in OPEN_SESSION, RESTORE, CONFIRM_RESTORE, BREAK_LOCK, JOIN_TERM, and the records about resources,
+     * nodes and keys.
      */
     uint64_t session, sequence;
     uint64_t at_ms;
@@ -101,6 +106,7 @@ struct record {
             const char *name, *kind;
             /* For DECLARE_RESOURCE and ALTER_RESOURCE; has no secrets, and may be empty. */
             const char *settings;
+            uint8_t is_draining; /* for DRAIN: 0 or 1 */
         } resource;
         struct {
             uint64_t id;

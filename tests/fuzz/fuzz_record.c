@@ -312,6 +312,8 @@ void fuzz_record_seed(struct fuzz_sink *to)
     ledger_free(l);
     record_begin(&entry);
     record_append(&entry, &(struct record){.type = RECORD_JOIN_TERM});
+    record_append(&entry, &(struct record){.type = RECORD_CONFIRM_RESTORE});
+    record_append(&entry, &(struct record){.type = RECORD_DRAIN, .resource = {.name = "a", .is_draining = 1}});
     fuzz_put_buf(to, &entry);
     seed_late(to);
     seed_staged(to);

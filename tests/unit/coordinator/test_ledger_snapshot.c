@@ -218,6 +218,53 @@ TEST(test_join_term)
     kit_release(&other);
 }
 
+/* Checks that a node gets the switches with a snapshot, and that a backup lacks them. */
+static void assert_switches(const struct ledger *l, bool is_draining, bool awaits_confirmation)
+{
+    struct buf whole, backup;
+    struct kit other;
+
+    buf_init(&whole);
+    ledger_snapshot_whole(l, &whole);
+    assert_int_equal(whole.data[4] == RECORD_SWITCHES, is_draining || !awaits_confirmation);
+    kit_init(&other);
+    assert_int_equal(ledger_restore(other.l, whole.data, whole.len, NULL), 0);
+    assert_int_equal(ledger_is_draining(other.l, "drained"), is_draining);
+    assert_int_equal(ledger_awaits_confirmation(other.l), awaits_confirmation);
+    take(l, &backup);
+    assert_int_equal(ledger_restore(other.l, backup.data, backup.len, NULL), 0);
+    assert_false(ledger_has_switches(other.l));
+    buf_release(&backup);
+    buf_release(&whole);
+    kit_release(&other);
+}
+
+TEST(test_switches)
+{
+    struct record drain = {.type = RECORD_DRAIN, .resource = {.name = "drained", .is_draining = 1}};
+    struct buf backup;
+    struct kit k;
+
+    fill(&k);
+    kit_apply(&k, drain);
+    kit_apply(&k, (struct record){.type = RECORD_CONFIRM_RESTORE});
+    assert_false(ledger_has_switches(k.l));
+    kit_apply(&k, (struct record){.type = RECORD_ADD_RESOURCE, .resource = {"drained", "postgresql"}});
+    take(k.l, &backup);
+    kit_apply(&k, (struct record){.type = RECORD_RESTORE,
+                                  .restore = {0, backup.len, (uint32_t)backup.len, backup.data}});
+    assert_switches(k.l, false, true);
+    kit_apply(&k, drain);
+    assert_switches(k.l, true, true);
+    kit_apply(&k, (struct record){.type = RECORD_CONFIRM_RESTORE});
+    assert_switches(k.l, true, false);
+    drain.resource.is_draining = 0;
+    kit_apply(&k, drain);
+    assert_switches(k.l, false, false);
+    buf_release(&backup);
+    kit_release(&k);
+}
+
 /* Nodes */
 
 /* Returns the offset of the first node. Its id and the length of its address take the 12 bytes before the

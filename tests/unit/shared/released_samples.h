@@ -195,6 +195,7 @@ static inline bool record_sample(enum record_type type, struct record *r)
     case RECORD_END:
     case RECORD_FORGET:
     case RECORD_JOIN_TERM:
+    case RECORD_CONFIRM_RESTORE:
         *r = (struct record){0};
         return true;
     case RECORD_DECIDE:
@@ -207,6 +208,9 @@ static inline bool record_sample(enum record_type type, struct record *r)
     case RECORD_HEURISTIC:
         *r = (struct record){.heuristic = {.branch = 21, .kind = HEURISTIC_HAZARD, .resource = "bank_a",
             .text = "why"}};
+        return true;
+    case RECORD_DRAIN:
+        *r = (struct record){.resource = {.name = "bank_a", .is_draining = 1}};
         return true;
     case RECORD_ADD_RESOURCE:
     case RECORD_REMOVE_RESOURCE:
