@@ -36,6 +36,7 @@ const struct admin_command admin_commands[] = {
     {"doctor_page", admin_doctor_page, true, READING, "run doctor", NULL, WAIT_AGENTS},
     {"backup", admin_backup, true, ACTING, "make a backup", NULL, 0},
     {"salvage", admin_salvage, false, ACTING, "salvage a node's log", NULL, 0},
+    {"confirm_restore", admin_confirm_restore, true, ACTING, "confirm a restore", NULL, WAIT_LOG | WAIT_NODES},
     {"point_create", admin_point_create, true, ACTING, "create a restore point", "name", WAIT_LOG},
     {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL, 0},
     {"snapshot_open", admin_snapshot_open, true, ACTING, "take a snapshot", NULL, WAIT_LOG},

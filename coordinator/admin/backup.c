@@ -278,3 +278,10 @@ int admin_snapshot_close(struct admin_request *rq, struct tx_error *e)
 {
     return run_point(rq, POINT_CLOSE, e);
 }
+
+/* confirm_restore: {} -> {} */
+int admin_confirm_restore(struct admin_request *rq, struct tx_error *e)
+{
+    return admin_act_begin(rq,
+                           leader_confirm_restore(rq->with->leader, rq->now, rq->wall, admin_act_done, rq, e));
+}

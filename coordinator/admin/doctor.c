@@ -155,8 +155,9 @@ struct stale_count {
 
 struct stale {
     struct stale_count decided, in_doubt;
-    uint64_t left;       /* transactions that only an operator can decide, of any age */
-    uint64_t n_in_doubt; /* transactions with a branch in doubt, of any age */
+    uint64_t left;          /* transactions that only an operator can decide, of any age */
+    uint64_t n_unconfirmed; /* transactions that wait for confirm-restore */
+    uint64_t n_in_doubt;    /* transactions with a branch in doubt, of any age */
 };
 
 static bool count_stale(void *arg, const struct leader_transaction *t)
@@ -171,6 +172,7 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
         age_ms = MAX(age_ms, t->branches[i].in_doubt_ms);
     }
     s->n_in_doubt += is_in_doubt;
+    s->n_unconfirmed += t->awaits_confirmation;
     if (t->left_to_operator && t->lacking_resource == NULL) {
         s->left++;
         return true;
@@ -183,6 +185,22 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     return true;
 }
 
+static void check_restore(struct admin_request *rq, uint64_t n_waiting, cJSON *findings)
+{
+    const char *remedy = "if the original group is gone for good, run txadmin confirm-restore. In a rehearsal, "
+                         "first make sure that no agent reaches a database of the original";
+
+    if (n_waiting > 0)
+        add_finding(findings, "error", "restore", remedy,
+                    "the group from before the restore may still be at work, so these transactions are not "
+                    "rolled back: %" PRIu64,
+                    n_waiting);
+    else if (ledger_awaits_confirmation(leader_ledger(rq->with->leader)))
+        add_finding(
+            findings, "warning", "restore", remedy,
+            "this group was restored from a backup, and nobody has confirmed that the original is gone");
+}
+
 static void check_transactions(struct admin_request *rq, cJSON *findings)
 {
     const char *remedy = "see txadmin transactions --older 1min, and txadmin show ID for what each "
@@ -190,6 +208,7 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
     struct stale s = {0};
 
     leader_each_transaction(rq->with->leader, rq->now, rq->wall, NULL, count_stale, &s);
+    check_restore(rq, s.n_unconfirmed, findings);
     if (s.left > 0)
         add_finding(
             findings, "error", "left by a restore",

@@ -20,6 +20,7 @@
 #include "coordinator/leader/name_clash.h"
 #include "coordinator/leader/nodes.h"
 #include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/original.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/primary.h"
 #include "coordinator/leader/quota.h"
@@ -321,6 +322,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     transactions_tick(ld);
     joins_tick(ld);
     recovery_tick(ld);
+    original_tick(ld);
     restore_xid_tick(ld);
     primary_tick(ld);
     lineage_tick(ld);

@@ -9,7 +9,7 @@
  *                    decision_facts.c txn_events.c
  *   agents           agents.c name_clash.c denials.c resources.c reports.c open_branches.c
  *                    tasks.c task_lists.c routes.c balance.c rendezvous.c
- *   after a failure  recovery.c restore_xid.c lineage.c position.c primary.c
+ *   after a failure  recovery.c original.c restore_xid.c lineage.c position.c primary.c
  *   deadlocks        deadlock.c wait_graph.c named_waits.c cycles.c
  *   commit pauses    commit_pause.c client_pause.c backlog.c
  *   operators        operator.c operator_keys.c transient.c suspects.c
@@ -190,6 +190,7 @@ struct leader_transaction {
     /* Or else it is left to an operator because its record is dropped, and this resource's server lacks
      * commits. Otherwise NULL. */
     const char *lacking_resource;
+    bool awaits_confirmation; /* it is rolled back only after leader_confirm_restore() */
 };
 
 /* Calls f for each transaction, ordered by session and sequence number, starting past `after` (NULL: from the
@@ -325,6 +326,11 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
  * serves it by its own configuration, or it has unfinished branches. TX_ENOTFOUND. */
 int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
                            leader_done_cb done, void *arg, struct tx_error *e);
+
+/* Records that the group from before the restore is gone (original.h). TX_EREFUSED: this group was never
+ * restored, or a node is too old. */
+int leader_confirm_restore(struct leader *ld, uint64_t now, uint64_t wall, leader_done_cb done, void *arg,
+                           struct tx_error *e);
 
 /* Accepts the resource's server, although it lacks commits. TX_EREFUSED: it lacks none, no agent reaches it, or
  * a branch in it waits for an operator. TX_ENOTFOUND. */

@@ -229,13 +229,14 @@ struct served_resource {
     struct {
         unsigned changes;
         bool is_new_leader;
-    } routed;          /* as routes_refresh() last saw them */
-    size_t unfinished; /* unfinished branches; recounted whenever resources are listed */
+    } routed;                    /* as routes_refresh() last saw them */
+    size_t unfinished;           /* unfinished branches; recounted whenever resources are listed */
     struct leader_doubts doubts; /* see leader_count_doubts() */
-    unsigned changes;  /* grows when the resource's agents change; invalidates what is known of its server */
+    unsigned changes; /* grows when the resource's agents change; invalidates what is known of its server */
     /* Each of these structs is private to one .c file, and NULL until needed. resources_clear() frees them. */
     struct served_identity *identity;
     struct restore_xid *restore_xid;
+    struct original_watch *original;
     struct primary *primary;
     struct lineage *lineage;
     struct resource_quota *quota;

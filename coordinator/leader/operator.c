@@ -505,6 +505,21 @@ int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const
     return rc;
 }
 
+int leader_confirm_restore(struct leader *ld, uint64_t now, uint64_t wall, leader_done_cb done, void *arg,
+                           struct tx_error *e)
+{
+    struct record r = {.type = RECORD_CONFIRM_RESTORE};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc == 0 && !ledger_was_restored(ld->ledger))
+        rc = err_set(e, TX_EREFUSED, "this group was not restored from a backup; check --coordinators");
+    if (rc == 0)
+        rc = leader_check_record_version(ld, RECORD_SWITCHES, e);
+    if (rc == 0)
+        pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    return rc;
+}
+
 const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource)
 {
     const struct agent_resource *ar;

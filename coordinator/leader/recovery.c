@@ -7,6 +7,7 @@
 
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/lineage.h"
+#include "coordinator/leader/original.h"
 #include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/resources.h"
@@ -36,8 +37,9 @@ struct discovered_branch {
     uint64_t age_ms, heard_ms;     /* the branch's age at its latest report, and the time of that report */
     char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
     char *problem;
-    uint8_t began; /* enum began; only for a session from before a restore */
-    uint8_t kind;  /* enum task_kind */
+    uint8_t began;    /* enum began; only for a session from before a restore */
+    uint8_t kind;     /* enum task_kind */
+    uint8_t original; /* enum original_verdict, at its latest report */
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
     uint64_t check;      /* the check of its server that it waits for; 0: none */
     bool is_doubted;     /* its server was found to lack commits while it waited */
@@ -162,11 +164,14 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
         discovered->key = key_of(&r->id, r->branch, r->resource);
         HASH_ADD(hh, ld->recovery->branches, key, sizeof discovered->key, discovered);
         discovered_txn_join(ld, discovered);
+        original_note_branch(original_get_watch(ld, r->resource), ld->ledger, &r->id);
     } else {
         DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     }
     DL_APPEND2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     txn_name_keep(ld, &r->id, &discovered->parent->label);
+    discovered->original = (uint8_t)original_judge(original_get_watch(ld, r->resource), ld->ledger, r, ld->now,
+                                                   ld->options.agent_timeout_ms);
     discovered->age_ms = r->age_ms;
     discovered->heard_ms = ld->now;
     return discovered;
@@ -263,7 +268,8 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id,
                                                   (uint16_t)discovered->key.branch, discovered->key.resource);
 
-    if (!tasks_due(ld, &discovered->task))
+    if ((discovered->original != ORIGINAL_ABSENT && discovered->choice == VERDICT_NONE) ||
+        !tasks_due(ld, &discovered->task))
         return;
     discovered->kind = (uint8_t)kind;
     snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence != NULL ? evidence : "");
@@ -519,6 +525,9 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
                                     .heard_ms = b->heard_ms,
                                     .awaits_check = b->check != 0,
                                     .needs_choice = recovery_needs_choice(ld, b),
+                                    .is_watched = b->original == ORIGINAL_WATCHING,
+                                    .awaits_confirmation = b->original == ORIGINAL_PRESENT &&
+                                                           ledger_awaits_confirmation(ld->ledger),
                                     .choice = b->choice};
 }
 

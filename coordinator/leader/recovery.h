@@ -16,7 +16,8 @@ struct discovered_view {
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
     bool awaits_check;         /* it is rolled back only after a check of its server (lineage.h) */
     bool needs_choice;         /* it waits for an operator, because its server lacks commits */
-    enum verdict choice;       /* what the operator has chosen; VERDICT_NONE: nothing */
+    bool is_watched, awaits_confirmation; /* see enum original_verdict */
+    enum verdict choice;                  /* what the operator has chosen; VERDICT_NONE: nothing */
 };
 
 struct recovery *recovery_new(void);

@@ -383,6 +383,7 @@ void resources_clear(struct leader *ld)
         HASH_DEL(ld->served, s);
         free(s->identity);
         free(s->restore_xid);
+        free(s->original);
         free(s->primary);
         free(s->lineage);
         free(s->quota);

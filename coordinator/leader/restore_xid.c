@@ -65,7 +65,8 @@ void restore_xid_tick(struct leader *ld)
 {
     struct served_resource *s, *next;
 
-    if (!ledger_was_restored(ld->ledger))
+    /* ◆ Wait for the confirmation, because until then the original group may still decide. */
+    if (!ledger_was_restored(ld->ledger) || ledger_awaits_confirmation(ld->ledger))
         return;
     HASH_ITER(hh, ld->served, s, next)
     {

@@ -121,16 +121,17 @@ static const struct agent_resource *agent_of(const struct view *v, const struct 
     return ar != NULL && balance_is_responsive(v->ld, ar) ? ar : view_shown_agent(v->ld, s);
 }
 
-static bool awaits_check(const struct view *v, const struct leader_branch *b)
+/* Returns what scans have seen of the branch; all zeros if nothing. */
+static struct discovered_view find_discovered(const struct view *v, const struct leader_branch *b)
 {
     for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
          d = recovery_next_branch(d)) {
         const struct discovered_view f = recovery_view_branch(v->ld, d);
 
-        if (f.awaits_check && f.number == b->number)
-            return true;
+        if (f.number == b->number && strcmp(f.resource, b->resource) == 0)
+            return f;
     }
-    return false;
+    return (struct discovered_view){0};
 }
 
 /* Sentences */
@@ -172,7 +173,12 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
     if (say_obstacle(v, "", b->resource, commit ? "commit its branch" : "roll back its branch"))
         return;
     agent = agent_of(v, b)->agent->name;
-    if (awaits_check(v, b))
+    if (find_discovered(v, b).is_watched)
+        say(v,
+            "%s rolls back %s's branch in some seconds, unless the group from before the restore shows up "
+            "there",
+            agent, b->resource);
+    else if (find_discovered(v, b).awaits_check)
         say(v, "%s checks that the server of %s has all commits, and then rolls back its branch", agent,
             b->resource);
     else if (b->problem != NULL)
@@ -342,6 +348,10 @@ void view_next(struct view *v)
         next_open(v);
     else if (v->t.lacking_resource != NULL)
         next_forgotten(v);
+    else if (v->t.awaits_confirmation)
+        say(v,
+            "waits for an operator: the group from before the restore may still be at work in its database. If "
+            "that group is gone, run txadmin confirm-restore; then it is rolled back");
     else if (state == COMMIT_PREPARING)
         next_vote(v);
     else if (v->txn != NULL && v->txn->delayed != NULL)

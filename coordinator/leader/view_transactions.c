@@ -322,6 +322,13 @@ static void set_forgotten(struct view *v)
             v->t.reason = NULL;
             v->t.left_to_operator = v->t.is_incomplete = true;
             v->t.lacking_resource = f.resource;
+        } else if (b != NULL && f.awaits_confirmation && v->status == STATUS_ABORT &&
+                   f.choice == VERDICT_NONE) {
+            b->state = VIEW_BRANCH_PREPARED;
+            v->t.state = VIEW_TXN_IN_DOUBT;
+            v->t.verdict = VERDICT_NONE;
+            v->t.reason = NULL;
+            v->t.awaits_confirmation = true;
         } else if (b != NULL && f.choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
             b->state = f.choice == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
             v->t.state = f.choice == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;

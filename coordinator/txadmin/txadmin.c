@@ -109,6 +109,10 @@ static const struct command commands[] = {
      "the backup are missing then, so read the manual's operations/backup.md before you restore.\n"
      "It needs a leader, and refuses to replace a newer backup or one of another group.\n"
      "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
+    {"confirm-restore", "", 0, 0, "yes ", "say that the group from before a restore is gone",
+     cmd_confirm_restore,
+     "Until then a restored group rolls back no branch that the original group may have committed.\n"
+     "In a rehearsal, run it only if no agent reaches a database of the original. It asks before it acts."},
     {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
      "mark a moment to which all databases can be restored", cmd_restore_point,
      "restore-point NAME        pause commits briefly, mark every database's log, and save the ledger\n"

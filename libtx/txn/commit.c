@@ -439,7 +439,9 @@ void commit_release(struct commit *c)
         commit_asked(c, TX_ETIMEOUT);
     if (c->report_at_once && prepared && open == 0)
         commit_report_resolved(c);
-    c->txn->unlogged = !c->asked && c->code != TX_EROLLBACK && c->txn->join == NULL;
+    /* Keep the id if a branch may have been prepared, because a restored group leaves that to an operator. */
+    c->txn->unlogged = !c->asked && c->code != TX_EROLLBACK && c->txn->join == NULL && c->n_prepared == 0 &&
+                       commit_pending_rollbacks(c) == 0;
     if (c->code == TX_EINDOUBT && c->asked) {
         session_doubt(&c->txn->client->session, c->txn->id.session);
         return;

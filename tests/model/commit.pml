@@ -915,15 +915,22 @@ end:
 #define IS_NEW(i) (db[i] == PREPARING || db[i] == ACTIVE)
 
 /*
- * The group is restored. Agents keep their orders, and requests that were sent to the lost group are refused.
+ * The group is restored, and an operator confirms that the original is gone. Agents keep their orders, and
+ * requests that were sent to the lost group are refused.
  */
 active proctype Restore()
 {
+#ifdef BREAK_UNCONFIRMED_ABORTS
+    /* restore_xid_tick(): the new group notes the xids while the original still runs. */
+    began_later = client == VOTING && log_record == NONE && ALL(IS_NEW);
+#endif
 end:
     d_step {
         !calm ->
         restored = true;
+#ifndef BREAK_UNCONFIRMED_ABORTS
         began_later = client == VOTING && log_record == NONE && ALL(IS_NEW);
+#endif
         asked_lost = ask_commit || ask_abort || log_record != NONE;
         ask_commit = false; ask_abort = false;
         propose_commit = false; propose_abort = false; propose_end = false;

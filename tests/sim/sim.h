@@ -75,6 +75,7 @@ enum {
     X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                              \
     X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 500)                    \
     X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                             \
+    X(REHEARSAL_ABORTS, "a restored group presumes aborts while the original runs", 200)                 \
     X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)                          \
     X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                              \
     X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                                \

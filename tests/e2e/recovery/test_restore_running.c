@@ -81,6 +81,7 @@ static int commit(struct app *a, struct tx_error *e)
 {
     int rc = txn_commit(a->t, a->when, e);
 
+    assert_string_equal(txn_id(a->t), a->id);
     txn_free(a->t);
     return rc;
 }
@@ -124,6 +125,12 @@ static void restore(void)
     world_process_kill(kit.node[1]);
     world_node_restore(kit.world, kit.node[1], 1, backup);
     kit_await_agents(&kit);
+}
+
+static void confirm_restore(void)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "txadmin confirm-restore");
+    kit_assert_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), 0, "the original group is gone");
 }
 
 static void make_backup(void)
@@ -196,6 +203,8 @@ TEST(test_what_nobody_asks_for)
     open_app(&apps[0]);
     leave_prepared(&apps[0], before);
     restore();
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, before);
+    confirm_restore();
     world_sleep_ms(MOMENT_MS);
     leave_prepared(&apps[0], after);
     assert_false(one_is_left(NULL));

@@ -74,7 +74,7 @@ static const struct {
     {"key_add", true},        {"key_revoke", true},     {"doctor_page", false},    {"deadlocks", false},
     {"look", false},          {"locks", false},         {"key_untold", false},     {"unlock", true},
     {"point_create", true},   {"point_ledger", true},   {"snapshot_open", true},   {"snapshot_keep", true},
-    {"snapshot_close", true}, {"salvage", true},
+    {"snapshot_close", true}, {"salvage", true},        {"confirm_restore", true},
 };
 
 enum { VERBS = sizeof commands / sizeof *commands };

@@ -44,12 +44,21 @@ static void answer_moment(struct kit *k, uint32_t pull, const char *bank, const 
     fail_msg("nobody has asked the agent of %s", bank);
 }
 
+static void on_confirmed(void *arg, int rc, enum verdict verdict)
+{
+    (void)arg;
+    (void)verdict;
+    assert_int_equal(rc, TX_OK);
+}
+
 static struct kit *restored_with(const struct leader_options *options, const char *json)
 {
     struct kit *k = kit_new(options);
     uint32_t pull;
 
     kit_begin_anew(k);
+    assert_int_equal(leader_confirm_restore(k->d, k->now, KIT_WALL + k->now, on_confirmed, NULL, NULL), 0);
+    kit_turn(k);
     kit_agent(k);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 100);
@@ -154,6 +163,22 @@ TEST(test_abort_is_sent_after_it_is_logged)
     kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
     kit_turn(k);
     kit_expect_outcome(k, 1, TX_OUTCOME_ABORTED);
+    kit_free(k);
+}
+
+TEST(test_no_moment_is_taken_before_the_confirmation)
+{
+    struct kit *k = kit_new(NULL);
+    struct wire_message m;
+    uint32_t pull;
+
+    kit_begin_anew(k);
+    kit_agent(k);
+    pull = kit_pull(k, NULL, 0);
+    kit_pass(k, 1000);
+    assert_true(kit_answer(k, pull, &m));
+    for (size_t i = 0; i < m.work.n_items; i++)
+        assert_true(m.work.items[i].kind != TASK_INSPECT || strstr(m.work.items[i].text, "\"moment\"") == NULL);
     kit_free(k);
 }
 

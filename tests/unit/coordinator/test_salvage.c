@@ -88,6 +88,14 @@ TEST(an_end_confirms_the_log_up_to_its_commit)
     }
 }
 
+/* A leader may propose the end of an abort before the abort is committed. */
+TEST(the_end_of_an_abort_confirms_nothing)
+{
+    salvage_and_restore(LOG(DECIDE(1, VERDICT_COMMIT), DECIDE(2, VERDICT_ABORT), END(2)));
+    assert_int_equal(salvaged.confirmed_index, applied.index);
+    assert_int_equal(status_of(1), STATUS_LOST);
+}
+
 TEST(an_unconfirmed_expiry_aborts_nothing)
 {
     salvage_and_restore(LOG({.type = RECORD_EXPIRE_SESSION, .session = 1}));
