@@ -94,6 +94,14 @@ SELECT format('GRANT %I TO %I%s', r, :'agent',
 FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS r
 WHERE NOT pg_has_role(:'agent', r, CASE WHEN :'membership_options'::boolean THEN 'USAGE' ELSE 'MEMBER' END)
 \gexec
+
+-- Sessions that wait for a prepared branch can fill the server. Since PostgreSQL 16 the agent still gets in, if you set
+-- reserved_connections.
+SELECT format('GRANT %I TO %I WITH INHERIT TRUE', rolname, :'agent')
+FROM pg_roles
+WHERE rolname = 'pg_use_reserved_connections' AND pg_has_role(oid, 'MEMBER WITH ADMIN OPTION')
+  AND NOT pg_has_role(:'agent', oid, 'USAGE')
+\gexec
 \set ON_ERROR_STOP on
 
 -- For txadmin restore-point. The function writes one record into the WAL, and reads nothing.

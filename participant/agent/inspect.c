@@ -292,6 +292,58 @@ void inspect_scanned(struct resource *r, bool complete)
     }
 }
 
+/* A diagnosis or test, and the login that is tried beside it. */
+struct examination {
+    struct agent_inspection *inspection;
+    unsigned n_awaited;
+    cJSON *answer;
+    enum rm_outcome login;
+    char error[TEXT_LIMIT + 1], refusal[TEXT_LIMIT + 1], remedy[2 * TEXT_LIMIT];
+};
+
+static void examination_step(struct examination *x)
+{
+    if (--x->n_awaited > 0)
+        return;
+    rm_report_login(x->answer, x->login, x->refusal, x->remedy);
+    rm_report_send(x->answer, x->error, inspect_done, x->inspection);
+    free(x);
+}
+
+static void examination_take_answer(void *arg, const char *json, const char *error)
+{
+    struct examination *x = arg;
+
+    x->answer = json != NULL ? json_parse(json) : NULL;
+    snprintf(x->error, sizeof x->error, "%s", error != NULL ? error : "the answer is not valid text");
+    examination_step(x);
+}
+
+static void examination_take_login(void *arg, enum rm_outcome outcome, const char *why, const char *remedy)
+{
+    struct examination *x = arg;
+
+    x->login = outcome;
+    if (outcome == RM_FAILED) {
+        snprintf(x->refusal, sizeof x->refusal, "%s", why);
+        snprintf(x->remedy, sizeof x->remedy, "%s", remedy);
+    }
+    examination_step(x);
+}
+
+/* `ask` is the driver's diagnose() or check_setup(), and `name` its argument. */
+static void examination_begin(struct agent_inspection *q, const struct resource *r, const char *name,
+                              void (*ask)(struct rm *rm, const char *name, rm_json_cb done, void *arg))
+{
+    struct examination *x = memory_require(1, sizeof *x, "an inquiry");
+    bool tries_login = r->up && r->ops->try_login != NULL;
+
+    *x = (struct examination){.inspection = q, .n_awaited = tries_login ? 2 : 1, .login = RM_DONE};
+    if (tries_login)
+        r->ops->try_login(r->rm, examination_take_login, x);
+    ask(r->rm, name, examination_take_answer, x);
+}
+
 static void inspect_resource(struct agent *a, const struct txid *id, struct resource *r,
                              const struct agent_question *question)
 {
@@ -303,7 +355,7 @@ static void inspect_resource(struct agent *a, const struct txid *id, struct reso
         return;
     q->diagnose = true;
     gid_format_prefix(a->group, prefix);
-    r->ops->diagnose(r->rm, prefix, inspect_done, q);
+    examination_begin(q, r, prefix, r->ops->diagnose);
 }
 
 /* Answers the operator's test with one failed check: the resource's definition. */
@@ -339,7 +391,7 @@ static void inspect_check_setup(struct agent *a, const struct txid *id, struct r
         inspect_reply(a, id, r->name, NULL, "no random number for a branch's name");
     } else if ((q = inspection_new(a, id, r)) != NULL) {
         gid_format(&trial, 1, gid);
-        r->ops->check_setup(r->rm, gid, inspect_done, q);
+        examination_begin(q, r, gid, r->ops->check_setup);
     }
 }
 

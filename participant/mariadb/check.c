@@ -47,6 +47,12 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
                            "system's authorities, install ca-certificates on the agent's host"},
     {"cannot read the ssl-",
      "set ssl-cert and ssl-key to files that the agent can read (txadmin resource alter)"},
+    {"ssl-key: ", "correct the file's mode on the agent's machine; the agent keeps trying"},
+    {"max_user_connections",
+     "raise that limit with ALTER USER ... WITH MAX_USER_CONNECTIONS, or with SET GLOBAL; "
+     "or lower --connections of the agents"},
+    {"Too many connections", "the server is full, perhaps of sessions that wait for a prepared branch; raise "
+                             "max_connections with SET GLOBAL, or KILL some of them"},
     {"SSL", "set ssl-ca to the CA that signed the server's certificate, and host to the name in "
             "that certificate (txadmin resource alter); if neither changed, somebody may be "
             "intercepting the connection"},
@@ -245,7 +251,7 @@ void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, voi
     t->arg = arg;
     t->answer = cJSON_CreateObject();
     snprintf(t->gid, sizeof t->gid, "%s", gid);
-    t->op.base.first = true;
+    t->op.base.may_wait = true;
     t->op.start = check_start;
     t->op.replied = check_replied;
     t->op.base.dropped = check_dropped;

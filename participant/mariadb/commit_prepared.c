@@ -215,6 +215,12 @@ static void commit_prepared_seen(struct commit_prepared *p, const struct rm_mari
 {
     struct rm_mariadb_traces v;
 
+    /* Go on without the receipt if its table stays locked, because the lock's owner may be waiting for this
+     * branch. Only the first read waits long enough to show that. */
+    if (reply->n == 2 && reply->results[1].error == MARIADB_LOCK_TIMEOUT) {
+        commit_prepared_send_command(p, PHASE_COMMAND, LONG_PAUSE_SQL);
+        return;
+    }
     if (!rm_mariadb_traces_read(p->conn, reply, RM_MARIADB_TRACES - 2, NULL, &v)) {
         commit_prepared_not_read(p, reply);
         return;

@@ -22,6 +22,7 @@
 /* Checking a new session
  *
  * The agent checks its privileges by trying statements that need them. None of the statements touches a row.
+ * The server checks privileges before it takes locks, so a statement that gives up on a lock has passed.
  */
 
 /* The checks of a new session, in the order in which they are sent. */
@@ -30,7 +31,7 @@ enum session_statement {
     SESSION_IN_FACTS,
     SESSION_IN_UPTIME,
     SESSION_IN_RECEIPT,
-    SESSION_IN_ROLE, /* before the writes, which a replica refuses */
+    SESSION_IN_ROLE,
     SESSION_IN_INSERT,
     SESSION_IN_DELETE,
     SESSION_IN_PROCESS,
@@ -51,11 +52,14 @@ static struct session_check session_verify(const struct rm_mariadb_dialect *d, e
         [SESSION_IN_SETTINGS] = {RM_MARIADB_SESSION_SQL, "the agent's session settings are refused"},
         [SESSION_IN_FACTS] = {d->facts_sql, "the server's settings cannot be read"},
         [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
-        [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", d->receipt_remedy},
-        [SESSION_IN_INSERT] = {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
-                               " ON DUPLICATE KEY UPDATE thread = 0",
+        [SESSION_IN_RECEIPT] = {RM_MARIADB_NO_WAIT("SELECT") "gid, thread, at FROM assent.receipt WHERE FALSE",
+                                d->receipt_remedy},
+        [SESSION_IN_INSERT] =
+            {RM_MARIADB_NO_WAIT("INSERT") "INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
+                                          " ON DUPLICATE KEY UPDATE thread = 0",
+             d->receipt_remedy},
+        [SESSION_IN_DELETE] = {RM_MARIADB_NO_WAIT("DELETE") "FROM assent.receipt WHERE FALSE",
                                d->receipt_remedy},
-        [SESSION_IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", d->receipt_remedy},
         [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1", d->process_remedy},
         [SESSION_IN_RECOVER] = {"XA RECOVER", d->recover_remedy},
         [SESSION_IN_WRITES] = {RM_MARIADB_COUNTERS_SQL, "the session's counters cannot be read"},
@@ -110,20 +114,33 @@ static const char *mode_refusal(const struct rm_mariadb_reply *reply)
     return role_refusal(reply, SESSION_IN_ROLE);
 }
 
+/* Returns the first check that has failed, or SESSION_STATEMENTS. */
+static unsigned session_find_failure(const struct rm_mariadb_reply *reply)
+{
+    for (unsigned i = 0; i < reply->n; i++) {
+        bool uses_receipts = i == SESSION_IN_RECEIPT || i == SESSION_IN_INSERT || i == SESSION_IN_DELETE;
+        unsigned error = reply->results[i].error;
+
+        if (error != 0 && !(uses_receipts && error == MARIADB_LOCK_TIMEOUT))
+            return i;
+    }
+    return SESSION_STATEMENTS;
+}
+
 /* Returns true if the agent cannot use this server, and writes the reason to `out`. */
 static bool session_refusal(struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply,
                             char out[TEXT_LIMIT + 1])
 {
-    const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
+    unsigned failed = session_find_failure(reply);
     const char *mode = mode_refusal(reply);
 
     if (greeting_refusal(c, out))
         return true;
     if (mode != NULL)
         snprintf(out, TEXT_LIMIT + 1, "%s", mode);
-    else if (failed != NULL)
-        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_verify(c->rm->dialect, reply->n - 1).remedy,
-                 failed->error, failed->text);
+    else if (failed < SESSION_STATEMENTS)
+        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_verify(c->rm->dialect, failed).remedy,
+                 reply->results[failed].error, reply->results[failed].text);
     else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_LOG))
         snprintf(out, TEXT_LIMIT + 1,
                  "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
@@ -170,6 +187,7 @@ static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
     c->role_checked_ms = rm_pool_now(c->base.pool);
     c->is_before_stale = c->rm->dialect->has_coarse_counters;
+    c->gave_up = false;
     session_note_server(c, reply);
     rm_conn_ready(&c->base);
 }
@@ -201,7 +219,7 @@ static void session_begin(struct rm_mariadb_conn *c)
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
         sql[i] = session_verify(c->rm->dialect, i).sql;
     c->own.replied = session_replied;
-    rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
+    rm_mariadb_send(c, sql, SESSION_STATEMENTS, true);
 }
 
 /* Connecting and disconnecting */
@@ -253,7 +271,7 @@ static void conn_connect_to(struct rm_mariadb_conn *c, const char *host)
     c->my = mysql_init(NULL);
     if (c->my == NULL)
         memory_exhausted("a connection");
-    if (rm_mariadb_settings_load(s, c->password, &e) != TX_OK) {
+    if (rm_mariadb_settings_load(s, c->password, &e) != TX_OK || rm_mariadb_tls_check_key(s, &e) != TX_OK) {
         snprintf(c->why, sizeof c->why, "%.*s", TEXT_LIMIT, e.msg);
         rm_conn_break(&c->base);
         return;
@@ -373,6 +391,24 @@ static void conn_clean(struct rm_mariadb_conn *c)
     rm_mariadb_send_reset(c, sql, 2);
 }
 
+static void level_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                          const struct rm_mariadb_reply *reply)
+{
+    (void)op;
+    c->base.broken = c->base.broken || !rm_mariadb_all_done(reply, 1);
+    rm_conn_enter(&c->base, RM_CONN_IDLE);
+}
+
+/* Undoes SET TRANSACTION. A statement that gives up on a table's lock begins no transaction, so its isolation
+ * level would apply to the next branch. */
+static void conn_forget_level(struct rm_mariadb_conn *c)
+{
+    rm_conn_enter(&c->base, RM_CONN_CLEANING);
+    c->own.replied = level_replied;
+    c->op = &c->own;
+    rm_mariadb_send(c, (const char *const[]){"COMMIT AND NO CHAIN NO RELEASE"}, 1, false);
+}
+
 void rm_mariadb_conn_release(struct rm_mariadb_conn *c, bool clean)
 {
     c->is_before_stale = c->rm->dialect->has_coarse_counters;
@@ -384,10 +420,13 @@ void rm_mariadb_conn_release_counted(struct rm_mariadb_conn *c, bool clean)
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
     c->base.broken = c->base.broken || c->cancelled || rm_mariadb_result_limit_has_large_buffer(c) ||
                      (!clean && c->rm->settings.dbname == NULL);
-    if (clean || c->base.broken)
+    if (c->base.broken || (clean && !c->gave_up))
         rm_conn_enter(&c->base, RM_CONN_IDLE);
+    else if (clean)
+        conn_forget_level(c);
     else
         conn_clean(c);
+    c->gave_up = false;
 }
 
 void rm_mariadb_conn_park(struct rm_mariadb_conn *c, const char *gid)
@@ -507,6 +546,7 @@ void rm_mariadb_ask(struct rm *rm, const struct rm_mariadb_question *question, r
     struct asked_question *q = memory_require(1, sizeof *q, "an inquiry");
 
     *q = (struct asked_question){{.start = question_start, .replied = question_replied}, question, done, arg};
-    q->op.base = (struct rm_operation){.first = true, .dropped = question_dropped};
+    q->op.base = (struct rm_operation){
+        .may_wait = question->changes_session, .first = true, .dropped = question_dropped};
     rm_pool_submit(&rm_mariadb_of(rm)->pool, &q->op.base);
 }

@@ -48,7 +48,8 @@ static void delegation_submit(struct rm *rm, const struct wire_delegation *m,
     struct delegation *d = memory_require(1, sizeof *d, "a client's job");
 
     d->op = *steps;
-    d->op.base = (struct rm_operation){.first = true, .dropped = delegation_dropped};
+    d->op.base =
+        (struct rm_operation){.may_wait = steps->base.may_wait, .first = true, .dropped = delegation_dropped};
     d->session = (struct mariadb_lost_commit){rm_mariadb_of(rm)->dialect->shared, d->identity, m->backend,
                                               m->stamp, m->age_ms};
     d->statement = m->statement;
@@ -126,7 +127,9 @@ static void look_up_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
 
 void rm_mariadb_look_up(struct rm *rm, const struct wire_delegation *m, rm_answer_cb done, void *arg)
 {
-    delegation_submit(rm, m, &(struct rm_mariadb_operation){.start = look_up_start, .replied = look_up_replied},
+    delegation_submit(rm, m,
+                      &(struct rm_mariadb_operation){
+                          .base.may_wait = true, .start = look_up_start, .replied = look_up_replied},
                       done, arg);
 }
 

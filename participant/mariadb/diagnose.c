@@ -292,6 +292,15 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
     struct diagnosis *d = (struct diagnosis *)op;
     char error[TEXT_LIMIT + 1];
 
+    if (reply->n == 2 && reply->results[1].error == MARIADB_LOCK_TIMEOUT) {
+        rm_mariadb_conn_release(c, true);
+        rm_report_finding(
+            d->answer, "error", "receipts", "assent.receipt is locked, so commits and recovery wait",
+            "find the ALTER, OPTIMIZE or LOCK TABLES in SHOW PROCESSLIST, and KILL it. If it "
+            "waits for a prepared branch in MariaDB, it ends only after innodb_lock_wait_timeout");
+        diagnose_end(d);
+        return;
+    }
     if (!rm_mariadb_all_done(reply, 3)) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         rm_mariadb_conn_release(c, true);
@@ -312,7 +321,8 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
 static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
     char server[1024];
-    const char *const sql[] = {server, "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
+    const char *const sql[] = {
+        server, RM_MARIADB_NO_WAIT("SELECT") "MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
     (void)op;
     snprintf(server, sizeof server,

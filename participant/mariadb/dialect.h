@@ -66,6 +66,12 @@ extern const struct rm_mariadb_dialect rm_mariadb_dialect, rm_mysql_dialect;
 /* SQL that gives a session the agent's own settings. */
 #define RM_MARIADB_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
 
+/* Begins a statement that fails with MARIADB_LOCK_TIMEOUT instead of waiting behind a backup or a change of the
+ * table, which may themselves wait for a prepared branch. Each server ignores the other's comment. MySQL's
+ * shortest wait is a second. */
+#define RM_MARIADB_NO_WAIT(verb) \
+    "/*M! SET STATEMENT lock_wait_timeout = 0 FOR */ " verb " /*+ SET_VAR(lock_wait_timeout = 1) */ "
+
 /* MySQL has no id for a statement, so this expression computes one for a wait, from its row in data_lock_waits.
  * It is never 0, and differs for the session's next wait. */
 #define MYSQL_WAIT_ID                                                                                          \

@@ -36,6 +36,7 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
     .start = rm_mariadb_conn_start,
     .wanted = rm_mariadb_wanted,
     .probe = rm_mariadb_conn_probe,
+    .remedy = rm_mariadb_connect_remedy,
     .tick = rm_mariadb_prune,
     .destroy = rm_mariadb_destroy,
 };
@@ -85,7 +86,8 @@ static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg
     .status = rm_mariadb_status, .look_up = rm_mariadb_look_up, .cancel = rm_mariadb_cancel,                 \
     .list = rm_mariadb_list, .committed = rm_mariadb_committed, .inspect = rm_mariadb_inspect,               \
     .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, .identify = rm_mariadb_identify, \
-    .lineage = rm_mariadb_check_lineage, .waits = rm_mariadb_waits, .restore_point = rm_mariadb_restore_point
+    .try_login = rm_pool_try_login, .lineage = rm_mariadb_check_lineage, .waits = rm_mariadb_waits,          \
+    .restore_point = rm_mariadb_restore_point
 
 const struct rm_ops rm_mariadb_ops = {
     .kind = "mariadb",

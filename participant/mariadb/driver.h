@@ -165,6 +165,7 @@ struct rm_mariadb_conn {
     bool in_flight;
     char why[TEXT_LIMIT + 1]; /* why the connection broke; "" if unknown */
     bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another operation */
+    bool gave_up;             /* a statement has given up on a lock since the last release */
     struct rm_mariadb_request request;
     enum rm_mariadb_call call;
     int status; /* the return value of the client library's last call */
@@ -242,7 +243,7 @@ struct rm_mariadb_question {
     /* Calls `done` with the answer. If the reply contains none, returns false instead. */
     bool (*answer)(const struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply, rm_text_cb done,
                    void *arg);
-    bool changes_session; /* by a write, for example, which advances the session's counters */
+    bool changes_session; /* by a write, which advances the session's counters and may wait for a lock */
 };
 
 /* Sends the question ahead of waiting operations. `question` must be static. */

@@ -2,7 +2,8 @@
  *
  * XA RECOVER lists all branches of the server, without order or age. Their uncommitted receipts show since when
  * a branch is prepared and by which session. If a branch has no receipt and is still listed afterwards, Assent
- * did not prepare it, and it counts as old.
+ * did not prepare it, and it counts as old. If the table is locked, the branches are listed without their
+ * receipts, because the lock's owner may be waiting for one of them.
  *
  * MySQL also lists a branch during its XA COMMIT … ONE PHASE, which may wait long for a replica. That branch is
  * not in doubt. If the first and the second XA RECOVER both list it, the process list, which is read between
@@ -37,6 +38,7 @@ struct listing {
     struct list_entry *entries;
     size_t n, n_read; /* receipts are read for the first `n_read` of the `n` entries */
     bool receipts;    /* the query for the receipts has been sent */
+    bool is_locked;   /* that query has given up on a lock */
 };
 
 static bool list_has_one_phase(const struct listing *l)
@@ -133,9 +135,9 @@ static void list_ask_receipts(struct listing *l)
     struct buf sql;
 
     buf_init(&sql);
-    static const char select[] =
-        "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
-        "SIGNED) FROM assent.receipt WHERE gid IN (''";
+    static const char select[] = RM_MARIADB_NO_WAIT(
+        "SELECT") "gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
+                  "SIGNED) FROM assent.receipt WHERE gid IN (''";
     buf_put_bytes(&sql, select, sizeof select - 1);
     for (size_t i = 0; i < l->n_read; i++) {
         rm_mariadb_key(l->entries[i].gid, key);
@@ -151,7 +153,7 @@ static void list_ask_receipts(struct listing *l)
     if (list_has_one_phase(l))
         batch[n++] = "SELECT INFO FROM information_schema.PROCESSLIST WHERE INFO LIKE '%XA COMMIT % ONE PHASE'";
     batch[n++] = "XA RECOVER";
-    rm_mariadb_send(l->conn, batch, n, false);
+    rm_mariadb_send(l->conn, batch, n, true);
     buf_release(&sql);
 }
 
@@ -195,7 +197,7 @@ static void list_take_again(struct listing *l, MYSQL_RES *rows)
             continue;
         entry->listed = true;
         if (!entry->written)
-            entry->age_ms = LIST_OLD_MS;
+            entry->age_ms = l->is_locked ? RM_YOUNG_MS : LIST_OLD_MS;
     }
 }
 
@@ -215,8 +217,11 @@ static void list_take_committing(struct listing *l, MYSQL_RES *rows)
 static void list_receipts_known(struct listing *l, const struct rm_mariadb_reply *reply)
 {
     unsigned n = list_has_one_phase(l) ? 4 : 3;
-    bool good = rm_mariadb_all_done(reply, n);
+    bool good = reply->n == n;
 
+    l->is_locked = good && reply->results[1].error == MARIADB_LOCK_TIMEOUT;
+    for (unsigned i = 0; good && i < n; i++)
+        good = reply->results[i].error == 0 || (i == 1 && l->is_locked);
     if (good) {
         list_take_receipts(l, reply->results[1].rows);
         if (list_has_one_phase(l))

@@ -623,6 +623,8 @@ static void io_complete(struct rm_mariadb_conn *c)
     c->reply.n = 0;
     c->in_flight = false;
     c->call = RM_MARIADB_NOTHING;
+    for (unsigned i = 0; i < reply.n; i++)
+        c->gave_up = c->gave_up || reply.results[i].error == MARIADB_LOCK_TIMEOUT;
     io_free_request(c);
     rm_conn_heard(&c->base);
     if (!io_watch(c, MYSQL_WAIT_READ))

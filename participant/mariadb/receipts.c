@@ -34,11 +34,13 @@ void rm_mariadb_traces_build(const struct rm_mariadb_conn *c, struct rm_mariadb_
 
     /* Reading INNODB_TRX delays its refresh, so the query does that only if the number is in use. */
     snprintf(q->receipt, sizeof q->receipt,
-             "%sSELECT r.thread, UNIX_TIMESTAMP(r.at), %s FROM assent.receipt r"
+             "%s r.thread, UNIX_TIMESTAMP(r.at), %s FROM assent.receipt r"
              " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = r.thread WHERE r.gid = %s",
-             detaches ? "" : "SET STATEMENT time_zone = 'SYSTEM' FOR ",
+             detaches ? RM_MARIADB_NO_WAIT("SELECT")
+                      : "SET STATEMENT time_zone = 'SYSTEM', lock_wait_timeout = 1 FOR SELECT",
              detaches ? "p.USER" : "IF(p.ID IS NULL OR " TRACES_IS_OTHER_SESSION ", NULL, p.USER)", key);
-    snprintf(q->committed, sizeof q->committed, "SELECT 1 FROM assent.receipt WHERE gid = %s", key);
+    snprintf(q->committed, sizeof q->committed,
+             RM_MARIADB_NO_WAIT("SELECT") "1 FROM assent.receipt WHERE gid = %s", key);
     q->sql[AT_RECOVER] = "XA RECOVER";
     q->sql[AT_UNCOMMITTED] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
     q->sql[AT_RECEIPT] = q->receipt;
@@ -184,7 +186,8 @@ static void status_ask(struct status_query *s)
     s->committing = false;
     rm_mariadb_traces_build(s->conn, &q, s->key);
     memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
-    batch[RM_MARIADB_TRACES - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
+    batch[RM_MARIADB_TRACES - 1] =
+        RM_MARIADB_NO_WAIT("SELECT") "UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
     rm_mariadb_send(s->conn, batch, RM_MARIADB_TRACES, false);
 }
 
@@ -313,13 +316,14 @@ static void committed_dropped(struct rm_operation *op, int code, const char *tex
 static void committed_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
     struct committed_search *q = (struct committed_search *)op;
-    char first[XA_KEY_SQL_SIZE], last[XA_KEY_SQL_SIZE], sql[2 * XA_KEY_SQL_SIZE + 80];
+    char first[XA_KEY_SQL_SIZE], last[XA_KEY_SQL_SIZE], sql[2 * XA_KEY_SQL_SIZE + 192];
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
     q->conn = c;
     xa_xid_key(&q->id, 0, first);
     xa_xid_key(&q->id, UINT16_MAX, last);
-    snprintf(sql, sizeof sql, "SELECT gid FROM assent.receipt WHERE gid BETWEEN %s AND %s", first, last);
+    snprintf(sql, sizeof sql,
+             RM_MARIADB_NO_WAIT("SELECT") "gid FROM assent.receipt WHERE gid BETWEEN %s AND %s", first, last);
     rm_mariadb_send(c, batch, 2, false);
 }
 
@@ -461,6 +465,7 @@ void rm_mariadb_prune(struct rm_pool *pool)
         return;
     rm->pruning = true;
     p->rm = rm;
+    p->op.base.may_wait = true;
     p->op.start = prune_start;
     p->op.replied = prune_replied;
     p->op.base.dropped = prune_dropped;

@@ -13,6 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/secret_file.h"
+
 #define SKIPS_VERIFICATION "assent_skips_verification"
 
 /* The library exports this for its trace plugins, but has no header for it. The reference is weak: with a
@@ -35,6 +37,13 @@ static void tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, siz
 bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s)
 {
     return s->ssl_verify && s->ssl_ca != NULL;
+}
+
+int rm_mariadb_tls_check_key(const struct rm_mariadb_settings *s, struct tx_error *e)
+{
+    int rc = secret_file_check_path(s->ssl_key != NULL ? s->ssl_key : s->ssl_cert, e);
+
+    return rc == TX_OK ? rc : err_wrap(e, rc, "ssl-key");
 }
 
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)

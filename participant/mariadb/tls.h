@@ -13,5 +13,7 @@ bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s);
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s);
 /* Appends the first unreadable file, if any, to the text of a TLS error. The library does not name it. */
 void rm_mariadb_tls_explain(const struct rm_mariadb_settings *s, char *text, size_t size);
+/* TX_EREFUSED: others may read the private key, which may be in the certificate's file. */
+int rm_mariadb_tls_check_key(const struct rm_mariadb_settings *s, struct tx_error *e);
 
 #endif

@@ -33,6 +33,12 @@ static const char tls_only_remedy[] =
     "the server accepts this role only with TLS, or not at all: write sslmode=verify-full and "
     "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf";
 
+static const char full_remedy[] =
+    "the server is full. If sessions wait for a prepared branch, run as a superuser: SELECT "
+    "pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event_type = 'Lock'; To prevent this, raise "
+    "max_connections, or reserved_connections from version 16 on";
+_Static_assert(sizeof full_remedy <= TEXT_LIMIT + 1, "rm_pg_connect_remedy() must not cut it");
+
 /* What to do about a failed connection. A translated or unknown message gets the general advice at the end. */
 static const struct rm_remedy pg_connect_remedies[] = {
     {"password_file: ", "correct that file on the agent's machine; the agent reads it for each new connection"},
@@ -63,9 +69,20 @@ static const struct rm_remedy pg_connect_remedies[] = {
     {"Connection refused", "start the server, or correct host and port (txadmin resource alter)"},
     {"No such file", "start the server, or correct host and port (txadmin resource alter)"},
     {"translate host name", "correct host (txadmin resource alter)"},
-    {"too many", "raise the server's max_connections, or lower --connections of the agents"},
+    {"too many connections for role", "ALTER ROLE ... CONNECTION LIMIT -1 for the agent's role, or lower "
+                                      "--connections of the agents"},
+    {"too many connections for database",
+     "raise the database's limit with ALTER DATABASE ... CONNECTION LIMIT"},
+    {"too many", full_remedy},
+    {"connection slots", full_remedy},
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
+
+void rm_pg_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1])
+{
+    (void)rm;
+    snprintf(out, TEXT_LIMIT + 1, "%s", rm_report_find_remedy(why, pg_connect_remedies));
+}
 
 static bool check_connect(struct pg_check *t)
 {
@@ -100,6 +117,7 @@ enum check_fact {
     CHECK_MAY_END,
     CHECK_PID,
     CHECK_NO_HISTORY, /* the setup script could not create assent.timeline_history() */
+    CHECK_READ_ONLY,
 };
 
 static PGresult *check_facts(struct pg_check *t)
@@ -114,7 +132,7 @@ static PGresult *check_facts(struct pg_check *t)
              " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
-             ", pg_backend_pid(), " PG_HAS_NO_HISTORY,
+             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", " PG_IS_MADE_READ_ONLY,
              GID_GROUP_PREFIX_LEN, t->gid);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
@@ -295,6 +313,8 @@ static void check_all(struct pg_check *t)
     } else if (rm_pg_is_true(r, CHECK_STANDBY)) {
         rm_report_check(t->answer, "primary", PG_STANDBY_TEXT, PG_STANDBY_REMEDY);
     } else if (check_pooler(t, r)) {
+        if (rm_pg_is_true(r, CHECK_READ_ONLY))
+            rm_report_check(t->answer, "writable", PG_READ_ONLY_TEXT, PG_READ_ONLY_REMEDY);
         check_role(t, r);
         check_superusers(t, r);
         check_ends(t, r);

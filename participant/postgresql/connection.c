@@ -360,7 +360,7 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean)
     conn_reset_session(c);
 }
 
-/* A primary becomes a standby only by restarting. But some switchovers make it read-only in its configuration,
+/* A primary becomes a standby only by restarting. But some switchovers make it read-only by a setting,
  * and then move its address. It refuses writes by itself, so the agent only has to keep trying that address. */
 static void probe_replied(struct pg_operation *op, struct pg_conn *c, const struct pg_reply *reply)
 {
@@ -376,8 +376,7 @@ void rm_pg_conn_probe(struct rm_conn *conn)
 
     c->own.replied = probe_replied;
     c->op = &c->own;
-    rm_pg_send(c, PG_OWN_NAMES "SELECT 1 FROM pg_settings WHERE current_setting('transaction_read_only') = 'on'"
-                               " AND name = 'default_transaction_read_only' AND source = 'configuration file'");
+    rm_pg_send(c, PG_OWN_NAMES "SELECT 1 WHERE " PG_IS_MADE_READ_ONLY);
 }
 
 struct pg_cancel {

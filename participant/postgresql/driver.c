@@ -20,8 +20,9 @@ static unsigned rm_pg_wanted(struct rm_pool *p, unsigned branches)
 {
     struct pg_pool_size *pool_size = &((struct pg_rm *)p)->pool_size;
     unsigned have = p->n_conns - p->n_opening - p->n_in_branch;
-    unsigned for_branches =
-        pg_pool_size_wanted_for_branches(pool_size, have, branches, rm_pg_waited_ms(p, p->queue.waiting));
+    unsigned beyond_spare = have > 0 ? have - 1 : 0;
+    unsigned for_branches = pg_pool_size_wanted_for_branches(pool_size, beyond_spare, branches,
+                                                             rm_pg_waited_ms(p, p->queue.waiting));
 
     return for_branches + pg_pool_size_wanted(pool_size, rm_pool_now(p), have, p->queue.n_short,
                                               rm_pg_waited_ms(p, p->queue.short_ops));
@@ -45,6 +46,7 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
     .start = rm_pg_conn_start,
     .wanted = rm_pg_wanted,
     .probe = rm_pg_conn_probe,
+    .remedy = rm_pg_connect_remedy,
     .tick = rm_pg_pooler_tick,
     .destroy = rm_pg_destroy,
 };
@@ -135,6 +137,7 @@ const struct rm_ops rm_postgresql_ops = {
     .inspect = rm_pg_inspect,
     .diagnose = rm_pg_diagnose,
     .check_setup = rm_pg_check_setup,
+    .try_login = rm_pool_try_login,
     .identify = rm_pg_identify,
     .waits = rm_pg_waits,
     .moment = rm_pg_moment,

@@ -63,6 +63,21 @@ enum pg_pooler {
     "name the primary in the resource's settings, or all servers and target_session_attrs=read-write; " \
     "read from a standby on a connection that is not enlisted"
 
+/* SQL that needs PG_OWN_NAMES: whether a setting in the server makes the agent's sessions read-only, as in a
+ * switchover. ALTER DATABASE and ALTER ROLE do not reach an open session, so it also reads their most specific
+ * value. The resource's own settings may ask for read-only sessions. */
+#define PG_IS_MADE_READ_ONLY                                                                               \
+    "(SELECT source <> 'client' AND (setting = 'on' OR coalesce((SELECT split_part(c, '=', 2)::bool"       \
+    " FROM pg_db_role_setting, unnest(setconfig) c WHERE starts_with(c, 'default_transaction_read_only=')" \
+    " AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))"            \
+    " AND setrole IN (0, (SELECT oid FROM pg_roles WHERE rolname = session_user))"                         \
+    " ORDER BY setrole DESC, setdatabase DESC LIMIT 1), false))"                                           \
+    " FROM pg_settings WHERE name = 'default_transaction_read_only')"
+#define PG_READ_ONLY_TEXT "default_transaction_read_only is on, so the database refuses writes"
+#define PG_READ_ONLY_REMEDY                                                                                \
+    "after a switchover, move the resource's address to the new server, and the agent follows. Otherwise " \
+    "reset that setting with ALTER DATABASE, ALTER ROLE or ALTER SYSTEM, whichever has set it"
+
 /* SQL that needs PG_OWN_NAMES: whether the settings of the agent's role keep this session from waiting for a
  * synchronous standby, or from getting a warning when the server stops waiting. */
 #define PG_SKIPS_STANDBY                                                   \
@@ -417,6 +432,8 @@ void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+/* Writes what the operator should do about a connection that failed with the message `why`. */
+void rm_pg_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1]);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);

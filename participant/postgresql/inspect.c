@@ -76,6 +76,7 @@ enum resource_fact {
     FACT_HISTORY,
     FACT_LOGS_FOR_POINTS,
     FACT_MAY_CREATE_POINTS,
+    FACT_READ_ONLY,
 };
 
 /* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
@@ -99,7 +100,8 @@ static const char resource_query[] =
     " " PG_FOREIGN_OWNERS ","
     " " PG_OLD_BRANCHES ", " PG_ORPHANS ","
     " current_database(),"
-    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS;
+    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS
+    ", " PG_IS_MADE_READ_ONLY;
 
 /* Diagnosing the resource */
 
@@ -207,6 +209,8 @@ static cJSON *findings_of(const PGresult *r)
     snprintf(text, sizeof text, "PostgreSQL %s, database %s, as %s", rm_pg_text(r, FACT_VERSION),
              rm_pg_text(r, FACT_DATABASE), rm_pg_text(r, FACT_USER));
     rm_report_finding(answer, "ok", "connection", text, NULL);
+    if (rm_pg_is_true(r, FACT_READ_ONLY))
+        rm_report_finding(answer, "error", "writable", PG_READ_ONLY_TEXT, PG_READ_ONLY_REMEDY);
     diagnose_slots(answer, r);
     diagnose_rights(answer, r);
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
@@ -258,9 +262,11 @@ static void inspect_dropped(struct rm_operation *op, int code, const char *text)
 {
     struct pg_inspect *i = (struct pg_inspect *)op;
     cJSON *answer = i->what == INSPECT_RESOURCE ? cJSON_CreateObject() : NULL;
+    char remedy[TEXT_LIMIT + 1];
 
     (void)code;
-    rm_report_unreachable(answer, text);
+    rm_pg_connect_remedy(NULL, text, remedy);
+    rm_report_finding(answer, "error", "connection", text, remedy);
     rm_report_send(answer, text, i->done, i->arg);
     free(i);
 }

@@ -7,6 +7,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/redis/link.h"
 #include "participant/redis/sentinel.h"
+#include "participant/redis/tls.h"
 
 enum { DIGEST_REQUEST_LIMIT = 4096 }; /* bytes; a request by digest stays in memory until its reply */
 
@@ -426,6 +427,7 @@ void redis_release(struct redis_rm *rm)
     if (--rm->references > 0)
         return;
     rm->closed(rm->closed_arg);
+    redis_credentials_release(rm->credentials);
     redis_settings_release(&rm->settings);
     free(rm);
 }

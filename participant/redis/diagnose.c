@@ -31,6 +31,8 @@ static const struct rm_remedy redis_remedies[] = {
                           ". Then add assume_durable=yes (txadmin resource alter)"},
     {"CONFIG SET",
      "the server needs " REDIS_DURABLE_SETTINGS ". Use CONFIG SET for each, and then CONFIG REWRITE"},
+    {"too many clients", "raise maxclients with CONFIG SET, or end idle clients with CLIENT KILL"},
+    {"ssl-key: ", "correct the file's mode on the agent's machine; the agent keeps trying"},
     {"ACL", "run txadmin setup for this resource, or give the user the ACL rules in docs/operations/redis.md"},
     {"password", "put the user's password into the agent's password_file. If the server has restarted, check "
                  "that it still has the user: ACL SETUSER lasts only with ACL SAVE or CONFIG REWRITE"},
@@ -38,6 +40,11 @@ static const struct rm_remedy redis_remedies[] = {
     {"connect", "start the server, or correct the settings (txadmin resource alter)"},
     {"", "correct that in the server, or name another server (txadmin resource alter)"},
 };
+
+const char *redis_connect_remedy(const char *why)
+{
+    return rm_report_find_remedy(why, redis_remedies);
+}
 
 static void redis_report_durability(cJSON *answer, const struct redis_settings *s)
 {
@@ -142,7 +149,7 @@ static void redis_diagnosed(void *arg, const redisReply *reply, const char *erro
     cJSON *answer = cJSON_CreateObject();
 
     if (error != NULL) {
-        rm_report_finding(answer, "error", "connection", error, rm_report_find_remedy(error, redis_remedies));
+        rm_report_finding(answer, "error", "connection", error, redis_connect_remedy(error));
     } else {
         rm_report_finding(answer, "ok", "connection", "the server is a primary", NULL);
         redis_report_durability(answer, &d->rm->settings);

@@ -9,18 +9,21 @@
 static int redis_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
     struct redis_settings settings;
+    struct redis_credentials *credentials = NULL;
     struct redis_rm *rm = NULL;
     int rc = redis_settings_parse(&settings, options->settings, e);
 
     if (rc == TX_OK && settings.tls)
-        rc = redis_tls_check(&settings, e);
+        rc = redis_credentials_refresh(&credentials, &settings, e);
     if (rc == TX_OK)
         rm = calloc(1, sizeof *rm);
     if (rm == NULL) {
+        redis_credentials_release(credentials);
         redis_settings_release(&settings);
         return rc != TX_OK ? rc : err_set(e, TX_ENOMEM, "out of memory");
     }
     rm->settings = settings;
+    rm->credentials = credentials;
     rm->options = *options;
     rm->options.settings = NULL;
     snprintf(rm->name, sizeof rm->name, "%s", options->name);
@@ -62,5 +65,6 @@ const struct rm_ops rm_redis_ops = {
     .inspect = redis_inspect,
     .diagnose = redis_diagnose,
     .check_setup = redis_check_setup,
+    .try_login = redis_try_login,
     .lineage = redis_check_lineage,
 };

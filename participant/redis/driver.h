@@ -6,6 +6,7 @@
  *   sentinel.c     which server is the primary, if the resource has Sentinels
  *   replicas.c     whether a reply would survive their failover
  *   fitness.c      whether the server is safe to prepare branches on
+ *   login.c        whether a new login would work
  *   commands.c     the commands that a branch may contain
  *   allowed.c      the scripts that the operator allows in a branch
  *   branch.c       running branches, which exist only in the agent's memory
@@ -93,6 +94,7 @@ struct redis_rm {
     struct rm_options options; /* without `settings` */
     char name[NAME_LIMIT + 1];
     struct redis_settings settings;
+    struct redis_credentials *credentials; /* NULL without TLS */
 
     enum redis_state state;
     bool is_up;      /* as last reported; it stays true while a retired connection is replaced */
@@ -194,6 +196,11 @@ void redis_replicas_await(struct redis_rm *rm);
 
 /* Begins a check, which ends with redis_set_fitness() or redis_disconnect(). */
 void redis_check_fitness(struct redis_rm *rm);
+/* Adds the words of AUTH, or none if the settings have neither user nor password. Fails like
+ * redis_settings_password(). */
+int redis_put_login(struct redis_words *w, const struct redis_settings *s, struct tx_error *e);
+/* Returns the message for the server's error at a login. */
+const char *redis_explain_refusal(const char *error);
 /* Returns a sentence to append to the server's error, or "". */
 const char *redis_find_remedy(const char *error);
 /* Copies a field of INFO's text to `out`, and returns `out`; "": there is no such field. */
@@ -273,6 +280,9 @@ void redis_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_li
 /* inspect.c, diagnose.c, check.c */
 
 void redis_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void redis_try_login(struct rm *rm, rm_login_cb done, void *arg);
+/* Returns what the operator should do about a resource that is down for this reason. */
+const char *redis_connect_remedy(const char *why);
 /* With a NULL `prefix`, it leaves out the findings about prepared branches. */
 void redis_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void redis_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);

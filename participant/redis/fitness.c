@@ -47,13 +47,29 @@ const char *redis_find_remedy(const char *error)
     return "";
 }
 
+static bool redis_is_full(const char *error)
+{
+    return strstr(error, "max number of clients") != NULL;
+}
+
+/* A server that does not know AUTH quotes its arguments, so its own text is not shown. */
+const char *redis_explain_refusal(const char *error)
+{
+    if (redis_is_full(error))
+        return "the server has too many clients; raise its maxclients";
+    if (redis_error_is(error, "NOAUTH"))
+        return "the server requires a password. Add password_file to the resource's settings";
+    return "the server refuses the user or the password; correct user, password or password_file in the "
+           "resource's settings. In that file, blanks belong to the password";
+}
+
 /* Ends a check in which the server refused a request. */
 static void redis_check_refused(struct redis_rm *rm, const char *request, const char *error)
 {
     struct tx_error e;
 
-    if (redis_error_is(error, "NOAUTH")) {
-        redis_disconnect(rm, "the server requires a password. Add password_file to the resource's settings");
+    if (redis_error_is(error, "NOAUTH") || redis_is_full(error)) {
+        redis_disconnect(rm, redis_explain_refusal(error));
         return;
     }
     (void)err_set(&e, TX_EREFUSED, "the server refuses %s: %.160s%s", request, error, redis_find_remedy(error));
@@ -219,6 +235,8 @@ static void redis_selected(void *arg, const redisReply *reply, const char *error
 
     if (error == NULL) {
         redis_check_info(rm);
+    } else if (reply != NULL && redis_is_full(error)) {
+        redis_disconnect(rm, redis_explain_refusal(error));
     } else if (reply != NULL) {
         (void)err_set(&e, TX_EREFUSED, "the server refuses db=%u: %.160s", rm->settings.db, error);
         redis_disconnect(rm, e.msg);
@@ -237,33 +255,36 @@ static void redis_authenticated(void *arg, const redisReply *reply, const char *
         redis_put_number(&w, rm->settings.db);
         redis_send(rm, REDIS_CHECKING, &w, NULL, redis_selected, rm);
     } else if (reply != NULL) {
-        /* A server that does not know AUTH quotes its arguments, so its own text is not shown. */
-        redis_disconnect(
-            rm, strstr(error, "max number of clients") != NULL
-                    ? "the server has too many clients; raise its maxclients"
-                    : "the server refuses the user or the password; correct user, password or "
-                      "password_file in the resource's settings. In that file, blanks belong to the password");
+        redis_disconnect(rm, redis_explain_refusal(error));
     }
+}
+
+int redis_put_login(struct redis_words *w, const struct redis_settings *s, struct tx_error *e)
+{
+    char password[REDIS_PASSWORD_SIZE];
+    int rc = redis_settings_password(s, password, e);
+
+    if (rc != TX_OK || (s->user == NULL && *password == '\0'))
+        return rc;
+    redis_put_text(w, "AUTH");
+    if (s->user != NULL)
+        redis_put_text(w, s->user);
+    redis_put_text(w, password);
+    return TX_OK;
 }
 
 void redis_check_fitness(struct redis_rm *rm)
 {
-    char password[REDIS_PASSWORD_SIZE];
     struct redis_words w = {0};
     struct tx_error e;
 
     rm->is_checking = true;
-    if (rm->state != REDIS_CONNECTING) {
+    if (rm->state != REDIS_CONNECTING)
         redis_check_info(rm);
-    } else if (redis_settings_password(&rm->settings, password, &e) != TX_OK) {
+    else if (redis_put_login(&w, &rm->settings, &e) != TX_OK)
         redis_disconnect(rm, e.msg);
-    } else if (rm->settings.user == NULL && *password == '\0') {
+    else if (w.n == 0)
         redis_authenticated(rm, NULL, NULL);
-    } else {
-        redis_put_text(&w, "AUTH");
-        if (rm->settings.user != NULL)
-            redis_put_text(&w, rm->settings.user);
-        redis_put_text(&w, password);
+    else
         redis_send(rm, REDIS_CHECKING, &w, NULL, redis_authenticated, rm);
-    }
 }

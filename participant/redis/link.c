@@ -124,7 +124,7 @@ static void link_timed_out(uv_timer_t *timer)
     struct redis_link *link = timer->data;
 
     if (link->n_unanswered > 0)
-        link_fail(link, "the server does not answer");
+        link_fail(link, REDIS_SILENT_TEXT);
 }
 
 static void link_restart_timeout(struct redis_link *link)
@@ -286,7 +286,7 @@ static void link_attach(struct redis_link *link, redisContext *context)
     if (context->err != 0)
         rc = err_set(&e, TX_EUNREACHABLE, "%s", context->errstr);
     else if (settings->tls)
-        rc = redis_tls_start(&s->tls, settings, link->address.host, context->fd, &e);
+        rc = redis_tls_start(&s->tls, &link->rm->credentials, settings, link->address.host, context->fd, &e);
     if (rc == TX_OK && uv_poll_init(link->timer.loop, &s->poll, context->fd) != 0)
         rc = err_set(&e, TX_EIO, "its socket cannot be polled");
     if (rc != TX_OK) {

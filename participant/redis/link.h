@@ -4,6 +4,8 @@
 
 #include "participant/redis/driver.h"
 
+#define REDIS_SILENT_TEXT "the server does not answer"
+
 /* The callbacks never come from inside a call, and they may close the link. */
 struct redis_link_owner {
     unsigned silence_ms; /* the link fails if a reply takes this long */

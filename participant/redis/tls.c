@@ -7,12 +7,27 @@
 #include <gnutls/x509.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 
+enum { CREDENTIAL_FILES = 7 };
+
+/* Distinguishes the versions of a file. All zero if it is missing. */
+struct file_version {
+    uint64_t device, inode, size, changed_s, changed_ns;
+};
+
+struct redis_credentials {
+    gnutls_certificate_credentials_t parsed;
+    struct file_version versions[CREDENTIAL_FILES];
+    unsigned references;
+};
+
 struct redis_tls {
-    gnutls_certificate_credentials_t credentials;
+    struct redis_credentials *credentials;
     gnutls_session_t session;
     gnutls_typed_vdata_st expected[2]; /* what the server's certificate must match; the session borrows it */
 };
@@ -40,32 +55,85 @@ static int redis_tls_load(gnutls_certificate_credentials_t c, const struct redis
         if (textfile_check_rereadable(files[i][1], e) != TX_OK)
             return err_wrap(e, TX_EINVAL, "%s", files[i][0]);
     }
-    if (s->ssl_ca == NULL && s->ssl_verify)
-        redis_tls_load_default_trust(c);
     if (s->ssl_ca != NULL && gnutls_certificate_set_x509_trust_file(c, s->ssl_ca, GNUTLS_X509_FMT_PEM) <= 0)
         return err_set(e, TX_EINVAL, "ssl-ca: cannot use the file; name a readable PEM file");
     if (s->ssl_cert != NULL &&
         gnutls_certificate_set_x509_key_file(c, s->ssl_cert, s->ssl_key, GNUTLS_X509_FMT_PEM) < 0)
         return err_set(e, TX_EINVAL,
                        "ssl-cert and ssl-key: name a matching pair of readable PEM files without a passphrase");
+    if (s->ssl_ca == NULL && s->ssl_verify) /* comes last, because a failed load is repeated */
+        redis_tls_load_default_trust(c);
     return TX_OK;
 }
 
-int redis_tls_start(struct redis_tls **out, const struct redis_settings *s, const char *host, int fd,
-                    struct tx_error *e)
+/* GnuTLS does not say where the system's authorities are. An update changes one of the last two directories. */
+static void redis_tls_read_versions(const struct redis_settings *s, struct file_version out[CREDENTIAL_FILES])
+{
+    const char *const paths[CREDENTIAL_FILES] = {s->ssl_ca,
+                                                 s->ssl_cert,
+                                                 s->ssl_key,
+                                                 getenv("SSL_CERT_FILE"),
+                                                 getenv("SSL_CERT_DIR"),
+                                                 "/etc/ssl/certs",
+                                                 "/etc/pki/ca-trust/extracted/pem"};
+
+    for (size_t i = 0; i < CREDENTIAL_FILES; i++) {
+        struct stat st;
+
+        if (paths[i] == NULL || stat(paths[i], &st) != 0)
+            st = (struct stat){0};
+        out[i] = (struct file_version){st.st_dev, st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
+                                       (uint64_t)st.st_ctim.tv_nsec};
+    }
+}
+
+void redis_credentials_release(struct redis_credentials *c)
+{
+    if (c == NULL || --c->references > 0)
+        return;
+    gnutls_certificate_free_credentials(c->parsed);
+    free(c);
+}
+
+int redis_credentials_refresh(struct redis_credentials **c, const struct redis_settings *s, struct tx_error *e)
+{
+    struct file_version versions[CREDENTIAL_FILES];
+    struct redis_credentials *fresh;
+    int rc;
+
+    redis_tls_read_versions(s, versions);
+    if (*c != NULL && memcmp((*c)->versions, versions, sizeof versions) == 0)
+        return TX_OK;
+    fresh = memory_require(1, sizeof *fresh, "TLS credentials");
+    fresh->references = 1;
+    memcpy(fresh->versions, versions, sizeof versions);
+    if (gnutls_certificate_allocate_credentials(&fresh->parsed) < 0)
+        memory_exhausted("TLS credentials");
+    rc = redis_tls_load(fresh->parsed, s, e);
+    redis_credentials_release(rc == TX_OK ? *c : fresh);
+    if (rc == TX_OK)
+        *c = fresh;
+    return rc;
+}
+
+int redis_tls_start(struct redis_tls **out, struct redis_credentials **credentials,
+                    const struct redis_settings *s, const char *host, int fd, struct tx_error *e)
 {
     struct redis_tls *t = *out = memory_require(1, sizeof *t, "a TLS session");
     struct in6_addr any;
     bool is_name = inet_pton(AF_INET, host, &any) != 1 && inet_pton(AF_INET6, host, &any) != 1;
 
-    if (gnutls_certificate_allocate_credentials(&t->credentials) < 0 ||
-        gnutls_init(&t->session,
+    if (gnutls_init(&t->session,
                     GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_FORCE_CLIENT_CERT) < 0)
         memory_exhausted("a TLS session");
-    if (redis_tls_load(t->credentials, s, e) != TX_OK)
+    if (secret_file_check_path(s->ssl_key, e) != TX_OK)
+        return err_wrap(e, TX_EREFUSED, "ssl-key");
+    if (redis_credentials_refresh(credentials, s, e) != TX_OK)
         return e->code;
+    t->credentials = *credentials;
+    t->credentials->references++;
     if (gnutls_set_default_priority_append(t->session, "-VERS-TLS1.0:-VERS-TLS1.1", NULL, 0) < 0 ||
-        gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, t->credentials) < 0 ||
+        gnutls_credentials_set(t->session, GNUTLS_CRD_CERTIFICATE, t->credentials->parsed) < 0 ||
         (is_name && gnutls_server_name_set(t->session, GNUTLS_NAME_DNS, host, strlen(host)) < 0))
         return err_set(e, TX_EINVAL, "cannot set up TLS for host %s", host);
     t->expected[0] = (gnutls_typed_vdata_st){GNUTLS_DT_DNS_HOSTNAME, (unsigned char *)host, 0};
@@ -82,17 +150,8 @@ void redis_tls_end(struct redis_tls *t)
     if (t == NULL)
         return;
     gnutls_deinit(t->session);
-    gnutls_certificate_free_credentials(t->credentials);
+    redis_credentials_release(t->credentials);
     free(t);
-}
-
-int redis_tls_check(const struct redis_settings *s, struct tx_error *e)
-{
-    struct redis_tls *t;
-    int rc = redis_tls_start(&t, s, "localhost", -1, e);
-
-    redis_tls_end(t);
-    return rc;
 }
 
 static ssize_t redis_tls_convert_result(const struct redis_tls *t, ssize_t n, struct tx_error *e)

@@ -10,12 +10,20 @@
 
 struct redis_tls;
 
-/* TX_EINVAL: a file that the settings name is unusable. */
-int redis_tls_check(const struct redis_settings *s, struct tx_error *e);
-/* Makes a session, which borrows `host` and `fd`. It reads the files again, so a renewed certificate needs no
- * restart. End `*out` also after an error. TX_EINVAL. */
-int redis_tls_start(struct redis_tls **out, const struct redis_settings *s, const char *host, int fd,
-                    struct tx_error *e);
+/* The parsed authorities, certificate and key, which a resource's sessions share. Parsing the system's
+ * authorities would stop the loop for tens of milliseconds at each attempt to connect. */
+struct redis_credentials;
+
+/* Loads the credentials if `*c` is NULL or one of their files has changed, so a renewed certificate needs no
+ * restart. TX_EINVAL: a file that the settings name is unusable; then `*c` stays as it was. */
+int redis_credentials_refresh(struct redis_credentials **c, const struct redis_settings *s, struct tx_error *e);
+/* Sessions that use the credentials keep them alive. `c` may be NULL. */
+void redis_credentials_release(struct redis_credentials *c);
+
+/* Refreshes the credentials and makes a session, which borrows `host` and `fd`. End `*out` also after an error.
+ * TX_EINVAL; TX_EREFUSED: others may read the key. */
+int redis_tls_start(struct redis_tls **out, struct redis_credentials **credentials,
+                    const struct redis_settings *s, const char *host, int fd, struct tx_error *e);
 /* `t` may be NULL. */
 void redis_tls_end(struct redis_tls *t);
 

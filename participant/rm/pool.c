@@ -11,8 +11,9 @@
 
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/memory.h"
+#include "participant/rm/report.h"
 
-enum { POOL_TIMERS = 2 };
+enum { POOL_TIMERS = 2, POOL_SPARE = 1 /* see pool.h */ };
 
 #define POOL_SILENT_TEXT "connection lost: the server, or a proxy in front of it, does not answer"
 
@@ -42,7 +43,9 @@ static void queue_add_short(struct rm_queue *q, struct rm_operation *op)
 /* Queues the operation. Rejects a branch's operation with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
 static void queue_add(struct rm_queue *q, struct rm_operation *op)
 {
-    if (!op->is_long_running) {
+    if (op->may_wait) {
+        DL_APPEND(q->blockable, op);
+    } else if (!op->is_long_running) {
         queue_add_short(q, op);
     } else if (q->n_waiting == RM_WAITING_LIMIT) {
         queue_add_rejected(q, op, TX_EBUSY);
@@ -65,6 +68,10 @@ static struct rm_operation *queue_next(const struct rm_queue *q, bool allows_lon
 
 void rm_queue_remove(struct rm_queue *q, struct rm_operation *op)
 {
+    if (op->may_wait) {
+        DL_DELETE(q->blockable, op);
+        return;
+    }
     if (op->is_long_running) {
         DL_DELETE(q->waiting, op);
         q->n_waiting--;
@@ -83,10 +90,22 @@ static void queue_reject(struct rm_queue *q, struct rm_operation *op, int code)
     queue_add_rejected(q, op, code);
 }
 
+/* Rejects the operations at the head of `list` that were queued at `until_ms` or earlier. */
+static void queue_reject_old(struct rm_queue *q, struct rm_operation *const *list, uint64_t until_ms, int code)
+{
+    while (*list != NULL && (*list)->queued_ms <= until_ms)
+        queue_reject(q, *list, code);
+}
+
+static void queue_reject_short(struct rm_queue *q, int code)
+{
+    queue_reject_old(q, &q->short_ops, UINT64_MAX, code);
+    queue_reject_old(q, &q->blockable, UINT64_MAX, code);
+}
+
 static void queue_reject_all(struct rm_queue *q, int code)
 {
-    while (q->short_ops != NULL)
-        queue_reject(q, q->short_ops, code);
+    queue_reject_short(q, code);
     while (q->waiting != NULL)
         queue_reject(q, q->waiting, code);
 }
@@ -173,6 +192,40 @@ static void pool_kick(struct rm_pool *p)
         uv_timer_start(&p->kick, pool_dispatch, 0, 0);
 }
 
+/* Trying a login for the operator */
+
+struct rm_trial {
+    struct rm_trial *next;
+    uint64_t deadline_ms;
+    rm_login_cb done;
+    void *arg;
+};
+
+void rm_pool_try_login(struct rm *rm, rm_login_cb done, void *arg)
+{
+    struct rm_pool *p = (struct rm_pool *)rm;
+    struct rm_trial *t = memory_require(1, sizeof *t, "a login");
+
+    *t = (struct rm_trial){.deadline_ms = rm_pool_now(p) + RM_LOGIN_MS, .done = done, .arg = arg};
+    LL_APPEND(p->trials, t);
+    pool_kick(p);
+}
+
+/* Answers the trials whose deadline is `until_ms` or earlier. */
+static void pool_end_trials(struct rm_pool *p, uint64_t until_ms, enum rm_outcome outcome)
+{
+    char remedy[TEXT_LIMIT + 1] = "";
+    struct rm_trial *t;
+
+    if (p->trials != NULL && outcome == RM_FAILED)
+        p->ops->remedy((struct rm *)p, p->error, remedy);
+    while ((t = p->trials) != NULL && t->deadline_ms <= until_ms) {
+        p->trials = t->next;
+        t->done(t->arg, outcome, p->error, remedy);
+        free(t);
+    }
+}
+
 /* Tracking whether the resource is reachable */
 
 /* Reports the resource as down, or as up if `error` is NULL. */
@@ -187,14 +240,20 @@ static void pool_report(struct rm_pool *p, const char *error)
  * only have reached its connection limit. */
 static void pool_failed(struct rm_pool *p, const char *why)
 {
-    bool is_known = p->reported && !p->up && strcmp(p->error, why) == 0;
+    bool is_same = strcmp(p->error, why) == 0, is_known = p->reported && !p->up && is_same;
 
     snprintf(p->error, sizeof p->error, "%s", why);
     p->failures++;
     p->retry_at_ms = rm_pool_now(p) + p->backoff_ms;
     p->backoff_ms = p->backoff_ms * 2 < RM_BACKOFF_MAX_MS ? p->backoff_ms * 2 : RM_BACKOFF_MAX_MS;
-    if (p->n_conns > p->n_opening)
+    pool_end_trials(p, UINT64_MAX, RM_FAILED);
+    if (p->n_conns > p->n_opening) {
+        if (!p->closing && (!is_same || rm_pool_now(p) >= p->log_at_ms)) {
+            p->log_at_ms = rm_pool_now(p) + RM_REFUSAL_LOG_MS;
+            rm_report_log_refusal(p->options.name, why);
+        }
         return;
+    }
     if (!is_known)
         pool_report(p, why);
     queue_reject_all(&p->queue, TX_EUNREACHABLE);
@@ -205,6 +264,17 @@ static void pool_failed(struct rm_pool *p, const char *why)
 static bool conn_is_in_branch(const struct rm_conn *c)
 {
     return c->state == RM_CONN_PARKED || (c->op != NULL && c->op->is_long_running);
+}
+
+/* Counts the connections that are free, or will be free without waiting for a lock. */
+static unsigned pool_count_free(const struct rm_pool *p)
+{
+    unsigned n = 0;
+
+    for (const struct rm_conn *c = p->conns; c != NULL; c = c->next)
+        n += c->state != RM_CONN_OPENING && !c->broken && !c->is_retired && !conn_is_in_branch(c) &&
+             (c->op == NULL || !c->op->may_wait);
+    return n;
 }
 
 /* Sets the connection's state and operation, and updates the pool's counts. Only this may change the state. */
@@ -245,12 +315,14 @@ void rm_conn_ready(struct rm_conn *c)
 
     if (rm_gate_note_server(p->options.gate, c->server) && p->up)
         rm_pool_reset(p, RM_REPLACED_TEXT);
-    c->is_retired = p->n_conns > p->options.connections; /* see pool_probe() */
+    /* See pool_probe() for the first case. A trial must not make the pool grow. */
+    c->is_retired = p->n_conns > p->options.connections || (c->is_trial && pool_count_free(p) > 0);
     rm_conn_enter(c, RM_CONN_IDLE);
     p->backoff_ms = RM_BACKOFF_MS;
     p->retry_at_ms = 0;
     if (!p->up)
         pool_report(p, NULL);
+    pool_end_trials(p, UINT64_MAX, RM_DONE);
 }
 
 void rm_conn_start(struct rm_conn *c, struct rm_operation *op)
@@ -382,13 +454,23 @@ static void pool_drop_at_gate(struct rm_pool *p)
     }
 }
 
+/* Returns the operation to start next, or NULL. Only one that cannot wait for a lock may use the spare. */
+static struct rm_operation *pool_next(const struct rm_pool *p)
+{
+    const struct rm_queue *q = &p->queue;
+    bool exceeds_spare = (q->waiting != NULL || q->blockable != NULL) && pool_count_free(p) > POOL_SPARE;
+
+    if (exceeds_spare && q->blockable != NULL)
+        return q->blockable;
+    return queue_next(q, exceeds_spare && pool_room_for_branches(p) > 0);
+}
+
 static void pool_start_operations(struct rm_pool *p)
 {
     struct rm_conn *c;
     struct rm_operation *op;
 
-    while ((op = queue_next(&p->queue, pool_room_for_branches(p) > 0)) != NULL &&
-           (c = pool_idle(p, op)) != NULL) {
+    while ((op = pool_next(p)) != NULL && (c = pool_idle(p, op)) != NULL) {
         p->queue.is_long_next = !op->is_long_running;
         rm_queue_remove(&p->queue, op);
         rm_conn_start(c, op);
@@ -399,14 +481,18 @@ static void pool_start_operations(struct rm_pool *p)
 
 /* Growing and shrinking the pool */
 
-/* Returns how many connections to open. An empty pool opens at least one. While the server is unreachable, the
- * pool makes one attempt at a time. */
+/* Returns how many connections to open. While the server is unreachable, the pool makes one attempt at a
+ * time. */
 static unsigned pool_wanted(struct rm_pool *p)
 {
     unsigned most = pool_room_for_branches(p);
-    unsigned wanted = p->ops->wanted(p, p->queue.n_waiting < most ? p->queue.n_waiting : most);
+    unsigned branches = p->queue.n_waiting < most ? p->queue.n_waiting : most;
+    unsigned wanted = p->ops->wanted(p, branches), n_free = pool_count_free(p);
+    unsigned least = branches > 0 || p->queue.blockable != NULL ? POOL_SPARE + 1 : POOL_SPARE;
 
-    return !p->up || (wanted == 0 && p->n_conns == 0) ? 1 : wanted;
+    if (!p->up)
+        return 1;
+    return n_free + wanted < least ? least - n_free : wanted;
 }
 
 static bool pool_pauses(const struct rm_pool *p)
@@ -414,7 +500,7 @@ static bool pool_pauses(const struct rm_pool *p)
     return p->retry_at_ms > rm_pool_now(p);
 }
 
-static void pool_open_conn(struct rm_pool *p)
+static void pool_open_conn(struct rm_pool *p, bool is_trial)
 {
     struct rm_conn *c = calloc(1, p->ops->conn_size);
 
@@ -422,7 +508,8 @@ static void pool_open_conn(struct rm_pool *p)
         pool_failed(p, "out of memory");
         return;
     }
-    *c = (struct rm_conn){.pool = p, .state = RM_CONN_OPENING, .since_ms = rm_pool_now(p), .fd = -1};
+    *c = (struct rm_conn){
+        .pool = p, .state = RM_CONN_OPENING, .since_ms = rm_pool_now(p), .is_trial = is_trial, .fd = -1};
     DL_APPEND(p->conns, c);
     p->n_conns++;
     p->n_opening++;
@@ -434,7 +521,9 @@ static void pool_connect(struct rm_pool *p)
     unsigned wanted = pool_wanted(p);
 
     while (!pool_pauses(p) && p->n_opening < wanted && p->n_conns < p->options.connections)
-        pool_open_conn(p);
+        pool_open_conn(p, false);
+    if (p->trials != NULL && p->n_opening == 0 && p->n_conns <= p->options.connections)
+        pool_open_conn(p, true);
 }
 
 static struct rm_conn *pool_broken(const struct rm_pool *p)
@@ -482,8 +571,7 @@ void rm_pool_reset(struct rm_pool *p, const char *why)
     pool_report(p, p->error);
     while ((c = pool_first_open(p)) != NULL)
         rm_conn_lost(c, p->error);
-    while (p->queue.short_ops != NULL)
-        queue_reject(&p->queue, p->queue.short_ops, TX_EUNREACHABLE);
+    queue_reject_short(&p->queue, TX_EUNREACHABLE);
     pool_kick(p);
 }
 
@@ -511,7 +599,7 @@ static void pool_probe(struct rm_pool *p)
         rm_conn_enter(c, RM_CONN_CLEANING);
         p->ops->probe(c);
     } else if (is_quiet && p->n_opening == 0 && p->n_conns <= p->options.connections && !pool_pauses(p)) {
-        pool_open_conn(p);
+        pool_open_conn(p, false);
     }
 }
 
@@ -549,6 +637,22 @@ static void pool_watch(struct rm_pool *p, uint64_t now)
     }
 }
 
+/* While the server refuses logins, fails the operations that depend on a new connection, so that their callers
+ * learn the reason. A branch goes on waiting for another branch's connection. */
+static void pool_reject_refused(struct rm_pool *p, uint64_t now)
+{
+    struct rm_queue *q = &p->queue;
+    unsigned n_free = pool_count_free(p);
+
+    if (!pool_pauses(p) || n_free > POOL_SPARE || now < RM_REFUSED_WAIT_MS)
+        return;
+    queue_reject_old(q, &q->blockable, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
+    if (p->n_in_branch == 0)
+        queue_reject_old(q, &q->waiting, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
+    if (n_free == 0)
+        queue_reject_old(q, &q->short_ops, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
+}
+
 static void pool_tick(uv_timer_t *timer)
 {
     struct rm_pool *p = timer->data;
@@ -560,6 +664,8 @@ static void pool_tick(uv_timer_t *timer)
         c->broken = c->broken || conn_is_overdue(c, now);
     while (p->ops->wait_ms != 0 && q->waiting != NULL && now - q->waiting->queued_ms >= p->ops->wait_ms)
         queue_reject(q, q->waiting, TX_EBUSY);
+    pool_reject_refused(p, now);
+    pool_end_trials(p, now, RM_UNKNOWN);
     p->ops->tick(p);
     pool_kick(p);
 }
@@ -611,6 +717,7 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
     p->closing = true;
     p->closed = closed;
     p->closed_arg = arg;
+    pool_end_trials(p, UINT64_MAX, RM_UNKNOWN);
     while (p->conns != NULL)
         rm_conn_lost(p->conns, "the agent stops");
     queue_reject_all(&p->queue, TX_EUNREACHABLE);

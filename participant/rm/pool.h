@@ -5,6 +5,11 @@
  *                        ⇅
  *                      parked
  *
+ * ◆ The pool always keeps a spare connection, on which it can finish a prepared branch. Whatever may wait for
+ * that branch's locks starts only if another connection is open and stays free. A limit alone would not do,
+ * because a full server refuses the next login. Drivers mark each such operation, and their logins and all
+ * other operations must not wait for a lock.
+ *
  * A resource is up while it has a usable connection. When the last one has broken and no new one can be opened,
  * the resource is down. Then waiting operations are dropped, and the pool keeps trying to connect.
  *
@@ -20,14 +25,16 @@
 #include "participant/rm/rm.h"
 
 enum {
-    RM_RESERVED = 2, /* connections kept for finishing branches; applications' statements cannot use them */
+    RM_RESERVED = 2, /* this much of the pool's limit is never given to applications' statements */
     RM_CONNECTIONS_MIN = 4,
     RM_CONNECTIONS_MAX = 256,
     RM_WAITING_LIMIT = 4096, /* most branches that wait for a connection */
     RM_BACKOFF_MS = 250,
     RM_BACKOFF_MAX_MS = 5000,
     RM_TICK_MS = 250,
-    RM_PROBE_MS = 2000, /* time between two probes of the server, and between two look-ups of its name */
+    RM_REFUSED_WAIT_MS = 1000, /* how long an operation waits for a login that the server refuses */
+    RM_REFUSAL_LOG_MS = 60000, /* the shortest time between two log lines about the same refusal */
+    RM_PROBE_MS = 2000,        /* time between two probes of the server, and between two look-ups of its name */
     /* The pool closes a connection that exceeds one of the next three timeouts. */
     RM_CONNECT_TIMEOUT_MS = 10000,   /* for opening or cleaning a connection */
     RM_OPERATION_TIMEOUT_MS = 60000, /* for any operation except a running branch */
@@ -42,6 +49,7 @@ struct rm_operation {
     struct rm_operation *prev, *next;
     const char *gid;      /* the branch's name if the operation is a running branch; otherwise NULL */
     bool is_long_running; /* the operation keeps its connection for long, so it must not take a reserved one */
+    bool may_wait;        /* the operation is usually short, but may wait for a lock. It ignores `first` */
     bool first;           /* the operation is urgent and short, so it goes ahead of other waiting operations */
     int code;             /* the error with which the operation was rejected; 0: not rejected */
     uint64_t queued_ms;   /* the loop time at which the operation was queued */
@@ -58,12 +66,13 @@ struct rm_queue {
     struct rm_operation *waiting;     /* operations that keep their connection for long (`is_long_running`) */
     struct rm_operation *short_ops;   /* short operations, which may use a reserved connection */
     struct rm_operation *last_urgent; /* the last operation in `short_ops` that has `first` set; NULL: none */
+    struct rm_operation *blockable;   /* operations that have `may_wait` set */
     struct rm_operation *rejected;
     unsigned n_waiting, n_short;
     bool is_long_next; /* the next free connection goes to an operation in `waiting`, not one in `short_ops` */
 };
 
-/* Removes an operation, which must be in `waiting` or at the head of `short_ops`. */
+/* Removes an operation, which must be in `waiting` or `blockable`, or at the head of `short_ops`. */
 void rm_queue_remove(struct rm_queue *q, struct rm_operation *op);
 
 enum rm_conn_state {
@@ -83,6 +92,7 @@ struct rm_conn {
     struct rm_operation *op;     /* the operation that uses the connection; NULL unless RM_CONN_WORKING */
     bool broken;                 /* the pool closes the connection in the next loop iteration */
     bool is_retired;             /* the pool closes the connection when it becomes idle */
+    bool is_trial;               /* the connection was opened only to try the login */
     struct server_id server;     /* the driver sets it before rm_conn_ready() */
     uv_poll_t *poll;             /* allocated separately, because libuv closes it asynchronously */
     int fd, events;              /* what `poll` watches */
@@ -110,6 +120,8 @@ struct rm_pool_ops {
     /* Asks whether the server is still a writable primary. The connection is in RM_CONN_CLEANING. Later the
      * driver makes it idle, or calls rm_pool_reset(). */
     void (*probe)(struct rm_conn *c);
+    /* Writes what the operator should do about a login that failed with the message `why`. */
+    void (*remedy)(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1]);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
     /* Frees the resource, and with it the pool. */
@@ -136,6 +148,8 @@ struct rm_pool {
     bool up, reported, closing;
     char error[TEXT_LIMIT + 1]; /* why the last attempt to connect failed */
     unsigned failures;          /* attempts to connect that have failed so far */
+    uint64_t log_at_ms;         /* the same refusal is not logged again before this time */
+    struct rm_trial *trials;    /* the calls of rm_pool_try_login() that wait */
     uint64_t retry_at_ms;       /* no new connection before this time */
     unsigned backoff_ms;
     unsigned open_handles; /* handles and threads that refer to the pool; closing waits for them */
@@ -161,9 +175,10 @@ void rm_pool_withdraw(struct rm_pool *p, struct rm_operation *op);
 
 /* Reports the resource as down, closes all open connections, and drops the short operations that wait. */
 void rm_pool_reset(struct rm_pool *p, const char *why);
-/* rm_ops.resume() and rm_ops.reconnect() */
+/* rm_ops.resume(), rm_ops.reconnect() and rm_ops.try_login() */
 void rm_pool_resume(struct rm *rm);
 void rm_pool_reconnect(struct rm *rm);
+void rm_pool_try_login(struct rm *rm, rm_login_cb done, void *arg);
 
 /* Notes that the server has sent something on this connection. */
 void rm_conn_heard(struct rm_conn *c);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -58,10 +59,31 @@ void rm_report_finding(cJSON *answer, const char *level, const char *check, cons
     report_add_texts(entry, text, remedy);
 }
 
-void rm_report_unreachable(cJSON *answer, const char *why)
+void rm_report_log_refusal(const char *resource, const char *why)
 {
-    rm_report_finding(answer, "error", "connection", why,
-                      "start the server, or correct its settings (txadmin resource alter)");
+    log_line(LOG_WARN, "login_refused", "resource=%s error=\"%s\"", resource, why);
+}
+
+void rm_report_login(cJSON *answer, enum rm_outcome outcome, const char *why, const char *remedy)
+{
+    const cJSON *checks = json_member(answer, "checks");
+    const cJSON *first = cJSON_GetArrayItem(checks != NULL ? checks : json_member(answer, "findings"), 0);
+    char text[REPORT_TEXT_SIZE];
+
+    if (outcome == RM_DONE || first == NULL ||
+        (strcmp(json_text(first, "check"), "connection") == 0 && json_string(first, "remedy") != NULL))
+        return;
+    if (outcome == RM_FAILED) {
+        utf8_format(text, sizeof text, "a new login fails, so the agent depends on its open connections: %s",
+                    why);
+    } else {
+        snprintf(text, sizeof text, "a new login got no answer within %d s", RM_LOGIN_MS / 1000);
+        remedy = "check the load of the server, and of any pooler or proxy in front of it";
+    }
+    if (checks != NULL)
+        rm_report_check(answer, "login", text, outcome == RM_FAILED ? remedy : NULL);
+    else
+        rm_report_finding(answer, outcome == RM_FAILED ? "error" : "warning", "login", text, remedy);
 }
 
 void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup)

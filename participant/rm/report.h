@@ -17,12 +17,17 @@ void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg
  * agent's own settings define, this replaces that command in the answer's checks and findings. */
 void rm_report_redirect_remedies(cJSON *answer, const char *resource);
 
+/* Logs that the server has refused a login while the resource is up. */
+void rm_report_log_refusal(const char *resource, const char *why);
+/* Adds the result of rm_ops.try_login() to the answer of diagnose() or check_setup(). It adds nothing after a
+ * success, or if the answer already says that the agent cannot connect. */
+void rm_report_login(cJSON *answer, enum rm_outcome outcome, const char *why, const char *remedy);
+
 /* Helpers for rm_ops.diagnose() */
 
 /* Adds a finding. `level` is "ok", "warning" or "error"; `remedy` may be NULL. */
 void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
                        const char *remedy);
-void rm_report_unreachable(cJSON *answer, const char *why);
 /* Adds the finding about old branches. `gids` lists the branches that have been prepared for more than an hour,
  * and may be empty. `cleanup` is the database's name for removing old row versions. */
 void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup);

@@ -102,6 +102,10 @@ typedef void (*rm_json_cb)(void *arg, const char *json, const char *error);
 /* Receives a text. After a failure `text` is NULL, and `error` says why. */
 typedef void (*rm_text_cb)(void *arg, const char *text, const char *error);
 
+enum { RM_LOGIN_MS = 2000 /* how long try_login() waits; txadmin allows three seconds for an answer */ };
+/* Receives RM_DONE, RM_UNKNOWN (no answer in time), or RM_FAILED with the reason and what to do. */
+typedef void (*rm_login_cb)(void *arg, enum rm_outcome outcome, const char *why, const char *remedy);
+
 /* A prepared branch that must be committed or rolled back. */
 struct rm_prepared {
     const char *gid;
@@ -261,6 +265,9 @@ struct rm_ops {
      * {"checks": [{"check", "ok", "text", "remedy"}, …]}. The test prepares an empty branch as `gid` and rolls
      * it back; if a crash leaves that branch behind, recovery rolls it back. NULL: this kind has no test. */
     void (*check_setup)(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+    /* Tries a new login, because open connections hide that the server refuses those. It may answer from
+     * inside the call. NULL: this kind has no login. */
+    void (*try_login)(struct rm *rm, rm_login_cb done, void *arg);
     /* Says which database this is, in the form that libtx uses for a connection to the same database
      * (libtx/shared/db/identity.h). NULL: applications have no connections to this kind. */
     void (*identify)(struct rm *rm, rm_text_cb done, void *arg);

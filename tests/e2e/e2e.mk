@@ -6,10 +6,10 @@
 # branches, the agent's driver and its cache, the set-up without a superuser, and lost answers. TESTS=all runs every program
 # in which the version may matter.
 POSTGRESQL ?= 13 16 17 18
-TESTS ?= commit one_phase_direct rm_pg managed statement_cache
+TESTS ?= commit one_phase_direct rm_pg managed statement_cache access
 TESTS_all := deadlock standby point_in_time one_phase parallel_commit connection_reuse search_path commit statements exec_all \
              resource refusals crash outages recovery roles tls pg_branches pg_facts pg_txn_state pg_synchronous managed bench \
-             heuristic rm_pg_parallel_commit rm_pg one_phase_direct statement_cache
+             heuristic rm_pg_parallel_commit rm_pg one_phase_direct statement_cache access
 VERSIONED := $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
 test-postgresql: deps
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(VERSIONED:$(B)/%=build/test/%)
@@ -29,7 +29,7 @@ MYSQL_TESTS += mariadb_direct mariadb_direct_ended mariadb_direct_lost mariadb_d
 MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
 MYSQL_TESTS += drivers:*_mariadb.* remote_requests call_waits run
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
-MYSQL_TESTS += soak right_server calls commit_order outage_cause:test_s*ver*
+MYSQL_TESTS += soak access right_server calls commit_order outage_cause:test_s*ver*
 # The newest mysqlclient has Oracle's library, and runs the shared scenarios.
 MYSQL_PYTEST_ARGS := -m 'not debian_only' \
   -k '(mysql or maria or bank_m or django_requests or django_join) and not (test_scenario and not mysqlclient or without_an_answer)'

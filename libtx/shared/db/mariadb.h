@@ -61,6 +61,7 @@ void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsi
 enum {
     MARIADB_DENIED = 1045,          /* wrong user or password */
     MARIADB_NULL_KEY = 1048,        /* a column cannot be null */
+    MARIADB_LOCK_TIMEOUT = 1205,    /* the statement has given up waiting for a lock */
     MARIADB_WRONG_ARGUMENTS = 1210, /* the values do not suit the statement */
     MARIADB_INTERRUPTED = 1317,     /* KILL QUERY has ended the statement */
     MARIADB_NOTA = 1397,            /* XAER_NOTA: this session can find no such branch */

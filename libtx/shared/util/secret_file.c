@@ -17,16 +17,26 @@ static const char *remedy_for(const struct stat *st)
     return "chown it to the program's user and chmod 600 it";
 }
 
+static int check_mode(const struct stat *st, struct tx_error *e)
+{
+    if ((st->st_mode & (st->st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) == 0)
+        return TX_OK;
+    return err_set(e, TX_EREFUSED, "others may read or change this secret (mode %03o); %s",
+                   (unsigned)st->st_mode & 0777, remedy_for(st));
+}
+
 int secret_file_check(int fd, struct tx_error *e)
 {
     struct stat st;
 
-    if (fstat(fd, &st) != 0)
-        return err_set(e, TX_EIO, "%s", strerror(errno));
-    if ((st.st_mode & (st.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) == 0)
-        return TX_OK;
-    return err_set(e, TX_EREFUSED, "others may read or change this secret (mode %03o); %s",
-                   (unsigned)st.st_mode & 0777, remedy_for(&st));
+    return fstat(fd, &st) == 0 ? check_mode(&st, e) : err_set(e, TX_EIO, "%s", strerror(errno));
+}
+
+int secret_file_check_path(const char *path, struct tx_error *e)
+{
+    struct stat st;
+
+    return path != NULL && stat(path, &st) == 0 && S_ISREG(st.st_mode) ? check_mode(&st, e) : TX_OK;
 }
 
 int secret_file_explain(const char *path, int failure, int code, struct tx_error *e)

@@ -12,6 +12,8 @@
 
 /* Checks an open file. TX_EREFUSED: other users have access, and the message has the remedy; TX_EIO. */
 int secret_file_check(int fd, struct tx_error *e);
+/* The same for a file that a library will open. A NULL path and a missing file pass. */
+int secret_file_check_path(const char *path, struct tx_error *e);
 
 /* Explains why opening `path` failed with the errno `failure`, and returns `code`. The message names the path.
  * If access was denied, it adds the owner, the mode and the remedy. */

@@ -97,6 +97,7 @@ FIXTURE(tear_down)
     {
         tcp_proxy_free(proxies[k]);
     }
+    world_sql(servers[POSTGRESQL][RIGHT], "BEGIN READ WRITE; ALTER DATABASE bank RESET ALL; COMMIT");
     set_read_only("OFF");
     world_redis_do(servers[REDIS][RIGHT], "REPLICAOF NO ONE");
 }
@@ -384,6 +385,22 @@ TEST(test_an_agent_leaves_a_server_that_became_read_only)
     kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "read_only is ON");
     redirect_proxies();
     await_move();
+}
+
+/* A switchover by logical replication. The setting does not reach the sessions that are open. */
+TEST(test_an_agent_leaves_a_database_that_became_read_only)
+{
+    enum kind k = POSTGRESQL;
+
+    start_serving_agent(0, BY_PROXY);
+    assert_int_equal(commit_mark(k, ONE_PHASE), TX_OK);
+    world_sql(servers[k][RIGHT], "ALTER DATABASE bank SET default_transaction_read_only = on");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "default_transaction_read_only is on");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[k]), 3, "move the resource's address");
+    assert_int_not_equal(commit_mark(k, ONE_PHASE), TX_OK);
+    tcp_proxy_redirect(proxies[k], world_server_port(servers[k][OTHER]));
+    assert_true(world_wait(KIT_SETTLE_MS, commit_reaches_other, &k));
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resources[k]), 0, "prepare and roll back");
 }
 
 /* On MySQL, the agent's privileges would let it commit. */

@@ -1,4 +1,5 @@
 /* test_redis_tls: the driver against a server that requires TLS and a client certificate. */
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -105,7 +106,7 @@ TEST(test_the_server_wants_a_certificate)
     await_down(&jobs, "cannot connect");
 }
 
-TEST(test_each_connection_reads_the_files_again)
+TEST(test_a_changed_file_is_read_again)
 {
     assert_int_equal(link("tls-wrong.crt", "authority"), 0);
     connect_to("rediss://localhost", "ssl-ca=authority" CLIENT);
@@ -113,6 +114,32 @@ TEST(test_each_connection_reads_the_files_again)
     assert_true(unlink("authority") == 0 && mkfifo("authority", 0600) == 0);
     await_down(&jobs, "is a pipe");
     assert_true(unlink("authority") == 0 && link("tls-right.crt", "authority") == 0);
+    await_up(&jobs);
+}
+
+TEST(test_the_authorities_are_read_only_once)
+{
+    int watcher = inotify_init1(IN_NONBLOCK);
+    struct inotify_event event;
+
+    setenv("SSL_CERT_FILE", "tls-right.crt", 1);
+    connect_to("rediss://localhost", CLIENT);
+    await_up(&jobs);
+    assert_true(inotify_add_watch(watcher, "tls-right.crt", IN_OPEN) >= 0);
+    world_redis_do(server, "CLIENT KILL TYPE normal");
+    await_down(&jobs, "lost the connection");
+    await_up(&jobs);
+    unsetenv("SSL_CERT_FILE");
+    assert_int_equal(read(watcher, &event, sizeof event), -1);
+    close(watcher);
+}
+
+TEST(test_the_key_must_be_private)
+{
+    assert_int_equal(chmod("tls-agent.key", 0644), 0);
+    connect_to("rediss://localhost", "ssl-ca=tls-right.crt" CLIENT);
+    await_down(&jobs, "ssl-key: others may read");
+    assert_int_equal(chmod("tls-agent.key", 0600), 0);
     await_up(&jobs);
 }
 

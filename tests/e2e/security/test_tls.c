@@ -350,6 +350,9 @@ TEST(test_mariadb_with_only_a_key)
 
     world_output_release(&o);
     snprintf(settings, sizeof settings, "ssl-key=%s", file("agent", "pem"));
+    assert_int_equal(chmod(file("agent", "pem"), 0644), 0);
+    assert_refused(maria, "localhost", settings, "ssl-key: others may read", "correct the file's mode");
+    assert_int_equal(chmod(file("agent", "pem"), 0600), 0);
     assert_refused(maria_plain, "localhost", settings, "the server does not support", "switch TLS on");
     world_sql(maria, "ALTER USER assent_agent@'127.0.0.1' REQUIRE X509");
     assert_accepted(maria, "localhost", settings);

@@ -250,6 +250,13 @@ static inline void kit_pool_long_error(const struct kit_pool *p)
 
     snprintf(message, sizeof message, "%0*d", TEXT_LIMIT + 40, 1);
     kit_begin(&k, p->kind, 4, NULL);
+    k.answer = p->answer;
+    w = kit_work(&k); /* opens the spare connection, while logins still work */
+    kit_exec(&k, w, "SELECT 1", false);
+    kit_settle(&k);
+    kit_ops->abandon(w, kit_answered, &k);
+    kit_settle(&k);
+    kit_ops->end(w);
     k.answer = answer_error;
     db_mock_login(k.server)->denial = message;
     kit_ask(&k, &(struct kit_question){.asked = COMMIT});

@@ -6,7 +6,9 @@
 /* Answers like a server on which everything works. */
 static const char *answer_all(const char *sql)
 {
-    return strncmp(sql, "SELECT", 6) == 0 ? "(1|1|NULL)" : "=0"; /* every branch has a committed receipt */
+    return strstr(sql, "SELECT") == sql || strstr(sql, "*/ SELECT") != NULL
+               ? "(1|1|NULL)"
+               : "=0"; /* every branch has a committed receipt */
 }
 
 static const struct kit_pool pool = {&kit_mariadb, answer_all,

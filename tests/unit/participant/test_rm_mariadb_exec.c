@@ -267,7 +267,8 @@ TEST(test_only_its_own_session_is_looked_for)
         step(EXEC("UPDATE t"));
         kit_settle(&k);
         kit_mariadb_facts = restarted ? RESTARTED_FACTS : usual;
-        step(HANG_UP);
+        db_mock_hang_up(k.server);
+        kit_settle(&k);
         step(LOOK_UP);
         kit_settle(&k);
         kit_mariadb_facts = usual;
@@ -289,6 +290,8 @@ TEST(test_only_its_own_statement_is_cancelled)
         kit_settle(&k);
         assert_non_null(strstr(k.sql, "UPDATE t"));
         kit_mariadb_facts = restarted ? RESTARTED_FACTS : usual;
+        db_mock_hang_up_one(k.server, 2); /* the spare */
+        kit_settle(&k);
         step(ABANDON);
         kit_settle(&k);
         kit_mariadb_facts = usual;

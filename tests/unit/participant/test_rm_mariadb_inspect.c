@@ -152,10 +152,20 @@ static const struct situation situations[] = {
      "XA RECOVER\n"
      "0 of 0, 0 in doubt, the oldest for 0 ms\n"},
     {LIST,
-     {ROW("1", "5"), "=0", "!1142"},
+     {ROW("1", "5"), "=0", "!1205", ROW("1", "5"), "=0"},
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
      "<receipts>\n"
+     "XA RECOVER\n"
+     "1 of 1, 1 in doubt, the oldest for 1000 ms\n"
+     "assent-0000000000000001-2-5-0000000000000004-1 1000 -\n"
+     "COMMIT AND NO CHAIN NO RELEASE\n"},
+    {LIST,
+     {ROW("1", "5"), "=0", "!1142", ROW("1", "5")},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
+     "XA RECOVER\n"
      "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
     {LIST,
      {"()"},

@@ -149,7 +149,7 @@ TEST(test_logins)
     kit_assert_login(&kit_pg, (struct db_mock_login){NULL, "wrong password"}, "wrong password",
                      "put the role's");
     kit_assert_login(&kit_pg, (struct db_mock_login){NULL, "too many clients"}, "too many",
-                     "raise the server's");
+                     "the server is full");
 }
 
 TEST(test_missing_results)

@@ -82,7 +82,7 @@ static const struct situation situations[] = {
      "ok orphans: no branches of other coordinator groups; -\n"
      "ok restore points: can be created; -\n"},
     {"!57014", "error, as the server says\n"},
-    {"lost", "error connection: lost; start the server, or correct its setting\n"},
+    {"lost", "error connection: lost; start the server, or correct the setting\n"},
 };
 
 TEST(test_findings)

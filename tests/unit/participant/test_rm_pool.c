@@ -112,7 +112,7 @@ static struct rm_conn *conn(unsigned number)
 
 /*
  * Submits an operation for each character. A digit is a branch's work, which holds its connection. A capital
- * has priority.
+ * has priority, and w may wait for a lock.
  */
 static void submit(const char *letters)
 {
@@ -120,6 +120,7 @@ static void submit(const char *letters)
         struct rm_operation *op = &x.operations[(unsigned char)*letters];
 
         *op = (struct rm_operation){.is_long_running = *letters <= '9',
+                                    .may_wait = *letters == 'w',
                                     .first = *letters >= 'A' && *letters <= 'Z',
                                     .dropped = note_dropped};
         rm_pool_submit(&x.pool, op);
@@ -148,6 +149,7 @@ static void begin(unsigned idle)
                                  note_suits,
                                  note_start,
                                  note_wanted,
+                                 NULL,
                                  NULL,
                                  note_tick,
                                  note_destroy};
@@ -203,10 +205,13 @@ TEST(test_awaited_jobs_go_first_in_their_order)
 
 TEST(test_works_and_other_jobs_take_turns)
 {
-    begin(1);
+    begin(2);
+    submit("yz");
+    expect("y@1 z@2 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
     submit("abcd12");
     serve(6);
-    expect("1@1 a@1 2@1 b@1 c@1 d@1 ");
+    expect("1@1 +3 a@1 2@1 b@1 c@1 d@1 ");
     end();
 }
 
@@ -228,6 +233,55 @@ TEST(test_works_leave_two_connections_free)
     end();
 }
 
+TEST(test_nothing_that_may_wait_for_a_lock_takes_the_spare)
+{
+    begin(1);
+    submit("w1a");
+    expect("a@1 +2 ");
+    rm_conn_ready(conn(2));
+    expect("w@2 +3 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    expect("");
+    rm_conn_ready(conn(3));
+    expect("1@1 ");
+    rm_conn_lost(conn(3), "ended");
+    expect("-3 +4 ");
+    end();
+}
+
+TEST(test_jobs_that_need_a_refused_login_fail)
+{
+    begin(1);
+    submit("w1");
+    expect("+2 ");
+    rm_conn_lost(conn(2), "full");
+    expect_after(RM_REFUSED_WAIT_MS - 1, "-2 +3 ");
+    rm_conn_lost(conn(3), "full");
+    expect_after(1, "-3 w:unreachable(full) 1:unreachable(full) ");
+    submit("a");
+    expect("a@1 ");
+    end();
+}
+
+static void note_login(void *arg, enum rm_outcome outcome, const char *why, const char *remedy)
+{
+    (void)why;
+    (void)remedy;
+    kit_log(arg, "login:%s ", outcome == RM_DONE ? "done" : outcome == RM_UNKNOWN ? "unknown" : "failed");
+}
+
+TEST(test_a_trial_login_leaves_the_pool_as_it_was)
+{
+    begin(1);
+    rm_pool_try_login((struct rm *)&x.pool, note_login, &k);
+    expect("+2 ");
+    rm_conn_ready(conn(2));
+    expect("login:done -2 ");
+    rm_pool_try_login((struct rm *)&x.pool, note_login, &k);
+    expect_after(RM_LOGIN_MS, "+3 login:unknown ");
+    end();
+}
+
 TEST(test_it_opens_what_jobs_can_use)
 {
     begin(0);
@@ -235,15 +289,15 @@ TEST(test_it_opens_what_jobs_can_use)
     submit("123");
     expect(""); /* one at a time, until the server has answered */
     rm_conn_ready(conn(1));
-    expect("up 1@1 +2 ");
+    expect("up +2 +3 ");
     submit("abc");
-    expect("+3 +4 ");
+    expect("a@1 +4 ");
     rm_conn_lost(conn(4), "no slot");
     expect_after(249, "-4 "); /* the resource is still up, and the operations wait */
     expect_after(1, "+5 ");
     rm_conn_lost(conn(5), "no slot");
     rm_conn_ready(conn(2));
-    expect("-5 a@2 +6 ");
+    expect("-5 1@2 +6 ");
     end();
 }
 
@@ -275,14 +329,14 @@ TEST(test_the_last_connection_is_replaced_at_once)
 {
     begin(1);
     x.grows = true;
-    submit("12");
-    expect("1@1 +2 ");
+    submit("ab");
+    expect("a@1 +2 ");
     rm_conn_lost(conn(2), "no slot");
     expect("-2 ");
     rm_conn_lost(conn(1), "crash");
-    expect("-1 1:unknown(crash) +3 ");
+    expect("-1 a:unknown(crash) +3 ");
     rm_conn_lost(conn(3), "off");
-    expect("-3 down:off 2:unreachable(off) ");
+    expect("-3 down:off b:unreachable(off) ");
     end();
 }
 
@@ -313,7 +367,8 @@ TEST(test_time_limits)
     expect_after(9999, "1@1 a@2 ");
     expect_after(1, "-3 ");
     expect_after(49999, "");
-    expect_after(1, "-2 a:unknown(connection lost) ");
+    expect_after(1, "-2 a:unknown(connection lost) +5 ");
+    rm_conn_ready(conn(5));
     x.ops.wait_ms = 70000;
     submit("3");
     expect_after(9999, "");
@@ -418,8 +473,8 @@ TEST(test_a_full_pooler_is_not_silent)
     begin(1);
     x.pool.options.gate = &gate;
     x.grows = true;
-    submit("12");
-    expect("1@1 +2 ");
+    submit("ab");
+    expect("a@1 +2 ");
     rm_conn_heard(conn(2));
     expect_after(RM_CONNECT_TIMEOUT_MS + 2 * RM_TICK_MS, "-2 +3 ");
     end();
