@@ -68,6 +68,12 @@ BEGIN NOT ATOMIC
         DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
         EXECUTE IMMEDIATE CONCAT('GRANT CONNECTION ADMIN ON *.* TO ', @agent);
     END;
+    -- These show who waits for a metadata lock, if performance_schema is on. The agent also works without them.
+    BEGIN
+        DECLARE CONTINUE HANDLER FOR 1044, 1142, 1146 BEGIN END;
+        EXECUTE IMMEDIATE CONCAT('GRANT SELECT ON performance_schema.metadata_locks TO ', @agent);
+        EXECUTE IMMEDIATE CONCAT('GRANT SELECT ON performance_schema.threads TO ', @agent);
+    END;
     EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', @agent);
     IF @applications <> '' THEN

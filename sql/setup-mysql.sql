@@ -20,8 +20,8 @@
 -- is measured by the server's own clock. So the server must not run with sysdate-is-now: an application's SET timestamp
 -- could then make a receipt look old.
 --
--- The agent needs XA_RECOVER_ADMIN to list prepared branches. It needs PROCESS and two tables of performance_schema to
--- read the lock waits from which the leader finds deadlocks, and a third table to recognize a replica. With
+-- The agent needs XA_RECOVER_ADMIN to list prepared branches. It needs PROCESS and four tables of performance_schema to
+-- read the lock waits from which the leader finds deadlocks, and other tables to recognize a replica. With
 -- CONNECTION_ADMIN it cancels the statement of a deadlock's victim, for programs that use the step-wise interface; if
 -- you may not grant that, the script goes on without it. XA COMMIT and XA ROLLBACK need no right in MySQL: every user
 -- who knows a branch's name can finish it.
@@ -99,6 +99,8 @@ BEGIN
     END;
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_lock_waits TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_locks TO ', agent));
+    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.metadata_locks TO ', agent));
+    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.threads TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.replication_connection_configuration TO ',
                                      agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.replication_applier_global_filters TO ',

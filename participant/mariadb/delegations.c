@@ -150,12 +150,21 @@ static void victim_kill(struct delegation *d, struct rm_mariadb_conn *c)
 
 static void victim_check(struct delegation *d, struct rm_mariadb_conn *c)
 {
-    char sql[RM_MARIADB_TRACES_SQL_SIZE];
-    const char *const batch[] = {sql};
+    char sql[2][RM_MARIADB_TRACES_SQL_SIZE];
 
     d->is_checking = true;
-    snprintf(sql, sizeof sql, "%s%" PRIu64 " LIMIT 1", c->rm->dialect->wait_id_sql, d->session.thread);
-    rm_mariadb_send(c, batch, 1, false);
+    for (int i = 0; i < 2; i++)
+        snprintf(sql[i], sizeof sql[i], "%s%" PRIu64 " LIMIT 1", c->rm->dialect->wait_id_sql[i],
+                 d->session.thread);
+    rm_mariadb_send(c, (const char *const[]){sql[0], sql[1]}, 2, false);
+}
+
+static bool victim_still_waits(const struct delegation *d, const struct rm_mariadb_reply *reply)
+{
+    const char *wait = rm_mariadb_value(reply, 0, 0);
+
+    wait = wait != NULL ? wait : rm_mariadb_value(reply, 1, 0);
+    return wait != NULL && strtoull(wait, NULL, 10) == d->statement;
 }
 
 static void victim_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
@@ -164,7 +173,7 @@ static void victim_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn
 
     if (d->session.stamp != 0 && d->session.stamp != c->stamp)
         delegation_end(d, c, delegation_explain(d, RM_NOT_FOUND, "the victim's session is not on this server"));
-    else if (c->rm->dialect->wait_id_sql != NULL)
+    else if (c->rm->dialect->wait_id_sql[0] != NULL)
         victim_check(d, c);
     else
         victim_kill(d, c);
@@ -176,11 +185,12 @@ static void victim_replied(struct rm_mariadb_operation *op, struct rm_mariadb_co
     struct delegation *d = (struct delegation *)op;
     const struct rm_mariadb_dialect *dialect = c->rm->dialect;
     const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
-    const char *wait = d->is_checking ? rm_mariadb_value(reply, 0, 0) : NULL;
+    /* An agent that may not read the metadata locks has reported no wait for one. */
+    bool is_checked = d->is_checking && failed != reply->results;
 
-    if (wait != NULL && strtoull(wait, NULL, 10) == d->statement) {
+    if (d->is_checking && victim_still_waits(d, reply)) {
         victim_kill(d, c);
-    } else if (failed == NULL || failed->error == dialect->too_late_error) {
+    } else if (failed == NULL || is_checked || failed->error == dialect->too_late_error) {
         delegation_end(d, c, RM_DONE);
     } else if (failed->error == dialect->kill_denied_error) {
         snprintf(d->text, sizeof d->text,

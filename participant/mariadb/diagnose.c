@@ -7,6 +7,7 @@
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/dialect_views.h"
+#include "participant/mariadb/metadata_locks.h"
 #include "participant/mariadb/restore_point.h"
 #include "participant/rm/report.h"
 
@@ -71,6 +72,15 @@ static void diagnose_unexamined(struct diagnosis *d, const struct rm_list *list)
     rm_report_finding(d->answer, "warning", "in doubt", text, remedy);
 }
 
+static void diagnose_foreign(void *arg, const char *xids, const char *error)
+{
+    struct diagnosis *d = arg;
+
+    (void)error;
+    rm_report_foreign(d->answer, xids, "purge", "XA COMMIT or XA ROLLBACK");
+    diagnose_end(d);
+}
+
 static void diagnose_branches(void *arg, const struct rm_list *list)
 {
     struct diagnosis *d = arg;
@@ -78,12 +88,13 @@ static void diagnose_branches(void *arg, const struct rm_list *list)
 
     if (list->n < 0) {
         rm_report_finding(d->answer, "error", "in doubt", "XA RECOVER cannot be read", "see the agent's log");
-    } else {
-        rm_report_old_branches(d->answer, format_branches(list, d->prefix, false, gids), "purge");
-        rm_report_orphans(d->answer, format_branches(list, d->prefix, true, gids), d->views->by_hand);
-        diagnose_unexamined(d, list);
+        diagnose_end(d);
+        return;
     }
-    diagnose_end(d);
+    rm_report_old_branches(d->answer, format_branches(list, d->prefix, false, gids), "purge");
+    rm_report_orphans(d->answer, format_branches(list, d->prefix, true, gids), d->views->by_hand);
+    diagnose_unexamined(d, list);
+    rm_mariadb_find_foreign(d->rm, diagnose_foreign, d);
 }
 
 static void diagnose_forced_logs(struct diagnosis *d, const struct rm_mariadb_reply *reply)
@@ -117,6 +128,31 @@ static void diagnose_replicas(struct diagnosis *d, const struct rm_mariadb_reply
     rm_report_finding(d->answer, "warning", "replicas", text, d->views->replicas_remedy);
 }
 
+/* The session that has waited longest is the first in its queue, typically an ALTER TABLE. */
+#define METADATA_WAIT_SQL                                                                    \
+    "(SELECT ID" RM_METADATA_WAITERS " AND TIME >= 5 ORDER BY TIME DESC, INFO NOT RLIKE '^ " \
+                                     "*(ALTER|DROP|RENAME|TRUNCATE|CREATE|LOCK) ' LIMIT 1)," \
+    " @@global.lock_wait_timeout"
+
+static void diagnose_metadata_waits(struct diagnosis *d, const struct rm_mariadb_reply *reply)
+{
+    const char *session = rm_mariadb_value(reply, 0, 8);
+    char text[256], remedy[256];
+
+    if (session == NULL)
+        return;
+    snprintf(
+        text, sizeof text,
+        "session %.20s has waited for a table's metadata lock for 5 s or more, and later statements on that "
+        "table wait behind it; lock_wait_timeout is %.20s s",
+        session, rm_mariadb_text(reply, 0, 9));
+    snprintf(
+        remedy, sizeof remedy,
+        "if it stays, KILL QUERY %.20s. Let migrations SET lock_wait_timeout = 5, and repeat them if they fail",
+        session);
+    rm_report_finding(d->answer, "warning", "metadata locks", text, remedy);
+}
+
 static void diagnose_server(struct diagnosis *d, const struct rm_mariadb_reply *reply)
 {
     char text[256];
@@ -127,6 +163,7 @@ static void diagnose_server(struct diagnosis *d, const struct rm_mariadb_reply *
     rm_report_finding(d->answer, "ok", "connection", text, NULL);
     diagnose_forced_logs(d, reply);
     diagnose_replicas(d, reply);
+    diagnose_metadata_waits(d, reply);
     if (strcmp(rm_mariadb_text(reply, 0, 7), "0") == 0)
         rm_report_finding(d->answer, "warning", "deadlocks", RM_MARIADB_CANCEL_TEXT,
                           rm_mariadb_of(d->rm)->dialect->cancel_remedy);
@@ -320,7 +357,7 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
 
 static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)
 {
-    char server[1024];
+    char server[2048];
     const char *const sql[] = {
         server, RM_MARIADB_NO_WAIT("SELECT") "MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
@@ -328,7 +365,7 @@ static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_co
     snprintf(server, sizeof server,
              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
              ", @@log_bin, (SELECT COUNT(*) FROM information_schema.PROCESSLIST"
-             " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s",
+             " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s, " METADATA_WAIT_SQL,
              c->rm->dialect->may_cancel_sql);
     rm_mariadb_send(c, sql, 3, false);
 }

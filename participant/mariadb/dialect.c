@@ -61,9 +61,12 @@ const struct rm_mariadb_dialect rm_mysql_dialect = {
     .writable_sql = "SET sql_notes = IF(@@read_only, 2, @@sql_notes)",
     .server_variable = "server_uuid",
     .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),
-    .wait_id_sql = "SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"
-                   " JOIN information_schema.INNODB_TRX ON trx_id = REQUESTING_ENGINE_TRANSACTION_ID"
-                   " WHERE trx_mysql_thread_id = ",
+    .wait_id_sql = {"SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"
+                    " JOIN information_schema.INNODB_TRX ON trx_id = REQUESTING_ENGINE_TRANSACTION_ID"
+                    " WHERE trx_mysql_thread_id = ",
+                    "SELECT " MYSQL_METADATA_WAIT_ID " FROM performance_schema.metadata_locks m"
+                    " JOIN performance_schema.threads ON THREAD_ID = OWNER_THREAD_ID"
+                    " WHERE LOCK_STATUS = 'PENDING' AND PROCESSLIST_ID = "},
     .too_late_error = 1094,    /* unknown thread id */
     .kill_denied_error = 1095, /* not the owner of the thread */
     .receipt_remedy = "run sql/setup-mysql.sql",

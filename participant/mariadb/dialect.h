@@ -48,9 +48,9 @@ struct rm_mariadb_dialect {
      * and the table does not show a role's privileges. */
     const char *may_cancel_sql;
 
-    /* Returns the id of a session's current wait, as `waits` reports it. Append the session's id. NULL: the
-     * statement of mariadb_cancel_sql() checks that itself. */
-    const char *wait_id_sql;
+    /* These return the id of a session's current wait in InnoDB or for a metadata lock, as `waits` reports it.
+     * Append the session's id. NULL: the statement of mariadb_cancel_sql() checks that itself. */
+    const char *wait_id_sql[2];
     unsigned too_late_error, kill_denied_error; /* errors of mariadb_cancel_sql() */
 
     /* What the operator must do if the agent lacks a privilege */
@@ -77,5 +77,7 @@ extern const struct rm_mariadb_dialect rm_mariadb_dialect, rm_mysql_dialect;
 #define MYSQL_WAIT_ID                                                                                          \
     "CRC32(CONCAT_WS(' ', REQUESTING_ENGINE_LOCK_ID, REQUESTING_ENGINE_TRANSACTION_ID, REQUESTING_EVENT_ID)) " \
     "+ 1"
+/* The same for a row m of metadata_locks */
+#define MYSQL_METADATA_WAIT_ID "CRC32(CONCAT_WS(' ', m.OBJECT_INSTANCE_BEGIN, m.OWNER_EVENT_ID)) + 1"
 
 #endif

@@ -144,6 +144,9 @@ static const struct rm_mariadb_requirement mysql_requirements[] = {
     {"lock waits", "SELECT @@performance_schema", MYSQL_LOCKS_OFF, MYSQL_LOCKS_OFF_REMEDY, true},
     {"lock waits", "SELECT 1 FROM performance_schema.data_lock_waits, performance_schema.data_locks LIMIT 0",
      MYSQL_LOCKS_DENIED, MYSQL_LOCKS_DENIED_REMEDY, true},
+    {"metadata locks", "SELECT 1 FROM performance_schema.metadata_locks, performance_schema.threads LIMIT 0",
+     "the agent may not read them, so it cannot see who waits behind an ALTER TABLE",
+     "run sql/setup-mysql.sql again, which grants SELECT on metadata_locks and threads", true},
 };
 
 static const struct rm_mariadb_views mysql_views = {

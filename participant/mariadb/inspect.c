@@ -9,6 +9,7 @@
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/dialect_views.h"
+#include "participant/mariadb/metadata_locks.h"
 
 struct inspection {
     struct rm_mariadb_operation op; /* must be first, because it is cast to this struct */
@@ -16,6 +17,7 @@ struct inspection {
     rm_json_cb done;
     void *arg;
     cJSON *answer;
+    uint64_t thread;  /* the branch's session; 0: it has none */
     unsigned n_asked; /* statements in the request for the blocked sessions */
     unsigned at_rows; /* the one among them that lists those sessions */
     char gid[GID_SIZE];
@@ -75,12 +77,13 @@ enum { WAITING_BEGIN, WAITING_IS_FRESH, WAITING_END, WAITING_MORE };
 static void branch_ask_waiting(struct inspection *i, uint64_t thread)
 {
     const struct rm_mariadb_views *views = rm_mariadb_views_of(i->conn->rm);
-    char fresh[sizeof RM_MARIADB_IS_FRESH + 32], key[XA_KEY_SQL_SIZE], blocked[RM_MARIADB_BLOCKED_SQL_SIZE];
+    char fresh[sizeof RM_MARIADB_IS_FRESH + sizeof RM_METADATA_IS_AWAITED + 32], key[XA_KEY_SQL_SIZE],
+        blocked[RM_MARIADB_BLOCKED_SQL_SIZE];
     char reveal[sizeof RM_MARIADB_REVEAL_BEGIN + sizeof key + sizeof RM_MARIADB_REVEAL_END];
     const char *sql[RM_MARIADB_RESULTS] = {RM_MARIADB_FRESH_BEGIN, fresh, RM_MARIADB_FRESH_END};
     unsigned n = WAITING_MORE;
 
-    snprintf(fresh, sizeof fresh, "SELECT " RM_MARIADB_IS_FRESH, uv_hrtime());
+    snprintf(fresh, sizeof fresh, "SELECT " RM_MARIADB_IS_FRESH ", " RM_METADATA_IS_AWAITED, uv_hrtime());
     rm_mariadb_key(i->gid, key);
     if (i->conn->rm->dialect->shared->detaches) {
         snprintf(reveal, sizeof reveal, RM_MARIADB_REVEAL_BEGIN "%s" RM_MARIADB_REVEAL_END, key);
@@ -88,6 +91,7 @@ static void branch_ask_waiting(struct inspection *i, uint64_t thread)
         sql[n++] = reveal;
     }
     views->format_blocked(thread, key, blocked);
+    i->thread = thread;
     i->at_rows = n;
     sql[n++] = blocked;
     if (views->shows_locks_sql != NULL)
@@ -133,11 +137,60 @@ static const char *text_or_empty(const char *value)
     return value == NULL ? "" : value;
 }
 
+/* Adds a session with the columns BLOCKED_…, and the lock for which it waits. */
+static void branch_add_blocked(void *arg, const char *const *row)
+{
+    struct inspection *i = arg;
+    cJSON *o = cJSON_CreateObject();
+
+    json_add_number(o, "pid", strtoull(text_or_empty(row[BLOCKED_SESSION]), NULL, 10));
+    cJSON_AddStringToObject(o, "user", text_or_empty(row[BLOCKED_USER]));
+    cJSON_AddStringToObject(o, "application", "");
+    cJSON_AddStringToObject(o, "query", text_or_empty(row[BLOCKED_QUERY]));
+    cJSON_AddNumberToObject(o, "waiting_ms", strtod(text_or_empty(row[BLOCKED_MS]), NULL));
+    cJSON_AddItemToArray(cJSON_GetObjectItem(i->answer, "blocked"), o);
+    o = cJSON_CreateObject();
+    cJSON_AddStringToObject(o, "mode", text_or_empty(row[BLOCKED_MODE]));
+    cJSON_AddStringToObject(o, "type", text_or_empty(row[BLOCKED_TYPE]));
+    cJSON_AddStringToObject(o, "relation", text_or_empty(row[BLOCKED_TABLE]));
+    cJSON_AddBoolToObject(o, "granted", true);
+    cJSON_AddItemToArray(cJSON_GetObjectItem(i->answer, "locks"), o);
+}
+
+/* If the agent may not read the metadata locks, it still reports InnoDB's waits. */
+static void branch_metadata_known(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                                  const struct rm_mariadb_reply *reply)
+{
+    struct inspection *i = (struct inspection *)op;
+
+    (void)c;
+    if (rm_mariadb_all_done(reply, 2))
+        rm_metadata_find_blocked(reply->results[1].rows, rm_mariadb_text(reply, 0, 0), branch_add_blocked, i);
+    inspect_end(i, NULL);
+}
+
+/* Asks for the branch's name among the owners of metadata locks, and for those locks. */
+static void branch_ask_metadata(struct inspection *i)
+{
+    const struct rm_mariadb *rm = i->conn->rm;
+    char key[XA_KEY_SQL_SIZE], owner[RM_MARIADB_BLOCKED_SQL_SIZE];
+
+    rm_mariadb_key(i->gid, key);
+    if (rm->dialect->shared->detaches)
+        snprintf(owner, sizeof owner,
+                 "SELECT CONCAT('" RM_MARIADB_DETACHED "', ENGINE_TRANSACTION_ID)" RM_MARIADB_RECEIPT_LOCKS
+                 " AND " RM_MARIADB_LOCKED_KEY " = %s",
+                 key);
+    else
+        snprintf(owner, sizeof owner, "SELECT %" PRIu64, i->thread);
+    i->op.replied = branch_metadata_known;
+    rm_mariadb_send(i->conn, (const char *const[]){owner, rm_metadata_locks_sql(rm)}, 2, false);
+}
+
 static void branch_waiting_known(struct inspection *i, const struct rm_mariadb_reply *reply)
 {
     MYSQL_RES *rows = reply->n > i->at_rows ? reply->results[i->at_rows].rows : NULL;
     char error[TEXT_LIMIT + 1];
-    cJSON *locks, *blocked, *o;
     MYSQL_ROW row;
 
     if (!rm_mariadb_has_read_locks(i->conn, reply, i->n_asked, error)) {
@@ -146,26 +199,16 @@ static void branch_waiting_known(struct inspection *i, const struct rm_mariadb_r
         inspect_end(i, error);
         return;
     }
-    locks = cJSON_AddArrayToObject(i->answer, "locks");
-    blocked = cJSON_AddArrayToObject(i->answer, "blocked");
+    cJSON_AddArrayToObject(i->answer, "locks");
+    cJSON_AddArrayToObject(i->answer, "blocked");
     if (!rm_mariadb_is_true(reply, WAITING_IS_FRESH, 0))
         cJSON_AddBoolToObject(i->answer, "stale", true);
-    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
-        o = cJSON_CreateObject();
-        json_add_number(o, "pid", strtoull(text_or_empty(row[BLOCKED_SESSION]), NULL, 10));
-        cJSON_AddStringToObject(o, "user", text_or_empty(row[BLOCKED_USER]));
-        cJSON_AddStringToObject(o, "application", "");
-        cJSON_AddStringToObject(o, "query", text_or_empty(row[BLOCKED_QUERY]));
-        cJSON_AddNumberToObject(o, "waiting_ms", strtod(text_or_empty(row[BLOCKED_MS]), NULL));
-        cJSON_AddItemToArray(blocked, o);
-        o = cJSON_CreateObject();
-        cJSON_AddStringToObject(o, "mode", text_or_empty(row[BLOCKED_MODE]));
-        cJSON_AddStringToObject(o, "type", text_or_empty(row[BLOCKED_TYPE]));
-        cJSON_AddStringToObject(o, "relation", text_or_empty(row[BLOCKED_TABLE]));
-        cJSON_AddBoolToObject(o, "granted", true);
-        cJSON_AddItemToArray(locks, o);
-    }
-    inspect_end(i, NULL);
+    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL)
+        branch_add_blocked(i, (const char *const *)row);
+    if (rm_mariadb_is_true(reply, WAITING_IS_FRESH, 1))
+        branch_ask_metadata(i);
+    else
+        inspect_end(i, NULL);
 }
 
 static void branch_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,

@@ -1,4 +1,4 @@
-/* waits: reads which sessions wait for which in InnoDB, for the deadlock detector; see driver.h. */
+/* waits: reads which sessions wait for which, for the deadlock detector; see driver.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +7,7 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/detached.h"
+#include "participant/mariadb/metadata_locks.h"
 #include "participant/rm/report.h"
 
 struct waits {
@@ -18,15 +19,16 @@ struct waits {
 };
 
 enum { WAITS_BEGIN, WAITS_SERVER, WAITS_END, WAITS_ROWS, WAITS_SHOWS_LOCKS, WAITS_STATEMENTS };
-enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH };
+enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH, SEEN_AWAITS_METADATA };
 
 /* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
  * a random number chosen at the server's start, and its hardware address.
  *
  * If InnoDB's tables are stale, the answer has no waits. Of several agents that read one server at once, the
  * first reports them for all. */
-#define SERVER_SQL \
-    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ", " RM_MARIADB_IS_FRESH
+#define SERVER_SQL                                                                                            \
+    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ", " RM_MARIADB_IS_FRESH \
+    ", " RM_METADATA_IS_AWAITED
 
 static void waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 {
@@ -208,7 +210,28 @@ static void prepared_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
     waits_end(w, c, NULL);
 }
 
-/* The first request */
+static void waits_name_holders(struct waits *w, struct rm_mariadb_conn *c)
+{
+    if (!has_unnamed_holders(w->answer, NULL)) {
+        waits_end(w, c, NULL);
+        return;
+    }
+    w->op.replied = prepared_replied;
+    rm_mariadb_send(c, (const char *const[]){"XA RECOVER"}, 1, false);
+}
+
+/* The first requests */
+
+/* If the agent may not read the metadata locks, it still reports InnoDB's waits. */
+static void metadata_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                             const struct rm_mariadb_reply *reply)
+{
+    struct waits *w = (struct waits *)op;
+
+    if (rm_mariadb_all_done(reply, 1))
+        rm_metadata_add_waits(w->answer, reply->results[0].rows);
+    waits_name_holders(w, c);
+}
 
 static unsigned waits_count(const struct rm_mariadb_conn *c)
 {
@@ -241,12 +264,12 @@ static void waits_replied(struct rm_mariadb_operation *op, struct rm_mariadb_con
         return;
     }
     waits_read(w, c, reply);
-    if (!has_unnamed_holders(w->answer, NULL)) {
-        waits_end(w, c, NULL);
-        return;
-    }
-    op->replied = prepared_replied;
-    rm_mariadb_send(c, (const char *const[]){"XA RECOVER"}, 1, false);
+    op->replied = metadata_replied;
+    if (rm_mariadb_is_true(reply, WAITS_SERVER, SEEN_IS_FRESH) &&
+        rm_mariadb_is_true(reply, WAITS_SERVER, SEEN_AWAITS_METADATA))
+        rm_mariadb_send(c, (const char *const[]){rm_metadata_locks_sql(c->rm)}, 1, false);
+    else
+        waits_name_holders(w, c);
 }
 
 static void waits_dropped(struct rm_operation *op, int code, const char *text)

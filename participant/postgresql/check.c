@@ -118,6 +118,7 @@ enum check_fact {
     CHECK_PID,
     CHECK_NO_HISTORY, /* the setup script could not create assent.timeline_history() */
     CHECK_READ_ONLY,
+    CHECK_OWNERLESS,
 };
 
 static PGresult *check_facts(struct pg_check *t)
@@ -132,7 +133,7 @@ static PGresult *check_facts(struct pg_check *t)
              " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
-             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", " PG_IS_MADE_READ_ONLY,
+             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", " PG_IS_MADE_READ_ONLY ", " PG_OWNERLESS,
              GID_GROUP_PREFIX_LEN, t->gid);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
@@ -141,7 +142,12 @@ static void check_superusers(struct pg_check *t, const PGresult *r)
 {
     char text[CHECK_TEXT];
 
-    if (*rm_pg_text(r, CHECK_SUPERUSERS) == '\0' || rm_pg_is_true(r, CHECK_SUPERUSER))
+    if (rm_pg_is_true(r, CHECK_SUPERUSER))
+        return;
+    snprintf(text, sizeof text, PG_OWNERLESS_TEXT, rm_pg_text(r, CHECK_OWNERLESS));
+    if (*rm_pg_text(r, CHECK_OWNERLESS) != '\0')
+        rm_report_check(t->answer, "branches of dropped roles", text, PG_OWNERLESS_REMEDY);
+    if (*rm_pg_text(r, CHECK_SUPERUSERS) == '\0')
         return;
     snprintf(text, sizeof text, "branches of %.100s, a superuser, cannot be finished by %.100s",
              rm_pg_text(r, CHECK_SUPERUSERS), rm_pg_text(r, CHECK_USER));

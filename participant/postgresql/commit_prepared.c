@@ -72,7 +72,7 @@ struct pg_commit_prepared {
     void *arg;
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
     char owner[PG_USER_SIZE];        /* the role for SET ROLE; "": the agent's own */
-    bool by_superuser;               /* the owner may be a superuser */
+    bool by_superuser;               /* the owner may be a superuser, or has been dropped */
     char backend[PG_CONDITION_SIZE]; /* PHASE_FIND: the backend that may still be preparing the branch */
     struct pg_xid_info vote;         /* PHASE_HISTORY, PHASE_XID_STATUS: the contents of `evidence` */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PHASE_ONE_PHASE: the contents of `evidence` */
@@ -307,7 +307,10 @@ static void commit_prepared_refused(struct pg_commit_prepared *p, const PGresult
     }
     rm_pg_error_text(r, error, sizeof error);
     commit_prepared_format(p, sql);
-    if (p->by_superuser)
+    if (p->by_superuser && p->owner[0] == '\0')
+        snprintf(p->text, sizeof p->text,
+                 "not allowed: the role that prepared it has been dropped. Run as a superuser: %s", sql);
+    else if (p->by_superuser)
         snprintf(p->text, sizeof p->text, "not allowed: \"%.63s\" prepared it as a superuser. Run as one: %s",
                  p->owner, sql);
     else

@@ -84,12 +84,12 @@ enum pg_pooler {
     "(current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')" \
     " OR current_setting('client_min_messages') IN ('error', 'fatal', 'panic'))"
 
-/* SQL that selects a prepared transaction; append the quoted gid. The columns are: its owner, its 32-bit xid,
- * the snapshot's xmax (to widen the xid to 64 bits), whether it is in this database, and whether the owner may
- * be a superuser. */
-#define PG_PREPARED_ROW                                                                         \
-    "SELECT owner, transaction, pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())," \
-    " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), " PG_MAY_BE_SUPERUSER(     \
+/* SQL that selects a prepared transaction; append the quoted gid. The columns are: its owner ("" if that role
+ * has been dropped), its 32-bit xid, the snapshot's xmax (to widen the xid to 64 bits), whether it is in this
+ * database, and whether only a superuser may be able to finish it. */
+#define PG_PREPARED_ROW                                                                                       \
+    "SELECT coalesce(owner, ''), transaction, pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())," \
+    " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), owner IS NULL OR " PG_MAY_BE_SUPERUSER(  \
         "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
 
 /* The part of the gid that follows the group's prefix, for the empty branch that the agent prepares to wait for

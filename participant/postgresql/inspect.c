@@ -77,18 +77,30 @@ enum resource_fact {
     FACT_LOGS_FOR_POINTS,
     FACT_MAY_CREATE_POINTS,
     FACT_READ_ONLY,
+    FACT_OWNERLESS,
+    FACT_FOREIGN,
+    FACT_IDS_LEFT, /* before a transaction id or a multixact id would wrap around */
 };
 
 /* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
-#define PG_OLDEST_OF(rows)                                                       \
-    "(SELECT string_agg(" PG_ESCAPED_GID " || ' (' ||"                           \
-    "   date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"        \
-    "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')" \
-    " FROM (SELECT *, count(*) OVER () AS total FROM " rows " ORDER BY prepared LIMIT 10) s)"
+#define PG_OLDEST_OF(rows)                                                                                  \
+    "(SELECT string_agg(" PG_ESCAPED(                                                                       \
+        "gid") " || ' (' ||"                                                                                \
+               "   CASE WHEN database = current_database() THEN '' ELSE 'database ' || " PG_ESCAPED(        \
+                   "database") " || ', ' END ||"                                                            \
+                               "   date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"        \
+                               "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')" \
+                               " FROM (SELECT *, count(*) OVER () AS total FROM " rows                      \
+                               " ORDER BY prepared LIMIT 10) s)"
 #define PG_OLD_BRANCHES PG_OLDEST_OF("mine WHERE prepared < clock_timestamp() - interval '1 hour'")
 #define PG_ORPHANS                                                                               \
     PG_OLDEST_OF("pg_prepared_xacts WHERE database = current_database() AND gid LIKE 'assent-%'" \
                  " AND gid NOT LIKE (SELECT name FROM given) || '%'")
+/* Those in other databases count too, because the whole server runs out of transaction ids. */
+#define PG_FOREIGN                                                                            \
+    PG_OLDEST_OF("pg_prepared_xacts WHERE prepared < clock_timestamp() - interval '1 minute'" \
+                 " AND gid NOT LIKE (SELECT name FROM given) || '%'"                          \
+                 " AND (gid NOT LIKE 'assent-%' OR database <> current_database())")
 
 /* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
 static const char resource_query[] =
@@ -100,8 +112,10 @@ static const char resource_query[] =
     " " PG_FOREIGN_OWNERS ","
     " " PG_OLD_BRANCHES ", " PG_ORPHANS ","
     " current_database(),"
-    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS
-    ", " PG_IS_MADE_READ_ONLY;
+    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
+    " " PG_IS_MADE_READ_ONLY ","
+    " " PG_OWNERLESS ", " PG_FOREIGN ","
+    " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database)";
 
 /* Diagnosing the resource */
 
@@ -125,6 +139,9 @@ static void diagnose_superusers(cJSON *answer, const PGresult *r)
 {
     char text[512];
 
+    snprintf(text, sizeof text, PG_OWNERLESS_TEXT, rm_pg_text(r, FACT_OWNERLESS));
+    if (*rm_pg_text(r, FACT_OWNERLESS) != '\0')
+        rm_report_finding(answer, "error", "role", text, PG_OWNERLESS_REMEDY);
     if (*rm_pg_text(r, FACT_SUPERUSERS) == '\0')
         return;
     snprintf(text, sizeof text, "branches of %s, a superuser, cannot be finished by %s",
@@ -153,7 +170,7 @@ static void diagnose_rights(cJSON *answer, const PGresult *r)
         snprintf(remedy, sizeof remedy, "GRANT the applications' roles TO %s, as sql/setup-postgresql.sql does",
                  rm_pg_text(r, FACT_USER));
         rm_report_finding(answer, "warning", "role", text, remedy);
-    } else if (*rm_pg_text(r, FACT_SUPERUSERS) == '\0') {
+    } else if (*rm_pg_text(r, FACT_SUPERUSERS) == '\0' && *rm_pg_text(r, FACT_OWNERLESS) == '\0') {
         rm_report_finding(answer, "ok", "role", "every branch that is prepared now can be finished", NULL);
     }
     snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, "pg_read_all_stats", rm_pg_text(r, FACT_USER));
@@ -201,6 +218,29 @@ static void diagnose_points(cJSON *answer, const PGresult *r)
                           "if you use txadmin restore-point, " PG_POINTS_REMEDY);
 }
 
+/* PostgreSQL refuses writes when IDS_KEPT ids are left. By default its emergency VACUUM begins at about
+ * IDS_FEW. */
+static void diagnose_wraparound(cJSON *answer, const PGresult *r)
+{
+    enum { IDS_KEPT = 3000000, IDS_FEW = 550000000 };
+    const char *left = rm_pg_value(r, FACT_IDS_LEFT);
+    long usable = left != NULL ? atol(left) - IDS_KEPT : IDS_FEW;
+    char text[256];
+
+    if (usable >= IDS_FEW)
+        return;
+    if (usable > 0)
+        snprintf(
+            text, sizeof text,
+            "the server will refuse writes after %ld more transactions, to prevent a wraparound of their ids",
+            usable);
+    else
+        snprintf(text, sizeof text, "the server refuses writes, to prevent a wraparound of transaction ids");
+    rm_report_finding(answer, usable > 0 ? "warning" : "error", "wraparound", text,
+                      "finish old prepared and open transactions, drop unused replication slots, and then run "
+                      "vacuumdb --all as a superuser");
+}
+
 static cJSON *findings_of(const PGresult *r)
 {
     cJSON *answer = cJSON_CreateObject();
@@ -219,6 +259,8 @@ static cJSON *findings_of(const PGresult *r)
     diagnose_history(answer, r);
     rm_report_old_branches(answer, rm_pg_text(r, FACT_OLD), "VACUUM");
     rm_report_orphans(answer, rm_pg_text(r, FACT_ORPHANS), "sql/in-doubt-postgresql.sql");
+    rm_report_foreign(answer, rm_pg_text(r, FACT_FOREIGN), "VACUUM", "COMMIT PREPARED or ROLLBACK PREPARED");
+    diagnose_wraparound(answer, r);
     diagnose_points(answer, r);
     return answer;
 }

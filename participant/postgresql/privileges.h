@@ -61,6 +61,14 @@
     "finish them as a superuser: txadmin show has the statement for each. Let applications work as roles " \
     "that are not superusers"
 
+/* SQL that needs a WITH query `mine` as below: how many branches belong to roles that have been dropped; NULL
+ * if none. PostgreSQL drops a role despite its prepared transactions. The text is a format for that number. */
+#define PG_OWNERLESS "(SELECT nullif(count(*), 0) FROM mine WHERE owner IS NULL)"
+#define PG_OWNERLESS_TEXT "prepared branches of dropped roles: %.20s. The agent cannot finish them"
+#define PG_OWNERLESS_REMEDY                                                                              \
+    "finish them as a superuser: txadmin show has the statement for each. To keep that from recurring, " \
+    "ALTER ROLE <short-lived role> SET role = <the application's role>"
+
 /* PG_FOREIGN_OWNERS is SQL for two columns with the owners whose branches the agent cannot finish: roles that
  * can be granted to it, and superusers. It needs PG_OWN_NAMES, and a WITH query `mine` with the group's rows of
  * pg_prepared_xacts. */

@@ -101,6 +101,19 @@ void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup
     rm_report_finding(answer, "warning", "in doubt", text, remedy);
 }
 
+void rm_report_foreign(cJSON *answer, const char *names, const char *cleanup, const char *statements)
+{
+    char text[REPORT_TEXT_SIZE], remedy[TEXT_LIMIT + 1];
+
+    if (*names == '\0')
+        return;
+    snprintf(text, sizeof text, "left prepared by another program: %s", names);
+    snprintf(remedy, sizeof remedy,
+             "they hold locks and hold up %s. Let that program finish them, or do it by hand with %s", cleanup,
+             statements);
+    rm_report_finding(answer, "warning", "foreign transactions", text, remedy);
+}
+
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand)
 {
     char text[REPORT_TEXT_SIZE], remedy[TEXT_LIMIT + 1];

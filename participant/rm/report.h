@@ -34,6 +34,8 @@ void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup
 /* Adds the finding about other groups' branches. `gids` lists the branches of other coordinator groups, and may
  * be empty. `by_hand` is rm_ops.by_hand. */
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
+/* Warns of other programs' prepared transactions, if `names` is not empty. `statements` finish them. */
+void rm_report_foreign(cJSON *answer, const char *names, const char *cleanup, const char *statements);
 
 /* Helpers for rm_ops.check_setup() */
 

@@ -601,6 +601,41 @@ TEST(test_a_superusers_branch)
     world_sql(kit.bank[0], "GRANT app TO assent_agent");
 }
 
+TEST(test_a_dropped_roles_branch)
+{
+    char id[KIT_ID_SIZE], statement[256];
+
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_sql(kit.bank[0], "CREATE ROLE lease IN ROLE pg_read_all_data, pg_write_all_data ROLE app;"
+                           "ALTER ROLE app SET role = lease");
+    leave_stuck("ASSENT_CRASH=client.decided=kill", id);
+    world_sql(kit.bank[0], "ALTER ROLE app RESET role; DROP ROLE lease");
+    world_process_start_ready(kit.agent[0], NULL);
+    await_json(WORLD_ARGS("show", id), "has been dropped. Run as a superuser: COMMIT PREPARED");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "branches of dropped roles: 1|txadmin show");
+    assert_admin(WORLD_ARGS("resource", "test", "bank_a"), FINDINGS, "branches of dropped roles: 1");
+    show_statement(id, statement);
+    world_sql(kit.bank[0], "%s", statement);
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), 2);
+    await_json(WORLD_ARGS("show", id), "\"state\":\"finished\"");
+}
+
+/* The agent has not noticed the outage yet, so only a new scan shows it. */
+TEST(test_an_operators_commit_is_kept_during_an_outage)
+{
+    char id[KIT_ID_SIZE];
+
+    leave_in_doubt(id);
+    assert_admin(WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "Decided: commit");
+    kit_await_admin(&kit, WORLD_ARGS("show", id), DONE, "the listed branches are committed");
+    world_server_kill(kit.bank[0]);
+    assert_admin(WORLD_ARGS("forget", id, "--yes"), REFUSED, "bank_a cannot be asked");
+    world_server_start(kit.bank[0]);
+    forget(id);
+}
+
+/* This leaves bank_0 registered without an agent, so later tests cannot forget a commit. */
 TEST(test_doctor_finds_what_a_server_lacks)
 {
     struct world_server_options none = {.no_prepared_transactions = true};
@@ -623,18 +658,4 @@ TEST(test_doctor_finds_a_server_that_is_down)
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "bank_b");
     world_server_start(kit.bank[1]);
     kit_assert_sound(&kit);
-}
-
-/* The agent has not noticed the outage yet, so only a new scan shows it. */
-TEST(test_an_operators_commit_is_kept_during_an_outage)
-{
-    char id[KIT_ID_SIZE];
-
-    leave_in_doubt(id);
-    assert_admin(WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "Decided: commit");
-    kit_await_admin(&kit, WORLD_ARGS("show", id), DONE, "the listed branches are committed");
-    world_server_kill(kit.bank[0]);
-    assert_admin(WORLD_ARGS("forget", id, "--yes"), REFUSED, "bank_a cannot be asked");
-    world_server_start(kit.bank[0]);
-    forget(id);
 }

@@ -121,6 +121,42 @@ static MYSQL *start_waiter(const char *sql)
     return my;
 }
 
+static bool has_metadata_waiters(void *n)
+{
+    return world_sql_number(banks[MARIA_B], "SELECT COUNT(*) FROM performance_schema.metadata_locks"
+                                            " WHERE LOCK_STATUS = 'PENDING'") == *(int *)n;
+}
+
+/* Player 1 waits behind a migration, which waits for a prepared branch. That branch's former session is in
+ * player 0, which waits for player 1. */
+TEST(test_a_former_sessions_metadata_lock_closes_no_cycle)
+{
+    const char *insert = "INSERT INTO rates VALUES (2)";
+    MYSQL *migration;
+
+    world_sql(banks[MARIA_B], "CREATE TABLE bank.rates (id INT PRIMARY KEY)");
+    players[0].my = connect_and_run(
+        WORLD_ARGS("XA START 'x'", "INSERT INTO rates VALUES (1)", "XA END 'x'", "XA PREPARE 'x'"));
+    migration = start_waiter("ALTER TABLE rates COMMENT 'migrated'");
+    player_take(&players[0], PG_A, 2);
+    assert_int_equal(player_enlist(&players[0], MARIA_B), TX_OK);
+    player_take(&players[1], PG_A, 1);
+    assert_int_equal(player_enlist(&players[1], MARIA_B), TX_OK);
+    assert_true(world_wait(KIT_SETTLE_MS, has_metadata_waiters, &(int){1}));
+    assert_int_equal(mysql_send_query(players[1].my, insert, strlen(insert)), 0);
+    assert_true(world_wait(KIT_SETTLE_MS, has_metadata_waiters, &(int){2}));
+    player_give(&players[0], PG_A, 1);
+    await_waiters(1, 0);
+    await_detection();
+    world_sql(banks[MARIA_B], "XA ROLLBACK 'x'");
+    assert_int_equal(mysql_read_query_result(players[1].my), 0);
+    kit_commit(players[1].t, TXN_COMPLETED);
+    assert_int_equal(mysql_read_query_result(migration), 0);
+    mysql_close(migration);
+    pthread_join(players[0].thread, NULL);
+    assert_int_equal(players[0].rc, TX_OK);
+}
+
 TEST(test_show_lists_only_the_branchs_own_waiters)
 {
     MYSQL *waiters[2];
@@ -177,6 +213,15 @@ TEST(test_a_missing_grant_is_named)
     world_sql(banks[MARIA_B], "REVOKE SELECT ON performance_schema.data_lock_waits FROM " AGENT);
     assert_blind("run sql/setup-mysql.sql again");
     world_sql(banks[MARIA_B], "GRANT SELECT ON performance_schema.data_lock_waits TO " AGENT);
+}
+
+/* The set-up script of earlier releases did not grant this. */
+TEST(test_deadlocks_end_without_the_metadata_locks)
+{
+    world_sql(banks[MARIA_B], "REVOKE SELECT ON performance_schema.metadata_locks FROM " AGENT);
+    kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, "grants SELECT on metadata_locks");
+    await_detection();
+    world_sql(banks[MARIA_B], "GRANT SELECT ON performance_schema.metadata_locks TO " AGENT);
 }
 
 TEST(test_privileges_may_come_from_a_role)

@@ -8,6 +8,7 @@
 #define ID(group, sequence) \
     "0x000000000000000" group "0000000000000002000000000000000" sequence "00000000000000040001"
 #define ROW(group, sequence) "(1095979860|32|2|" ID(group, sequence) ")"
+#define FOREIGN(name) "(1|1|0|" name ")"
 
 struct situation {
     enum { DIAGNOSE, INSPECT, LIST, IDENTIFY, COMMITTED, TRY } asked;
@@ -21,11 +22,12 @@ static const struct situation situations[] = {
      * it is on, and XA RECOVER.
      */
     {DIAGNOSE,
-     {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()", "()"},
+     {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()", "()", "()"},
      "<server>\n"
      "<receipts>\n"
      "<query>\n"
      "<query>\n"
+     "XA RECOVER\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "ok innodb_flush_log_at_trx_commit: every commit is forced to the disk; -\n"
@@ -38,7 +40,8 @@ static const struct situation situations[] = {
      "ok orphans: no branches of other coordinator groups; -\n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", "()", "(1|0-1-2|bank)", "(f|4|bank2,assent|)",
-      ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()"},
+      ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()",
+      FOREIGN("a") FOREIGN("b"), FOREIGN("a") FOREIGN("b"), "=0", FOREIGN("b") FOREIGN("c")},
      "<server>\n"
      "<receipts>\n"
      "<query>\n"
@@ -48,6 +51,10 @@ static const struct situation situations[] = {
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
      "<receipts>\n"
+     "XA RECOVER\n"
+     "XA RECOVER\n"
+     "XA RECOVER\n"
+     "DO SLEEP(1)\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "error innodb_flush_log_at_trx_commit: prepared branches can be lost in a crash; SET GLOBAL "
@@ -64,7 +71,9 @@ static const struct situation situations[] = {
      "warning in doubt: prepared for more than an hour: assent-0000000000000001-2-3-0000000000000004-1 (3600 "
      "s); they hold locks and hold up purge; run t\n"
      "warning orphans: prepared by another coordinator group: assent-0000000000000002-2-5-0000000000000004-1 "
-     "(0 s); this group does not finish them. If the \n"},
+     "(0 s); this group does not finish them. If the \n"
+     "warning foreign transactions: left prepared by another program: 'b','',1; they hold locks and hold up "
+     "purge. Let t\n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "()", "(1|0-1-2|bank)", "(f|4||banks)", "!1142"},
      "<server>\n"

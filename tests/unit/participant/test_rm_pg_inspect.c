@@ -9,6 +9,7 @@
  * The columns of `facts` follow enum fact in postgresql/inspect.c: version, user, superuser, slots, prepared,
  * may read statistics, may end sessions, owners that the agent is no member of, superusers, old branches,
  * orphans, database, is a member, may read the history, logs enough for restore points, may create them.
+ * The later ones are null, because tests/e2e/admin/test_leftovers.c covers them.
  */
 struct situation {
     const char *facts;
