@@ -59,6 +59,9 @@ int admin_add_resource(struct admin_request *rq, struct tx_error *e);
 int admin_alter_resource(struct admin_request *rq, struct tx_error *e);
 int admin_accept_resource(struct admin_request *rq, struct tx_error *e);
 int admin_remove_resource(struct admin_request *rq, struct tx_error *e);
+int admin_drain_resource(struct admin_request *rq, struct tx_error *e);
+int admin_resume_resource(struct admin_request *rq, struct tx_error *e);
+int admin_abandon_resource(struct admin_request *rq, struct tx_error *e);
 int admin_test_resource(struct admin_request *rq, struct tx_error *e);
 
 /* key.c */

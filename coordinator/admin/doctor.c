@@ -18,6 +18,7 @@
 #include <sys/statvfs.h>
 
 #include "coordinator/admin/commands.h"
+#include "coordinator/leader/drains.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/db/kind.h"
@@ -216,12 +217,12 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
             "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
             s.left);
     if (s.decided.n > 0)
-        add_finding(findings, "warning", "transactions", remedy,
+        add_finding(findings, "error", "transactions", remedy,
                     "%" PRIu64 " decided transactions have been unfinished for over a minute (oldest %" PRIu64
                     " s)",
                     s.decided.n, s.decided.oldest_ms / 1000);
     if (s.in_doubt.n > 0)
-        add_finding(findings, "warning", "transactions", remedy,
+        add_finding(findings, "error", "transactions", remedy,
                     "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt.n,
                     s.in_doubt.oldest_ms / 1000);
     if (s.left + s.decided.n + s.in_doubt.n > 0 || !leader_is_active(rq->with->leader))
@@ -403,17 +404,22 @@ struct doctor_names {
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
 {
-    char start[192 + NAME_LIMIT], declare[64 + NAME_LIMIT], test[192 + NAME_LIMIT];
-    char fix[96 + NAME_LIMIT];
+    char start[192 + NAME_LIMIT], declare[64 + NAME_LIMIT], test[256 + 2 * NAME_LIMIT];
+    char fix[160 + 2 * NAME_LIMIT];
+    const char *way_out = r->in_doubt + r->unfinished > 0 ? "abandon" : "remove";
 
-    snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove %s",
-             leader_server_of(r->kind), r->name);
+    snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource %s %s",
+             leader_server_of(r->kind), way_out, r->name);
     snprintf(declare, sizeof declare, "txadmin resource add %s KIND SETTINGS", r->name);
     snprintf(test, sizeof test,
              "txadmin resource test %s says what to do, such as correcting a setting, the password file "
-             "(password_file or passfile) or TLS certificates. The agent keeps retrying",
-             r->name);
-    snprintf(fix, sizeof fix, "txadmin resource test %s says what to do. The agent keeps retrying", r->name);
+             "(password_file or passfile) or TLS certificates. The agent keeps retrying. If the resource is "
+             "gone for good: txadmin resource %s %s",
+             r->name, way_out, r->name);
+    snprintf(fix, sizeof fix,
+             "txadmin resource test %s says what to do. The agent keeps retrying. If the resource is gone for "
+             "good: txadmin resource %s %s",
+             r->name, way_out, r->name);
     if (r->denied != NULL)
         add_finding(findings, r->up ? "warning" : "error", "key",
                     "add it to the agent's key (txadmin key add NAME agent KEY RESOURCE, with NAME and "
@@ -445,13 +451,31 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
 
 static void check_waiting_branches(const struct leader_resource *r, cJSON *findings)
 {
-    char remedy[96 + NAME_LIMIT];
+    char remedy[160 + 2 * NAME_LIMIT];
 
     if (r->up || r->in_doubt == 0)
         return;
-    snprintf(remedy, sizeof remedy, "bring it back; txadmin transactions --resource %s lists them", r->name);
-    add_finding(findings, "warning", "in doubt", remedy, "branches that wait for this resource: %" PRIu32,
+    snprintf(remedy, sizeof remedy,
+             "bring it back; txadmin transactions --resource %s lists them. If it is lost for good: txadmin "
+             "resource abandon %s",
+             r->name, r->name);
+    add_finding(findings, "error", "in doubt", remedy, "branches that wait for this resource: %" PRIu32,
                 r->in_doubt);
+}
+
+/* A drain refuses commits on purpose, so it is no error. */
+static void check_drain(const struct admin_request *rq, const struct leader_resource *r, cJSON *findings)
+{
+    char remedy[64 + NAME_LIMIT], awaited[VIEW_OBSTACLE_SIZE];
+
+    if (r->drain == DRAIN_NONE)
+        return;
+    snprintf(remedy, sizeof remedy, "when your work on it is done: txadmin resource resume %s", r->name);
+    if (drains_explain(rq->with->leader, r->name, awaited))
+        add_finding(findings, "warning", "drain", remedy, "it refuses new branches, and its drain %s", awaited);
+    else
+        add_finding(findings, "warning", "drain", remedy,
+                    "an operator has drained it, so it refuses new branches");
 }
 
 /* Warns of the first agent in this state and only counts the others, so that a page stays small. */
@@ -497,7 +521,7 @@ static void check_balance(const struct admin_request *rq, const char *resource, 
     check_agents_in(AGENT_DOWN, resource, agents, n, findings);
     check_agents_in(AGENT_SILENT, resource, agents, n, findings);
     if (best == AGENT_SPARE)
-        add_finding(findings, "warning", "weight",
+        add_finding(findings, "error", "weight",
                     "start another agent, or give one a weight of 1 or more and restart it",
                     "all its healthy agents have weight 0, so new remote branches are refused");
 }
@@ -566,6 +590,9 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     if (++w->n > DOCTOR_UNPAGED)
         return true;
     findings = add_subject(w->subjects, r->name, &q.into);
+    check_drain(w->request, r, findings);
+    if (r->drain == DRAIN_DONE)
+        return true;
     check_agent(r, findings);
     if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
         check_balance(w->request, r->name, findings);

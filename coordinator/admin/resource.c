@@ -1,10 +1,11 @@
-/* resource: the commands that list, add, alter, remove and test resources. */
+/* resource: the commands that list, define, drain, abandon and test resources. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
+#include "coordinator/leader/drains.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/util/conninfo.h"
@@ -64,6 +65,8 @@ static cJSON *resource_json(const struct admin_request *rq, const struct leader_
 {
     cJSON *o = cJSON_CreateObject();
     struct admin_recovery recovery = {0};
+    static const char *const drains[] = {[DRAIN_BEGUN] = "draining", [DRAIN_DONE] = "drained"};
+    char awaited[VIEW_OBSTACLE_SIZE];
 
     admin_sum_recovery(&recovery, r);
     admin_add_text(o, "resource", r->name);
@@ -74,6 +77,8 @@ static cJSON *resource_json(const struct admin_request *rq, const struct leader_
     admin_add_text(o, "address", r->address);
     cJSON_AddBoolToObject(o, "alive", r->alive);
     cJSON_AddBoolToObject(o, "up", r->up);
+    admin_add_text(o, "drain", drains[r->drain]);
+    admin_add_text(o, "drain_next", drains_explain(rq->with->leader, r->name, awaited) ? awaited : NULL);
     admin_add_text(o, "error", r->error);
     json_add_number(o, "in_doubt", r->in_doubt);
     json_add_number(o, "oldest_ms", r->oldest_ms);
@@ -300,7 +305,7 @@ int admin_alter_resource(struct admin_request *rq, struct tx_error *e)
     return admin_act_begin(rq, rc);
 }
 
-/* remove_resource, accept_resource: {name} -> resource */
+/* remove_resource, accept_resource, drain_resource, resume_resource: {name} -> resource */
 
 static int name_resource(struct admin_request *rq, const char *command, const char **name, struct tx_error *e)
 {
@@ -311,7 +316,7 @@ static int name_resource(struct admin_request *rq, const char *command, const ch
     if (rc == TX_OK)
         rc = admin_act_describe(rq, command, "resource", *name, e);
     if (rc == TX_OK)
-        rc = admin_await_agent(rq, *name, e); /* both commands depend on what the agent reports */
+        rc = admin_await_agent(rq, *name, e); /* the commands depend on what the agent reports */
     return rc;
 }
 
@@ -356,6 +361,47 @@ int admin_accept_resource(struct admin_request *rq, struct tx_error *e)
     if (ledger_get_resource(leader_ledger(rq->with->leader), q.question.resource) == NULL)
         return TX_OK; /* the leader refuses it */
     return admin_inspect(rq, &q, e);
+}
+
+static int switch_drain(struct admin_request *rq, bool is_draining, struct tx_error *e)
+{
+    const char *name;
+    int rc = name_resource(rq, rq->command->name, &name, e);
+
+    if (rc != TX_OK)
+        return rc;
+    return admin_act_begin(rq, leader_drain_resource(rq->with->leader, rq->now, rq->wall, name, is_draining,
+                                                     admin_act_done, rq, e));
+}
+
+int admin_drain_resource(struct admin_request *rq, struct tx_error *e)
+{
+    return switch_drain(rq, true, e);
+}
+
+int admin_resume_resource(struct admin_request *rq, struct tx_error *e)
+{
+    return switch_drain(rq, false, e);
+}
+
+/* abandon_resource: {name} -> resource, and the branches there by their decision: committed, aborted,
+ * undecided */
+
+int admin_abandon_resource(struct admin_request *rq, struct tx_error *e)
+{
+    struct leader_given_up n;
+    const char *name;
+    int rc = name_resource(rq, "abandon_resource", &name, e);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = leader_give_up(rq->with->leader, rq->now, rq->wall, name, &n, admin_act_done, rq, e);
+    if (rc == TX_OK) {
+        json_add_number(rq->answer, "committed", n.n_committed);
+        json_add_number(rq->answer, "aborted", n.n_aborted);
+        json_add_number(rq->answer, "undecided", n.n_undecided);
+    }
+    return admin_act_begin(rq, rc);
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
@@ -427,6 +473,8 @@ int admin_test_resource(struct admin_request *rq, struct tx_error *e)
         rc = check_name(w.name, "name for a resource", e);
     if (rc == TX_OK)
         rc = admin_await_agent(rq, w.name, e);
+    if (rc == TX_OK && ledger_drain_state(leader_ledger(rq->with->leader), w.name) == DRAIN_DONE)
+        rc = err_set(e, TX_EREFUSED, DRAIN_REFUSAL_TEXT, w.name, w.name);
     if (rc != TX_OK)
         return rc;
     cJSON_AddStringToObject(rq->answer, "resource", w.name);

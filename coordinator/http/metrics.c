@@ -270,6 +270,7 @@ static bool scrape_listed_resource(void *arg, const struct leader_resource *r)
     struct resource_column *c = arg;
     const struct scrape_cell row[] = {
         {"assent_resource_up", r->up, "1 if a live agent reaches the resource."},
+        {"assent_resource_drained", r->drain == DRAIN_DONE, "1 if an operator has drained the resource."},
         {"assent_resource_agents", r->agents, "Live agents that serve the resource."},
         {"assent_in_doubt_branches", if_known(r, r->in_doubt), "Branches that are prepared and not finished."},
         {"assent_in_doubt_oldest_seconds", if_known(r, (double)r->oldest_ms / 1000),

@@ -268,9 +268,10 @@ const groupView = (status) => [
 // `lag` compares with the answering node, which may itself be behind.
 const behind = (status, node) => Math.max(...status.nodes.map((n) => n.last_index ?? 0)) - node.last_index;
 
+const isDown = (r) => !r.up && r.drain !== 'drained';
 // Returns the agents of the resources that have several.
 const sharingAgents = (resources) =>
-    resources.filter((r) => r.served_by?.length > 1)
+    resources.filter((r) => r.served_by?.length > 1 && r.drain !== 'drained')
         .flatMap(({resource, up, served_by : agents}) => agents.map((a) => ({...a, resource, up})));
 const hasFailed = (a) => a.state === 'down' || a.state === 'silent';
 // Counts each agent once, and leaves out resources that are down altogether.
@@ -298,14 +299,16 @@ function resourcesView({ resources, total, truncated }) {
       table(null, [...resources ].sort((a, b) => a.up - b.up), {
           Resource : (r) => element('b', {}, r.resource),
           Kind : (r) => r.kind,
-          State : (r) => (r.up ? toned('good', 'up') : toned('bad', r.alive ? 'down' : 'no agent')),
+          State : (r) => (isDown(r) ? toned('bad', r.alive ? 'down' : 'no agent')
+                          : r.drain ? toned('quiet', r.drain)
+                                    : toned('good', 'up')),
           Agent : (r) =>
               r.agent &&
               [ r.agent, r.agents > 1 && ` +${r.agents - 1}`, !r.alive && `, silent for ${age(r.heard_ms)}` ],
           'In doubt' : (r) =>
               (r.in_doubt > 0 ? `${r.up ? '' : 'at least '}${r.in_doubt}, oldest ${age(r.oldest_ms)}`
-               : r.up ? 0
-                      : 'not known'),
+               : isDown(r) ? 'not known'
+                           : 0),
           Recovery : (r) => r.recovery && `${r.recovery.resolved} of ${r.recovery.found}`,
       }),
       resources.map((r) => r.error && element('p', {class : 'bad'}, `${r.resource}: ${r.error}`)),
@@ -399,7 +402,8 @@ function summary(transactions) {
     some(certain, 'transaction blocks others', 'transactions block others'),
     some(blockers.length - certain, 'transaction may block others', 'transactions may block others'),
     some(status.ledger.suspect, 'heuristic outcome'),
-    resources && some(status.resources.total - status.resources.up, 'resource is down', 'resources are down'),
+    resources && some(status.resources.total - status.resources.up - status.resources.drained,
+                      'resource is down', 'resources are down'),
   ].filter(Boolean);
   const live = transactions.filter((t) => !isHarmless(t));
   const all = [
@@ -407,6 +411,7 @@ function summary(transactions) {
       live.some(isEnding) && some(total - transactions.length + live.length, 'unfinished transaction'),
       resources &&
           some(countFailedAgents(resources.resources), 'agent is down or silent', 'agents are down or silent'),
+      resources && some(status.resources.drained, 'resource is drained', 'resources are drained'),
       some(status.nodes.filter((n) => !n.alive).length, 'node is down', 'nodes are down'), status.warning
   ].filter(Boolean);
   if (all.length > 0) return [urgent.length > 0 ? 'bad' : 'warn', all.join(' · ')];

@@ -162,7 +162,16 @@ static const struct known_agent *find_agent_without_joins(const struct leader *l
     return NULL;
 }
 
-/* Sets t->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */
+/* Agents refuse to begin remote branches during a drain, so those that they hold may still commit. The leader
+ * does not know when a direct branch began. */
+static bool is_drained_out(const struct leader *ld, const struct branch_ref *b)
+{
+    enum drain_state state = ledger_drain_state(ld->ledger, b->resource);
+
+    return state == DRAIN_DONE || (state == DRAIN_BEGUN && b->kind != BRANCH_REMOTE);
+}
+
+/* Sets t->reason if a branch's resource is unknown or drained, lacks a needed agent, or cannot be staged. */
 static void decide_check_resources(struct leader *ld, struct leader_txn *t, const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches && t->reason == NULL; i++) {
@@ -177,6 +186,9 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
                                 "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "
                                 "correct the name",
                                 resource, resource);
+        } else if (is_drained_out(ld, &m->branches[i])) {
+            transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
+            transactions_reason(t, DRAIN_REFUSAL_TEXT, resource, resource);
         } else if ((m->branches[i].kind == BRANCH_REMOTE || is_joined) && agents_known(ld) &&
                    resources_first_agent(ld, resource) == NULL) {
             transactions_blame(t, resource, WIRE_CAUSE_UNAVAILABLE);
@@ -202,6 +214,15 @@ static void decide_refuse(struct leader_txn *t)
     t->origin = ORIGIN_COORDINATOR;
 }
 
+/* No agent begins a branch in a drained resource, so the abort need not wait for one to roll it back. */
+static void leave_drained_out(const struct leader *ld, struct leader_txn *t)
+{
+    for (struct commit_branch *b = t->commit.branches; b < t->commit.branches + t->commit.n; b++) {
+        if (b->kind == BRANCH_REMOTE && ledger_drain_state(ld->ledger, b->resource) == DRAIN_DONE)
+            b->state = BRANCH_VOTED_NO;
+    }
+}
+
 static void decide_start(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
     const struct leader_txn_start with = {.id = m->id,
@@ -220,6 +241,8 @@ static void decide_start(struct leader *ld, const struct reply_to *from, const s
         decide_check_resources(ld, t, m);
     if (m->verdict != VERDICT_ABORT && t->reason != NULL)
         decide_refuse(t);
+    if (t->commit.verdict == VERDICT_ABORT)
+        leave_drained_out(ld, t);
     transactions_step(ld, t, t->reason == NULL ? event_of(m) : COMMIT_CHOSEN);
 }
 

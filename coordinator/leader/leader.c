@@ -10,6 +10,7 @@
 #include "coordinator/leader/decide.h"
 #include "coordinator/leader/delegations.h"
 #include "coordinator/leader/denials.h"
+#include "coordinator/leader/drains.h"
 #include "coordinator/leader/identify.h"
 #include "coordinator/leader/joins.h"
 #include "coordinator/leader/leader_internal.h"
@@ -326,6 +327,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     restore_xid_tick(ld);
     primary_tick(ld);
     lineage_tick(ld);
+    drains_tick(ld);
     pending_tick(ld);
     delegations_tick(ld);
     deadlock_tick(ld);
@@ -369,6 +371,7 @@ static void count_applied_record(struct leader *ld, const struct record *r, cons
         c->sessions_expired++;
         break;
     case RECORD_HEURISTIC:
+    case RECORD_GIVE_UP:
         c->heuristic++;
         break;
     case RECORD_DECIDE:
@@ -403,7 +406,7 @@ static enum decision_cause cause_of_decision(const struct leader *ld, const stru
 
 static void count_as_leader(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
-    ld->counters.led.heuristic += r->type == RECORD_HEURISTIC;
+    ld->counters.led.heuristic += r->type == RECORD_HEURISTIC || r->type == RECORD_GIVE_UP;
     ld->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
     ld->counters.led.sessions_expired += r->type == RECORD_REVOKE_KEY ? result->n_expired : 0;
     if (r->type != RECORD_DECIDE || !result->first)
@@ -448,6 +451,13 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
     case RECORD_HEURISTIC:
         transactions_heuristic(ld, r);
         break;
+    case RECORD_GIVE_UP:
+        transactions_heuristic(ld, r);
+        lineage_reset(ld, r->heuristic.resource); /* no check of its server will come */
+        break;
+    case RECORD_DRAIN:
+        drains_changed(ld, r->resource.name);
+        break;
     case RECORD_ADD_RESOURCE:
         resources_added(ld, r->resource.name);
         break;
@@ -470,7 +480,6 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
     case RECORD_BREAK_LOCK:
     case RECORD_JOIN_TERM:
     case RECORD_CONFIRM_RESTORE:
-    case RECORD_DRAIN:
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:

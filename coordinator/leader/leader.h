@@ -12,7 +12,7 @@
  *   after a failure  recovery.c original.c restore_xid.c lineage.c position.c primary.c
  *   deadlocks        deadlock.c wait_graph.c named_waits.c cycles.c
  *   commit pauses    commit_pause.c client_pause.c backlog.c
- *   operators        operator.c operator_keys.c transient.c suspects.c
+ *   operators        operator.c operator_keys.c drains.c give_up.c transient.c suspects.c
  *                    view_transactions.c view_next.c view_state.c view_resources.c view_agents.c
  *                    view_obstacle.c
  *
@@ -226,6 +226,7 @@ struct leader_resource {
     /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
+    enum drain_state drain; /* with DRAIN_DONE the resource is not up, and has no error */
     bool is_silent; /* the agent is alive, but has missed its last messages; the resource is not up then */
     /* How many live agents serve the resource; `agent` is the one that gets its tasks first. */
     uint32_t agents;
@@ -331,6 +332,19 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
  * restored, or a node is too old. */
 int leader_confirm_restore(struct leader *ld, uint64_t now, uint64_t wall, leader_done_cb done, void *arg,
                            struct tx_error *e);
+
+/* Begins a drain (drains.h), or ends it. TX_EREFUSED: a node is too old to read the record. TX_ENOTFOUND. */
+int leader_drain_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name, bool is_draining,
+                          leader_done_cb done, void *arg, struct tx_error *e);
+
+struct leader_given_up {
+    size_t n_committed, n_aborted; /* branches that were given up, by their decision */
+    size_t n_undecided;            /* branches that must get a decision first */
+};
+/* Gives up the unfinished branches of all decided transactions in a resource that is lost. Those of a COMMIT
+ * become hazards. TX_EREFUSED: an agent reaches the resource, or a node is too old to read the record. */
+int leader_give_up(struct leader *ld, uint64_t now, uint64_t wall, const char *resource,
+                   struct leader_given_up *out, leader_done_cb done, void *arg, struct tx_error *e);
 
 /* Accepts the resource's server, although it lacks commits. TX_EREFUSED: it lacks none, no agent reaches it, or
  * a branch in it waits for an operator. TX_ENOTFOUND. */

@@ -234,6 +234,7 @@ struct served_resource {
     struct leader_doubts doubts; /* see leader_count_doubts() */
     unsigned changes; /* grows when the resource's agents change; invalidates what is known of its server */
     /* Each of these structs is private to one .c file, and NULL until needed. resources_clear() frees them. */
+    struct served_drain *drain;
     struct served_identity *identity;
     struct restore_xid *restore_xid;
     struct original_watch *original;

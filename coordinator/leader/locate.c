@@ -126,7 +126,9 @@ void locate_answer(struct leader *ld, const struct reply_to *from, const struct 
     const struct agent_resource *listeners[LOCATED_LIMIT];
     size_t n = find_listeners(ld, m->resource, listeners);
 
-    if (n == 0)
+    if (ledger_drain_state(ld->ledger, m->resource) == DRAIN_DONE)
+        reply_not_found(ld, from, WIRE_CAUSE_UNAVAILABLE, DRAIN_REFUSAL_TEXT, m->resource, m->resource);
+    else if (n == 0)
         refuse_without_listener(ld, from, m->resource);
     else if (balance_state(ld, listeners[0]) == AGENT_SPARE)
         leader_reply_error(ld, from, agents_may_appear(ld, m->resource) ? TX_EUNREACHABLE : TX_ENOTFOUND,

@@ -204,6 +204,8 @@ static bool resource_is_seen(void *arg, const struct ledger_resource *r)
     const struct served_resource *s;
     bool has_agent = false;
 
+    if (ledger_drain_state(search->ld->ledger, r->name) == DRAIN_DONE)
+        return true;
     HASH_FIND_STR(search->ld->served, r->name, s);
     for (const struct agent_resource *ar = s != NULL ? s->agents : NULL; ar != NULL; ar = ar->resource_next) {
         if (!leader_agent_is_alive(search->ld, ar->agent))

@@ -373,7 +373,7 @@ static const struct txid *unfinished_in(const struct leader *ld, const char *res
 
 /* The registry */
 
-static int not_registered(const char *name, struct tx_error *e)
+int operator_refuse_unregistered(const char *name, struct tx_error *e)
 {
     return err_set(e, TX_ENOTFOUND, "no resource %s is registered; txadmin resource list shows those that are",
                    name);
@@ -411,7 +411,7 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
     if (rc != 0)
         return rc;
     if (ledger_get_resource(ld->ledger, declaration->name) == NULL)
-        return not_registered(declaration->name, e);
+        return operator_refuse_unregistered(declaration->name, e);
     r.resource.name = declaration->name;
     r.resource.settings = declaration->settings;
     pending_add_proposal(ld, leader_log(ld, &r), done, arg);
@@ -422,10 +422,10 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
 {
     const struct agent_resource *ar = blocking_agent(ld, name, false);
     const struct txid *id = unfinished_in(ld, name);
-    char text[TXID_TEXT_SIZE];
+    char text[TXID_TEXT_SIZE], obstacle[VIEW_OBSTACLE_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
-        return not_registered(name, e);
+        return operator_refuse_unregistered(name, e);
     if (ar != NULL)
         return err_set(e, TX_EREFUSED,
                        "agent %s serves %s by its own configuration: delete --resource.%s from it, restart the "
@@ -433,6 +433,12 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
                        ar->agent->name, name, name);
     if (id != NULL) {
         txid_format(id, text);
+        if (view_obstacle(ld, name, "", obstacle))
+            return err_set(
+                e, TX_EREFUSED,
+                "transaction %s has a branch in %s that is not finished. If the resource is lost for "
+                "good, first run txadmin resource abandon %s",
+                text, name, name);
         return err_set(
             e, TX_EREFUSED,
             "transaction %s has a branch in %s that is not finished: txadmin show %s says what it waits "
@@ -464,6 +470,23 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
     return 0;
 }
 
+int leader_drain_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name, bool is_draining,
+                          leader_done_cb done, void *arg, struct tx_error *e)
+{
+    struct record r = {
+        .type = RECORD_DRAIN,
+        .resource = {.name = name, .drain = is_draining ? DRAIN_CHANGE_BEGIN : DRAIN_CHANGE_RESUME}};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc == 0 && ledger_get_resource(ld->ledger, name) == NULL)
+        rc = operator_refuse_unregistered(name, e);
+    if (rc == 0)
+        rc = leader_check_record_version(ld, RECORD_SWITCHES, e);
+    if (rc == 0)
+        pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    return rc;
+}
+
 /* If the agents now see no prepared branch, this ignores the ones that earlier scans saw on another server. */
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
@@ -472,7 +495,7 @@ static int may_accept_resource(const struct leader *ld, const char *name, struct
     char text[TXID_TEXT_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)
-        return not_registered(name, e);
+        return operator_refuse_unregistered(name, e);
     if (lineage_problem(ld, name) == NULL)
         return err_set(e, TX_EREFUSED,
                        "the server of %s is not known to lack commits: there is nothing to accept", name);

@@ -6,5 +6,7 @@
 
 /* Sets the leader's clocks, and checks whether another request may start. TX_ENOTLEADER, TX_EBUSY. */
 int operator_admit(struct leader *ld, uint64_t now, uint64_t wall, struct tx_error *e);
+/* Sets and returns the error for a resource that is not in the registry. */
+int operator_refuse_unregistered(const char *name, struct tx_error *e);
 
 #endif

@@ -208,6 +208,17 @@ bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t b
     return true;
 }
 
+void recovery_forget_resource(struct leader *ld, const char *resource)
+{
+    struct discovered_branch *discovered, *next;
+
+    HASH_ITER(hh, ld->recovery->branches, discovered, next)
+    {
+        if (strcmp(discovered->key.resource, resource) == 0)
+            discovered_free(ld, discovered);
+    }
+}
+
 void recovery_forget_ended(struct leader *ld, const struct record *r)
 {
     const struct leader_txn *t = transactions_ending(ld, r);
@@ -452,6 +463,8 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
             parallel_commit_take_vote(ld, t, b, r);
     } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
         transactions_seen(ld, t, b);
+    } else if (status == STATUS_ABORT && ledger_was_given_up(ld->ledger, &r->id, r->branch)) {
+        take_committed(ld, NULL, discovered);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
         take_forgotten(ld, discovered, r);
     } else if (status == STATUS_COMMIT && !recovery_is_omitted(ld, &r->id, r->branch)) {

@@ -45,6 +45,9 @@ const char *recovery_awaited(const struct leader *ld, const struct txid *id, con
  * false if there are none. */
 bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict);
 
+/* Forgets the branches that scans have discovered in a resource that is lost. */
+void recovery_forget_resource(struct leader *ld, const char *resource);
+
 void recovery_tick(struct leader *ld);
 void recovery_clear(struct leader *ld);
 

@@ -381,6 +381,7 @@ void resources_clear(struct leader *ld)
     HASH_ITER(hh, ld->served, s, next)
     {
         HASH_DEL(ld->served, s);
+        free(s->drain);
         free(s->identity);
         free(s->restore_xid);
         free(s->original);

@@ -74,7 +74,10 @@ bool view_obstacle(const struct leader *ld, const char *resource, const char *pu
     const struct served_resource *s = resources_find(ld, resource);
     const struct agent_resource *ar = s != NULL ? view_shown_agent(ld, s) : NULL;
 
-    if (ar == NULL || !leader_agent_is_alive(ld, ar->agent))
+    if (ledger_drain_state(ld->ledger, resource) == DRAIN_DONE)
+        utf8_format(out, VIEW_OBSTACLE_SIZE, "waits for %s, which is drained: run txadmin resource resume %s",
+                    resource, resource);
+    else if (ar == NULL || !leader_agent_is_alive(ld, ar->agent))
         explain_absence(ld, resource, purpose, out);
     else if (!view_is_up(ld, ar))
         explain_outage(ar, out);

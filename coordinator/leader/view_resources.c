@@ -104,6 +104,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
         snprintf(lacks, sizeof lacks, "its server lacks commits: %s; see txadmin doctor", r->lacks);
         r->error = lacks;
     }
+    r->drain = ledger_drain_state(w->ld->ledger, r->name);
     s = resources_find(w->ld, r->name);
     if (s == NULL)
         return w->f(w->arg, r);
@@ -125,6 +126,10 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
             r->error = "its agent is silent";
         if (r->up)
             view_add_scan(w->ld, ar, r);
+    }
+    if (r->drain == DRAIN_DONE) {
+        r->up = false;
+        r->error = NULL;
     }
     return w->f(w->arg, r);
 }

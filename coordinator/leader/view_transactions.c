@@ -315,7 +315,12 @@ static void set_forgotten(struct view *v)
         const struct discovered_view f = recovery_view_branch(v->ld, d);
         struct leader_branch *b = branch_find(v, f.number, f.resource);
 
-        if (b != NULL && f.needs_choice) {
+        if (b != NULL && v->decision == NULL && ledger_was_given_up(v->ld->ledger, &v->t.id, f.number)) {
+            b->state = VIEW_BRANCH_COMMITTING;
+            v->t.state = VIEW_TXN_COMMITTING;
+            v->t.verdict = VERDICT_COMMIT;
+            v->t.reason = NULL;
+        } else if (b != NULL && f.needs_choice) {
             b->state = VIEW_BRANCH_PREPARED;
             v->t.state = VIEW_TXN_IN_DOUBT;
             v->t.verdict = VERDICT_NONE;

@@ -275,6 +275,19 @@ static int apply_heuristic(struct ledger *l, uint64_t index, const struct record
     return heuristic_make(l, index, r);
 }
 
+/* Does nothing unless the transaction is decided. */
+static int apply_give_up(struct ledger *l, const struct record *r)
+{
+    struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
+    const struct given_up_key key = {r->session, r->sequence, r->heuristic.branch};
+
+    if (e == NULL || e->d.verdict == VERDICT_STAGED)
+        return 0;
+    if (e->d.verdict == VERDICT_COMMIT && ledger_add_given_up(l, &key) != 0)
+        return TX_ENOMEM;
+    return heuristic_note(l, e, r);
+}
+
 static bool all_heuristic(const struct decision *d)
 {
     for (size_t i = 0; i < d->n_branches; i++) {
@@ -368,10 +381,16 @@ static int apply_remove_resource(struct ledger *l, const struct record *r)
 /* Does nothing if the resource does not exist. */
 static void apply_drain(struct ledger *l, const struct record *r)
 {
+    static const uint8_t next[][DRAIN_DONE + 1] = {
+        [DRAIN_CHANGE_RESUME] = {DRAIN_NONE, DRAIN_NONE, DRAIN_NONE},
+        [DRAIN_CHANGE_BEGIN] = {DRAIN_BEGUN, DRAIN_BEGUN, DRAIN_DONE},
+        [DRAIN_CHANGE_FINISH] = {DRAIN_NONE, DRAIN_DONE, DRAIN_DONE},
+        [DRAIN_CHANGE_REOPEN] = {DRAIN_NONE, DRAIN_BEGUN, DRAIN_BEGUN},
+    };
     struct resource_entry *e = ledger_find_resource(l, r->resource.name);
 
     if (e != NULL)
-        e->is_draining = r->resource.is_draining != 0;
+        e->drain = (enum drain_state)next[r->resource.drain][e->drain];
 }
 
 /* If the node is known, replaces its address. Does nothing if the ledger has NODE_LIMIT nodes; the group's
@@ -491,6 +510,8 @@ static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record
     case RECORD_DRAIN:
         apply_drain(l, r);
         break;
+    case RECORD_GIVE_UP:
+        return apply_give_up(l, r);
     }
     return 0;
 }
@@ -499,7 +520,7 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
 {
     int rc;
 
-    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_DRAIN);
+    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_GIVE_UP);
     memset(result, 0, sizeof *result);
     l->locks.now_ms = r->at_ms;
     rc = ledger_dispatch(l, index, r, result);

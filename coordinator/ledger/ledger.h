@@ -147,6 +147,9 @@ enum ledger_status ledger_branch_status(const struct ledger *l, const struct txi
  * service. The branch must be rolled back. Only the number counts, because two resources may see one branch. An
  * operator's COMMIT omits nothing: it lists only what scans have seen. `d` may be NULL. */
 bool decision_omits_branch(const struct decision *d, uint16_t number);
+/* ◆ Returns whether an operator has given up this branch of a COMMIT. The ledger remembers that after the
+ * transaction's record and the resource are gone, because the branch must commit if its database returns. */
+bool ledger_was_given_up(const struct ledger *l, const struct txid *id, uint16_t branch);
 /* Returns the evidence of this branch in the transaction's record, or NULL. */
 const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id, uint16_t branch,
                                    const char *resource);
@@ -177,10 +180,9 @@ const struct ledger_resource *ledger_get_resource(const struct ledger *l, const 
 struct ledger_position ledger_get_position(const struct ledger *l, const char *resource);
 /* Returns whether a resource has a position. Then the log and its snapshots have version RECORD_POSITIONS. */
 bool ledger_has_positions(const struct ledger *l);
-/* Returns whether an operator has taken the resource out of service. */
-bool ledger_is_draining(const struct ledger *l, const char *resource);
-/* Returns whether a restore is confirmed or a resource is draining. Then snapshots have version
- * RECORD_SWITCHES. */
+enum drain_state ledger_drain_state(const struct ledger *l, const char *resource);
+/* Returns whether a restore is confirmed, a resource is draining, or a branch was given up. Then snapshots have
+ * version RECORD_SWITCHES. */
 bool ledger_has_switches(const struct ledger *l);
 /* Counts the leaders that have admitted joins (leader/joins.h). If it is not 0, the log and its snapshots have
  * version RECORD_JOINS. */

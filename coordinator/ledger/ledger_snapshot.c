@@ -33,8 +33,8 @@ enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
 enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 /* Version 9 is another frame around any of these: magic number, version, the join term, and the snapshot. */
 enum { LEDGER_SNAPSHOT_JOINS = 9 };
-/* So is version 10: magic number, version, the snapshot, whether each resource is draining, and whether a
- * restore is confirmed. */
+/* So is version 10: magic number, version, the snapshot, each resource's drain state, whether a
+ * restore is confirmed, and the branches that were given up, with their count in front. */
 enum { LEDGER_SNAPSHOT_SWITCHES = 10 };
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in
@@ -284,8 +284,14 @@ void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
     if (!has_switches)
         return;
     for (const struct resource_entry *r = l->resources; r != NULL; r = r->hh.next)
-        buf_put_u8(out, r->is_draining);
+        buf_put_u8(out, (uint8_t)r->drain);
     buf_put_u8(out, l->is_confirmed);
+    buf_put_u32(out, HASH_COUNT(l->given_up));
+    for (const struct given_up_entry *e = l->given_up; e != NULL; e = e->hh.next) {
+        buf_put_u64(out, e->key.session);
+        buf_put_u64(out, e->key.sequence);
+        buf_put_u16(out, (uint16_t)e->key.branch);
+    }
 }
 
 /* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
@@ -518,11 +524,37 @@ static int get_positions(struct ledger *l, struct cur *c)
     return ledger_has_positions(l) ? 0 : TX_ECORRUPT;
 }
 
+static int get_given_up(struct ledger *l, struct cur *c)
+{
+    uint32_t n = cur_u32(c);
+
+    for (uint32_t i = 0; i < n && !c->bad; i++) {
+        struct given_up_key key;
+
+        key.session = cur_u64(c);
+        key.sequence = cur_u64(c);
+        key.branch = cur_u16(c);
+        if (ledger_add_given_up(l, &key) != 0)
+            return TX_ENOMEM;
+    }
+    return HASH_COUNT(l->given_up) == n ? 0 : TX_ECORRUPT;
+}
+
 static int get_switches(struct ledger *l, struct cur *c)
 {
-    for (struct resource_entry *r = l->resources; r != NULL; r = r->hh.next)
-        r->is_draining = get_flag(c);
+    int rc;
+
+    for (struct resource_entry *r = l->resources; r != NULL; r = r->hh.next) {
+        uint8_t drain = cur_u8(c);
+
+        if (drain > DRAIN_DONE)
+            return TX_ECORRUPT;
+        r->drain = (enum drain_state)drain;
+    }
     l->is_confirmed = get_flag(c);
+    rc = get_given_up(l, c);
+    if (rc != 0)
+        return rc;
     return ledger_has_switches(l) && (!l->is_confirmed || ledger_was_restored(l)) ? 0 : TX_ECORRUPT;
 }
 

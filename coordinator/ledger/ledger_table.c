@@ -14,6 +14,14 @@ enum { DECISION_KEY = 2 * sizeof(uint64_t) };
 static_assert(offsetof(struct txid, sequence) == offsetof(struct txid, session) + sizeof(uint64_t),
               "session and sequence number are one key");
 
+static void remove_oldest_given_up(struct ledger *l)
+{
+    struct given_up_entry *e = l->given_up;
+
+    HASH_DELETE(hh, l->given_up, e);
+    free(e);
+}
+
 void ledger_clear(struct ledger *l)
 {
     struct session_entry *s, *next_session;
@@ -29,6 +37,8 @@ void ledger_clear(struct ledger *l)
     ledger_remove_node(l, n);
     HASH_ITER(hh, l->keys, k, next_key)
     ledger_remove_key(l, k);
+    while (l->given_up != NULL)
+        remove_oldest_given_up(l);
     lock_table_clear(&l->locks);
 }
 
@@ -294,6 +304,41 @@ void ledger_collect_session(struct ledger *l, struct session_entry *s)
         ledger_remove_session(l, s);
 }
 
+/* Branches that were given up */
+
+static bool has_given_up(const struct ledger *l, const struct given_up_key *key)
+{
+    const struct given_up_entry *e;
+
+    HASH_FIND(hh, l->given_up, key, sizeof *key, e);
+    return e != NULL;
+}
+
+int ledger_add_given_up(struct ledger *l, const struct given_up_key *key)
+{
+    struct given_up_entry *e;
+
+    if (has_given_up(l, key))
+        return 0;
+    e = calloc(1, sizeof *e);
+    if (e == NULL)
+        return TX_ENOMEM;
+    e->key = *key;
+    HASH_ADD(hh, l->given_up, key, sizeof e->key, e);
+    if (e->hh.tbl == NULL) {
+        free(e);
+        return TX_ENOMEM;
+    }
+    if (HASH_COUNT(l->given_up) > GIVEN_UP_LIMIT)
+        remove_oldest_given_up(l);
+    return 0;
+}
+
+bool ledger_was_given_up(const struct ledger *l, const struct txid *id, uint16_t branch)
+{
+    return has_given_up(l, &(struct given_up_key){id->session, id->sequence, branch});
+}
+
 /* Resources */
 
 struct resource_entry *ledger_find_resource(const struct ledger *l, const char *name)
@@ -554,20 +599,20 @@ struct ledger_position ledger_get_position(const struct ledger *l, const char *r
     return r == NULL ? (struct ledger_position){"", ""} : (struct ledger_position){r->position, r->problem};
 }
 
-bool ledger_is_draining(const struct ledger *l, const char *resource)
+enum drain_state ledger_drain_state(const struct ledger *l, const char *resource)
 {
     const struct resource_entry *r = ledger_find_resource(l, resource);
 
-    return r != NULL && r->is_draining;
+    return r != NULL ? r->drain : DRAIN_NONE;
 }
 
 bool ledger_has_switches(const struct ledger *l)
 {
     const struct resource_entry *r = l->resources;
 
-    while (r != NULL && !r->is_draining)
+    while (r != NULL && r->drain == DRAIN_NONE)
         r = r->hh.next;
-    return l->is_confirmed || r != NULL;
+    return l->is_confirmed || r != NULL || l->given_up != NULL;
 }
 
 bool ledger_has_positions(const struct ledger *l)

@@ -44,8 +44,18 @@ struct resource_entry {
     struct ledger_resource r;
     char name[NAME_LIMIT + 1], kind[NAME_LIMIT + 1], settings[SETTINGS_LIMIT + 1];
     char position[TEXT_LIMIT + 1], problem[TEXT_LIMIT + 1]; /* see struct ledger_position */
-    bool is_draining;
+    enum drain_state drain;
     size_t n_heuristic; /* branches in this resource with a heuristic outcome */
+    UT_hash_handle hh;
+};
+
+enum { GIVEN_UP_LIMIT = 1 << 18 }; /* the oldest entry makes room for a further one */
+
+/* A branch of a COMMIT that an operator has given up. */
+struct given_up_entry {
+    struct given_up_key {
+        uint64_t session, sequence, branch;
+    } key;
     UT_hash_handle hh;
 };
 
@@ -68,6 +78,7 @@ struct ledger {
     struct session_entry *sessions, *open_by_nonce;
     struct decision_entry *decisions;
     struct resource_entry *resources;
+    struct given_up_entry *given_up;
     struct node_entry *nodes;
     struct known_key *keys;
     uint64_t keys_version, join_term;
@@ -116,6 +127,8 @@ struct decision_entry *ledger_replace_decision(struct ledger *l, struct decision
 /* Removes the heuristic outcomes of all the decision's branches. */
 void ledger_clear_heuristic(struct ledger *l, struct decision_entry *e);
 void ledger_remove_decision(struct ledger *l, struct decision_entry *e);
+/* Does nothing if the branch is listed already. Returns 0 or TX_ENOMEM. */
+int ledger_add_given_up(struct ledger *l, const struct given_up_key *key);
 
 /* Resources and nodes */
 

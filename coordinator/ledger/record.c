@@ -114,6 +114,7 @@ static bool valid(const struct record *r)
     case RECORD_ACKNOWLEDGE:
         return ranges_valid(r->acknowledge.ranges, r->acknowledge.n_ranges);
     case RECORD_HEURISTIC:
+    case RECORD_GIVE_UP:
         return heuristic_valid(r);
     case RECORD_ADD_RESOURCE:
         return name_valid(r->resource.name) && name_valid(r->resource.kind);
@@ -125,7 +126,7 @@ static bool valid(const struct record *r)
     case RECORD_REMOVE_RESOURCE:
         return name_valid(r->resource.name);
     case RECORD_DRAIN:
-        return name_valid(r->resource.name) && r->resource.is_draining <= 1;
+        return name_valid(r->resource.name) && r->resource.drain <= DRAIN_CHANGE_REOPEN;
     case RECORD_ADD_NODE:
         return r->node.id != 0 && address_valid(r->node.address);
     case RECORD_REMOVE_NODE:
@@ -207,7 +208,7 @@ static void record_put_resource(struct buf *b, const struct record *r)
     if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
         buf_put_str(b, r->resource.settings);
     if (r->type == RECORD_DRAIN)
-        buf_put_u8(b, r->resource.is_draining);
+        buf_put_u8(b, r->resource.drain);
 }
 
 static void record_put_node(struct buf *b, const struct record *r)
@@ -246,6 +247,7 @@ static void record_put_body(struct buf *b, const struct record *r)
         put_acknowledge(b, r);
         break;
     case RECORD_HEURISTIC:
+    case RECORD_GIVE_UP:
         record_put_heuristic(b, r);
         break;
     case RECORD_ADD_RESOURCE:
@@ -305,7 +307,7 @@ unsigned record_version(const struct record *r)
         return RECORD_POSITIONS;
     if (r->type == RECORD_JOIN_TERM)
         return RECORD_JOINS;
-    if (r->type == RECORD_CONFIRM_RESTORE || r->type == RECORD_DRAIN)
+    if (r->type == RECORD_CONFIRM_RESTORE || r->type == RECORD_DRAIN || r->type == RECORD_GIVE_UP)
         return RECORD_SWITCHES;
     return r->type == RECORD_GRANT_KEY ? RECORD_GRANTS : RECORD_COMMON;
 }
@@ -418,7 +420,7 @@ static void record_get_resource(struct cur *c, struct record *r)
     if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
         r->resource.settings = cur_str_required(c, SETTINGS_LIMIT);
     if (r->type == RECORD_DRAIN)
-        r->resource.is_draining = cur_u8(c);
+        r->resource.drain = cur_u8(c);
 }
 
 static void record_get_node(struct cur *c, struct record *r)
@@ -459,6 +461,7 @@ static void record_get_body(struct record_reader *reader, struct record *r)
         get_acknowledge(reader, r);
         break;
     case RECORD_HEURISTIC:
+    case RECORD_GIVE_UP:
         record_get_heuristic(c, r);
         break;
     case RECORD_ADD_RESOURCE:
@@ -545,6 +548,7 @@ const char *record_type_name(enum record_type t)
         [RECORD_JOIN_TERM] = "join term",
         [RECORD_CONFIRM_RESTORE] = "confirm restore",
         [RECORD_DRAIN] = "drain",
+        [RECORD_GIVE_UP] = "give up",
     };
 
     if ((size_t)t >= sizeof names / sizeof names[0] || names[t] == NULL)

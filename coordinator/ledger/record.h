@@ -17,7 +17,7 @@
 
 /* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE to a restore
  * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION. Version 9 added JOIN_TERM.
- * Version 10 added CONFIRM_RESTORE and DRAIN.
+ * Version 10 added CONFIRM_RESTORE, DRAIN and GIVE_UP.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after
@@ -65,6 +65,15 @@ enum record_type {
     RECORD_JOIN_TERM,       /* a leader takes the next join term; see ledger_join_term() */
     RECORD_CONFIRM_RESTORE, /* an operator says that the group from before the restore is gone */
     RECORD_DRAIN,           /* an operator takes a resource out of service, or back into it */
+    RECORD_GIVE_UP,         /* like HEURISTIC, for a branch in a lost resource; see ledger_was_given_up() */
+};
+
+/* The leader's two changes apply only in the state that they leave, so they cannot undo an operator's. */
+enum drain_change {
+    DRAIN_CHANGE_RESUME, /* an operator: from any state to DRAIN_NONE */
+    DRAIN_CHANGE_BEGIN,  /* an operator: from DRAIN_NONE to DRAIN_BEGUN */
+    DRAIN_CHANGE_FINISH, /* the leader: from DRAIN_BEGUN to DRAIN_DONE */
+    DRAIN_CHANGE_REOPEN, /* the leader: from DRAIN_DONE to DRAIN_BEGUN, because a branch needs an agent */
 };
 
 struct record {
@@ -106,7 +115,7 @@ struct record {
             const char *name, *kind;
             /* For DECLARE_RESOURCE and ALTER_RESOURCE; has no secrets, and may be empty. */
             const char *settings;
-            uint8_t is_draining; /* for DRAIN: 0 or 1 */
+            uint8_t drain; /* for DRAIN: enum drain_change */
         } resource;
         struct {
             uint64_t id;

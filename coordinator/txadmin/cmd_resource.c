@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "coordinator/txadmin/action.h"
 #include "coordinator/txadmin/list.h"
@@ -12,12 +13,25 @@
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/db/kind.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/json.h"
 #include "participant/kinds.h"
 
+enum {
+    DRAIN_WAIT_MS = 120000,
+    POLL_MS = 100,
+};
+
+static bool is_drained(const cJSON *r)
+{
+    return strcmp(json_text(r, "drain"), "drained") == 0;
+}
+
 static const char *state_text(const cJSON *r)
 {
+    if (is_drained(r) || (json_is_true(r, "up") && *json_text(r, "drain") != '\0'))
+        return json_text(r, "drain");
     if (!json_is_true(r, "alive"))
         return "no agent";
     return json_is_true(r, "up") ? "up" : "down";
@@ -64,7 +78,7 @@ static void add_resource_row(struct table *table, const cJSON *r)
     table_add(table, state_text(r));
     table_add(table, agent_text(r));
     table_add(table, has_agent ? age_text(number_of(r, "heard_ms")) : "-");
-    if (json_is_true(r, "up") || number_of(r, "in_doubt") > 0)
+    if (json_is_true(r, "up") || is_drained(r) || number_of(r, "in_doubt") > 0)
         table_add_number(table, number_of(r, "in_doubt"));
     else
         table_add(table, "?");
@@ -100,7 +114,7 @@ static void print_agents(const cJSON *answer)
     {
         const cJSON *agents = json_member(r, "served_by");
 
-        if (cJSON_GetArraySize(agents) < 2)
+        if (cJSON_GetArraySize(agents) < 2 || is_drained(r))
             continue;
         cJSON_ArrayForEach(agent, agents)
         {
@@ -183,14 +197,15 @@ static enum exit_status run_resource_add(const struct arguments *a)
                                   : "added; agents that are started with --serve open it");
 }
 
-/* Leaves `kind` unchanged if there is no such resource. */
-static enum exit_status fetch_kind(const struct arguments *a, char kind[NAME_LIMIT + 1])
+/* Gets the state of the resource that the operator has named, which the caller frees; NULL if there is none. */
+static enum exit_status fetch_resource(const struct arguments *a, cJSON **out)
 {
     struct arguments unlimited = *a;
     cJSON *question = request_question("resources"), *answer;
     enum exit_status status;
     const cJSON *r;
 
+    *out = NULL;
     unlimited.limit = 0;
     status = list_fetch(&unlimited, question, "resources", &answer);
     cJSON_Delete(question);
@@ -198,8 +213,8 @@ static enum exit_status fetch_kind(const struct arguments *a, char kind[NAME_LIM
         return status;
     cJSON_ArrayForEach(r, json_member(answer, "resources"))
     {
-        if (strcmp(json_text(r, "resource"), a->operands[1]) == 0)
-            snprintf(kind, NAME_LIMIT + 1, "%s", json_text(r, "kind"));
+        if (*out == NULL && strcmp(json_text(r, "resource"), a->operands[1]) == 0)
+            *out = cJSON_Duplicate(r, true);
     }
     cJSON_Delete(answer);
     return EXIT_DONE;
@@ -207,13 +222,15 @@ static enum exit_status fetch_kind(const struct arguments *a, char kind[NAME_LIM
 
 static enum exit_status run_resource_alter(const struct arguments *a)
 {
-    char kind[NAME_LIMIT + 1] = "";
-    enum exit_status status = fetch_kind(a, kind);
+    cJSON *r;
+    enum exit_status status = fetch_resource(a, &r);
 
-    if (status != EXIT_DONE)
-        return status;
-    return request_definition(a, resource_question("alter_resource", a), kind, a->operands[2],
-                              "altered; agents that serve it reopen it (check it with txadmin resource test)");
+    if (status == EXIT_DONE)
+        status =
+            request_definition(a, resource_question("alter_resource", a), json_text(r, "kind"), a->operands[2],
+                               "altered; agents that serve it reopen it (check it with txadmin resource test)");
+    cJSON_Delete(r);
+    return status;
 }
 
 static enum exit_status run_resource_remove(const struct arguments *a)
@@ -233,6 +250,133 @@ static enum exit_status run_resource_accept(const struct arguments *a)
         return status;
     return request_resource_change(a, resource_question("accept_resource", a),
                                    "accepted with its present server");
+}
+
+/* txadmin resource abandon */
+
+static void print_abandoned(const char *name, const cJSON *answer)
+{
+    printf("Gave up the branches in %s: %" PRIu64 " of committed transactions, %" PRIu64 " of aborted ones.\n",
+           name, number_of(answer, "committed"), number_of(answer, "aborted"));
+    if (number_of(answer, "committed") > 0)
+        printf(
+            "txadmin transactions --resource %s lists the committed ones. Redo their changes, then run txadmin "
+            "forget ID.\n",
+            name);
+    if (number_of(answer, "undecided") > 0)
+        printf("Undecided branches are left: %" PRIu64
+               ". Decide them with txadmin resolve ID, then repeat this "
+               "command.\n",
+               number_of(answer, "undecided"));
+}
+
+static enum exit_status run_resource_abandon(const struct arguments *a)
+{
+    enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
+    uint64_t undecided;
+    cJSON *answer;
+
+    if (status == EXIT_DONE && !a->yes)
+        status =
+            confirm("This gives up the unfinished branches in the resource. Their transactions commit in the "
+                    "other\nresources and release their locks, although this one lacks their changes.");
+    if (status == EXIT_DONE)
+        status = request_ask(a, resource_question("abandon_resource", a), &answer);
+    if (status != EXIT_DONE)
+        return status;
+    undecided = number_of(answer, "undecided");
+    if (a->json) {
+        status = request_print_answer(answer);
+    } else {
+        print_abandoned(a->operands[1], answer);
+        cJSON_Delete(answer);
+    }
+    return status == EXIT_DONE && undecided > 0 ? EXIT_FINDINGS : status;
+}
+
+/* txadmin resource drain and resume */
+
+struct drain_action {
+    const char *command, *done;
+    unsigned timeout_ms;
+    /* Returns what the resource still waits for, or NULL. */
+    const char *(*awaited)(const cJSON *r);
+    const char *late; /* follows what it waits for after the timeout */
+};
+
+static const char *awaited_by_drain(const cJSON *r)
+{
+    if (*json_text(r, "drain") == '\0')
+        return "is not draining any more, because somebody has resumed or removed it";
+    return json_string(r, "drain_next");
+}
+
+static const char *awaited_by_resume(const cJSON *r)
+{
+    return json_is_true(r, "up") ? NULL : "waits for an agent to reach it";
+}
+
+static enum exit_status await_resource(const struct arguments *a, const struct drain_action *action)
+{
+    uint64_t deadline_ms = clock_now_ms() + (a->timeout_given ? a->timeout_ms : action->timeout_ms);
+    struct tx_error e, shown = {0};
+
+    for (;;) {
+        cJSON *r;
+        enum exit_status status = fetch_resource(a, &r);
+        const char *awaited = status == EXIT_DONE ? action->awaited(r) : NULL;
+
+        if (awaited != NULL)
+            err_set(&e, TX_ETIMEOUT, "%s %s", a->operands[1], awaited);
+        cJSON_Delete(r);
+        if (awaited == NULL)
+            return status;
+        if (clock_now_ms() >= deadline_ms)
+            break;
+        if (!a->json && strcmp(e.msg, shown.msg) != 0) {
+            printf("%s\n", e.msg);
+            fflush(stdout);
+        }
+        shown = e;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+    }
+    err_set(&shown, TX_ETIMEOUT, "%s. %s", e.msg, action->late);
+    return request_report_error(a, EXIT_REFUSED, &shown);
+}
+
+static enum exit_status run_drain_action(const struct arguments *a, const struct drain_action *action)
+{
+    char text[NAME_LIMIT + 160];
+    cJSON *answer;
+    enum exit_status status = request_ask(a, resource_question(action->command, a), &answer);
+
+    if (status != EXIT_DONE)
+        return status;
+    status = await_resource(a, action);
+    if (status != EXIT_DONE) {
+        cJSON_Delete(answer);
+        return status;
+    }
+    snprintf(text, sizeof text, "Resource %s is %s.", a->operands[1], action->done);
+    return request_print_act(a, answer, text);
+}
+
+static enum exit_status run_resource_drain(const struct arguments *a)
+{
+    static const struct drain_action drain = {
+        "drain_resource",
+        "drained: no branch is left, and no agent is connected. End that with txadmin resource resume",
+        DRAIN_WAIT_MS, awaited_by_drain, "Repeat this command to wait longer, or run txadmin resource resume"};
+
+    return run_drain_action(a, &drain);
+}
+
+static enum exit_status run_resource_resume(const struct arguments *a)
+{
+    const struct drain_action resume = {"resume_resource", "in service again", a->timeout_ms, awaited_by_resume,
+                                        "Its drain has ended; see txadmin doctor"};
+
+    return run_drain_action(a, &resume);
 }
 
 /* txadmin resource test */
@@ -303,6 +447,9 @@ enum exit_status cmd_resource(const struct arguments *a)
         {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, run_resource_add},
         {"alter", " NAME \"SETTINGS\"", 3, 3, run_resource_alter},
         {"remove", " NAME", 2, 2, run_resource_remove},
+        {"drain", " NAME", 2, 2, run_resource_drain},
+        {"resume", " NAME", 2, 2, run_resource_resume},
+        {"abandon", " NAME", 2, 2, run_resource_abandon},
         {"accept", " NAME", 2, 2, run_resource_accept},
         {"test", " NAME", 2, 2, run_resource_test},
         {NULL, NULL, 0, 0, NULL},

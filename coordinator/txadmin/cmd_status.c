@@ -68,7 +68,8 @@ static void print_recovery(const cJSON *v)
 static void print_in_doubt(const cJSON *resources)
 {
     uint64_t n = number_of(resources, "in_doubt");
-    uint64_t down = number_of(resources, "total") - number_of(resources, "up");
+    uint64_t down =
+        number_of(resources, "total") - number_of(resources, "up") - number_of(resources, "drained");
 
     if (n > 0)
         printf("In doubt      %" PRIu64 " prepared and not finished, the oldest for %s", n,
@@ -88,8 +89,11 @@ static void print_resources(const cJSON *s)
     uint64_t suspects = json_number(json_member(ledger, "suspect"), number_of(ledger, "heuristic"));
 
     if (strcmp(json_text(s, "role"), "leader") == 0) {
-        printf("Resources     %" PRIu64 ", of which %" PRIu64 " served and up\n", number_of(resources, "total"),
+        printf("Resources     %" PRIu64 ", of which %" PRIu64 " served and up", number_of(resources, "total"),
                number_of(resources, "up"));
+        if (number_of(resources, "drained") > 0)
+            printf(", and %" PRIu64 " drained", number_of(resources, "drained"));
+        printf("\n");
         print_in_doubt(resources);
     } else {
         printf("Resources     %" PRIu64 "; only the leader knows their state\n", number_of(resources, "total"));

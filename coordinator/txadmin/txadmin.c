@@ -58,13 +58,15 @@ static const struct command commands[] = {
      "Only operators see the statements. A new leader starts with an empty list."},
     {"resources", "", 0, 0, "limit ", "list databases and services, and the agents that serve them",
      cmd_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
-    {"resource", "list|add|alter|remove|accept|test ...", 1, 4, "limit yes ", "define and test resources",
-     cmd_resource,
+    {"resource", "ACTION ...", 1, 4, "limit yes ", "define, drain and test resources", cmd_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
      "                                      KIND is " KIND_DATABASE_LIST " or service\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
+     "resource drain NAME                   refuse new branches, wait for the others, and disconnect\n"
+     "resource resume NAME                  end a drain\n"
+     "resource abandon NAME                 give up its unfinished branches, because it is lost for good\n"
      "resource accept NAME                  keep its server, although doctor says that it lacks commits\n"
      "resource test NAME                    let its agents test it; exit status 3 if a check fails\n"
      "\n"
@@ -174,7 +176,7 @@ static const struct conf_key options[] = {
      "addresses of coordinators, separated by commas", 0, 0, NULL},
     {"json", CONF_BOOL, &parsed.json, NULL, NULL, "print JSON", 0, 0, NULL},
     {"timeout", CONF_DURATION, &parsed.timeout_ms, NULL, "TIME",
-     "give up after this time [10s; 2min for node changes and --wait]", 1, 3600000, NULL},
+     "give up after this time [10s; 2min for node changes, drains and --wait]", 1, 3600000, NULL},
     {"identity", CONF_STRING, &parsed.identity, NULL, "FILE", "your key file", 0, 0, NULL},
     {"keys", CONF_STRING, &parsed.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0, 0,
      NULL},

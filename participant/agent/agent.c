@@ -90,6 +90,8 @@ static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_
     struct resource *r = agent_resource(a, task->resource);
     struct agent_branch *branch;
 
+    if (r == NULL && agent_is_draining(a, task->resource))
+        return NULL; /* the leader has the resource opened again if the branch stays unfinished */
     if (r == NULL || task->id.group != a->group) {
         log_line(LOG_WARN, "refused", "from=coordinator resource=%s error=\"%s\"", task->resource,
                  r == NULL ? "not served here" : "the transaction belongs to another group");
@@ -276,8 +278,10 @@ static void agent_work(void *arg, const struct wire_work *work)
         agent_take_task(a, &work->items[i]);
     agent_take_abandoned(a, &work->abandoned);
     drain_received(a, work->received);
-    for (size_t i = 0; i < a->n_resources; i++)
+    for (size_t i = 0; i < a->n_resources; i++) {
+        resource_note_work(&a->resources[i]);
         recovery_continue_scan(&a->resources[i]);
+    }
     if (agent_has_more(a, work))
         coordinator_client_wake(&a->coordinator);
 }

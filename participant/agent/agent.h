@@ -105,6 +105,8 @@ uint64_t agent_now(const struct agent *a);
 struct resource *agent_resource(struct agent *a, const char *name);
 /* Like agent_resource(), but also returns a resource that is not open. */
 struct resource *agent_resource_named(struct agent *a, const char *name);
+/* Returns whether an operator has taken the resource with this name out of service. */
+bool agent_is_draining(struct agent *a, const char *name);
 /* Returns the resource's present generation (rm/gate.h), or 0. */
 uint64_t agent_generation(const struct resource *r);
 /* Returns why the agent must not list or finish branches on the resource's server now, or NULL. */

@@ -25,6 +25,13 @@ struct resource *agent_resource(struct agent *a, const char *name)
     return r == NULL || r->rm == NULL ? NULL : r;
 }
 
+bool agent_is_draining(struct agent *a, const char *name)
+{
+    const struct resource *r = agent_resource_named(a, name);
+
+    return r != NULL && r->drain.state != DRAIN_NONE;
+}
+
 uint64_t agent_generation(const struct resource *r)
 {
     return r->gate != NULL ? r->gate->generation : 0;

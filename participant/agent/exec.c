@@ -380,6 +380,10 @@ static struct agent_branch *exec_begin_branch(struct agent_server *s, const stru
     struct resource *r = agent_resource(s->agent, x->resource);
     struct agent_branch *branch;
 
+    if (x->number == 1 && agent_is_draining(s->agent, x->resource)) {
+        err_set(e, TX_EUNREACHABLE, DRAIN_REFUSAL_TEXT, x->resource, x->resource);
+        return NULL;
+    }
     if (r == NULL || r->leaving) {
         err_set(e, TX_ENOTFOUND, "this agent does not serve resource %s%s", x->resource,
                 r == NULL ? "" : " any more: it was removed from the registry");
@@ -481,8 +485,10 @@ void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, con
         agent_exec_log_denial(s, "exec", x->resource, e.msg);
     if (branch == NULL) {
         /* TX_EROLLBACK means that the agent has lost the branch. */
-        exec_send_failure(s, from, e.code, e.code == TX_EROLLBACK ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED,
-                          e.msg);
+        bool is_temporary =
+            e.code == TX_EROLLBACK || (e.code == TX_EUNREACHABLE && agent_is_draining(s->agent, x->resource));
+
+        exec_send_failure(s, from, e.code, is_temporary ? WIRE_CAUSE_UNAVAILABLE : WIRE_CAUSE_REFUSED, e.msg);
         return;
     }
     branch->touched_ms = agent_now(s->agent);

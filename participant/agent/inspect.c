@@ -590,6 +590,12 @@ static void inspect_delegation(struct agent *a, const struct txid *id, struct re
         run(r->rm, d, delegation_done, q);
 }
 
+static void inspect_drain(struct agent *a, const struct txid *id, struct resource *r,
+                          const struct agent_question *question)
+{
+    inspect_reply(a, id, r->name, resource_drain(r, question->drain), NULL);
+}
+
 /* Choosing the handler */
 
 enum inspection_need { NEEDS_NOTHING, NEEDS_OPEN_RESOURCE, NEEDS_CHECKED_SERVER };
@@ -626,6 +632,8 @@ static struct question_handler question_handler(enum question_kind kind)
         return (struct question_handler){NEEDS_OPEN_RESOURCE, inspect_delegation};
     case QUESTION_TEST:
         return (struct question_handler){NEEDS_NOTHING, inspect_check_setup};
+    case QUESTION_DRAIN:
+        return (struct question_handler){NEEDS_NOTHING, inspect_drain};
     case QUESTION_UNKNOWN:
         break;
     }
@@ -641,6 +649,8 @@ static void inspect_question(struct agent *a, const struct wire_task *task, cons
 
     if (handler.answer == NULL)
         inspect_reply(a, &task->id, task->resource, NULL, TEXT_UNKNOWN_QUESTION);
+    else if (r != NULL && r->drain.is_released && q.kind != QUESTION_DRAIN)
+        inspect_reply(a, &task->id, task->resource, NULL, r->error);
     else if (r == NULL || (handler.needs != NEEDS_NOTHING && r->rm == NULL))
         inspect_reply(a, &task->id, task->resource, NULL, "the agent does not serve this resource");
     else if (task->generation != 0 && task->generation != agent_generation(r))

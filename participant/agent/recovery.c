@@ -162,6 +162,7 @@ static void scan_end(struct resource *r, bool complete)
         return;
     }
     scan_forget(r);
+    s->completed = s->begun;
     s->all = s->all && s->due; /* keep `all` only if another scan was requested meanwhile */
     s->clear = s->fresh && s->in_doubt == 0;
     s->invalid = s->invalid_seen;

@@ -31,6 +31,7 @@ struct resource_scan {
     uint64_t last_report; /* the next page waits until outbox.received reaches this serial number */
     uint64_t began_ms;    /* when the first page was requested */
     uint64_t begun;       /* number of scans that have begun */
+    uint64_t completed;   /* `begun` of the last scan that was completed */
     uint64_t listing_ms;  /* how long the last listing took */
     bool fresh;           /* a scan has begun since the resource was removed from the registry */
     bool clear;           /* a scan that began after the resource's removal saw no branch of this group */

@@ -5,13 +5,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/kind.h"
+#include "libtx/shared/protocol/question.h"
+#include "libtx/shared/util/json.h"
 #include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/inspect.h"
 
 #define RESOURCE_UNDEFINED "not in the registry: txadmin resource add %s KIND SETTINGS"
 
-enum { RESOURCE_RECONNECT_MS = 5000 };
+enum {
+    RESOURCE_RECONNECT_MS = 5000,
+    WORK_PAUSE_MS = 1000, /* a leader that is at work sends a message at least this often */
+};
 
 struct rm_instance {
     struct rm_gate gate;
@@ -104,6 +110,7 @@ static void resource_closed(void *arg)
     struct rm_instance *o = arg;
     struct agent *a = o->resource->agent;
 
+    o->resource->n_closing--;
     free(o);
     agent_closed(a);
 }
@@ -134,6 +141,12 @@ static int resource_begin(struct resource *r, const struct resource_config *from
     r->ops = from->ops;
     r->rm = rm;
     r->instance = o;
+    r->config = *from;
+    if (r->by_registry && from->settings != r->settings) {
+        snprintf(r->settings, sizeof r->settings, "%s", from->settings);
+        r->config.settings = r->settings;
+    }
+    r->drain.is_released = false;
     r->gate = options.gate;
     r->up = false;
     snprintf(r->error, sizeof r->error, TEXT_NOT_CONNECTED);
@@ -155,6 +168,7 @@ int resource_open(struct resource *r, struct agent *a, const struct resource_con
 static void resource_end(const struct rm_ops *ops, struct rm *rm, struct rm_instance *o)
 {
     o->current = false;
+    o->resource->n_closing++;
     ops->close(rm, resource_closed, o);
 }
 
@@ -209,6 +223,7 @@ static void resource_undefine(struct resource *r)
         resource_leave(r);
         return;
     }
+    r->drain.is_released = false;
     snprintf(text, sizeof text, RESOURCE_UNDEFINED, r->name);
     resource_problem(r, text);
 }
@@ -292,8 +307,92 @@ void resource_define(struct resource *r, const struct wire_definition *d)
     agent_report_resources(r->agent);
 }
 
+/* An operator's drain */
+
+static bool resource_is_listed(const struct resource *r)
+{
+    return r->up && r->scan.completed > r->drain.scans_begun;
+}
+
+static bool resource_has_connections(const struct resource *r)
+{
+    return r->n_closing > 0 || (r->rm != NULL && !kind_get(r->ops->kind)->is_embedded);
+}
+
+/* An agent that has just started scans first if it can, because nobody else would see a late branch. */
+static bool resource_may_release(const struct resource *r)
+{
+    if (r->rm == NULL || !resource_has_connections(r) || r->leaving || r->asked > 0 || agent_is_busy(r))
+        return false;
+    return !r->up || agent_why_unchecked(r) != NULL || (resource_is_listed(r) && r->scan.in_doubt == 0);
+}
+
+static void resource_release(struct resource *r)
+{
+    resource_log(r, LOG_INFO, "closed", "drained by an operator");
+    resource_close(r);
+    r->drain.is_released = true;
+    r->reconnect_ms = 0;
+    snprintf(r->error, sizeof r->error, DRAIN_REFUSAL_TEXT, r->name, r->name);
+    agent_report_resources(r->agent);
+}
+
+static void resource_reclaim(struct resource *r)
+{
+    const struct resource_config config = r->config;
+    struct tx_error e;
+
+    r->reconnect_ms = agent_now(r->agent) + RESOURCE_RECONNECT_MS;
+    r->drain.scans_begun = r->scan.begun;
+    if (resource_begin(r, &config, &e) == TX_OK) {
+        resource_log(r, LOG_INFO, "opened", "");
+    } else {
+        snprintf(r->error, sizeof r->error, "%.*s", TEXT_LIMIT, e.msg);
+        resource_log(r, LOG_WARN, "closed", r->error);
+    }
+    agent_report_resources(r->agent);
+}
+
+static void resource_follow_drain(struct resource *r)
+{
+    if (r->drain.state == DRAIN_DONE && resource_may_release(r))
+        resource_release(r);
+    else if (r->drain.state != DRAIN_DONE && r->drain.is_released && agent_now(r->agent) >= r->reconnect_ms)
+        resource_reclaim(r);
+}
+
+cJSON *resource_drain(struct resource *r, enum drain_state state)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    if (r->drain.state == DRAIN_NONE)
+        r->drain.scans_begun = r->scan.begun;
+    r->drain.state = state;
+    r->drain.unasked_ms = 0;
+    resource_follow_drain(r);
+    json_add_number(o, ANSWER_HELD, r->quota.n);
+    if (resource_is_listed(r))
+        json_add_number(o, ANSWER_LISTED, r->scan.in_doubt);
+    cJSON_AddBoolToObject(o, ANSWER_RELEASED, !resource_has_connections(r));
+    if (state == DRAIN_BEGUN || (state == DRAIN_DONE && resource_has_connections(r)))
+        recovery_request_scan(r, false);
+    return o;
+}
+
+/* Time without a leader does not count, so a drain outlasts any election. */
+void resource_note_work(struct resource *r)
+{
+    uint64_t now = agent_now(r->agent), pause_ms = now - r->drain.work_ms;
+
+    r->drain.work_ms = now;
+    r->drain.unasked_ms += pause_ms < WORK_PAUSE_MS ? pause_ms : WORK_PAUSE_MS;
+    if (r->drain.unasked_ms > DRAIN_LEASE_MS)
+        r->drain.state = DRAIN_NONE;
+}
+
 void resource_turn(struct resource *r)
 {
+    resource_follow_drain(r);
     resource_follow_server(r);
     if (!r->leaving || r->rm == NULL || !r->scan.clear || agent_is_busy(r))
         return;
@@ -315,7 +414,7 @@ struct wire_resource resource_state(const struct resource *r)
     if (r->leaving)
         error = "removed from the registry; it stays open here until nothing of this group is prepared in it";
     return (struct wire_resource){.name = r->name,
-                                  .kind = r->rm == NULL ? NULL : r->ops->kind,
+                                  .kind = r->rm == NULL && !r->drain.is_released ? NULL : r->ops->kind,
                                   .by_registry = r->by_registry,
                                   .definition = r->definition,
                                   .up = r->up,
@@ -325,7 +424,8 @@ struct wire_resource resource_state(const struct resource *r)
                                   .resolved = v->found - v->remaining,
                                   .rate = v->rate,
                                   .error = error,
-                                  .checks_lineage = r->rm != NULL && r->ops->lineage != NULL,
+                                  .checks_lineage =
+                                      (r->rm != NULL || r->drain.is_released) && r->ops->lineage != NULL,
                                   .server = gate.server,
                                   .generation = gate.generation,
                                   .standing = (uint8_t)gate.standing};

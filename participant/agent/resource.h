@@ -6,6 +6,9 @@
  * the agent opens the new one before it closes the old one, so that prepared branches can always be finished.
  * Unprepared branches are rolled back, as if their connections had broken. A resource removed from the registry
  * stays open until no branch of this group is prepared in it, because nobody else would finish those branches.
+ *
+ * An operator's drain refuses new branches, and then releases the resource: it is closed until the drain ends.
+ * A service has no connections to release, so it stays open.
  */
 #ifndef ASSENT_RESOURCE_H
 #define ASSENT_RESOURCE_H
@@ -35,6 +38,14 @@ struct resource_config {
 /* An opened resource manager. An old one may still be closing while the resource has a new one. */
 struct rm_instance;
 
+struct resource_drain {
+    enum drain_state state;
+    bool is_released;     /* the drain has closed the resource, and must open it again */
+    uint64_t scans_begun; /* resource_scan.begun when the drain began */
+    uint64_t unasked_ms;  /* how long leaders have sent work without a question about the drain */
+    uint64_t work_ms;     /* when they last sent work */
+};
+
 struct resource {
     struct agent *agent;
     char name[NAME_LIMIT + 1];
@@ -42,6 +53,10 @@ struct resource {
     const struct rm_ops *ops; /* the operations of the newest resource manager; NULL if none was ever opened */
     struct rm *rm;            /* NULL: not open */
     struct rm_instance *instance;
+    unsigned n_closing;                /* resource managers that have not finished closing */
+    struct resource_config config;     /* how the newest resource manager was opened */
+    char settings[SETTINGS_LIMIT + 1]; /* a copy of the registry's, for `config` */
+    struct resource_drain drain;
     struct rm_gate *gate;  /* belongs to `instance`; NULL if the resource is not open, or its kind has none */
     uint64_t reconnect_ms; /* on a server that is not the primary: when to see whether the address has moved */
     bool up;
@@ -67,6 +82,10 @@ int resource_open(struct resource *r, struct agent *a, const struct resource_con
 void resource_define(struct resource *r, const struct wire_definition *d);
 /* Takes the leader's verdict on a server, unless it is for another generation. */
 void resource_take_verdict(struct resource *r, uint64_t generation, enum standing standing);
+/* Follows the leader's drain state. Returns the answer to QUESTION_DRAIN, which the caller frees. */
+struct cJSON *resource_drain(struct resource *r, enum drain_state state);
+/* Call this for every WORK from the leader. Ends a drain that the leader does not mention any more. */
+void resource_note_work(struct resource *r);
 /* Closes a resource that was removed from the registry, as soon as nothing is prepared in it. Reconnects one
  * that is not on its primary. */
 void resource_turn(struct resource *r);

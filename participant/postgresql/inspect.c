@@ -130,7 +130,7 @@ static void diagnose_slots(cJSON *answer, const PGresult *r)
         rm_report_finding(answer, "error", "max_prepared_transactions",
                           "max_prepared_transactions = 0: nothing can be prepared", PG_SLOTS_REMEDY("200"));
     else if (used * 10 >= max * 8)
-        rm_report_finding(answer, "warning", "max_prepared_transactions", text, remedy);
+        rm_report_finding(answer, used >= max ? "error" : "warning", "max_prepared_transactions", text, remedy);
     else
         rm_report_finding(answer, "ok", "max_prepared_transactions", text, NULL);
 }

@@ -164,10 +164,11 @@ static bool is_reading(const char *json)
 {
     static const char *const commands[] = {"status",   "transactions", "show",  "resources",
                                            "sessions", "doctor",       "nodes", "keys"};
-    static const char *const acts[] = {"add_resource",  "alter_resource", "remove_resource", "accept_resource",
-                                       "test_resource", "resolve",        "forget",          "backup",
-                                       "node_init",     "node_add",       "node_remove",     "node_transfer",
-                                       "key_add",       "key_revoke",     "unlock",          "salvage"};
+    static const char *const acts[] = {
+        "add_resource",    "alter_resource",   "remove_resource", "accept_resource", "drain_resource",
+        "resume_resource", "abandon_resource", "test_resource",   "resolve",         "forget",
+        "backup",          "node_init",        "node_add",        "node_remove",     "node_transfer",
+        "key_add",         "key_revoke",       "unlock",          "salvage"};
     cJSON *o = cJSON_Parse(json);
     const char *command = cJSON_GetStringValue(member(o, "verb"));
     bool reading = command == NULL, act = false;

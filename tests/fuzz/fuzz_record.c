@@ -313,7 +313,8 @@ void fuzz_record_seed(struct fuzz_sink *to)
     record_begin(&entry);
     record_append(&entry, &(struct record){.type = RECORD_JOIN_TERM});
     record_append(&entry, &(struct record){.type = RECORD_CONFIRM_RESTORE});
-    record_append(&entry, &(struct record){.type = RECORD_DRAIN, .resource = {.name = "a", .is_draining = 1}});
+    record_append(
+        &entry, &(struct record){.type = RECORD_DRAIN, .resource = {.name = "a", .drain = DRAIN_CHANGE_BEGIN}});
     fuzz_put_buf(to, &entry);
     seed_late(to);
     seed_staged(to);

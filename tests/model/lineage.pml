@@ -25,6 +25,7 @@ bool is_commit, has_record;
 byte position = PRIMARY; /* the server in the position */
 bool is_in_position;     /* the position's commit is this branch */
 bool has_problem;
+bool is_given_up;
 
 /* The leader */
 bool is_reported;   /* an agent has reported the branch as committed */
@@ -86,6 +87,12 @@ inline forget_checks() {
 #define MAY_END (is_covered || has_problem)
 #endif
 
+#ifdef BREAK_GIVEN_UP_FORGOTTEN
+#define STAYS_COMMIT false
+#else
+#define STAYS_COMMIT is_given_up
+#endif
+
 active proctype world() {
     if
     :: is_commit = true; has_record = true
@@ -110,8 +117,13 @@ end:
     :: atomic { has_record && is_reported && MAY_END -> has_record = false }
     /* A new leader */
     :: atomic { is_reported = false; is_reference = false; is_covered = false; forget_checks() }
+    /* An operator gives the branch up and forgets the record, and may then remove the resource with its position.
+     * Either server may still return. */
+    :: atomic { has_record -> is_given_up = true; has_record = false }
+    :: atomic { is_given_up -> position = answering; is_in_position = false; has_problem = false }
+    :: atomic { STAYS_COMMIT && branch[answering] == PREPARED -> finish(answering, COMMITTED) }
     /* Presumed abort */
-    :: atomic { !has_record && branch[ROLLS_BACK] == PREPARED && MAY_PRESUME -> finish(ROLLS_BACK, ROLLED_BACK) }
+    :: atomic { !has_record && !STAYS_COMMIT && branch[ROLLS_BACK] == PREPARED && MAY_PRESUME -> finish(ROLLS_BACK, ROLLED_BACK) }
     od
 }
 

@@ -7,6 +7,7 @@
 #include "participant/agent/agent.h"
 #include "participant/rm/report.h"
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_give_up.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_primary.h"
 #include "tests/sim/sim_redis.h"
@@ -352,6 +353,7 @@ static void sim_commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb 
 
 static void sim_rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
+    sim_give_up_check_rollback(rm->server, f->gid);
     if (hosts_has_gate(rm->server))
         sim_primary_note_rollback(f->gid);
     else

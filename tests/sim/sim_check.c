@@ -359,7 +359,7 @@ void check_record(const struct record *r, const struct ledger_result *result)
         check_decide(r, result);
     } else if (r->type == RECORD_EXPIRE_SESSION || r->type == RECORD_CLOSE_SESSION) {
         session_ended(r->session, r->at_ms);
-    } else if (r->type == RECORD_HEURISTIC) {
+    } else if (r->type == RECORD_HEURISTIC || r->type == RECORD_GIVE_UP) {
         struct truth *t = truth_of(r->session, r->sequence);
 
         t->heuristic = true;

@@ -11,6 +11,7 @@
 #include "participant/agent/branch_table.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"
+#include "tests/sim/sim_give_up.h"
 #include "tests/sim/sim_world.h"
 
 int __real_ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
@@ -166,6 +167,7 @@ int __wrap_ledger_apply(struct ledger *l, uint64_t index, const struct record *r
         rc = __real_ledger_apply(l, index, &other, result);
     count_rare(l, r, result);
     break_after(l, index, r);
+    sim_give_up_note_record(l, r);
     check_record(r, result);
     return rc;
 }

@@ -12,6 +12,7 @@
 #include "libtx/shared/util/log.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_fleet.h"
+#include "tests/sim/sim_give_up.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
@@ -380,6 +381,7 @@ static void tick(void *arg, uint64_t x)
     sim_hold_make_point(leader());
     sim_lock_break(leader());
     sim_lineage_tick(leader());
+    sim_give_up_tick(leader());
     sim_primary_tick(leader());
     sim_deadlock_tick();
     if (!world.calm && sim_now_us >= world.next_fault_us) {

@@ -59,6 +59,16 @@ enum origin {
 /* The owner of the connection that works in a branch: the application (direct) or the agent (remote). */
 enum branch_kind { BRANCH_DIRECT, BRANCH_REMOTE };
 
+/* Why a resource refuses a branch. The format takes the resource's name twice. */
+#define DRAIN_REFUSAL_TEXT "an operator has drained resource %s; try again after txadmin resource resume %s"
+
+/* How far an operator has taken a resource out of service. */
+enum drain_state {
+    DRAIN_NONE,
+    DRAIN_BEGUN, /* new branches are refused, and the others are finished */
+    DRAIN_DONE,  /* no branch is left, so agents close their connections */
+};
+
 /* How a branch's outcome differs, or may differ, from its transaction's decision (X/Open XA: XA_HEURCOM,
  * XA_HEURRB, XA_HEURHAZ). */
 enum heuristic { HEURISTIC_NONE, HEURISTIC_COMMIT, HEURISTIC_ROLLBACK, HEURISTIC_HAZARD };

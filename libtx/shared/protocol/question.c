@@ -178,6 +178,23 @@ static const char *read_delegation(const cJSON *o, const char *name, struct agen
     return NULL;
 }
 
+static void write_drain(cJSON *o, const char *name, const struct agent_question *q)
+{
+    put_text(o, name, q->resource);
+    put_number(o, "state", q->drain);
+}
+
+static const char *read_drain(const cJSON *o, const char *name, struct agent_question *q)
+{
+    uint64_t state = json_number(json_member(o, "state"), UINT64_MAX);
+
+    q->resource = json_string(o, name);
+    if (state > DRAIN_DONE)
+        return "not a drain state";
+    q->drain = (enum drain_state)state;
+    return NULL;
+}
+
 struct question_form {
     const char *name; /* the reader recognises the kind by this member, whose value is a string */
     void (*write)(cJSON *o, const char *name, const struct agent_question *q);
@@ -210,6 +227,8 @@ static struct question_form question_form(enum question_kind kind)
         return (struct question_form){"job", write_delegation, read_delegation};
     case QUESTION_TEST:
         return (struct question_form){"test", write_resource, read_resource};
+    case QUESTION_DRAIN:
+        return (struct question_form){"drain", write_drain, read_drain};
     case QUESTION_UNKNOWN:
         break;
     }

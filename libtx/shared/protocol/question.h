@@ -20,6 +20,7 @@ enum question_kind {
     QUESTION_WAITS,      /* asks who waits for whose locks */
     QUESTION_DELEGATION, /* passes on a client's WIRE_DELEGATION */
     QUESTION_TEST,       /* tries the resource's definition and rights */
+    QUESTION_DRAIN,      /* passes on the drain state, and asks what is left in the resource */
     QUESTION_UNKNOWN,    /* the reader knows no such question; this kind stays last */
 };
 
@@ -41,6 +42,7 @@ struct agent_question {
         bool reconnects; /* the agent must connect anew before it checks */
     } lineage;
     struct wire_delegation delegation; /* DELEGATION; the writer ignores its `resource` */
+    enum drain_state drain;            /* DRAIN */
     bool repeats_resource; /* SCAN: the writer also adds the member "resource", which agents ignore */
 };
 
@@ -63,6 +65,14 @@ const char *question_read(const cJSON *json, struct agent_question *q);
 #define ANSWER_COMMITTED "committed" /* the resource can prove that these are committed */
 #define ANSWER_BEGUN "begun"         /* applications began these at this agent */
 #define ANSWER_VERDICT "told"        /* verdict_name() of the decision that the agent got for any branch */
+
+/* The answer to DRAIN. The leader repeats the question until the state is DRAIN_NONE. An agent returns to that
+ * state by itself if a leader has not asked for DRAIN_LEASE_MS. */
+enum { DRAIN_LEASE_MS = 5000 };
+#define ANSWER_HELD "held" /* how many unfinished branches the agent has */
+#define ANSWER_LISTED \
+    "listed" /* how many branches a scan has seen prepared during the drain; absent if none ran */
+#define ANSWER_RELEASED "released" /* true: the agent has no connection to the resource */
 
 /* The answer to LINEAGE. It borrows its strings. */
 struct lineage_answer {

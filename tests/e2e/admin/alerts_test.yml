@@ -96,6 +96,18 @@ tests:
         exp_samples: [{labels: '{alertname="AssentResourceDown",severity="critical",job="assent",resource="db"}', value: 1}]
       - *quiet_after
 
+  - name: drained resources raise no alarm, with or without an agent
+    interval: 10s
+    input_series:
+      - {series: 'assent_resource_up{job="assent",resource="db"}', values: 0x29}
+      - {series: 'assent_resource_drained{job="assent",resource="db"}', values: 1x29}
+      - {series: 'assent_resource_agents{job="assent",resource="db"}', values: 1x29}
+      - {series: 'assent_resource_up{job="assent",resource="other"}', values: 0x29}
+      - {series: 'assent_resource_drained{job="assent",resource="other"}', values: 1x29}
+      - {series: 'assent_resource_agents{job="assent",resource="other"}', values: 0x29}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m50s, exp_samples: []}
+
   - name: a missing agent does not blame the database
     interval: 10s
     input_series:

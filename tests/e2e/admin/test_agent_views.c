@@ -51,7 +51,7 @@ SUITE(.open = open_world);
 TEST(test_a_lone_spare)
 {
     start_agent("spare", "0");
-    await_output("doctor", "all its healthy agents have weight 0");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "all its healthy agents have weight 0");
     monitored_await(&leader, "/metrics", AGENT("state", "spare") ",state=\"spare\"} 1");
     assert_false(prints("resources", "WEIGHT"));
 }

@@ -169,7 +169,8 @@ TEST(test_each_finding_has_its_own_age)
     introduce_agent(0, reports, 2);
     assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
     /* Only the hundreds are compared, because the branches keep ageing. */
-    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "(oldest 7|undecided for over a minute: 1, the oldest for 2");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS,
+                 "(oldest 7|undecided for over a minute: 1, the oldest for 2|error    transactions");
 }
 
 TEST(test_a_full_list_of_lockouts_says_so)

@@ -151,6 +151,18 @@ TEST(test_a_service_is_down)
     assert_over();
 }
 
+TEST(test_a_drained_resource_is_not_down)
+{
+    ASSERT_ADMIN(0, "is drained", "resource", "drain", "bank_a");
+    await_metric("assent_resource_drained", "bank_a", 1, 1);
+    monitored_await(&node, "/api/resources",
+                    "\"up\":false,\"drain\":\"drained\",\"drain_next\":null,\"error\":null");
+    monitored_await(&node, "/api/status", "\"total\":4,\"up\":3,\"drained\":1");
+    ASSERT_ADMIN(1, "txadmin resource resume bank_a", "resource", "test", "bank_a");
+    ASSERT_ADMIN(0, "in service again", "resource", "resume", "bank_a");
+    await_metric("assent_resource_drained", "bank_a", 0, 0);
+}
+
 TEST(test_a_dead_server_without_a_known_branch_may_have_one)
 {
     world_server_kill(kit.bank[0]);

@@ -1,7 +1,8 @@
 /* test_leader_resources: resources that operators declare: when agents receive their definitions, and which
  * changes the leader refuses. */
+#include "coordinator/leader/drains.h"
 #include "tests/lib/test.h"
-#include "tests/unit/coordinator/leader_kit.h"
+#include "tests/unit/coordinator/staged_kit.h"
 
 /* Sends a PULL from agent-r that lists the resource `r`, or none if `r` is NULL. */
 static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
@@ -191,5 +192,113 @@ TEST(test_remove_served_resource)
     d = definition_in(k, pull_registry(k, &r));
     assert_non_null(d);
     assert_null(d->kind);
+    kit_free(k);
+}
+
+/* Drains */
+
+static void drain(struct kit *k)
+{
+    assert_int_equal(
+        leader_drain_resource(k->d, k->now, KIT_WALL + k->now, "bank_b", true, on_ignored, NULL, NULL), 0);
+    kit_turn(k);
+}
+
+/* Answers the leader's questions about the drain for a while. Returns the state after that. */
+static enum drain_state answer_drain(struct kit *k, const char *json, unsigned ms)
+{
+    for (uint64_t until = k->now + ms; k->now < until;) {
+        const struct wire_task *question;
+        uint32_t pull;
+
+        kit_forget_replies(k);
+        (void)kit_beat(k, WIRE_HEARTBEAT, NULL, NULL);
+        pull = kit_pull(k, NULL, 0);
+        kit_pass(k, 150);
+        question = kit_work(k, pull, TASK_INSPECT, 0);
+        if (question != NULL)
+            (void)kit_pull(k,
+                           &(struct wire_report){
+                               .kind = REPORT_ANSWER, .id = question->id, .resource = "bank_b", .text = json},
+                           1);
+        kit_turn(k);
+    }
+    return ledger_drain_state(leader_ledger(k->d), "bank_b");
+}
+
+#define EMPTY "{\"held\":0,\"listed\":0,\"released\":true}"
+
+TEST(test_a_drain_ends_only_when_an_agent_has_seen_the_resource_empty)
+{
+    struct kit *k = kit_new(NULL);
+    char next[VIEW_OBSTACLE_SIZE];
+
+    drain(k);
+    assert_int_equal(answer_drain(k, "{\"error\":\"" TEXT_UNKNOWN_QUESTION "\"}", 4000), DRAIN_BEGUN);
+    assert_true(drains_explain(k->d, "bank_b", next));
+    assert_non_null(strstr(next, "older than 0.5.0"));
+    assert_int_equal(answer_drain(k, "{\"held\":0}", 1000), DRAIN_BEGUN);
+    assert_int_equal(answer_drain(k, "{\"held\":0,\"listed\":1}", 1000), DRAIN_BEGUN);
+    kit_fail_over(k);
+    kit_agent(k);
+    assert_int_equal(answer_drain(k, EMPTY, 1000), DRAIN_BEGUN);
+    assert_int_equal(answer_drain(k, EMPTY, 4000), DRAIN_DONE);
+    assert_false(drains_explain(k->d, "bank_b", next));
+    kit_free(k);
+}
+
+TEST(test_a_refused_branch_that_its_client_leaves_reopens_a_drain)
+{
+    struct kit *k = kit_new(NULL);
+    uint32_t asked;
+
+    drain(k);
+    assert_int_equal(answer_drain(k, EMPTY, 4000), DRAIN_DONE);
+    asked = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    assert_int_equal(kit_expect_decided(k, asked, VERDICT_ABORT).cause.reason, WIRE_REASON_UNAVAILABLE);
+    assert_int_equal(answer_drain(k, EMPTY, 900), DRAIN_DONE);
+    assert_int_equal(answer_drain(k, EMPTY, 4000), DRAIN_BEGUN);
+    (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
+    (void)kit_report(k, 1, 2, REPORT_ROLLED_BACK);
+    assert_int_equal(answer_drain(k, EMPTY, 3000), DRAIN_DONE);
+    kit_free(k);
+}
+
+/* Lost resources */
+
+static struct leader_given_up give_up(struct kit *k, const char *resource)
+{
+    struct leader_given_up n;
+
+    assert_int_equal(leader_give_up(k->d, k->now, KIT_WALL + k->now, resource, &n, on_ignored, NULL, NULL), 0);
+    kit_pass(k, 500);
+    return n;
+}
+
+TEST(test_one_command_gives_up_every_decided_branch)
+{
+    struct kit *k = kit_new(NULL);
+    struct leader_given_up n;
+    struct ledger_counts counts;
+
+    (void)stage(k);
+    (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    (void)kit_decide(k, 3, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    (void)kit_decide(k, 4, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    kit_fail_over(k);
+    assert_int_equal(leader_give_up(k->d, k->now, KIT_WALL + k->now, "typo", &n, on_ignored, NULL, NULL),
+                     TX_ENOTFOUND);
+    n = give_up(k, "bank_b");
+    assert_true(n.n_committed == 2 && n.n_aborted == 1 && n.n_undecided == 1);
+    ledger_count(leader_ledger(k->d), &counts);
+    assert_int_equal(counts.heuristic, 2);
+    assert_false(ledger_decision(leader_ledger(k->d), k->session, 2)->ended);
+    n = give_up(k, "bank_b");
+    assert_true(n.n_committed == 0 && n.n_aborted == 0 && n.n_undecided == 1);
+    (void)give_up(k, "bank_a");
+    for (uint64_t sequence = 2; sequence <= 4; sequence++)
+        assert_true(ledger_decision(leader_ledger(k->d), k->session, sequence)->ended);
     kit_free(k);
 }

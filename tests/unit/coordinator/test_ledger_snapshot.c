@@ -229,7 +229,7 @@ static void assert_switches(const struct ledger *l, bool is_draining, bool await
     assert_int_equal(whole.data[4] == RECORD_SWITCHES, is_draining || !awaits_confirmation);
     kit_init(&other);
     assert_int_equal(ledger_restore(other.l, whole.data, whole.len, NULL), 0);
-    assert_int_equal(ledger_is_draining(other.l, "drained"), is_draining);
+    assert_int_equal(ledger_drain_state(other.l, "drained"), is_draining ? DRAIN_BEGUN : DRAIN_NONE);
     assert_int_equal(ledger_awaits_confirmation(other.l), awaits_confirmation);
     take(l, &backup);
     assert_int_equal(ledger_restore(other.l, backup.data, backup.len, NULL), 0);
@@ -241,7 +241,7 @@ static void assert_switches(const struct ledger *l, bool is_draining, bool await
 
 TEST(test_switches)
 {
-    struct record drain = {.type = RECORD_DRAIN, .resource = {.name = "drained", .is_draining = 1}};
+    struct record drain = {.type = RECORD_DRAIN, .resource = {.name = "drained", .drain = DRAIN_CHANGE_BEGIN}};
     struct buf backup;
     struct kit k;
 
@@ -258,11 +258,57 @@ TEST(test_switches)
     assert_switches(k.l, true, true);
     kit_apply(&k, (struct record){.type = RECORD_CONFIRM_RESTORE});
     assert_switches(k.l, true, false);
-    drain.resource.is_draining = 0;
+    drain.resource.drain = DRAIN_CHANGE_RESUME;
     kit_apply(&k, drain);
     assert_switches(k.l, false, false);
     buf_release(&backup);
     kit_release(&k);
+}
+
+TEST(test_the_leader_cannot_undo_the_end_of_a_drain)
+{
+    static const uint8_t steps[][2] = {{DRAIN_CHANGE_FINISH, DRAIN_NONE},  {DRAIN_CHANGE_BEGIN, DRAIN_BEGUN},
+                                       {DRAIN_CHANGE_FINISH, DRAIN_DONE},  {DRAIN_CHANGE_BEGIN, DRAIN_DONE},
+                                       {DRAIN_CHANGE_REOPEN, DRAIN_BEGUN}, {DRAIN_CHANGE_RESUME, DRAIN_NONE},
+                                       {DRAIN_CHANGE_REOPEN, DRAIN_NONE}};
+    struct kit k;
+
+    kit_init(&k);
+    kit_apply(&k, (struct record){.type = RECORD_ADD_RESOURCE, .resource = {"a", "postgresql"}});
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+        kit_apply(&k, (struct record){.type = RECORD_DRAIN, .resource = {.name = "a", .drain = steps[i][0]}});
+        assert_int_equal(ledger_drain_state(k.l, "a"), steps[i][1]);
+    }
+    kit_release(&k);
+}
+
+TEST(test_a_given_up_branch_outlasts_its_record)
+{
+    const struct branch_ref branch = {.number = 2, .resource = "lost"};
+    const struct txid id = {.session = 1, .sequence = 7};
+    struct kit k, other;
+    struct buf whole;
+
+    kit_init(&k);
+    kit_apply(&k, (struct record){.type = RECORD_OPEN_SESSION, .open_session = {5, 1000, 1000, "app"}});
+    kit_apply(&k, (struct record){RECORD_DECIDE, 1, 7,
+                                  .decide = {.verdict = VERDICT_COMMIT,
+                                             .origin = ORIGIN_CLIENT,
+                                             .n_branches = 1,
+                                             .branches = &branch}});
+    kit_apply(&k, (struct record){RECORD_GIVE_UP, 1, 7, .heuristic = {2, HEURISTIC_HAZARD, "lost", NULL}});
+    kit_apply(&k, (struct record){.type = RECORD_CLOSE_SESSION, .session = 1});
+    kit_apply(&k, (struct record){.type = RECORD_FORGET, .session = 1, .sequence = 7});
+    buf_init(&whole);
+    ledger_snapshot_whole(k.l, &whole);
+    kit_init(&other);
+    assert_int_equal(ledger_restore(other.l, whole.data, whole.len, NULL), 0);
+    assert_null(ledger_decision(other.l, 1, 7));
+    assert_true(ledger_was_given_up(other.l, &id, 2));
+    assert_false(ledger_was_given_up(other.l, &id, 1));
+    buf_release(&whole);
+    kit_release(&k);
+    kit_release(&other);
 }
 
 /* Nodes */

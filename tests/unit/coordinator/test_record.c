@@ -80,7 +80,9 @@ static size_t samples(struct record out[MOST_SAMPLES])
     out[n++] = (struct record){.type = RECORD_POSITION, .position = {name63, text255, ""}};
     out[n++] = (struct record){.type = RECORD_JOIN_TERM};
     out[n++] = (struct record){.type = RECORD_CONFIRM_RESTORE};
-    out[n++] = (struct record){.type = RECORD_DRAIN, .resource = {.name = name63, .is_draining = 1}};
+    out[n++] =
+        (struct record){.type = RECORD_DRAIN, .resource = {.name = name63, .drain = DRAIN_CHANGE_REOPEN}};
+    out[n++] = (struct record){.type = RECORD_GIVE_UP, .heuristic = {2, HEURISTIC_HAZARD, name63, text255}};
     return n;
 }
 
@@ -551,6 +553,6 @@ TEST(test_type_names)
     for (int t = RECORD_OPEN_SESSION; t <= RECORD_REVOKE_KEY; t++)
         assert_string_not_equal(record_type_name((enum record_type)t), "unknown");
     assert_string_equal(record_type_name((enum record_type)0), "unknown");
-    assert_string_equal(record_type_name((enum record_type)(RECORD_DRAIN + 1)), "unknown");
+    assert_string_equal(record_type_name((enum record_type)(RECORD_GIVE_UP + 1)), "unknown");
     assert_string_equal(record_type_name((enum record_type)200), "unknown");
 }

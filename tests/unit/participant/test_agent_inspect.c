@@ -2,11 +2,13 @@
  * test_agent_inspect: the agent queries its databases for applications and operators. A silent database must
  * leave room for queries to the others. The agent's loop does not run here.
  */
+#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <string.h>
 
 #include <uv.h>
 
+#include "libtx/shared/protocol/question.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/inspect.h"
 #include "tests/lib/test.h"
@@ -122,4 +124,22 @@ TEST(test_of_operators)
     assert_in_range(x.stuck.asked, 1, MANY - 1);
     ask_as_operator("other", MANY + 1);
     assert_int_equal(x.other.asked, 1);
+}
+
+static void get_work_after(struct resource *r, uint64_t pause_ms)
+{
+    r->drain.work_ms = agent_now(&x.agent) - pause_ms;
+    resource_note_work(r);
+}
+
+TEST(test_a_drain_outlasts_an_outage_but_not_a_leader_that_is_silent_about_it)
+{
+    struct resource *r = &x.agent.resources[0];
+
+    cJSON_Delete(resource_drain(r, DRAIN_BEGUN));
+    get_work_after(r, 10 * DRAIN_LEASE_MS);
+    assert_true(agent_is_draining(&x.agent, "stuck"));
+    for (unsigned ms = 0; ms < DRAIN_LEASE_MS; ms += 500)
+        get_work_after(r, 500);
+    assert_false(agent_is_draining(&x.agent, "stuck"));
 }

@@ -206,11 +206,12 @@ static inline bool record_sample(enum record_type type, struct record *r)
         *r = (struct record){.acknowledge = {.n_ranges = 2, .ranges = acknowledged}};
         return true;
     case RECORD_HEURISTIC:
+    case RECORD_GIVE_UP:
         *r = (struct record){.heuristic = {.branch = 21, .kind = HEURISTIC_HAZARD, .resource = "bank_a",
             .text = "why"}};
         return true;
     case RECORD_DRAIN:
-        *r = (struct record){.resource = {.name = "bank_a", .is_draining = 1}};
+        *r = (struct record){.resource = {.name = "bank_a", .drain = DRAIN_CHANGE_BEGIN}};
         return true;
     case RECORD_ADD_RESOURCE:
     case RECORD_REMOVE_RESOURCE:

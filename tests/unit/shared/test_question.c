@@ -41,6 +41,7 @@ static const struct {
      "\"identity\":\"7/1 bank\",\"backend\":5,\"stamp\":18446744073709551615,\"statement\":6,\"age_ms\":8,"
      "\"xid\":\"9\",\"incarnation\":\"1.1\",\"level\":2}"},
     {{QUESTION_TEST, .resource = "a"}, "{\"test\":\"a\"}"},
+    {{QUESTION_DRAIN, "a", .drain = DRAIN_DONE}, "{\"drain\":\"a\",\"state\":2}"},
 };
 
 static void assert_written(const struct agent_question *q, const char *expected)

@@ -51,6 +51,7 @@ groups:
         expr: >-
           max by (job, resource) (assent_resource_up) == 0
           and max by (job, resource) (assent_resource_agents) > 0
+          unless on (job, resource) assent_resource_drained == 1
         for: 1m
         labels:
           severity: critical
@@ -61,7 +62,9 @@ groups:
             then resumes by itself.
 
       - alert: AssentAgentMissing
-        expr: max by (job, resource) (assent_resource_agents) == 0
+        expr: >-
+          max by (job, resource) (assent_resource_agents) == 0
+          unless on (job, resource) assent_resource_drained == 1
         for: 1m
         labels:
           severity: critical

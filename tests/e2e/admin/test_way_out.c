@@ -1,0 +1,284 @@
+/* test_way_out: an operator drains resources of every kind, and gives up the branches in lost ones. */
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/libtx_call.h"
+#include "libtx/libtx_lock.h"
+#include "tests/lib/banks_kit.h"
+
+#define ASSERT_ADMIN(code, part, ...) kit_assert_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)
+#define AWAIT_ADMIN(code, part, ...) kit_await_admin(&kit, WORLD_ARGS(__VA_ARGS__), code, part)
+#define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
+
+KIT(.mariadb = true, .redis = true, .stock = true, .no_reset = true);
+
+enum resource { POSTGRESQL, MARIADB, REDIS, SERVICE, RESOURCES };
+static const char *const names[RESOURCES] = {"bank_a", "bank_b", "jobs", "stock"};
+
+static int write_to(txn *t, enum resource r, struct tx_error *e)
+{
+    if (r == SERVICE)
+        return stock_take(kit.stock.port, t, 1, e);
+    if (r == REDIS)
+        return txn_exec(t, names[r], "LPUSH", 2, (const char *[]){"mail", "job"}, NULL, e);
+    return txn_exec(t, names[r], WRITE, 0, NULL, NULL, e);
+}
+
+static long long count_writes(enum resource r)
+{
+    if (r == SERVICE)
+        return STOCK_PIECES - stock_count(&kit.stock) - stock_prepared(&kit.stock);
+    if (r == REDIS)
+        return world_redis_number(kit.redis, "LLEN mail");
+    return world_sql_number(kit.bank[r], "SELECT balance FROM accounts WHERE id = 1");
+}
+
+static struct world_process *agent_of(enum resource r)
+{
+    return r == SERVICE ? kit.stock.process : r == REDIS ? kit.redis_agent : kit.agent[r];
+}
+
+static struct world_server *server_of(enum resource r)
+{
+    return r == REDIS ? kit.redis : kit.bank[r];
+}
+
+static void restart(struct world_process *p, const char *env)
+{
+    world_process_kill(p);
+    world_process_start_ready(p, env);
+}
+
+/* Draining */
+
+static bool agents_are_connected(void)
+{
+    return world_sql_number(kit.bank[0],
+                            "SELECT count(*) FROM pg_stat_activity WHERE usename = 'assent_agent'") > 0 ||
+           world_sql_number(kit.bank[1],
+                            "SELECT count(*) FROM information_schema.processlist WHERE user = 'assent_agent'") >
+               0 ||
+           !world_redis_says(kit.redis, "INFO clients", "connected_clients:1\r");
+}
+
+enum way { REMOTE, DIRECT, JOINED };
+
+struct attempt {
+    tx_client *client;
+    enum resource resource;
+    enum way way;
+    PGconn *pg;
+    MYSQL *mariadb;
+    unsigned n;
+};
+
+static void write_direct(txn *t, const struct attempt *a)
+{
+    if (a->resource == POSTGRESQL) {
+        kit_enlist(t, "bank_a", a->pg);
+        kit_exec(a->pg, WRITE);
+    } else {
+        assert_int_equal(txn_enlist_mariadb(t, "bank_b", a->mariadb, NULL), TX_OK);
+        assert_int_equal(mysql_query(a->mariadb, WRITE), 0);
+    }
+}
+
+static void *vote(void *joined)
+{
+    return txn_vote(joined, NULL) == TX_OK ? joined : NULL;
+}
+
+/* Votes on another thread, because txn_run() does not repeat a function that has ended another transaction. */
+static int write_joined(txn *t, const struct attempt *a, struct tx_error *e)
+{
+    struct attempt own = *a;
+    pthread_t thread;
+    tx_call *call;
+    txn *joined;
+    void *voted;
+    int rc;
+
+    assert_int_equal(txn_call(t, "client", &call, NULL), TX_OK);
+    assert_int_equal(txn_join(a->client, tx_call_context(call), "*", &joined, NULL), TX_OK);
+    own.mariadb = kit_connect_mariadb(world_server_port(kit.bank[1])); /* the vote ends this connection */
+    write_direct(joined, &own);
+    assert_int_equal(pthread_create(&thread, NULL, vote, joined), 0);
+    assert_int_equal(pthread_join(thread, &voted), 0);
+    assert_non_null(voted);
+    rc = txn_accept(call, txn_vote_text(joined), e);
+    txn_free(joined);
+    mysql_close(own.mariadb);
+    return rc;
+}
+
+/* A service's refusal reaches the application in its own protocol, so this leaves it to the commit. */
+static int work(txn *t, void *arg, struct tx_error *e)
+{
+    struct attempt *a = arg;
+    int rc = TX_OK;
+
+    a->n++;
+    assert_non_null(txn_id(t));
+    if (a->way == DIRECT)
+        write_direct(t, a);
+    else
+        rc = a->way == JOINED ? write_joined(t, a, e) : write_to(t, a->resource, e);
+    return a->resource == SERVICE ? TX_OK : rc;
+}
+
+static void assert_refused_for_now(tx_client *client, enum resource r, enum way way)
+{
+    struct attempt a = {
+        client, r, way, kit_connect(&kit, 0), kit_connect_mariadb(world_server_port(kit.bank[1])), 0};
+    struct tx_error e;
+
+    assert_int_equal(txn_run(client, work, &a, 2, NULL, &e), TX_EROLLBACK);
+    if (a.n != 2 || strstr(e.msg, "an operator has drained resource") == NULL)
+        fail_msg("%s, way %d, %u attempts: %s", names[r], way, a.n, e.msg);
+    PQfinish(a.pg);
+    mysql_close(a.mariadb);
+}
+
+static void drain_behind_open_branch(tx_client *client, enum resource r)
+{
+    long long before = count_writes(r);
+    txn *open = kit_begin(client);
+
+    assert_int_equal(write_to(open, r, NULL), TX_OK);
+    assert_non_null(txn_id(open));
+    AWAIT_ADMIN(1, "waits for branches that are open or unfinished: 1", "resource", "drain", names[r],
+                "--timeout", "300ms");
+    ASSERT_ADMIN(0, "draining", "resources");
+    if (r != SERVICE)
+        assert_refused_for_now(client, r, REMOTE);
+    kit_commit(open, TXN_COMPLETED);
+    ASSERT_ADMIN(0, "is drained", "resource", "drain", names[r]);
+    assert_int_equal(count_writes(r), before + 1);
+}
+
+static void assert_all_drained(void)
+{
+    AWAIT_ADMIN(0, "0 served and up, and 4 drained\nIn doubt      no branch\n", "status");
+    UNTIL (!agents_are_connected(), KIT_SETTLE_MS)
+        ;
+    ASSERT_ADMIN(0, "txadmin resource resume jobs", "doctor");
+}
+
+TEST(test_a_drain_lasts_until_it_is_resumed)
+{
+    tx_client *client = kit_default_client(&kit);
+
+    ASSERT_ADMIN(1, "no resource nowhere is registered", "resource", "drain", "nowhere");
+    for (enum resource r = 0; r < RESOURCES; r++)
+        drain_behind_open_branch(client, r);
+    assert_all_drained();
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        for (enum way way = REMOTE; way <= (r <= MARIADB ? JOINED : REMOTE); way++)
+            assert_refused_for_now(client, r, way);
+    }
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_all_drained();
+
+    world_server_stop(kit.bank[0]);
+    restart(kit.coordinator, NULL);
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        restart(agent_of(r), NULL);
+        ASSERT_ADMIN(0, "is drained", "resource", "drain", names[r]);
+    }
+    ASSERT_ADMIN(0, "an operator has drained it", "doctor");
+    world_server_start(kit.bank[0]);
+    assert_all_drained();
+
+    for (enum resource r = 0; r < RESOURCES; r++) {
+        txn *t = kit_begin(client);
+
+        ASSERT_ADMIN(0, "in service again", "resource", "resume", names[r]);
+        UNTIL (write_to(t, r, NULL) == TX_OK || (txn_free(t), t = kit_begin(client), false), KIT_SETTLE_MS)
+            ;
+        kit_commit(t, TXN_COMPLETED);
+    }
+    ASSERT_ADMIN(0, "4 served and up\n", "status");
+    tx_client_close(client);
+}
+
+/* Lost resources */
+
+/* Leaves a committed transaction with the lock "billing", whose branch in the resource stays prepared. */
+static void lose_after_decision(enum resource lost, enum resource other, char id[KIT_ID_SIZE])
+{
+    tx_client *client = kit_default_client(&kit);
+    txn *t = kit_begin(client);
+
+    restart(agent_of(lost), "ASSENT_CRASH=agent.before_commit=kill");
+    AWAIT_ADMIN(0, "", "resource", "test", names[lost]);
+    ASSERT_ADMIN(1, "can still be finished", "resource", "abandon", names[lost], "--yes");
+    assert_int_equal(txn_lock(t, "billing", TX_LOCK_EXCLUSIVE, 5000, NULL), TX_OK);
+    assert_int_equal(write_to(t, lost, NULL), TX_OK);
+    assert_int_equal(write_to(t, other, NULL), TX_OK);
+    snprintf(id, KIT_ID_SIZE, "%s", txn_id(t));
+    kit_commit(t, TXN_DECISION_LOGGED);
+    kit_await_crash(agent_of(lost), "agent.before_commit");
+    if (lost != SERVICE)
+        world_server_kill(server_of(lost));
+    tx_client_close(client);
+}
+
+static void assert_lock_is_freed(void)
+{
+    tx_client *client = kit_default_client(&kit);
+    tx_lock *lock;
+
+    assert_int_equal(tx_lock_acquire(client, "billing", TX_LOCK_EXCLUSIVE, KIT_SETTLE_MS, &lock, NULL), TX_OK);
+    assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
+    tx_client_close(client);
+}
+
+static void give_up_and_return(enum resource lost)
+{
+    enum resource other = lost == REDIS ? POSTGRESQL : REDIS;
+    long long before = count_writes(lost), other_before = count_writes(other);
+    char id[KIT_ID_SIZE], advice[64];
+
+    lose_after_decision(lost, other, id);
+    snprintf(advice, sizeof advice, "txadmin resource abandon %s", names[lost]);
+    AWAIT_ADMIN(3, advice, "doctor");
+    ASSERT_ADMIN(0, "finishing", "locks");
+    ASSERT_ADMIN(0, ": 1 of committed transactions, 0 of", "resource", "abandon", names[lost], "--yes");
+    assert_lock_is_freed();
+    assert_int_equal(count_writes(other), other_before + 1);
+    ASSERT_ADMIN(0, "an operator gave it up", "show", id);
+    ASSERT_ADMIN(3, "then txadmin forget ID", "doctor");
+    ASSERT_ADMIN(0, "Forgotten", "forget", id, "--yes");
+
+    restart(kit.coordinator, NULL);
+    AWAIT_ADMIN(0, "is removed", "resource", "remove", names[lost]);
+    AWAIT_ADMIN(0, "none is known to be in doubt", "doctor");
+
+    if (lost != SERVICE)
+        world_server_start(server_of(lost));
+    world_process_start_ready(agent_of(lost), NULL);
+    UNTIL (count_writes(lost) == before + 1, KIT_SETTLE_MS)
+        ;
+    AWAIT_ADMIN(0, "none is known to be in doubt", "doctor");
+}
+
+TEST(test_a_lost_postgresql_database_is_given_up_and_commits_if_it_returns)
+{
+    give_up_and_return(POSTGRESQL);
+}
+
+TEST(test_so_does_mariadb)
+{
+    give_up_and_return(MARIADB);
+}
+
+TEST(test_so_does_redis)
+{
+    give_up_and_return(REDIS);
+}
+
+TEST(test_so_does_a_service)
+{
+    give_up_and_return(SERVICE);
+}
