@@ -208,8 +208,8 @@ const char *redis_info_field(const char *info, const char *name, char *out, size
 
 /* Scripts: scripts.c. Each file describes its arguments and its reply. */
 
-extern const char redis_check_lua[], redis_prepare_lua[], redis_finish_lua[], redis_read_lua[],
-    redis_inspect_lua[], redis_diagnose_lua[];
+extern const char redis_check_lua[], redis_prepare_lua[], redis_finish_lua[], redis_mark_lua[],
+    redis_read_lua[], redis_inspect_lua[], redis_diagnose_lua[];
 
 /* Returns the words that run a script on this resource's keys. The caller adds the arguments. */
 struct redis_words redis_script(const struct redis_rm *rm, const char *script);

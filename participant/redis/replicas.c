@@ -116,10 +116,17 @@ static void replicas_waited(void *arg, const redisReply *reply, const char *erro
     redis_send(rm, REDIS_CHECKING, &w, NULL, replicas_listed, rm);
 }
 
+static void replicas_marked(void *arg, const redisReply *reply, const char *error)
+{
+    (void)replicas_check_reply(arg, reply, error);
+}
+
+/* Writes first, because a reply may rest on what another connection wrote, such as another agent's receipt. */
 static void replicas_wait(struct redis_rm *rm, uint64_t timeout_ms)
 {
     struct redis_words w = {0};
 
+    redis_run(rm, REDIS_CHECKING, redis_mark_lua, (const char *[]){NULL}, replicas_marked, rm);
     redis_put_text(&w, "WAIT");
     redis_put_number(&w, rm->replicas.n_awaited);
     redis_put_number(&w, timeout_ms);

@@ -25,6 +25,7 @@
 REDIS_SCRIPT("check", "no-cluster,allow-oom", "");
 REDIS_SCRIPT("prepare", "no-cluster", REDIS_FILE("apply"));
 REDIS_SCRIPT("finish", "no-cluster,allow-oom", REDIS_FILE("apply"));
+REDIS_SCRIPT("mark", "no-cluster,allow-oom", "");
 REDIS_SCRIPT("read", "no-cluster,no-writes", "");
 REDIS_SCRIPT("inspect", "no-cluster,no-writes", "");
 REDIS_SCRIPT("diagnose", "no-cluster,no-writes", "");

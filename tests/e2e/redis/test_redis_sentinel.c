@@ -123,6 +123,25 @@ TEST(test_a_crash_of_the_primary_loses_nothing)
     expect_reply(replica, "GET n", "2");
 }
 
+/* The receipt was written on another connection, and WAIT ignores such writes from Redis 7.2 on. */
+TEST(test_the_receipt_of_another_agent_waits_for_the_replica)
+{
+    struct world_server *replica = world_redis_replica(world, "replica", server);
+    struct driver other;
+
+    follow(SENTINELS(watch("sentinel", server, NULL)), "");
+    await_replicas(1);
+    open_driver(&other, "jobs", server, "");
+    await_up(&other);
+    prepare(gid(1), "INCR n");
+    world_redis_signal(replica, SIGSTOP);
+    assert_int_equal(commit(&other, gid(1)), RM_DONE);
+    assert_int_equal(commit(&jobs, gid(1)), RM_DONE);
+    assert_int_equal(redis_rm_of(jobs.rm)->replicas.n_awaited, 0);
+    world_redis_signal(replica, SIGCONT);
+    close_driver(&other);
+}
+
 TEST(test_work_goes_on_without_a_replica_that_hangs_or_dies)
 {
     struct world_server *replica = world_redis_replica(world, "replica", server);
