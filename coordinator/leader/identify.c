@@ -9,7 +9,8 @@
 #include "coordinator/leader/resources.h"
 
 enum {
-    IDENTITY_FRESH_MS = 10000,
+    /* Clients refuse a branch on another server than the answer's, so this must be shorter than a failover. */
+    IDENTITY_FRESH_MS = 1000,
     IDENTITY_WAIT_MS = 1000, /* timeout for the agent's answer; a commit waits meanwhile */
     /* Limit of clients that wait for one answer; others ask again with their next commit. */
     IDENTITY_WAITERS_LIMIT = 64,
@@ -74,7 +75,7 @@ void identify_answer(struct leader *ld, const struct reply_to *from, const char 
 {
     const struct agent_resource *ar = resources_first_agent(ld, resource);
     struct served_identity *i = ar != NULL ? identity_of(ld, ar->served) : NULL;
-    bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
+    bool fresh = i != NULL && ar->up && i->known_ms != 0 && i->changes == i->served->changes &&
                  ld->now - i->known_ms < IDENTITY_FRESH_MS;
 
     if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && pending_is_full(ld))) {

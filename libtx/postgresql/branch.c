@@ -2,6 +2,7 @@
 #include "libtx/postgresql/branch.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "libtx/txn/txn.h"
@@ -58,16 +59,20 @@ bool pg_branch_continue(struct txn_branch *b, const struct pg_response *r, struc
 
 /* Reading the columns */
 
-/* Reads the facts that the cache lacked. */
-static void pg_learn_system(struct pg_branch *l, uint32_t timeline, const char (*column)[PG_COLUMN_SIZE])
+/* Reads the facts that the cache lacked, and returns the timeline. The first column is "WAL_FILE START". */
+static uint32_t pg_learn_system(struct pg_branch *l, const char (*column)[PG_COLUMN_SIZE])
 {
-    const struct pg_system_answer a = {.system = column[1],
-                                       .backend = column[2],
-                                       .database_number = column[3],
-                                       .database_name = column[4],
-                                       .timeline = timeline};
+    char file[PG_COLUMN_SIZE];
+    size_t n = strcspn(column[0], " ");
+    struct pg_system_answer a = {
+        .system = column[1], .backend = column[2], .database_number = column[3], .database_name = column[4]};
 
-    pg_system_learn(l->system, &a, l->hints.pid, clock_now_ms());
+    snprintf(file, sizeof file, "%.*s", (int)n, column[0]);
+    a.timeline = pg_timeline_parse(file);
+    if (*l->system->system == '\0')
+        pg_system_learn(l->system, &a, l->hints.pid, clock_now_ms());
+    l->system->start_us = strtoull(column[0] + n, NULL, 10);
+    return a.timeline;
 }
 
 /* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.
@@ -88,9 +93,8 @@ static void pg_learn_prepare(struct pg_branch *l, const struct pg_response *r, s
     snprintf(p->xid, sizeof p->xid, "%.20s", r->column[PREPARE_XID]);
     l->level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
     pg_xid_info_set_position(p, r->column[PREPARE_LSN], l->level);
-    p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
-    if (*system->system == '\0')
-        pg_learn_system(l, p->timeline, unknown);
+    p->timeline =
+        *system->system != '\0' && system->timeline != 0 ? system->timeline : pg_learn_system(l, unknown);
     memcpy(p->system, system->system, sizeof p->system);
     memcpy(l->identity, system->identity, sizeof l->identity);
     if (careful)

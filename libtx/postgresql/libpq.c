@@ -211,6 +211,11 @@ static const char *pg_identity(struct txn_branch *b)
     return ((struct pg_link *)b->link)->watch->system.identity;
 }
 
+static uint64_t pg_server_start(struct txn_branch *b)
+{
+    return ((struct pg_link *)b->link)->watch->system.start_us;
+}
+
 /* Returns true if the answer is known already, so that nothing was sent. `after_miss` is from
  * vote_cache_take(), or NULL. */
 static bool pg_start_command(struct txn_branch *b, const char *after_miss)
@@ -401,6 +406,7 @@ static const struct branch_driver pg_driver = {
     .release = pg_release,
     .session = pg_session,
     .identity = pg_identity,
+    .server_start = pg_server_start,
     .in_branch = pg_is_in_branch,
     .writes = pg_writes,
     .let_go = pg_let_go,

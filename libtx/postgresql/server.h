@@ -23,6 +23,7 @@ struct pg_system {
     char backend[PG_BACKEND_SIZE]; /* identifies the backend (postgresql.h); "": unknown, or behind a pooler */
     bool standby;                  /* the server has synchronous standbys; only valid if `system` is known */
     uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
+    uint64_t start_us; /* PG_SERVER_START of the server that prepared the last branch; 0: unknown */
 };
 
 /* Drops the data if it is too old. */

@@ -27,14 +27,16 @@
     " AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock'))"
 
 #define PG_DATABASE_COLUMNS PG_DATABASE_NUMBER ", pg_catalog.current_database()"
+/* One column for what a pooler can change between two transactions: "WAL_FILE START". */
+#define PG_RUN_COLUMN \
+    PG_XID_INFO_TIMELINE " OPERATOR(pg_catalog.||) ' ' OPERATOR(pg_catalog.||) " PG_SERVER_START
 
 /* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
 static const char *pg_missing_columns(const struct pg_system *system)
 {
     if (*system->system == '\0')
-        return ", " PG_XID_INFO_TIMELINE ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN
-               ", " PG_DATABASE_COLUMNS;
-    return system->timeline == 0 ? ", " PG_XID_INFO_TIMELINE : "";
+        return ", " PG_RUN_COLUMN ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_COLUMNS;
+    return system->timeline == 0 ? ", " PG_RUN_COLUMN : "";
 }
 
 /* Fetches the evidence. The query assigns an xid if there is none, as PREPARE would anyway. SHOW returns the

@@ -518,6 +518,11 @@ static const char *steps_identity(struct txn_branch *b)
     return steps_memory(b)->system.identity;
 }
 
+static uint64_t steps_server_start(struct txn_branch *b)
+{
+    return steps_memory(b)->system.start_us;
+}
+
 static void steps_cancel(void *link, uint64_t statement)
 {
     const struct steps_link *l = link;
@@ -542,6 +547,7 @@ static const struct branch_driver steps_driver = {
     .release = steps_release,
     .session = steps_session,
     .identity = steps_identity,
+    .server_start = steps_server_start,
     .writes = steps_writes,
     .cancel = steps_cancel,
 };

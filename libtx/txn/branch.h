@@ -89,6 +89,9 @@ struct branch_driver {
      * "": not known yet; it is known once the branch is prepared. Valid until the next call. NULL: this driver
      * has no connection. */
     const char *(*identity)(struct txn_branch *b);
+    /* Returns when that database's server started (PG_SERVER_START); 0: unknown. NULL: the identity itself
+     * distinguishes a server from its copies. */
+    uint64_t (*server_start)(struct txn_branch *b);
     /* Returns true if the connection is certainly still in the branch. Does not ask the server. If false,
      * OP_CHECK must come first. NULL: ready() does this check instead. */
     bool (*in_branch)(struct txn_branch *b);

@@ -19,6 +19,7 @@ enum {
 struct known_identity {
     char resource[NAME_LIMIT + 1];
     char identity[IDENTITY_LIMIT + 1]; /* the database that the agent serves; "": unknown */
+    uint64_t start_us;                 /* when its server started, by the last answer; 0: unknown */
     uint64_t until_ms;
 };
 
@@ -59,7 +60,8 @@ static bool identify_is_fresh(struct tx_client *client, const char *resource)
     return fresh;
 }
 
-/* Caches the resource's identity for `for_ms`. If `identity` is NULL, keeps the previous one. */
+/* Caches the resource's identity for `for_ms`. If `identity` is NULL, keeps the previous one, but not its
+ * server's start: an agent that cannot answer may have lost that server. */
 static void identify_note(struct tx_client *client, const char *resource, const char *identity, uint64_t for_ms)
 {
     struct identify_memory *m;
@@ -73,10 +75,12 @@ static void identify_note(struct tx_client *client, const char *resource, const 
         k->identity[0] = '\0';
         snprintf(k->resource, sizeof k->resource, "%s", resource);
     }
-    if (k != NULL)
+    if (k != NULL) {
         k->until_ms = clock_now_ms() + for_ms;
-    if (k != NULL && identity != NULL)
-        snprintf(k->identity, sizeof k->identity, "%s", identity);
+        if (identity != NULL)
+            snprintf(k->identity, sizeof k->identity, "%s", identity);
+        k->start_us = identity != NULL ? identity_take_start(k->identity) : 0;
+    }
     pthread_mutex_unlock(&client->mutex);
 }
 
@@ -174,14 +178,37 @@ static bool identify_differs(struct tx_client *client, const char *resource, con
     return differs;
 }
 
+/* The refusal is temporary, because the agent may be about to follow a switchover. */
+static bool identify_is_on_copy(struct txn_branch *b)
+{
+    struct tx_client *client = b->txn->client;
+    uint64_t start_us = b->driver->server_start != NULL ? b->driver->server_start(b) : 0;
+    const struct known_identity *k;
+    bool is_on_copy;
+
+    if (start_us == 0)
+        return false;
+    pthread_mutex_lock(&client->mutex);
+    k = identify_known(client, b->resource);
+    is_on_copy = k != NULL && k->start_us != 0 && k->start_us != start_us;
+    pthread_mutex_unlock(&client->mutex);
+    if (is_on_copy)
+        (void)branch_refuse_for_now(
+            b, "its connection leads to a copy of the server that the agent serves under this name; "
+               "check the addresses that the application and the agent use");
+    return is_on_copy;
+}
+
 bool identify_branch_mismatch(struct txn_branch *b)
 {
     struct tx_client *client = b->txn->client;
     const char *here = b->driver->identity != NULL ? b->driver->identity(b) : "";
     char served[IDENTITY_LIMIT + 1];
 
-    if (*here == '\0' || !identify_differs(client, b->resource, here, served))
+    if (*here == '\0')
         return false;
+    if (!identify_differs(client, b->resource, here, served))
+        return identify_is_on_copy(b);
     identify_explain(b, here, served);
     return true;
 }

@@ -1,6 +1,9 @@
 /* identify: refuses a connection that was enlisted under another resource's name. Otherwise the branch would be
  * prepared in one database, and the agent that finishes abandoned branches would look for it in another.
  *
+ * It also refuses one that leads to a copy of the resource's server. Only the time of its start distinguishes a
+ * PostgreSQL server from a copy. A restart or a failover changes that too, so only a new answer counts.
+ *
  * The driver knows which database a connection leads to. The group knows which one the resource's agent serves;
  * the client asks it once a minute. If nobody can answer, the transaction continues without this check.
  */
@@ -18,9 +21,9 @@ struct txn_branch *identify_find_due(const struct txn *t);
 bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource);
 /* Caches the answer, and ends the RPC. */
 void identify_take(struct rpc *rpc, struct tx_client *client, const char *resource);
-/* Returns true if, by the cached answer, the branch's connection leads to another database than the one that
- * the resource's agent serves; then b->cause says so. The resource may have moved, so ask again before relying
- * on it. */
+/* Returns true if, by the cached answer, the branch's connection leads to another database or server than the
+ * one that the resource's agent serves; then b->cause says so. The resource may have moved, so ask again before
+ * relying on it. */
 bool identify_branch_mismatch(struct txn_branch *b);
 /* Like identify_branch_mismatch(), for a connection outside a transaction, whose identity is `here`. It asks as
  * necessary, and blocks for the answer. On a mismatch it returns true, and writes the identity of the agent's

@@ -350,14 +350,17 @@ static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *r
     if (rm_pg_value(r, 1) == NULL)
         return false;
     identity_format_pg(c->system, rm_pg_value(r, 0), rm_pg_value(r, 1), text);
+    if (rm_pg_value(r, 2) != NULL)
+        identity_add_start(text, rm_pg_value(r, 2));
     done(arg, text, NULL);
     return true;
 }
 
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct pg_question question = {
-        .sql = "SELECT " PG_DATABASE_NUMBER ", pg_catalog.current_database()", .answer = pg_identify_answer};
+    static const struct pg_question question = {.sql = "SELECT " PG_DATABASE_NUMBER
+                                                       ", pg_catalog.current_database(), " PG_SERVER_START,
+                                                .answer = pg_identify_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }

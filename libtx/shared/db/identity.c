@@ -3,7 +3,10 @@
 
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#define IDENTITY_START " started="
 
 void identity_format_pg(const char *system, const char *number, const char *name, char out[PG_IDENTITY_SIZE])
 {
@@ -24,6 +27,23 @@ void identity_format_mariadb(const char *const columns[MARIADB_LOCATION_COLUMNS]
     (void)crypto_generichash(hash, sizeof hash, (const unsigned char *)all, n, NULL, 0);
     snprintf(out, MARIADB_IDENTITY_SIZE, "%s %.60s:%.5s", sodium_bin2hex(hex, sizeof hex, hash, sizeof hash),
              columns[0] != NULL ? columns[0] : "", columns[1] != NULL ? columns[1] : "");
+}
+
+void identity_add_start(char identity[IDENTITY_LIMIT + 1], const char *start)
+{
+    size_t n = strlen(identity);
+
+    snprintf(identity + n, IDENTITY_LIMIT + 1 - n, IDENTITY_START "%.20s", start);
+}
+
+uint64_t identity_take_start(char *identity)
+{
+    char *last = strrchr(identity, ' ');
+
+    if (last == NULL || strncmp(last, IDENTITY_START, strlen(IDENTITY_START)) != 0)
+        return 0;
+    *last = '\0';
+    return strtoull(last + strlen(IDENTITY_START), NULL, 10);
 }
 
 bool identity_same(const char *a, const char *b)

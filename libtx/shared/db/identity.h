@@ -2,12 +2,16 @@
  * application enlists, and the agent for the resource that it serves. If the two differ, the application has
  * enlisted the connection under another resource's name.
  *
- * The part before the first blank is an identifier, to compare. The rest is the name, for people. Pure.
+ * The part before the first blank is an identifier, to compare. The rest is the name, for people.
+ *
+ * A copy of a PostgreSQL server has the original's identifier. So the agent appends when its server started.
+ * Older programs take that for a part of the name. Pure.
  */
 #ifndef ASSENT_DB_IDENTITY_H
 #define ASSENT_DB_IDENTITY_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "libtx/shared/protocol/protocol.h"
 
@@ -16,6 +20,11 @@
 #define PG_DATABASE_NUMBER                          \
     "(SELECT oid FROM pg_catalog.pg_database WHERE" \
     " datname OPERATOR(pg_catalog.=) pg_catalog.current_database())"
+
+/* SQL for PostgreSQL: when the server started, in microseconds since 1970, as text. */
+#define PG_SERVER_START                                                                  \
+    "(extract(epoch FROM pg_catalog.pg_postmaster_start_time()) OPERATOR(pg_catalog.*) " \
+    "1000000)::pg_catalog.int8::pg_catalog.text"
 
 /* SQL for MariaDB: the columns for identity_format_mariadb(). MariaDB's branches belong to the server, not to a
  * database. (The server would take longer to combine the columns itself.) */
@@ -31,6 +40,10 @@ enum { MARIADB_LOCATION_COLUMNS = 4, MARIADB_LOCATION_LIMIT = 127, MARIADB_IDENT
  * may be NULL. */
 void identity_format_mariadb(const char *const columns[MARIADB_LOCATION_COLUMNS],
                              char out[MARIADB_IDENTITY_SIZE]);
+/* Appends the value of PG_SERVER_START. */
+void identity_add_start(char identity[IDENTITY_LIMIT + 1], const char *start);
+/* Removes the server's start from an agent's identity, and returns it. 0: it has none. */
+uint64_t identity_take_start(char *identity);
 /* Returns whether both identify the same database. */
 bool identity_same(const char *a, const char *b);
 /* Returns whether identity_format_pg() wrote this identity. */
