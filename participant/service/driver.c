@@ -1,5 +1,6 @@
 /* driver: implements struct rm_ops by queueing operations for a program's callbacks; see service.h. */
 #include <cjson/cJSON.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -62,6 +63,7 @@ static void first_listed(struct service_operation *op)
     struct service_rm *rm = op->rm;
 
     if (op->answer == TX_OK &&
+        service_seen_take(&rm->at_start, op->branch, op->found, op->n_found, uv_now(rm->options.loop)) &&
         service_seen_take(&rm->seen, op->branch, op->found, op->n_found, uv_now(rm->options.loop))) {
         rm->options.status(rm->options.arg, true, NULL);
         return;
@@ -81,6 +83,8 @@ static int rm_open(struct rm **out, const struct rm_options *options, struct tx_
         return err_set(e, TX_ENOMEM, "out of memory");
     rm->options = *options;
     rm->service = options->context;
+    randombytes_buf(&rm->run, sizeof rm->run);
+    rm->run |= 1;
     LIST_INIT(&rm->branches);
     rm->async.data = rm;
     if (uv_async_init(options->loop, &rm->async, NULL) != 0) {
@@ -99,6 +103,7 @@ static void rm_closed(uv_handle_t *handle)
 
     rm->closed(rm->closed_arg);
     service_seen_release(&rm->seen);
+    service_seen_release(&rm->at_start);
     free(rm);
 }
 
@@ -604,5 +609,6 @@ const struct rm_ops service_ops = {
     .list = service_rm_list,
     .inspect = service_rm_inspect,
     .diagnose = service_rm_diagnose,
+    .lineage = service_check_lineage,
     .check_setup = service_rm_check_setup,
 };

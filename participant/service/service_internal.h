@@ -1,4 +1,4 @@
-/* service_internal: what service.c and driver.c share. */
+/* service_internal: what the files of this driver share. */
 #ifndef ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 #define ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 
@@ -18,7 +18,8 @@ struct service_rm {
     struct rm_options options;
     struct service *service;
     struct service_branches branches;
-    struct service_seen seen;
+    struct service_seen seen, at_start; /* the latest list of prepared branches, and the first one */
+    uint64_t run;                       /* random, and never 0 */
     bool has_reported_failure; /* the agent has reported that it cannot get the initial list of branches */
     uv_async_t async;          /* delays `closed`, which must not be called from inside close() */
     void (*closed)(void *arg);
@@ -38,5 +39,8 @@ struct service_operation *service_queue(struct service_rm *rm, enum service_acti
 const char *service_text(const struct service_operation *op);
 /* Whether the result of a SERVICE_LIST operation contains this branch. */
 bool service_lists(const struct service_operation *op, const char *branch);
+
+/* rm_ops.lineage() */
+void service_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 
 #endif

@@ -17,7 +17,7 @@ enum {
     /* a callback that is never answered */ REFUSE_AT_ONCE = 98
 };
 
-enum state { UNUSED, WORKING, PREPARED, COMMITTED, ROLLED_BACK };
+enum state { UNUSED, WORKING, PREPARED, COMMITTED, ROLLED_BACK, ARCHIVED /* committed by an earlier test */ };
 
 struct branch {
     char name[TX_BRANCH_SIZE];
@@ -85,6 +85,8 @@ static int do_commit(const struct rpc *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
+    if (b != NULL && b->state == ARCHIVED)
+        return TX_OK;
     if (leave_commits)
         return LEAVE;
     if (fail_commits > 0) {
@@ -355,7 +357,15 @@ static int commit(txn *t)
 
 FIXTURE(set_up)
 {
-    memset(branches, 0, sizeof branches);
+    size_t n = 0;
+
+    for (size_t i = 0; i < BRANCHES; i++) {
+        if (branches[i].state == COMMITTED || branches[i].state == ARCHIVED) {
+            branches[n] = branches[i];
+            branches[n++].state = ARCHIVED;
+        }
+    }
+    memset(branches + n, 0, (BRANCHES - n) * sizeof *branches);
     total = 0;
     commits = rollbacks = 0;
     open_participant();
@@ -556,7 +566,7 @@ TEST(nothing_known_is_a_hazard)
     assert_int_equal(kit_receipts(&kit, "hazard"), 2);
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "knows nothing of this branch");
     kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, "heuristic");
-    kit_assert_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "");
+    kit_await_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "");
 }
 
 /* The service dies before it commits several decided branches. After its restart, it lists and commits them
@@ -695,4 +705,80 @@ TEST(test_advice_for_a_participant_that_does_not_listen)
     close_participant();
     open_participant_at(NULL);
     assert_true(world_wait(KIT_SETTLE_MS, is_told_to_listen, NULL));
+}
+
+/* A restored store */
+
+static void await_forgotten(const char *id)
+{
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
+    tx_client_close(client);
+    client = kit_client(&kit);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+}
+
+/* Takes a backup in which a branch is prepared, commits that branch, and restores the backup. */
+static void restore_store(const char *receipt, bool has_later_commit)
+{
+    static struct branch backup[BRANCHES];
+    char id[KIT_ID_SIZE], later_id[KIT_ID_SIZE];
+    txn *t = begin_all(receipt);
+
+    snprintf(id, sizeof id, "%s", txn_id(t));
+    set(&leave_commits, 1);
+    kit_commit(t, TXN_DECISION_LOGGED);
+    close_participant();
+    memcpy(backup, branches, sizeof backup);
+    open_participant();
+    await_forgotten(id);
+    if (has_later_commit) {
+        close_participant();
+        open_participant();
+        t = begin_all("later");
+        snprintf(later_id, sizeof later_id, "%s", txn_id(t));
+        kit_commit(t, TXN_COMPLETED);
+        await_forgotten(later_id);
+    }
+    close_participant();
+    memcpy(branches, backup, sizeof backup);
+    open_participant();
+
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "its server lacks commits");
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "shop", "--yes"), 1, id);
+    assert_int_equal(count(PREPARED), 1);
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
+    assert_int_equal(count(COMMITTED), 1);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "shop", "--yes"), 0, "accepted");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+}
+
+TEST(test_a_restored_store_has_the_last_commit_prepared)
+{
+    restore_store("restored", false);
+}
+
+TEST(test_a_restored_store_does_not_know_the_last_commit)
+{
+    restore_store("restored_older", true);
+}
+
+/* The service dies with a branch that was never decided, and that the ledger has forgotten. */
+TEST(test_a_crash_needs_no_operator)
+{
+    tx_client *c = impatient();
+    txn *t = kit_begin(c);
+
+    assert_int_equal(commit(begin_all("before_crash")), TX_OK);
+    add(t, 1, 1);
+    set(&leave_commits, 1);
+    assert_int_not_equal(commit(t), TX_OK);
+    close_participant();
+    tx_client_close(c);
+    assert_int_equal(count(PREPARED), 1);
+    open_participant();
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
+    assert_int_equal(count(ROLLED_BACK), 1);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }

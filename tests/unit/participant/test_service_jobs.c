@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "participant/service/service.h"
 #include "tests/lib/test.h"
@@ -601,4 +602,62 @@ TEST(closing_between_the_phases)
     close_and_run();
     assert_string_equal(calls, "prepare1");
     service_ops.end(w);
+}
+
+/* Checks of the store */
+
+static struct rm_lineage_answer lineage;
+static bool has_lineage;
+
+static void on_lineage(void *arg, const struct rm_lineage_answer *a, const char *error)
+{
+    (void)arg;
+    has_lineage = error == NULL;
+    if (has_lineage)
+        lineage = *a;
+}
+
+/* Checks against a position from another run, whose commit is `age_s` old. `commit` returns `answer` for it. */
+static void check_store(long long age_s, int answer)
+{
+    char position[TEXT_LIMIT + 1];
+
+    snprintf(position, sizeof position, "2 %lld " BRANCH, (long long)time(NULL) - age_s);
+    calls[0] = '\0';
+    answers[0] = answer;
+    answers[1] = TX_OK; /* for the list */
+    n_answers = 2;
+    service_ops.lineage(rm, &(struct rm_lineage){position, "", ""}, on_lineage, NULL);
+    run_all();
+}
+
+TEST(test_only_a_new_run_repeats_a_commit)
+{
+    char position[TEXT_LIMIT + 1];
+
+    check_store(60, TX_OK);
+    assert_true(has_lineage && *lineage.lacks == '\0' && !lineage.is_successor);
+    strcpy(position, lineage.position);
+    service_ops.lineage(rm, &(struct rm_lineage){position, OTHER, ""}, on_lineage, NULL);
+    run_all();
+    assert_string_equal(calls, "commit1");
+    assert_non_null(strstr(lineage.position, OTHER));
+}
+
+TEST(test_a_store_may_forget_only_an_old_commit)
+{
+    check_store(60, TX_ENOTFOUND);
+    assert_non_null(strstr(lineage.lacks, BRANCH));
+    check_store(24 * 3600, TX_ENOTFOUND);
+    assert_true(*lineage.lacks == '\0' && lineage.is_successor);
+    check_store(60, TX_EIO);
+    assert_false(has_lineage);
+}
+
+TEST(test_a_check_commits_no_prepared_branch)
+{
+    n_listed = 1;
+    check_store(24 * 3600, TX_OK);
+    assert_non_null(strstr(lineage.lacks, BRANCH));
+    assert_string_equal(calls, "");
 }
