@@ -541,12 +541,31 @@ static void check_wrong_servers(const struct admin_request *rq, const char *reso
                     "agent %s reaches another server or database than the one in use, and gets no work", names);
 }
 
+static void report_other_database(const struct leader_resource *r, cJSON *findings)
+{
+    char remedy[512];
+
+    snprintf(
+        remedy, sizeof remedy,
+        "after pg_upgrade, a rename or a move of all its data, nothing is missing: run txadmin resource accept "
+        "%s. "
+        "If it comes from an older dump, redo the later changes by hand first. If the wrong database answers, "
+        "correct the resource's settings",
+        r->name);
+    add_finding(findings, "error", "server", remedy,
+                "its server may lack commits: %s. Assent cannot tell whether it has all the data", r->lacks);
+}
+
 static void check_lineage(const struct leader_resource *r, cJSON *findings)
 {
     char remedy[512];
 
     if (r->lacks == NULL)
         return;
+    if (r->is_loss_unproven) {
+        report_other_database(r, findings);
+        return;
+    }
     snprintf(remedy, sizeof remedy,
              "if the wrong server answers, switch to the one that has these commits. To keep this one, run "
              "txadmin resolve --all, redo the missing changes by hand, then run txadmin resource accept %s",

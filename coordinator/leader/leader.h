@@ -240,7 +240,8 @@ struct leader_resource {
     size_t unfinished;
     /* Why an agent that offers this resource may not serve it; NULL if there is no such agent. */
     const char *denied;
-    const char *lacks; /* why its server is known to lack commits (lineage.h); may be NULL */
+    const char *lacks;     /* why its server is not trusted to have all commits (lineage.h); may be NULL */
+    bool is_loss_unproven; /* see lineage_is_unproven() */
 };
 /* Returns what a user must start to serve a resource of this kind, to complete the message "start %s". `kind`
  * may be NULL. */

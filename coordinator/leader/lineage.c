@@ -27,8 +27,13 @@
 #include "coordinator/leader/position.h"
 #include "coordinator/leader/resources.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+/* Begins the stored text of a problem that does not prove a loss. */
+#define UNPROVEN_MARK "unproven: "
 
 enum {
+    LINEAGE_IDLE_MS = 5000,  /* time between two checks without commits; a restored dump needs no reconnect */
     LINEAGE_PACE_MS = 1000,  /* time between two checks that nobody waits for */
     LINEAGE_RETRY_MS = 200,  /* pause after a check that got no answer */
     LINEAGE_VALID_MS = 2000, /* a server is trusted this long after a check, unless an agent reconnects */
@@ -293,9 +298,9 @@ static void check_log(struct lineage *g, const char *text, const char *problem)
     pending_add_proposal(g->leader, log_position(g->leader, g->served->name, text, problem), check_logged, g);
 }
 
-static void check_refuse(struct lineage *g, const char *problem, bool is_lasting)
+static void check_refuse(struct lineage *g, const char *mark, const char *problem, bool is_lasting)
 {
-    snprintf(g->problem, sizeof g->problem, "%s", problem);
+    utf8_format(g->problem, sizeof g->problem, "%s%s", mark, problem);
     if (is_lasting || g->is_used || g->for_ends != 0)
         check_log(g, position_of(g).text, g->problem);
     else
@@ -348,13 +353,14 @@ static void check_judge(struct lineage *g, const struct agent_resource *ar, cons
     bool is_same = !a->is_successor && lineage_is_checked(ar);
 
     if (a->lacks != NULL)
-        check_refuse(g, a->lacks, !a->is_successor);
+        check_refuse(g, a->is_unproven ? UNPROVEN_MARK : "", a->lacks, !a->is_successor);
     else if (a->lacks_reference && *old != '\0' && !is_same)
-        check_refuse(g, "it lacks one of the last commits", true);
+        check_refuse(g, "", "it lacks one of the last commits", true);
     else if (a->is_successor && !g->has_scanned)
         check_scan(g);
     else if (a->is_successor && g->saw_forgotten)
-        check_refuse(g, "it took over with prepared branches of transactions that were finished before", true);
+        check_refuse(g, "", "it took over with prepared branches of transactions that were finished before",
+                     true);
     else if (a->is_successor && g->saw_committed)
         check_end(g, true);
     else if (strcmp(a->position, old) != 0)
@@ -402,7 +408,9 @@ static bool check_is_due(const struct lineage *g)
     if (*position_of(g).text != '\0' && !is_unchanged(g) &&
         (!has_problem || g->asked_changes != g->served->changes))
         return true;
-    return (has_problem || g->newest.gid[0] != '\0') && idle_ms >= LINEAGE_PACE_MS;
+    if (has_problem || g->newest.gid[0] != '\0')
+        return idle_ms >= LINEAGE_PACE_MS;
+    return *position_of(g).text != '\0' && idle_ms >= LINEAGE_IDLE_MS;
 }
 
 static void check_begin_if_due(struct lineage *g)
@@ -514,7 +522,7 @@ bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t 
 
 /* For operators */
 
-const char *lineage_problem(const struct leader *ld, const char *resource)
+static const char *stored_problem(const struct leader *ld, const char *resource)
 {
     const char *logged = ledger_get_position(ld->ledger, resource).problem;
     const struct lineage *g = lineage_find(ld, resource);
@@ -522,6 +530,20 @@ const char *lineage_problem(const struct leader *ld, const char *resource)
     if (*logged != '\0')
         return logged;
     return g != NULL && g->problem[0] != '\0' ? g->problem : NULL;
+}
+
+bool lineage_is_unproven(const struct leader *ld, const char *resource)
+{
+    const char *problem = stored_problem(ld, resource);
+
+    return problem != NULL && strncmp(problem, UNPROVEN_MARK, strlen(UNPROVEN_MARK)) == 0;
+}
+
+const char *lineage_problem(const struct leader *ld, const char *resource)
+{
+    const char *problem = stored_problem(ld, resource);
+
+    return lineage_is_unproven(ld, resource) ? problem + strlen(UNPROVEN_MARK) : problem;
 }
 
 void lineage_keep_problem(struct leader *ld, const char *resource)

@@ -41,6 +41,8 @@ bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t 
 
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
 const char *lineage_problem(const struct leader *ld, const char *resource);
+/* Returns whether the problem is only that another database answers, which may have all the data. */
+bool lineage_is_unproven(const struct leader *ld, const char *resource);
 /* Logs the present problem, so that it stays until an operator accepts a server. */
 void lineage_keep_problem(struct leader *ld, const char *resource);
 /* Proposes to clear the resource's position and problem, so that the present server is trusted. Returns the

@@ -1,7 +1,8 @@
 /* position: the question that has an agent compare its server with a resource's position, and the answer.
  *
- * The ledger's position is the text from rm_ops.lineage(). Since 0.4.0 the leader appends " db=HASH", because
- * all databases of one server would pass the driver's check. Agents never see that part. */
+ * The ledger's position is the text from rm_ops.lineage(). The leader appends " db=HASH", and for PostgreSQL
+ * " oid=NUMBER schema=NUMBER", because all databases of one server would pass the driver's check. Agents never
+ * see that part. */
 #ifndef ASSENT_LEADER_POSITION_H
 #define ASSENT_LEADER_POSITION_H
 
@@ -13,6 +14,7 @@
 struct position_answer {
     char position[TEXT_LIMIT + 1];
     const char *lacks; /* borrowed from the JSON; NULL: the server has the position's commit */
+    bool is_unproven;  /* `lacks` shows only that this is another database, which may have all the data */
     bool is_successor, lacks_reference;
 };
 

@@ -100,8 +100,10 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
 
     r->denied = r->error = denials_explain(w->ld, r->name);
     r->lacks = lineage_problem(w->ld, r->name);
+    r->is_loss_unproven = lineage_is_unproven(w->ld, r->name);
     if (r->lacks != NULL && r->error == NULL) {
-        snprintf(lacks, sizeof lacks, "its server lacks commits: %s; see txadmin doctor", r->lacks);
+        snprintf(lacks, sizeof lacks, "its server %s commits: %s; see txadmin doctor",
+                 r->is_loss_unproven ? "may lack" : "lacks", r->lacks);
         r->error = lacks;
     }
     r->drain = ledger_drain_state(w->ld->ledger, r->name);

@@ -243,9 +243,9 @@ static enum exit_status run_resource_accept(const struct arguments *a)
     enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
 
     if (status == EXIT_DONE && !a->yes)
-        status =
-            confirm("This keeps the present server, although it lacks commits that the other databases have.\n"
-                    "Redo the missing changes first: nothing will remind you of them afterwards.");
+        status = confirm(
+            "This keeps the present server, although it may lack commits that the other databases have.\n"
+            "Redo any missing changes first: nothing will remind you of them afterwards.");
     if (status != EXIT_DONE)
         return status;
     return request_resource_change(a, resource_question("accept_resource", a),

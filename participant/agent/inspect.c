@@ -441,7 +441,8 @@ static void lineage_done(void *arg, const struct rm_lineage_answer *answer, cons
 
     if (answer != NULL)
         o = lineage_answer_write(&(struct lineage_answer){answer->position, answer->lacks, answer->is_successor,
-                                                          answer->lacks_reference});
+                                                          answer->lacks_reference, answer->is_unrelated,
+                                                          answer->database_oid, answer->schema_oid});
     rm_report_send(o, error, inspect_done, arg);
 }
 

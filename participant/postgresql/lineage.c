@@ -8,8 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/identity.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
+
+/* The columns of RESULT_LSN. pg_restore --clean drops the schema and creates it again. */
+#define LINEAGE_FACTS                                                    \
+    "SELECT pg_catalog.pg_current_wal_insert_lsn(), " PG_DATABASE_NUMBER \
+    ", pg_catalog.to_regnamespace('assent')::pg_catalog.oid"
 
 enum lineage_result { RESULT_OLD, RESULT_REFERENCE, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 
@@ -38,8 +44,7 @@ static void lineage_send(struct pg_conn *c, void *arg)
 {
     const struct pg_lineage *p = arg;
     char old[96], reference[96], history[96];
-    const char *const sql[POSITION_RESULTS] = {old, reference, "SELECT pg_catalog.pg_current_wal_insert_lsn()",
-                                               history};
+    const char *const sql[POSITION_RESULTS] = {old, reference, LINEAGE_FACTS, history};
     bool needs_history = (p->timeline != 0 && p->timeline != c->timeline) || is_of_other_timeline(c, &p->old) ||
                          is_of_other_timeline(c, &p->reference);
 
@@ -95,13 +100,21 @@ static bool has_commit(const struct pg_conn *c, const struct pg_reply *reply, co
            (status == NULL || strcmp(status, "committed") == 0);
 }
 
+static uint32_t lineage_oid(const struct pg_reply *reply, int column)
+{
+    const char *oid = rm_pg_value(rm_pg_result(reply, RESULT_LSN), column);
+
+    return oid != NULL ? (uint32_t)strtoul(oid, NULL, 10) : 0;
+}
+
 static void lineage_judge(const struct pg_lineage *p, const struct pg_conn *c, const struct pg_reply *reply,
                           struct rm_lineage_answer *a)
 {
     bool has_old = p->system[0] != '\0';
     char evidence[EVIDENCE_LIMIT + 1];
 
-    if (has_old && strcmp(p->system, c->system) != 0)
+    a->is_unrelated = has_old && strcmp(p->system, c->system) != 0;
+    if (a->is_unrelated)
         snprintf(a->lacks, sizeof a->lacks, "its system identifier is %s, and branches were committed on %s",
                  c->system, p->system);
     else if (has_old && !has_log(c, reply, p->timeline, 0))
@@ -111,7 +124,9 @@ static void lineage_judge(const struct pg_lineage *p, const struct pg_conn *c, c
     else if (!has_commit(c, reply, &p->old, RESULT_OLD))
         snprintf(a->lacks, sizeof a->lacks, "it lacks the commit of xid %s on timeline %" PRIu32, p->old.xid,
                  p->timeline);
-    a->is_successor = has_old && (p->timeline != c->timeline || strcmp(p->system, c->system) != 0);
+    a->is_successor = a->is_unrelated || (has_old && p->timeline != c->timeline);
+    a->database_oid = lineage_oid(reply, 1);
+    a->schema_oid = lineage_oid(reply, 2);
     a->lacks_reference = !has_commit(c, reply, &p->reference, RESULT_REFERENCE);
     pg_xid_info_format(a->lacks_reference || p->reference.xid[0] == '\0' ? &p->old : &p->reference, evidence);
     snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, evidence);

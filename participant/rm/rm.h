@@ -146,6 +146,9 @@ struct rm_lineage_answer {
     char lacks[TEXT_LIMIT + 1]; /* what the server lacks of the old position; "": nothing */
     bool is_successor;          /* the old position names another server or timeline */
     bool lacks_reference;       /* the server lacks the new reference commit */
+    /* These three mean the same as in struct lineage_answer. */
+    bool is_unrelated;
+    uint32_t database_oid, schema_oid;
 };
 /* After a failure `answer` is NULL, and `error` says why. */
 typedef void (*rm_lineage_cb)(void *arg, const struct rm_lineage_answer *answer, const char *error);

@@ -271,7 +271,10 @@ cJSON *lineage_answer_write(const struct lineage_answer *a)
     /* The position comes last. So if memory runs out, an answer with a position is complete. */
     if (cJSON_AddStringToObject(o, "lacks", a->lacks) != NULL &&
         cJSON_AddBoolToObject(o, "successor", a->is_successor) != NULL &&
-        cJSON_AddBoolToObject(o, "lacks_witness", a->lacks_reference) != NULL)
+        cJSON_AddBoolToObject(o, "lacks_witness", a->lacks_reference) != NULL &&
+        (!a->is_unrelated || cJSON_AddTrueToObject(o, "unrelated") != NULL) &&
+        (a->database_oid == 0 || cJSON_AddNumberToObject(o, "database_oid", a->database_oid) != NULL) &&
+        (a->schema_oid == 0 || cJSON_AddNumberToObject(o, "schema_oid", a->schema_oid) != NULL))
         cJSON_AddStringToObject(o, "position", a->position);
     return o;
 }
@@ -281,6 +284,9 @@ bool lineage_answer_read(const cJSON *json, struct lineage_answer *a)
     a->lacks = json_text(json, "lacks");
     a->is_successor = json_is_true(json, "successor");
     a->lacks_reference = json_is_true(json, "lacks_witness");
+    a->is_unrelated = json_is_true(json, "unrelated");
+    a->database_oid = (uint32_t)json_number(json_member(json, "database_oid"), 0);
+    a->schema_oid = (uint32_t)json_number(json_member(json, "schema_oid"), 0);
     a->position = json_string(json, "position");
     return a->position != NULL;
 }

@@ -80,6 +80,11 @@ struct lineage_answer {
     const char *lacks;    /* why the server does not continue the question's position; "": it does */
     bool is_successor;    /* the question's position names another server or timeline */
     bool lacks_reference; /* the server lacks the question's new reference commit */
+    /* `lacks` is no proof: the server has a history of its own, and may have got the data in another way. */
+    bool is_unrelated;
+    /* Numbers of the database and of Assent's schema in it. A rename keeps them, and a restored dump gets new
+     * ones. 0: unknown. */
+    uint32_t database_oid, schema_oid;
 };
 
 /* Returns an object that the caller frees. If memory runs out, it is NULL or one that the reader rejects. */

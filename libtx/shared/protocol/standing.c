@@ -42,8 +42,9 @@ static const struct {
     [STANDING_UNCHECKED] = {"unchecked", "the agent has connected anew, and no coordinator has checked its "
                                          "server yet; see txadmin doctor"},
     [STANDING_PRIMARY] = {"primary", NULL},
-    [STANDING_BEHIND] = {"behind", "its server lacks commits, so the agent begins no branch there; see txadmin "
-                                   "doctor"},
+    [STANDING_BEHIND] =
+        {"behind", "its server was replaced or lacks commits, so the agent begins no branch there; see txadmin "
+                   "doctor"},
     [STANDING_OTHER] = {"other", "the agent is connected to the wrong server or database; see txadmin doctor"},
 };
 

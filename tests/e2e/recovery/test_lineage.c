@@ -260,3 +260,143 @@ TEST(test_a_complete_standby_needs_no_operator)
     finish_and_forget();
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }
+
+/* Applications on a copy */
+
+static int commit_on(tx_client *client, PGconn *const conn[2], const char *receipt, struct tx_error *e)
+{
+    txn *t = kit_begin(client);
+    int rc;
+
+    for (int i = 0; i < 2; i++) {
+        kit_enlist(t, i == 0 ? "bank_a" : "bank_b", conn[i]);
+        kit_move(conn[i], receipt, 0);
+    }
+    rc = txn_commit(t, TXN_DECISION_LOGGED, e);
+    txn_free(t);
+    return rc;
+}
+
+/* The client has known the server since before the restart that the copy needs. A parallel commit is tried only
+ * from a connection's second transaction on. */
+TEST(test_a_branch_on_a_copy_is_refused)
+{
+    tx_client *client = kit_open_client(kit.world, (struct tx_client_options){.parallel_commit = 1});
+    struct world_server *copy;
+    struct tx_error e;
+    PGconn *conn[2];
+
+    kit_connect_both(&kit, conn);
+    assert_int_equal(commit_on(client, conn, "first", &e), TX_OK);
+    assert_whole();
+    copy = world_server_copy(kit.world, "copy", kit.bank[1]);
+    kit_await_agents(&kit);
+    PQfinish(conn[1]);
+    conn[1] = kit_connect(&kit, 1);
+    assert_int_equal(commit_on(client, conn, "restarted", &e), TX_OK);
+    assert_whole();
+    PQfinish(conn[1]);
+    conn[1] = world_server_connect(copy, "app");
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(commit_on(client, conn, "copied", &e), TX_EROLLBACK);
+        assert_non_null(strstr(e.msg, "a copy"));
+    }
+    assert_whole();
+    assert_int_equal(kit_receipts(&kit, "copied"), 0);
+    kit_disconnect_both(conn);
+    tx_client_close(client);
+}
+
+/* Dumps and renames */
+
+#define UNPROVEN "its server may lack commits"
+
+/* Runs a shell command in which PostgreSQL's tools reach bank_b's server, in the world's directory. */
+static void run_tools(const char *command)
+{
+    char script[4 * WORLD_PATH_SIZE];
+    struct world_output o;
+
+    snprintf(script, sizeof script, "cd '%s' && export PGHOST=127.0.0.1 PGPORT=%u PGUSER=postgres && %s",
+             world_dir(kit.world), world_server_port(kit.bank[1]), command);
+    o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", script));
+    if (o.code != 0)
+        fail_msg("%s: %s", command, o.error);
+    world_output_release(&o);
+}
+
+static void commit_and_forget(void)
+{
+    leave_prepared();
+    finish_and_forget();
+}
+
+/* Both agents stay connected, unless `restore` ends their sessions. */
+static void restore_older_dump(const char *restore)
+{
+    run_tools("pg_dump -Fc -f dump bank");
+    commit_and_forget();
+    run_tools(restore);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, UNPROVEN);
+    world_sql(kit.bank[1], "INSERT INTO receipts VALUES ('%s')", id);
+    accept_server();
+}
+
+TEST(test_a_dump_is_restored_into_a_new_database)
+{
+    restore_older_dump("dropdb --force bank && pg_restore --create -d postgres dump");
+}
+
+TEST(test_a_dump_is_restored_over_the_database)
+{
+    restore_older_dump("pg_restore --clean -d bank dump");
+}
+
+/* Takes the tables back as a dump of the databases bank and assent does, without a restart. */
+TEST(test_a_dump_is_restored_mariadb, .set_up = set_up_mariadb)
+{
+    world_sql(kit.bank[1], "CREATE TABLE saved LIKE assent.receipt");
+    commit_and_forget();
+    world_sql(kit.bank[1], "RENAME TABLE assent.receipt TO dropped, saved TO assent.receipt");
+    world_sql(kit.bank[1], "DELETE FROM receipts");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
+    world_sql(kit.bank[1], "INSERT INTO receipts VALUES ('%s')", id);
+    accept_server();
+}
+
+/* Like pg_upgrade, this keeps the data and changes the system identifier. */
+TEST(test_a_new_cluster_is_not_said_to_lack_commits)
+{
+    struct world_server *heir = world_server_new(kit.world, "heir", NULL);
+    struct world_output o;
+
+    commit_and_forget();
+    run_tools("pg_dump -Fc -f dump bank");
+    replace_server(heir);
+    run_tools("pg_restore --clean --if-exists -d bank dump");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "nothing is missing: run txadmin resource accept bank_b");
+    kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, UNPROVEN);
+    o = world_admin(kit.world, WORLD_ARGS("doctor"));
+    assert_null(strstr(o.text, "lacks commits"));
+    world_output_release(&o);
+    accept_server();
+}
+
+TEST(test_a_renamed_database_needs_no_operator)
+{
+    char settings[WORLD_PATH_SIZE];
+    struct world_process *agent;
+
+    commit_and_forget();
+    world_process_kill(kit.agent[1]);
+    world_server_stop(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    run_tools("psql -c 'ALTER DATABASE bank RENAME TO renamed' postgres");
+    snprintf(settings, sizeof settings,
+             "--resource.bank_b=postgresql host=127.0.0.1 port=%u dbname=renamed user=assent_agent",
+             world_server_port(kit.bank[1]));
+    agent = world_agent_new(kit.world, "renamed", NULL, 0, WORLD_ARGS(settings));
+    world_process_start_ready(agent, NULL);
+    world_process_await(agent, "resource=bank_b standing=primary", KIT_SETTLE_MS);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, "nothing to accept");
+}

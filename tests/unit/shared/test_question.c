@@ -130,7 +130,8 @@ static void assert_printed(const cJSON *o, const char *expected)
 
 TEST(test_the_answer_about_lineage)
 {
-    cJSON *o = lineage_answer_write(&(struct lineage_answer){"p", "why", false, true});
+    cJSON *o = lineage_answer_write(
+        &(struct lineage_answer){.position = "p", .lacks = "why", .lacks_reference = true});
     struct lineage_answer a;
 
     assert_printed(o, "{\"lacks\":\"why\",\"successor\":false,\"lacks_witness\":true,\"position\":\"p\"}");
@@ -141,6 +142,10 @@ TEST(test_the_answer_about_lineage)
     cJSON_DeleteItemFromObject(o, "position");
     assert_false(lineage_answer_read(o, &a));
     assert_false(lineage_answer_read(NULL, &a));
+    cJSON_Delete(o);
+    o = lineage_answer_write(&(struct lineage_answer){"p", "", false, false, true, UINT32_MAX, 7});
+    assert_true(lineage_answer_read(o, &a));
+    assert_true(a.is_unrelated && a.database_oid == UINT32_MAX && a.schema_oid == 7);
     cJSON_Delete(o);
 }
 
