@@ -170,6 +170,18 @@ static void session_note_server(struct rm_mariadb_conn *c, const struct rm_maria
     c->base.server = server_id_make(run, c->rm->pool.options.only_finishes ? NULL : c->rm->settings.dbname);
 }
 
+/* Retires the open connections if they lead to the server whose mode has ruled out this session. Otherwise the
+ * spare would keep the resource up. */
+static void session_retire_others(struct rm_mariadb_conn *c, const struct rm_mariadb_reply *reply)
+{
+    uint64_t stamp = strtoull(rm_mariadb_text(reply, SESSION_IN_FACTS, SERVER_STAMP), NULL, 10);
+
+    for (struct rm_conn *other = c->base.pool->conns; other != NULL; other = other->next) {
+        if (other->state != RM_CONN_OPENING && ((struct rm_mariadb_conn *)other)->stamp == stamp)
+            rm_conn_retire(other);
+    }
+}
+
 static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                             const struct rm_mariadb_reply *reply)
 {
@@ -177,6 +189,8 @@ static void session_replied(struct rm_mariadb_operation *op, struct rm_mariadb_c
 
     (void)op;
     if (session_refusal(c, reply, refusal)) {
+        if (mode_refusal(reply) != NULL)
+            session_retire_others(c, reply);
         rm_conn_lost(&c->base, refusal);
         return;
     }

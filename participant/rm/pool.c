@@ -195,7 +195,7 @@ static void pool_kick(struct rm_pool *p)
 /* Trying a login for the operator */
 
 struct rm_trial {
-    struct rm_trial *next;
+    struct rm_trial *prev, *next;
     uint64_t deadline_ms;
     rm_login_cb done;
     void *arg;
@@ -207,7 +207,7 @@ void rm_pool_try_login(struct rm *rm, rm_login_cb done, void *arg)
     struct rm_trial *t = memory_require(1, sizeof *t, "a login");
 
     *t = (struct rm_trial){.deadline_ms = rm_pool_now(p) + RM_LOGIN_MS, .done = done, .arg = arg};
-    LL_APPEND(p->trials, t);
+    DL_APPEND(p->trials, t);
     pool_kick(p);
 }
 
@@ -220,7 +220,7 @@ static void pool_end_trials(struct rm_pool *p, uint64_t until_ms, enum rm_outcom
     if (p->trials != NULL && outcome == RM_FAILED)
         p->ops->remedy((struct rm *)p, p->error, remedy);
     while ((t = p->trials) != NULL && t->deadline_ms <= until_ms) {
-        p->trials = t->next;
+        DL_DELETE(p->trials, t);
         t->done(t->arg, outcome, p->error, remedy);
         free(t);
     }

@@ -13,7 +13,7 @@
 
 enum kind { POSTGRESQL, MARIADB, REDIS, KINDS };
 enum { DONE = 0, FINDINGS = 3 };
-enum { MAX_CONNECTIONS = 14, RIVALS = 4, SQL_SIZE = 512 };
+enum { MAX_CONNECTIONS = 14, RIVALS = 12, SQL_SIZE = 512 };
 
 #define ADD "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 
