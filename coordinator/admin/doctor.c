@@ -404,13 +404,16 @@ struct doctor_names {
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
 {
-    char start[192 + NAME_LIMIT], declare[64 + NAME_LIMIT], test[256 + 2 * NAME_LIMIT];
+    char start[192 + NAME_LIMIT], declare[128 + NAME_LIMIT], test[256 + 2 * NAME_LIMIT];
     char fix[160 + 2 * NAME_LIMIT];
     const char *way_out = r->in_doubt + r->unfinished > 0 ? "abandon" : "remove";
 
     snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource %s %s",
              leader_server_of(r->kind), way_out, r->name);
-    snprintf(declare, sizeof declare, "txadmin resource add %s KIND SETTINGS", r->name);
+    snprintf(
+        declare, sizeof declare,
+        "txadmin resource add %s KIND SETTINGS; or take it out of the agent's setting serve, and restart that",
+        r->name);
     snprintf(test, sizeof test,
              "txadmin resource test %s says what to do, such as correcting a setting, the password file "
              "(password_file or passfile) or TLS certificates. The agent keeps retrying. If the resource is "
