@@ -280,13 +280,14 @@ TEST(test_every_form_of_postgresql_settings)
         "printf '[other]\\ndbname=gone\\n' >>.pg_service.conf; echo '\\q' >.psqlrc",
         0, "");
     for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
-        world_sql(kit.bank[0], "DROP SCHEMA assent CASCADE");
+        world_sql(kit.bank[0], "DROP FUNCTION assent.timeline_history()");
         snprintf(command, sizeof command,
                  "PGHOST=$PWD PGHOSTADDR=invalid PGPORT=$b PGDATABASE=gone PGSERVICE=other PGPASSWORD=sesame "
                  "PGOPTIONS='-c default_transaction_read_only=on' anew \"bank_a postgresql %s\" --admin boss",
                  forms[i]);
         assert_command(command, 0, "The node is running");
-        assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(to_regnamespace('assent'))"), 1);
+        assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(to_regproc('assent.timeline_history'))"),
+                         1);
     }
 }
 
