@@ -221,12 +221,30 @@ static uint64_t drop_leftover(struct leader *ld, const struct txid *id)
     return leader_log(ld, &end);
 }
 
-static void refuse_if_finishing(void *arg, const struct leader_transaction *t)
+struct forget_check {
+    const struct decision *decision;
+    struct tx_error refusal;
+};
+
+/* Whether the record stays until this branch is finished, even if it is forgotten before. */
+static bool record_waits_for(const struct decision *d, unsigned number)
 {
+    for (size_t i = 0; i < d->n_branches && !d->ended; i++) {
+        if (d->branches[i].number == number)
+            return d->branches[i].heuristic == HEURISTIC_NONE;
+    }
+    return false;
+}
+
+static void refuse_if_committing(void *arg, const struct leader_transaction *t)
+{
+    struct forget_check *check = arg;
+
     for (const struct leader_branch *b = t->branches; b < t->branches + t->n_branches; b++) {
-        if (view_branch_is_finishing(b->state)) {
-            err_set(arg, TX_EREFUSED, "its branch in %s is still %s; txadmin show says what it waits for",
-                    b->resource, view_branch_state_name(b->state));
+        if (view_branch_is_finishing(b->state) && !record_waits_for(check->decision, b->number)) {
+            err_set(&check->refusal, TX_EREFUSED,
+                    "its branch in %s is still %s; txadmin show says what it waits for", b->resource,
+                    view_branch_state_name(b->state));
             return;
         }
     }
@@ -243,14 +261,17 @@ int leader_refuse_unscanned(const char *resource, struct tx_error *e)
 /* Keeps the record while a branch may need it: without a record, recovery presumes an abort. */
 static int may_forget(struct leader *ld, const struct decision *decision, struct tx_error *e)
 {
-    const char *unscanned = decision->verdict == VERDICT_COMMIT ? view_find_unscanned(ld, decision) : NULL;
-    struct tx_error refusal = {0};
+    struct forget_check check = {.decision = decision};
+    const char *unscanned;
 
     if (decision->heuristic == HEURISTIC_NONE)
         return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
-    (void)leader_show(ld, ld->now, ld->wall, &decision->id, refuse_if_finishing, &refusal);
-    if (refusal.code != TX_OK)
-        return err_set(e, refusal.code, "%s", refusal.msg);
+    if (decision->verdict != VERDICT_COMMIT)
+        return TX_OK;
+    (void)leader_show(ld, ld->now, ld->wall, &decision->id, refuse_if_committing, &check);
+    if (check.refusal.code != TX_OK)
+        return err_set(e, check.refusal.code, "%s", check.refusal.msg);
+    unscanned = view_find_unscanned(ld, decision);
     return unscanned != NULL ? leader_refuse_unscanned(unscanned, e) : TX_OK;
 }
 

@@ -566,7 +566,7 @@ TEST(nothing_known_is_a_hazard)
     assert_int_equal(kit_receipts(&kit, "hazard"), 2);
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "knows nothing of this branch");
     kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, "heuristic");
-    kit_await_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "");
+    kit_assert_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "");
 }
 
 /* The service dies before it commits several decided branches. After its restart, it lists and commits them

@@ -422,9 +422,10 @@ TEST(test_an_operators_abort_is_not_called_complete_during_an_outage)
     assert_forget(TX_OK, ""); /* a later branch is rolled back without the record, too */
 }
 
-TEST(test_an_unfinished_transaction_is_not_forgotten)
+TEST(test_a_record_that_is_forgotten_early_stays_for_its_branches)
 {
     be_resolved();
     pass(500);
-    assert_forget(TX_EREFUSED, "its branch in bank_b is still rolling back");
+    assert_forget(TX_OK, "");
+    assert_non_null(ledger_decision(leader_ledger(k->d), k->session, 1));
 }
