@@ -279,7 +279,8 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id,
                                                   (uint16_t)discovered->key.branch, discovered->key.resource);
 
-    if ((discovered->original != ORIGINAL_ABSENT && discovered->choice == VERDICT_NONE) ||
+    if ((kind == TASK_ROLLBACK && discovered->original != ORIGINAL_ABSENT &&
+         discovered->choice == VERDICT_NONE) ||
         !tasks_due(ld, &discovered->task))
         return;
     discovered->kind = (uint8_t)kind;
@@ -449,11 +450,12 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
+    bool is_given_up = status != STATUS_COMMIT && ledger_was_given_up(ld->ledger, &r->id, r->branch);
 
     if (discovered == NULL)
         return;
     memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
-    if (status == STATUS_LOST) {
+    if (status == STATUS_LOST && !is_given_up) {
         abort_later(ld, discovered, r);
     } else if (status == STATUS_OPEN) {
         if (t == NULL)
@@ -463,7 +465,7 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
             parallel_commit_take_vote(ld, t, b, r);
     } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
         transactions_seen(ld, t, b);
-    } else if (status == STATUS_ABORT && ledger_was_given_up(ld->ledger, &r->id, r->branch)) {
+    } else if (is_given_up) {
         take_committed(ld, NULL, discovered);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
         take_forgotten(ld, discovered, r);

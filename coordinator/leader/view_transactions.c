@@ -320,6 +320,7 @@ static void set_forgotten(struct view *v)
             v->t.state = VIEW_TXN_COMMITTING;
             v->t.verdict = VERDICT_COMMIT;
             v->t.reason = NULL;
+            v->t.left_to_operator = v->t.is_incomplete = false;
         } else if (b != NULL && f.needs_choice) {
             b->state = VIEW_BRANCH_PREPARED;
             v->t.state = VIEW_TXN_IN_DOUBT;

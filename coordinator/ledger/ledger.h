@@ -220,9 +220,9 @@ size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
 /* Writes the state as bytes, with a version, and reads it back. ledger_restore() replaces the state. After
  * TX_ECORRUPT, TX_EPROTO or TX_ENOMEM it is unchanged. This form is for backups, and lacks the positions: the
  * databases may be restored too, and older versions can read it. It needs no join term either, because a
- * restore ends all sessions. */
+ * restore ends all sessions. It has the branches that were given up. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
-/* Like ledger_snapshot(), with the positions, the join term and the operators' switches. */
+/* Like ledger_snapshot(), with the positions, the join term, the drains and a restore's confirmation. */
 void ledger_snapshot_whole(const struct ledger *l, struct buf *out);
 /* Marks a valid snapshot, in place, as "rewound": the databases were restored to the same moment. A restore
  * from it treats sessions below `next_session` as expired instead of lost. */

@@ -66,10 +66,11 @@ static int complete_decisions(struct ledger *l)
 
 /* Sessions, counters and nodes */
 
-/* Backups never contain positions, a join term or switches, so a ledger that has one is refused. */
+/* Backups never contain positions, a join term, a drain or a confirmation, so a ledger that has one is refused.
+ */
 bool ledger_may_begin(const struct ledger *l)
 {
-    return !ledger_has_positions(l) && !ledger_has_switches(l) && l->join_term == 0 &&
+    return !ledger_has_positions(l) && !ledger_has_drains(l) && !l->is_confirmed && l->join_term == 0 &&
            l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
            l->locks.next_token < RESTORE_LIMIT;
 }

@@ -34,8 +34,9 @@ enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 /* Version 9 is another frame around any of these: magic number, version, the join term, and the snapshot. */
 enum { LEDGER_SNAPSHOT_JOINS = 9 };
 /* So is version 10: magic number, version, the snapshot, each resource's drain state, whether a
- * restore is confirmed, and the branches that were given up, with their count in front. */
-enum { LEDGER_SNAPSHOT_SWITCHES = 10 };
+ * restore is confirmed, and the branches that were given up, with their count in front. It is the only frame
+ * that a backup can have. */
+enum { LEDGER_SNAPSHOT_SWITCHES = 10, FRAME_HEAD_SIZE = 8 };
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in
  * front. Claims are grouped by lock, owners first, and keep their order. */
@@ -230,7 +231,7 @@ static void put_known_key(struct buf *b, const struct known_key *e)
     buf_put_u64(b, e->k.revoked_ms);
 }
 
-void ledger_snapshot(const struct ledger *l, struct buf *out)
+static void put_ledger(const struct ledger *l, struct buf *out)
 {
     buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
     buf_put_u32(out, ledger_uses_locks(l) ? LEDGER_SNAPSHOT_LOCKS : LEDGER_SNAPSHOT_VERSION);
@@ -259,39 +260,53 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
         put_locks(&l->locks, out);
 }
 
-void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
+static void put_frame(struct buf *out, uint32_t version)
 {
-    bool has_positions = ledger_has_positions(l), has_switches = ledger_has_switches(l);
+    buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
+    buf_put_u32(out, version);
+}
 
-    if (has_switches) {
-        buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
-        buf_put_u32(out, LEDGER_SNAPSHOT_SWITCHES);
-    }
-    if (l->join_term != 0) {
-        buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
-        buf_put_u32(out, LEDGER_SNAPSHOT_JOINS);
-        buf_put_u64(out, l->join_term);
-    }
-    if (has_positions) {
-        buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
-        buf_put_u32(out, LEDGER_SNAPSHOT_POSITIONS);
-    }
-    ledger_snapshot(l, out);
-    for (const struct resource_entry *r = l->resources; has_positions && r != NULL; r = r->hh.next) {
-        buf_put_str(out, r->position);
-        buf_put_str(out, r->problem);
-    }
-    if (!has_switches)
-        return;
+static void put_switches(const struct ledger *l, bool is_backup, struct buf *out)
+{
     for (const struct resource_entry *r = l->resources; r != NULL; r = r->hh.next)
-        buf_put_u8(out, (uint8_t)r->drain);
-    buf_put_u8(out, l->is_confirmed);
+        buf_put_u8(out, (uint8_t)(is_backup ? DRAIN_NONE : r->drain));
+    buf_put_u8(out, l->is_confirmed && !is_backup);
     buf_put_u32(out, HASH_COUNT(l->given_up));
     for (const struct given_up_entry *e = l->given_up; e != NULL; e = e->hh.next) {
         buf_put_u64(out, e->key.session);
         buf_put_u64(out, e->key.sequence);
         buf_put_u16(out, (uint16_t)e->key.branch);
     }
+}
+
+void ledger_snapshot(const struct ledger *l, struct buf *out)
+{
+    if (l->given_up != NULL)
+        put_frame(out, LEDGER_SNAPSHOT_SWITCHES);
+    put_ledger(l, out);
+    if (l->given_up != NULL)
+        put_switches(l, true, out);
+}
+
+void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
+{
+    bool has_positions = ledger_has_positions(l), has_switches = ledger_has_switches(l);
+
+    if (has_switches)
+        put_frame(out, LEDGER_SNAPSHOT_SWITCHES);
+    if (l->join_term != 0) {
+        put_frame(out, LEDGER_SNAPSHOT_JOINS);
+        buf_put_u64(out, l->join_term);
+    }
+    if (has_positions)
+        put_frame(out, LEDGER_SNAPSHOT_POSITIONS);
+    put_ledger(l, out);
+    for (const struct resource_entry *r = l->resources; has_positions && r != NULL; r = r->hh.next) {
+        buf_put_str(out, r->position);
+        buf_put_str(out, r->problem);
+    }
+    if (has_switches)
+        put_switches(l, false, out);
 }
 
 /* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
@@ -657,6 +672,11 @@ out:
 
 /* Snapshots of restore points */
 
+static size_t frame_size(const uint8_t *snapshot)
+{
+    return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) == LEDGER_SNAPSHOT_SWITCHES ? FRAME_HEAD_SIZE : 0;
+}
+
 static bool has_rewound_flag(const uint8_t *snapshot)
 {
     return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) >= LEDGER_SNAPSHOT_LOCKS;
@@ -664,6 +684,7 @@ static bool has_rewound_flag(const uint8_t *snapshot)
 
 void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session)
 {
+    snapshot += frame_size(snapshot);
     if (has_rewound_flag(snapshot))
         snapshot[SNAPSHOT_REWOUND_AT] = true;
     else
@@ -673,6 +694,7 @@ void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session)
 
 bool ledger_snapshot_is_rewound(const uint8_t *snapshot)
 {
+    snapshot += frame_size(snapshot);
     if (has_rewound_flag(snapshot))
         return snapshot[SNAPSHOT_REWOUND_AT];
     return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) == LEDGER_SNAPSHOT_REWOUND;

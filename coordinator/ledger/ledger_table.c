@@ -606,13 +606,18 @@ enum drain_state ledger_drain_state(const struct ledger *l, const char *resource
     return r != NULL ? r->drain : DRAIN_NONE;
 }
 
-bool ledger_has_switches(const struct ledger *l)
+bool ledger_has_drains(const struct ledger *l)
 {
     const struct resource_entry *r = l->resources;
 
     while (r != NULL && r->drain == DRAIN_NONE)
         r = r->hh.next;
-    return l->is_confirmed || r != NULL || l->given_up != NULL;
+    return r != NULL;
+}
+
+bool ledger_has_switches(const struct ledger *l)
+{
+    return l->is_confirmed || l->given_up != NULL || ledger_has_drains(l);
 }
 
 bool ledger_has_positions(const struct ledger *l)

@@ -132,6 +132,7 @@ int ledger_add_given_up(struct ledger *l, const struct given_up_key *key);
 
 /* Resources and nodes */
 
+bool ledger_has_drains(const struct ledger *l);
 struct resource_entry *ledger_find_resource(const struct ledger *l, const char *name);
 /* Adds the resource, or replaces all fields of an existing one. NULL: out of memory, nothing has changed. */
 struct resource_entry *ledger_put_resource(struct ledger *l, const struct ledger_resource *r);

@@ -294,6 +294,8 @@ static unsigned restore_version(const struct record *r)
     uint64_t version =
         r->restore.at == 0 && r->restore.len >= SNAPSHOT_HEAD ? le_get(r->restore.data + 4, 4) : 0;
 
+    if (version >= RECORD_SWITCHES)
+        return RECORD_SWITCHES;
     return version <= RECORD_COMMON ? RECORD_COMMON : version <= RECORD_REWIND ? RECORD_REWIND : RECORD_LOCKS;
 }
 

@@ -98,7 +98,7 @@ static void use_restored(struct ledger *l, const uint8_t *data, size_t len)
     ledger_snapshot(l, &again);
     if (ledger_uses_locks(l))
         again.data[AT_REWOUND] = data[AT_REWOUND]; /* this byte describes the backup, not the ledger */
-    if (memcmp(again.data, data, AT_GROUP) == 0)
+    if (data[AT_VERSION] < FIRST_FRAME_VERSION && memcmp(again.data, data, AT_GROUP) == 0)
         fuzz_check(again.len == len && memcmp(again.data, data, len) == 0);
     buf_release(&again);
     fuzz_ledger_check(l);

@@ -82,6 +82,33 @@ TEST(test_seen_while_the_operator_commits)
     kit_free(k);
 }
 
+/* The branch's session is from before the restore, and the group has dropped all that it knew of it. */
+TEST(test_a_given_up_branch_commits_after_a_restore)
+{
+    struct kit *k = kit_new(&(struct leader_options){.retention_ms = 1000});
+    enum verdict stands = VERDICT_NONE;
+    struct leader_given_up n;
+    struct txid id = kit_id(k, 1);
+    uint32_t pull;
+
+    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    kit_fail_over(k);
+    assert_int_equal(leader_give_up(k->d, k->now, KIT_WALL + k->now, "bank_a", &n, on_done, &stands, NULL), 0);
+    assert_int_equal(leader_give_up(k->d, k->now, KIT_WALL + k->now, "bank_b", &n, on_done, &stands, NULL), 0);
+    kit_pass(k, 500);
+    restore(k);
+    assert_int_equal(forget(k, &stands), 0);
+    kit_pass(k, 2000);
+    assert_null(record_of(k));
+    assert_int_equal(ledger_branch_status(leader_ledger(k->d), &id), STATUS_LOST);
+    pull = kit_found(k, 1, 1, 20000);
+    kit_turn(k);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
+    assert_false(is_left(k));
+    kit_free(k);
+}
+
 /* The transaction was finished in the lost log. Forgetting it drops the record without reporting it as rolled
  * back. */
 TEST(test_forget_what_was_staged)

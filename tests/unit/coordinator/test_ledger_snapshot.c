@@ -282,6 +282,29 @@ TEST(test_the_leader_cannot_undo_the_end_of_a_drain)
     kit_release(&k);
 }
 
+/* Restores a backup of the ledger, or its restore point. An older node must stop at that entry. */
+static void assert_given_up_after_restore(const struct ledger *l, const struct txid *id, bool is_point)
+{
+    struct record r = {.type = RECORD_RESTORE};
+    struct kit restored;
+    struct buf backup;
+
+    take(l, &backup);
+    if (is_point)
+        ledger_snapshot_rewind(backup.data, 9);
+    r.restore.total = r.restore.len = (uint32_t)backup.len;
+    r.restore.data = backup.data;
+    kit_init(&restored);
+    kit_apply(&restored, r);
+    assert_true(ledger_was_given_up(restored.l, id, 2));
+    assert_int_equal(record_version(&r), RECORD_SWITCHES);
+    assert_int_equal(ledger_session_lost(restored.l, 2), !is_point);
+    assert_true(ledger_awaits_confirmation(restored.l));
+    assert_int_equal(ledger_drain_state(restored.l, "lost"), DRAIN_NONE);
+    buf_release(&backup);
+    kit_release(&restored);
+}
+
 TEST(test_a_given_up_branch_outlasts_its_record)
 {
     const struct branch_ref branch = {.number = 2, .resource = "lost"};
@@ -306,6 +329,11 @@ TEST(test_a_given_up_branch_outlasts_its_record)
     assert_null(ledger_decision(other.l, 1, 7));
     assert_true(ledger_was_given_up(other.l, &id, 2));
     assert_false(ledger_was_given_up(other.l, &id, 1));
+    kit_open(&k, 6);
+    kit_resource(&k, RECORD_ADD_RESOURCE, "lost", "postgresql");
+    kit_apply(&k, (struct record){RECORD_DRAIN, .resource = {.name = "lost", .drain = DRAIN_CHANGE_BEGIN}});
+    assert_given_up_after_restore(k.l, &id, false);
+    assert_given_up_after_restore(k.l, &id, true);
     buf_release(&whole);
     kit_release(&k);
     kit_release(&other);
