@@ -324,7 +324,7 @@ static void examination_take_login(void *arg, enum rm_outcome outcome, const cha
     struct examination *x = arg;
 
     x->login = outcome;
-    if (outcome == RM_FAILED) {
+    if (outcome == RM_FAILED || outcome == RM_REFUSED) {
         snprintf(x->refusal, sizeof x->refusal, "%s", why);
         snprintf(x->remedy, sizeof x->remedy, "%s", remedy);
     }

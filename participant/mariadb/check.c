@@ -76,6 +76,13 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
 
+enum rm_refusal rm_mariadb_classify_refusal(const char *why)
+{
+    if (strstr(why, "max_user_connections") != NULL)
+        return RM_REFUSAL_USER_LIMIT;
+    return strstr(why, "Too many connections") != NULL ? RM_REFUSAL_SERVER_FULL : RM_REFUSAL_OTHER;
+}
+
 void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1])
 {
     const char *remedy = rm_report_find_remedy(why, mariadb_connect_remedies);

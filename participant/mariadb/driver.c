@@ -37,6 +37,7 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
     .wanted = rm_mariadb_wanted,
     .probe = rm_mariadb_conn_probe,
     .remedy = rm_mariadb_connect_remedy,
+    .classify = rm_mariadb_classify_refusal,
     .tick = rm_mariadb_prune,
     .destroy = rm_mariadb_destroy,
 };

@@ -365,6 +365,7 @@ void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 /* Writes what the operator should do about a connection that failed with the message `why`. */
 void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1]);
+enum rm_refusal rm_mariadb_classify_refusal(const char *why);
 
 void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);

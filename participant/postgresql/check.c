@@ -84,6 +84,16 @@ void rm_pg_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 
     snprintf(out, TEXT_LIMIT + 1, "%s", rm_report_find_remedy(why, pg_connect_remedies));
 }
 
+enum rm_refusal rm_pg_classify_refusal(const char *why)
+{
+    if (strstr(why, "too many connections for role") != NULL)
+        return RM_REFUSAL_USER_LIMIT;
+    if (strstr(why, "too many") != NULL || strstr(why, "connection slots") != NULL ||
+        strstr(why, "no more connections allowed") != NULL) /* PgBouncer */
+        return RM_REFUSAL_SERVER_FULL;
+    return RM_REFUSAL_OTHER;
+}
+
 static bool check_connect(struct pg_check *t)
 {
     const PGconn *pg;

@@ -47,6 +47,7 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
     .wanted = rm_pg_wanted,
     .probe = rm_pg_conn_probe,
     .remedy = rm_pg_connect_remedy,
+    .classify = rm_pg_classify_refusal,
     .tick = rm_pg_pooler_tick,
     .destroy = rm_pg_destroy,
 };

@@ -217,7 +217,7 @@ static void pool_end_trials(struct rm_pool *p, uint64_t until_ms, enum rm_outcom
     char remedy[TEXT_LIMIT + 1] = "";
     struct rm_trial *t;
 
-    if (p->trials != NULL && outcome == RM_FAILED)
+    if (p->trials != NULL && (outcome == RM_FAILED || outcome == RM_REFUSED))
         p->ops->remedy((struct rm *)p, p->error, remedy);
     while ((t = p->trials) != NULL && t->deadline_ms <= until_ms) {
         DL_DELETE(p->trials, t);
@@ -241,12 +241,19 @@ static void pool_report(struct rm_pool *p, const char *error)
 static void pool_failed(struct rm_pool *p, const char *why)
 {
     bool is_same = strcmp(p->error, why) == 0, is_known = p->reported && !p->up && is_same;
+    enum rm_refusal refusal = p->ops->classify(why);
+    bool is_complete = refusal == RM_REFUSAL_USER_LIMIT && p->n_conns - p->n_opening >= p->options.connections;
 
     snprintf(p->error, sizeof p->error, "%s", why);
     p->failures++;
     p->retry_at_ms = rm_pool_now(p) + p->backoff_ms;
     p->backoff_ms = p->backoff_ms * 2 < RM_BACKOFF_MAX_MS ? p->backoff_ms * 2 : RM_BACKOFF_MAX_MS;
-    pool_end_trials(p, UINT64_MAX, RM_FAILED);
+    pool_end_trials(p, UINT64_MAX, is_complete ? RM_REFUSED : RM_FAILED);
+    p->uses_outgoing = refusal != RM_REFUSAL_OTHER;
+    if (p->outgoing != NULL && !p->uses_outgoing) {
+        rm_conn_retire(p->outgoing); /* the address may have moved; the next attempt reports the failure */
+        return;
+    }
     if (p->n_conns > p->n_opening) {
         if (!p->closing && (!is_same || rm_pool_now(p) >= p->log_at_ms)) {
             p->log_at_ms = rm_pool_now(p) + RM_REFUSAL_LOG_MS;
@@ -266,15 +273,31 @@ static bool conn_is_in_branch(const struct rm_conn *c)
     return c->state == RM_CONN_PARKED || (c->op != NULL && c->op->is_long_running);
 }
 
-/* Counts the connections that are free, or will be free without waiting for a lock. */
+/* Whether the connection is free, or will be free without waiting for a lock. */
+static bool conn_is_free(const struct rm_conn *c)
+{
+    return c->state != RM_CONN_OPENING && !c->broken && !c->is_retired && !conn_is_in_branch(c) &&
+           (c->op == NULL || !c->op->may_wait);
+}
+
+static bool conn_is_withheld(const struct rm_conn *c)
+{
+    return c == c->pool->outgoing && !c->pool->uses_outgoing;
+}
+
 static unsigned pool_count_free(const struct rm_pool *p)
 {
     unsigned n = 0;
 
     for (const struct rm_conn *c = p->conns; c != NULL; c = c->next)
-        n += c->state != RM_CONN_OPENING && !c->broken && !c->is_retired && !conn_is_in_branch(c) &&
-             (c->op == NULL || !c->op->may_wait);
+        n += conn_is_free(c) && !conn_is_withheld(c);
     return n;
+}
+
+/* An outgoing connection does not count, so that there is always room for its replacement. */
+static unsigned pool_size(const struct rm_pool *p)
+{
+    return p->n_conns - (p->outgoing != NULL);
 }
 
 /* Sets the connection's state and operation, and updates the pool's counts. Only this may change the state. */
@@ -315,8 +338,13 @@ void rm_conn_ready(struct rm_conn *c)
 
     if (rm_gate_note_server(p->options.gate, c->server) && p->up)
         rm_pool_reset(p, RM_REPLACED_TEXT);
-    /* See pool_probe() for the first case. A trial must not make the pool grow. */
-    c->is_retired = p->n_conns > p->options.connections || (c->is_trial && pool_count_free(p) > 0);
+    if (p->outgoing != NULL) {
+        c->is_retired = false;
+        rm_conn_retire(p->outgoing);
+    } else {
+        /* See pool_probe() for the first case. A trial must not make the pool grow. */
+        c->is_retired = p->n_conns > p->options.connections || (c->is_trial && pool_count_free(p) > 0);
+    }
     rm_conn_enter(c, RM_CONN_IDLE);
     p->backoff_ms = RM_BACKOFF_MS;
     p->retry_at_ms = 0;
@@ -337,6 +365,8 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
     struct rm_pool *p = c->pool;
 
     conn_set_state(c, RM_CONN_IDLE, NULL);
+    if (p->outgoing == c)
+        p->outgoing = NULL;
     DL_DELETE(p->conns, c);
     p->n_conns--;
     socket_release(c);
@@ -380,6 +410,8 @@ void rm_conn_heard(struct rm_conn *c)
 
 void rm_conn_retire(struct rm_conn *c)
 {
+    if (c->pool->outgoing == c)
+        c->pool->outgoing = NULL;
     c->is_retired = true;
     if (c->state == RM_CONN_IDLE)
         rm_conn_break(c);
@@ -420,7 +452,7 @@ static void pool_drop_rejected(struct rm_pool *p)
  * that. */
 static bool conn_offer(struct rm_conn *c, const struct rm_operation *op)
 {
-    return c->state == RM_CONN_IDLE && !c->broken &&
+    return c->state == RM_CONN_IDLE && !c->broken && !conn_is_withheld(c) &&
            (c->pool->ops->suits == NULL || c->pool->ops->suits(c, op));
 }
 
@@ -481,8 +513,8 @@ static void pool_start_operations(struct rm_pool *p)
 
 /* Growing and shrinking the pool */
 
-/* Returns how many connections to open. While the server is unreachable, the pool makes one attempt at a
- * time. */
+/* Returns how many connections to open. While the server is unreachable, and during a reconnect, the pool
+ * makes one attempt at a time. */
 static unsigned pool_wanted(struct rm_pool *p)
 {
     unsigned most = pool_room_for_branches(p);
@@ -490,7 +522,7 @@ static unsigned pool_wanted(struct rm_pool *p)
     unsigned wanted = p->ops->wanted(p, branches), n_free = pool_count_free(p);
     unsigned least = branches > 0 || p->queue.blockable != NULL ? POOL_SPARE + 1 : POOL_SPARE;
 
-    if (!p->up)
+    if (!p->up || p->outgoing != NULL)
         return 1;
     return n_free + wanted < least ? least - n_free : wanted;
 }
@@ -520,7 +552,7 @@ static void pool_connect(struct rm_pool *p)
 {
     unsigned wanted = pool_wanted(p);
 
-    while (!pool_pauses(p) && p->n_opening < wanted && p->n_conns < p->options.connections)
+    while (!pool_pauses(p) && p->n_opening < wanted && pool_size(p) < p->options.connections)
         pool_open_conn(p, false);
     if (p->trials != NULL && p->n_opening == 0 && p->n_conns <= p->options.connections)
         pool_open_conn(p, true);
@@ -580,10 +612,20 @@ void rm_pool_resume(struct rm *rm)
     pool_kick((struct rm_pool *)rm);
 }
 
+/* Keeps one connection for now, because on a full server another client would take its slot. */
 void rm_pool_reconnect(struct rm *rm)
 {
-    for (struct rm_conn *c = ((struct rm_pool *)rm)->conns; c != NULL; c = c->next)
-        rm_conn_retire(c);
+    struct rm_pool *p = (struct rm_pool *)rm;
+
+    for (struct rm_conn *c = p->conns; c != NULL; c = c->next) {
+        if (p->outgoing == NULL && conn_is_free(c))
+            p->outgoing = c;
+        else if (c != p->outgoing)
+            rm_conn_retire(c);
+    }
+    p->uses_outgoing = false;
+    p->retry_at_ms = 0;
+    pool_kick(p);
 }
 
 /* Busy connections may be silent because they wait for locks or for a standby. If there are no others, only a
@@ -638,7 +680,7 @@ static void pool_watch(struct rm_pool *p, uint64_t now)
 }
 
 /* While the server refuses logins, fails the operations that depend on a new connection, so that their callers
- * learn the reason. A branch goes on waiting for another branch's connection. */
+ * learn the reason. A branch goes on waiting for a connection that is in use. */
 static void pool_reject_refused(struct rm_pool *p, uint64_t now)
 {
     struct rm_queue *q = &p->queue;
@@ -647,7 +689,7 @@ static void pool_reject_refused(struct rm_pool *p, uint64_t now)
     if (!pool_pauses(p) || n_free > POOL_SPARE || now < RM_REFUSED_WAIT_MS)
         return;
     queue_reject_old(q, &q->blockable, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
-    if (p->n_in_branch == 0)
+    if (p->n_conns - p->n_opening == n_free)
         queue_reject_old(q, &q->waiting, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);
     if (n_free == 0)
         queue_reject_old(q, &q->short_ops, now - RM_REFUSED_WAIT_MS, TX_EUNREACHABLE);

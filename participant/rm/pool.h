@@ -99,6 +99,9 @@ struct rm_conn {
     struct rm_name_query *query; /* the DNS look-up that the connection waits for, or NULL */
 };
 
+/* Why a login has failed. */
+enum rm_refusal { RM_REFUSAL_OTHER, RM_REFUSAL_SERVER_FULL, RM_REFUSAL_USER_LIMIT };
+
 /* What the pool needs from a driver. */
 struct rm_pool_ops {
     size_t conn_size;      /* size of the driver's connection struct, which the pool allocates */
@@ -122,6 +125,8 @@ struct rm_pool_ops {
     void (*probe)(struct rm_conn *c);
     /* Writes what the operator should do about a login that failed with the message `why`. */
     void (*remedy)(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1]);
+    /* Classifies that message. */
+    enum rm_refusal (*classify)(const char *why);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
     /* Frees the resource, and with it the pool. */
@@ -138,7 +143,11 @@ struct rm_pool {
     uv_timer_t kick, tick;
     struct rm_queue queue;
     struct rm_conn *conns;
-    struct rm_conn *in_reserve;  /* the connection that may read large rows while memory is short, or NULL */
+    struct rm_conn *in_reserve; /* the connection that may read large rows while memory is short, or NULL */
+    /* After rm_pool_reconnect(), the old connection that stays open until a new one is ready; or NULL. It
+     * gets operations only while the server has no room for the new one. */
+    struct rm_conn *outgoing;
+    bool uses_outgoing;
     struct rm_name_query *query; /* the DNS look-up that is under way, or NULL */
     char host[256];              /* the name from rm_resolve(), or "" */
     rm_resolve_cb resolved;

@@ -76,6 +76,9 @@ void rm_report_login(cJSON *answer, enum rm_outcome outcome, const char *why, co
     if (outcome == RM_FAILED) {
         utf8_format(text, sizeof text, "a new login fails, so the agent depends on its open connections: %s",
                     why);
+    } else if (outcome == RM_REFUSED) {
+        utf8_format(text, sizeof text, "the agent has all its connections, and its user may have no more: %s",
+                    why);
     } else {
         snprintf(text, sizeof text, "a new login got no answer within %d s", RM_LOGIN_MS / 1000);
         remedy = "check the load of the server, and of any pooler or proxy in front of it";

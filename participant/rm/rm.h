@@ -103,7 +103,8 @@ typedef void (*rm_json_cb)(void *arg, const char *json, const char *error);
 typedef void (*rm_text_cb)(void *arg, const char *text, const char *error);
 
 enum { RM_LOGIN_MS = 2000 /* how long try_login() waits; txadmin allows three seconds for an answer */ };
-/* Receives RM_DONE, RM_UNKNOWN (no answer in time), or RM_FAILED with the reason and what to do. */
+/* Receives RM_DONE, RM_UNKNOWN (no answer in time), or RM_FAILED with the reason and what to do. RM_REFUSED
+ * comes with those too: the user's limit allows no connection beyond those that the agent needs and has. */
 typedef void (*rm_login_cb)(void *arg, enum rm_outcome outcome, const char *why, const char *remedy);
 
 /* A prepared branch that must be committed or rolled back. */
@@ -186,7 +187,8 @@ struct rm_ops {
      * server that could be replaced, and gets no gate. */
     void (*resume)(struct rm *rm);
     /* Uses new connections for all later calls, without disturbing those under way. The resource stays up if
-     * they lead to the same server. NULL if resume() is. */
+     * they lead to the same server. While a server is too full for a new one, an old one may serve instead.
+     * NULL if resume() is. */
     void (*reconnect)(struct rm *rm);
 
     /* Whether a branch of this name may begin. TX_EREFUSED: the resource has it prepared already, so the

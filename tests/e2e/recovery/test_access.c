@@ -13,7 +13,10 @@
 
 enum kind { POSTGRESQL, MARIADB, REDIS, KINDS };
 enum { DONE = 0, FINDINGS = 3 };
-enum { MAX_CONNECTIONS = 14, RIVALS = 12, SQL_SIZE = 512 };
+enum { MAX_CONNECTIONS = 14, POOL_SIZE = 16, RIVALS = 12, SQL_SIZE = 512 };
+/* The agent's user always has a limit, because MariaDB and MySQL count only the sessions that began under one.
+ * MariaDB also stops counting a session that was reset. */
+enum { AMPLE = 1000 };
 
 #define ADD "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
 
@@ -49,6 +52,15 @@ static void require_password(const char *password)
     world_sql(servers[POSTGRESQL], "ALTER ROLE assent_agent PASSWORD '%s'", password);
     world_sql(servers[MARIADB], "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY '%s'", password);
     world_redis_do(servers[REDIS], "ACL SETUSER assent_agent on resetpass >%s ~* &* +@all", password);
+}
+
+static void limit_agent(enum kind k, long long connections)
+{
+    if (k == POSTGRESQL)
+        world_sql(servers[k], "ALTER ROLE assent_agent CONNECTION LIMIT %lld", connections);
+    else
+        world_sql(servers[k], "ALTER USER assent_agent@'127.0.0.1' WITH MAX_USER_CONNECTIONS %lld",
+                  connections);
 }
 
 FIXTURE(open_world)
@@ -91,21 +103,12 @@ static void await_logged(const char *before, enum kind k, const char *rest)
 
 FIXTURE(set_up)
 {
+    limit_agent(POSTGRESQL, AMPLE);
+    limit_agent(MARIADB, AMPLE);
     world_process_start_ready(agent, NULL);
     for (enum kind k = 0; k < KINDS; k++)
         await_logged("", k, "standing=primary");
     open_client();
-}
-
-/* 0 removes the limit. */
-static void limit_agent(enum kind k, long long connections)
-{
-    if (k == POSTGRESQL)
-        world_sql(servers[k], "ALTER ROLE assent_agent CONNECTION LIMIT %lld",
-                  connections > 0 ? connections : -1);
-    else
-        world_sql(servers[k], "ALTER USER assent_agent@'127.0.0.1' WITH MAX_USER_CONNECTIONS %lld",
-                  connections);
 }
 
 FIXTURE(tear_down)
@@ -113,8 +116,6 @@ FIXTURE(tear_down)
     tx_client_close(client);
     if (world_process_running(agent))
         assert_int_equal(world_process_stop(agent), 0);
-    limit_agent(POSTGRESQL, 0);
-    limit_agent(MARIADB, 0);
 }
 
 static long long count_agent_sessions(enum kind k)
@@ -241,7 +242,7 @@ TEST(test_statements_leave_a_connection_for_the_commit_that_they_wait_for)
         txn *holder;
 
         assert_int_equal(begin_adding(k, &holder, &e), TX_OK);
-        limit_agent(k, count_agent_sessions(k));
+        limit_agent(k, 1);
         for (int i = 0; i < RIVALS; i++) {
             rivals[i] = (struct rival){.kind = k};
             assert_int_equal(pthread_create(&rivals[i].thread, NULL, rival_run, &rivals[i]), 0);
@@ -270,6 +271,36 @@ TEST(test_a_statement_never_gets_the_only_connection)
     world_sql(servers[POSTGRESQL], "ALTER ROLE assent_agent CONNECTION LIMIT -1");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "served by");
     assert_int_equal(add(POSTGRESQL, &e), TX_OK);
+}
+
+/* The read-only setting makes the agent look for another server at the same address. */
+TEST(test_a_reconnect_keeps_a_connection_to_a_full_server)
+{
+    limit_agent(POSTGRESQL, 0);
+    world_sql(servers[POSTGRESQL], "ALTER ROLE assent_agent SET default_transaction_read_only = on");
+    await_logged("event=login_refused ", POSTGRESQL, "");
+    leave_postgresql_branch();
+    await_recovery(POSTGRESQL);
+    world_sql(servers[POSTGRESQL], "ALTER ROLE assent_agent RESET default_transaction_read_only");
+}
+
+/* The branches, the spare and the operator's test fill the pool. */
+TEST(test_a_user_may_be_limited_to_the_size_of_the_pool)
+{
+    txn *branches[POOL_SIZE - 2];
+    struct tx_error e;
+
+    for (int i = 0; i < POOL_SIZE - 2; i++) {
+        branches[i] = kit_begin(client);
+        assert_int_equal(txn_exec(branches[i], "maria", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
+    }
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "maria"), DONE, "");
+    UNTIL (count_agent_sessions(MARIADB) == POOL_SIZE, KIT_SETTLE_MS)
+        world_sleep_ms(20);
+    limit_agent(MARIADB, POOL_SIZE - 2); /* see AMPLE */
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "max_user_connections");
+    for (int i = 0; i < POOL_SIZE - 2; i++)
+        txn_free(branches[i]);
 }
 
 /* Leaves a branch, and fills the server with sessions that wait for it. Then starts the agent. */
@@ -445,9 +476,9 @@ TEST(test_a_changed_password_is_reported_while_old_connections_work)
 /* This leaves Redis full, so it comes last. */
 TEST(test_a_full_server_is_reported_while_old_connections_work)
 {
-    limit_agent(MARIADB, count_agent_sessions(MARIADB));
-    kit_await_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "MAX_USER_CONNECTIONS");
-    limit_agent(MARIADB, 0);
+    limit_agent(MARIADB, 1);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "MAX_USER_CONNECTIONS");
+    limit_agent(MARIADB, AMPLE);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "served by");
     world_redis_do(servers[REDIS], "CONFIG SET maxclients 1");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "raise maxclients with CONFIG SET");

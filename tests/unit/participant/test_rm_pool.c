@@ -57,6 +57,11 @@ static unsigned note_wanted(struct rm_pool *p, unsigned works)
     return x.grows ? works + p->queue.n_short : 0;
 }
 
+static enum rm_refusal classify(const char *why)
+{
+    return strcmp(why, "full") == 0 ? RM_REFUSAL_SERVER_FULL : RM_REFUSAL_OTHER;
+}
+
 static void note_tick(struct rm_pool *p)
 {
     (void)p;
@@ -151,6 +156,7 @@ static void begin(unsigned idle)
                                  note_wanted,
                                  NULL,
                                  NULL,
+                                 classify,
                                  note_tick,
                                  note_destroy};
     uv_loop_init(&k.loop);
@@ -260,6 +266,42 @@ TEST(test_jobs_that_need_a_refused_login_fail)
     expect_after(1, "-3 w:unreachable(full) 1:unreachable(full) ");
     submit("a");
     expect("a@1 ");
+    end();
+}
+
+TEST(test_a_branch_waits_for_the_connection_of_any_other_job)
+{
+    begin(2);
+    submit("w1");
+    expect("w@1 +3 ");
+    rm_conn_lost(conn(3), "full");
+    expect_after(RM_REFUSED_WAIT_MS - 1, "-3 +4 ");
+    rm_conn_lost(conn(4), "full");
+    expect_after(1, "-4 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    expect("1@1 ");
+    end();
+}
+
+TEST(test_a_reconnect_uses_an_old_connection_only_while_the_server_is_full)
+{
+    begin(2);
+    rm_pool_reconnect((struct rm *)&x.pool);
+    submit("a");
+    expect("-2 +3 ");
+    rm_conn_lost(conn(3), "full");
+    expect("-3 a@1 ");
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    expect_after(RM_BACKOFF_MS, "+4 ");
+    rm_conn_ready(conn(4));
+    expect("-1 ");
+    rm_pool_reconnect((struct rm *)&x.pool);
+    submit("b");
+    expect("+5 ");
+    rm_conn_lost(conn(5), "off");
+    expect("-5 -4 +6 ");
+    rm_conn_lost(conn(6), "off");
+    expect("-6 down:off b:unreachable(off) ");
     end();
 }
 
