@@ -304,11 +304,11 @@ struct drain_action {
     const char *late; /* follows what it waits for after the timeout */
 };
 
+static const char drain_is_over[] = "is not draining any more, because somebody has resumed or removed it";
+
 static const char *awaited_by_drain(const cJSON *r)
 {
-    if (*json_text(r, "drain") == '\0')
-        return "is not draining any more, because somebody has resumed or removed it";
-    return json_string(r, "drain_next");
+    return *json_text(r, "drain") == '\0' ? drain_is_over : json_string(r, "drain_next");
 }
 
 static const char *awaited_by_resume(const cJSON *r)
@@ -327,10 +327,12 @@ static enum exit_status await_resource(const struct arguments *a, const struct d
         const char *awaited = status == EXIT_DONE ? action->awaited(r) : NULL;
 
         if (awaited != NULL)
-            err_set(&e, TX_ETIMEOUT, "%s %s", a->operands[1], awaited);
+            err_set(&e, TX_EREFUSED, "%s %s", a->operands[1], awaited);
         cJSON_Delete(r);
         if (awaited == NULL)
             return status;
+        if (awaited == drain_is_over)
+            return request_report_error(a, EXIT_REFUSED, &e);
         if (clock_now_ms() >= deadline_ms)
             break;
         if (!a->json && strcmp(e.msg, shown.msg) != 0) {

@@ -165,6 +165,27 @@ static void assert_all_drained(void)
     ASSERT_ADMIN(0, "txadmin resource resume jobs", "doctor");
 }
 
+TEST(test_a_waiting_drain_fails_when_somebody_resumes)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
+    struct world_process *drain =
+        world_process_new(kit.world, "drain",
+                          WORLD_ARGS(world_program(kit.world, "txadmin", program), "--identity",
+                                     world_identity(kit.world, "operator", key), "resource", "drain", "bank_a",
+                                     "--timeout=10min"));
+    tx_client *client = kit_default_client(&kit);
+    txn *open = kit_begin(client);
+
+    assert_int_equal(write_to(open, POSTGRESQL, NULL), TX_OK);
+    world_process_start(drain, NULL);
+    world_process_await(drain, "waits for branches", KIT_SETTLE_MS);
+    ASSERT_ADMIN(0, "in service again", "resource", "resume", "bank_a");
+    assert_int_equal(world_process_wait(drain, KIT_SETTLE_MS), 1);
+    assert_true(world_process_logged(drain, "somebody has resumed"));
+    kit_commit(open, TXN_COMPLETED);
+    tx_client_close(client);
+}
+
 TEST(test_a_drain_lasts_until_it_is_resumed)
 {
     tx_client *client = kit_default_client(&kit);
