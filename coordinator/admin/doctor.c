@@ -202,6 +202,8 @@ static void check_restore(struct admin_request *rq, uint64_t n_waiting, cJSON *f
             "this group was restored from a backup, and nobody has confirmed that the original is gone");
 }
 
+#define RESOLVE_REMEDY "txadmin resolve --all inspects their databases and proposes a decision for each"
+
 static void check_transactions(struct admin_request *rq, cJSON *findings)
 {
     const char *remedy = "see txadmin transactions --older 1min, and txadmin show ID for what each "
@@ -213,7 +215,10 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
     if (s.left > 0)
         add_finding(
             findings, "error", "left by a restore",
-            "txadmin resolve --all inspects their databases and proposes a decision for each",
+            ledger_awaits_confirmation(leader_ledger(rq->with->leader))
+                ? "if the original group is gone, " RESOLVE_REMEDY
+                  ". In a rehearsal that reaches the original's databases, this would split its transactions"
+                : RESOLVE_REMEDY,
             "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
             s.left);
     if (s.decided.n > 0)

@@ -115,6 +115,8 @@ TEST(a_restored_backup_leaves_new_branches_alone)
     t = leave_prepared();
     world_sleep_ms(DOUBT_MS);
     assert_untouched(t, 2, "waits for an operator");
+    kit_assert_admin(&kit, WORLD_ARGS(address, "doctor"), 3,
+                     "if the original group is gone, txadmin resolve --all");
     assert_original_commits(t);
     kit_assert_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), 1, "was not restored");
 }
