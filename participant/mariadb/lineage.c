@@ -34,17 +34,17 @@ static void lineage_key(const char *gid, char key[XA_KEY_SQL_SIZE])
 }
 
 #define RECEIPT_TIME "(SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = %s)"
+#define LINEAGE_SQL RM_MARIADB_NO_WAIT("SELECT") "@@%s, " RECEIPT_TIME ", " RECEIPT_TIME ", " RECEIPT_TIME
 
 static void lineage_send(struct rm_mariadb_conn *c, void *arg)
 {
     const struct lineage *l = arg;
-    char old[XA_KEY_SQL_SIZE], reference[XA_KEY_SQL_SIZE], sql[512];
+    char old[XA_KEY_SQL_SIZE], reference[XA_KEY_SQL_SIZE], sql[sizeof LINEAGE_SQL + 3 * XA_KEY_SQL_SIZE];
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
     lineage_key(l->gid, old);
     lineage_key(l->reference, reference);
-    snprintf(sql, sizeof sql, "SELECT @@%s, " RECEIPT_TIME ", " RECEIPT_TIME ", " RECEIPT_TIME, l->variable,
-             old, reference, "''");
+    snprintf(sql, sizeof sql, LINEAGE_SQL, l->variable, old, reference, "''");
     rm_mariadb_send(c, batch, 2, false);
 }
 

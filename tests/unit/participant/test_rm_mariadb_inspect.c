@@ -365,3 +365,23 @@ TEST(test_more_receipts_than_a_transaction_has_branches)
     kit_assert_has(k.log, "\n64 of 0");
     kit_end(&k);
 }
+
+static void on_lineage(void *arg, const struct rm_lineage_answer *answer, const char *error)
+{
+    kit_log(arg, "%s\n", answer != NULL ? answer->position : error);
+}
+
+TEST(test_the_check_of_the_server_gives_up_on_locked_receipts)
+{
+    char position[TEXT_LIMIT + 1];
+    struct kit k;
+
+    kit_begin(&k, &kit_mariadb, 4, (const char *const[]){"=0", "!1205", "=0", NULL});
+    snprintf(position, sizeof position, "1 1000 %s", k.kind->gid);
+    kit_ops->lineage(k.rm, &(struct rm_lineage){position, k.kind->gid, ""}, on_lineage, &k);
+    kit_settle(&k);
+    kit_assert_has(k.sql, "lock_wait_timeout = 0");
+    kit_assert_has(k.sql, "WHERE gid = '')");
+    kit_assert_has(k.log, "1205");
+    kit_end(&k);
+}
