@@ -127,7 +127,8 @@ TX_API TX_MUST_USE int tx_participant_open(tx_participant **out, const struct tx
  * callback. */
 TX_API void tx_participant_stop(tx_participant *p);
 
-/* Stops the participant, if tx_participant_stop() has not done so, and frees it.
+/* Stops the participant, if tx_participant_stop() has not done so, and frees it. It waits up to a second for
+ * the coordinators to learn of the last commits.
  *
  * It calls rollback once for each active branch and ignores the answer. It does not do so if list_in_doubt
  * fails or names the branch. Prepared branches stay, as do those whose prepare, commit or rollback has no

@@ -323,6 +323,8 @@ static void service_branch_get_evidence(struct rm_branch *handle, rm_answer_cb d
 static void commit_done(struct service_operation *op)
 {
     if (op->answer == TX_OK)
+        service_lineage_note_commit(op->rm, op->branch);
+    if (op->answer == TX_OK)
         operation_report(op, RM_DONE, NULL, NULL);
     else if (op->answer == TX_ENOTFOUND)
         operation_report(op, RM_HAZARD, "the service knows nothing of this branch", NULL);

@@ -28,6 +28,7 @@
 enum {
     PARTICIPANT_SCAN_MS = 5000,
     PARTICIPANT_KEY_CHECK_MS = 2000, /* tx_participant_open() waits this long for the leader's first answer */
+    PARTICIPANT_CLOSE_MS = 1000,     /* tx_participant_close() waits this long for the leader's check */
 };
 
 struct tx_participant {
@@ -408,11 +409,24 @@ void tx_participant_stop(tx_participant *p)
     p->threaded = false;
 }
 
+/* Stays for the leader's check of the store, and until the leader has the answer. Otherwise a transaction that
+ * has just committed would keep its record and its named lock until the next start. */
+static void participant_await_check(tx_participant *p)
+{
+    const uint64_t deadline_ms = clock_now_ms() + PARTICIPANT_CLOSE_MS;
+
+    log_divert(p->log, p->log_arg);
+    while ((service_answer_checks(&p->service) || p->agent.outbox.n > 0) && clock_now_ms() < deadline_ms)
+        uv_run(&p->loop, UV_RUN_ONCE); /* the agent's ticks end each turn */
+    log_divert(NULL, NULL);
+}
+
 void tx_participant_close(tx_participant *p)
 {
     if (p == NULL || !participant_is_here(p))
         return;
     tx_participant_stop(p);
+    participant_await_check(p);
     participant_end(p);
 }
 

@@ -87,6 +87,9 @@ void service_answer(struct service *s, const char *branch, int answer, const cha
 /* The loop time at which the next waiting operation may run. UINT64_MAX: no operation waits, or all wait for
  * another operation of the same branch. */
 uint64_t service_due_ms(const struct service *s);
+/* Answers the leader's checks of the store that need no callback. Returns whether a committed transaction may
+ * still wait for one. */
+bool service_answer_checks(struct service *s);
 /* Frees all operations. The agent must have stopped. */
 void service_close(struct service *s);
 

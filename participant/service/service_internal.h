@@ -19,6 +19,8 @@ struct service_rm {
     struct service *service;
     struct service_branches branches;
     struct service_seen seen, at_start; /* the latest list of prepared branches, and the first one */
+    uint64_t checked_ms;                /* when the store was last checked, in the loop's time; 0: never */
+    char unchecked[GID_SIZE];           /* the newest commit whose transaction may wait for a check; "": none */
     uint64_t run;                       /* random, and never 0 */
     bool has_reported_failure; /* the agent has reported that it cannot get the initial list of branches */
     uv_async_t async;          /* delays `closed`, which must not be called from inside close() */
@@ -40,6 +42,8 @@ const char *service_text(const struct service_operation *op);
 /* Whether the result of a SERVICE_LIST operation contains this branch. */
 bool service_lists(const struct service_operation *op, const char *branch);
 
+/* Notes that the program has committed this branch at the leader's request. */
+void service_lineage_note_commit(struct service_rm *rm, const char *gid);
 /* rm_ops.lineage() */
 void service_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 

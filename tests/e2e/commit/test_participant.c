@@ -390,6 +390,19 @@ SUITE(.open = open_group, .set_up = set_up, .tear_down = tear_down);
 
 /* Tests */
 
+/* This comes first, because a resource's first commit always waits for a check of its store. */
+TEST(test_closing_right_after_a_commit_leaves_nothing_unfinished)
+{
+    txn *t = kit_begin(client);
+
+    assert_non_null(txn_id(t));
+    add(t, 1, 1);
+    assert_int_equal(commit(t), TX_OK);
+    close_participant();
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "No transaction");
+    open_participant();
+}
+
 TEST(three_resources)
 {
     assert_int_equal(commit(begin_all("all")), TX_OK);
