@@ -471,7 +471,7 @@ static void check_waiting_branches(const struct leader_resource *r, cJSON *findi
                 r->in_doubt);
 }
 
-/* A drain refuses commits on purpose, so it is no error. */
+/* Reports a drain as an error, because commits fail until somebody remembers to end it. */
 static void check_drain(const struct admin_request *rq, const struct leader_resource *r, cJSON *findings)
 {
     char remedy[64 + NAME_LIMIT], awaited[VIEW_OBSTACLE_SIZE];
@@ -480,10 +480,10 @@ static void check_drain(const struct admin_request *rq, const struct leader_reso
         return;
     snprintf(remedy, sizeof remedy, "when your work on it is done: txadmin resource resume %s", r->name);
     if (drains_explain(rq->with->leader, r->name, awaited))
-        add_finding(findings, "warning", "drain", remedy, "it refuses new branches, and its drain %s", awaited);
+        add_finding(findings, "error", "drain", remedy, "it refuses new branches, and its drain %s", awaited);
     else
-        add_finding(findings, "warning", "drain", remedy,
-                    "an operator has drained it, so it refuses new branches");
+        add_finding(findings, "error", "drain", remedy,
+                    "an operator has drained it, so it refuses new branches, and no agent examines it");
 }
 
 /* Warns of the first agent in this state and only counts the others, so that a page stays small. */

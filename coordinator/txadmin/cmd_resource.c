@@ -348,7 +348,7 @@ static enum exit_status await_resource(const struct arguments *a, const struct d
 
 static enum exit_status run_drain_action(const struct arguments *a, const struct drain_action *action)
 {
-    char text[NAME_LIMIT + 160];
+    char text[NAME_LIMIT + 256];
     cJSON *answer;
     enum exit_status status = request_ask(a, resource_question(action->command, a), &answer);
 
@@ -367,7 +367,8 @@ static enum exit_status run_resource_drain(const struct arguments *a)
 {
     static const struct drain_action drain = {
         "drain_resource",
-        "drained: no branch is left, and no agent is connected. End that with txadmin resource resume",
+        "drained: the agents found no branch left, and have disconnected. Disconnect the applications too. "
+        "To end the drain, run txadmin resource resume",
         DRAIN_WAIT_MS, awaited_by_drain, "Repeat this command to wait longer, or run txadmin resource resume"};
 
     return run_drain_action(a, &drain);

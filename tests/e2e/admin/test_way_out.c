@@ -162,7 +162,7 @@ static void assert_all_drained(void)
     AWAIT_ADMIN(0, "0 served and up, and 4 drained\nIn doubt      no branch\n", "status");
     UNTIL (!agents_are_connected(), KIT_SETTLE_MS)
         ;
-    ASSERT_ADMIN(0, "txadmin resource resume jobs", "doctor");
+    ASSERT_ADMIN(3, "txadmin resource resume jobs", "doctor");
 }
 
 TEST(test_a_waiting_drain_fails_when_somebody_resumes)
@@ -207,7 +207,7 @@ TEST(test_a_drain_lasts_until_it_is_resumed)
         restart(agent_of(r), NULL);
         ASSERT_ADMIN(0, "is drained", "resource", "drain", names[r]);
     }
-    ASSERT_ADMIN(0, "an operator has drained it", "doctor");
+    ASSERT_ADMIN(3, "an operator has drained it", "doctor");
     world_server_start(kit.bank[0]);
     assert_all_drained();
 
