@@ -22,8 +22,7 @@ bool view_obstacle(const struct leader *ld, const char *resource, const char *pu
  * registered resource that cannot be scanned now, and so may have another branch. Otherwise returns NULL. */
 const char *view_find_unscanned(const struct leader *ld, const struct decision *decision);
 
-/* If the open transaction has branches on its application's own connections, writes how to end them, and
- * returns true. */
+/* Writes advice on how to end an open transaction's direct branches. Returns false if it has none. */
 bool view_advise_on_direct(const struct leader *ld, const struct txid *id, char out[VIEW_OBSTACLE_SIZE]);
 
 #endif

@@ -191,8 +191,8 @@ static void mariadb_cancel_statement(void *link, uint64_t statement)
         mariadb_cancel_send(l->cancel, statement);
 }
 
-/* Asks the server after a call without a result, such as mysql_stmt_close(), which clears the handle's error.
- * Otherwise it does not, because the server may still list the error of an earlier transaction. */
+/* Finds the error of the program's statement. It asks the server only after a call such as mysql_stmt_close(),
+ * which clears the handle's error. At other times the server may still list an earlier transaction's error. */
 static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_error *e,
                                struct tx_cause *cause)
 {

@@ -68,8 +68,8 @@ static int run_restart(struct run *r, const char *why, struct tx_error *e)
 
 /* Keeps each call's work whole, although libtx does not see what precedes the enlisting:
  * - After a reconnect the function starts again, because what it has sent to the old session is missing.
- * - It also starts again if an earlier call may have left work in the block, which would otherwise commit
- * twice.
+ * - It also starts again if an earlier call may have left work in the connection's open transaction.
+ *   Otherwise that work would commit twice.
  * - If a connection was in a block once and is idle now, that block was older than the function. */
 int run_note_branch(struct txn *t, const char *resource, enum run_connection found, struct tx_error *e)
 {

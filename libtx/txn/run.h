@@ -10,7 +10,7 @@ bool run_is_working(const struct txn *t);
 /* Reports that the application had begun a transaction on a connection that has turned out to be lost. */
 void run_note_block(struct txn *t, const char *resource);
 
-/* What a driver has found when it enlisted a connection. */
+/* The state of a connection at the moment when it is enlisted. */
 enum run_connection {
     RUN_IDLE,
     RUN_IN_BLOCK,    /* the application had begun a transaction on it */

@@ -41,9 +41,9 @@ static const char mariadb_sql[] =
     LOCKS_SQL("t.PROCESSLIST_ID",
               "p.QUERY_ID") " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = t.PROCESSLIST_ID" LOCKS_END;
 
-/* MySQL's XA PREPARE gives the detached branch copies of its locks. They name the former session, which may be
- * in another transaction by now, and the event of that XA PREPARE. Only their SOURCE shows that they are
- * copies. The branch is the transaction in which that session last wrote a receipt before this event. */
+/* Finds a lock's owner in MySQL, where XA PREPARE copies the session's locks for the detached branch. A copy
+ * still names that session, which may be in another transaction by now. Only its SOURCE marks it as a copy.
+ * Its owner is the last transaction in which that session wrote a receipt before the XA PREPARE. */
 #define MYSQL_OWNER                                                                                            \
     "IF(m.SOURCE LIKE 'mdl.cc:%' AND m.LOCK_TYPE IN ('SHARED_READ', 'SHARED_WRITE', 'SHARED_WRITE_LOW_PRIO')," \
     " (SELECT CONCAT('" RM_MARIADB_DETACHED "', d.ENGINE_TRANSACTION_ID)"                                      \

@@ -14,8 +14,7 @@
 /* SQL: the column `gid` in ASCII, with other bytes as octal escapes. It fails for some gids of other databases.
  */
 #define PG_ESCAPED_GID "pg_catalog.encode(pg_catalog.convert_to(gid, 'SQL_ASCII'), 'escape')"
-/* SQL that needs PG_OWN_NAMES: the same for a name from any database. It takes the bytes without checking them.
- */
+/* SQL that needs PG_OWN_NAMES: the same for a name from any database, whatever its encoding. */
 #define PG_ESCAPED(name) "encode(replace(" name "::text, chr(92), repeat(chr(92), 2))::bytea, 'escape')"
 
 /* Returns valid UTF-8, with `?` for each byte that cannot be converted from the encoding of the connection's
