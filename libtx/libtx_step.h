@@ -208,6 +208,19 @@ TX_API enum tx_action txn_drive(txn *t, struct tx_request *request);
 /* A driver with TX_WARNINGS and its own notice receiver calls this for each WARNING during txn_drive(). */
 TX_API void tx_conn_note_warning(tx_conn *conn);
 
+/* Writes of remote statements */
+
+enum txn_wrote {
+    TXN_WROTE_UNKNOWN,   /* nobody has asked, or the agent cannot tell */
+    TXN_WROTE_NOTHING,   /* it is certain that the statement has changed nothing that a commit would keep */
+    TXN_WROTE_SOMETHING, /* it has, or may have */
+};
+
+/* While `on` is 1, agents find out whether each remote statement writes, which costs their databases a little
+ * work. Sends nothing. Call it between operations. */
+TX_API void txn_watch_writes(txn *t, int on);
+TX_API enum txn_wrote txn_rows_wrote(const txn_rows *rows);
+
 /* Errors */
 
 struct tx_cause {

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/libtx.h"
+#include "libtx/libtx_step.h"
 #include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/remote.h"
@@ -695,6 +695,11 @@ bool remote_exec_step(struct remote_exec *r, uint64_t *due_ms)
 int remote_exec_result(struct remote_exec *r, struct tx_error *out)
 {
     return txn_end_call(r->txn, r->rc, &r->error, out);
+}
+
+void txn_watch_writes(txn *t, int on)
+{
+    t->watches_writes = on != 0;
 }
 
 /* The blocking loop */

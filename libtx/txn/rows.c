@@ -5,12 +5,13 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "libtx/libtx.h"
+#include "libtx/libtx_step.h"
 
 struct txn_rows {
     struct channel_message message;
     int n_rows, n_columns;
     long long affected;
+    enum txn_wrote wrote;
     const char *cells[]; /* n_columns names, then the values row by row */
 };
 
@@ -31,6 +32,7 @@ struct txn_rows *rows_take(const struct wire_rows *w, struct channel_message *me
     rows->n_rows = w->n_rows > INT_MAX ? INT_MAX : (int)w->n_rows;
     rows->n_columns = w->n_columns;
     rows->affected = w->affected > LLONG_MAX ? LLONG_MAX : (long long)w->affected;
+    rows->wrote = TXN_WROTE_UNKNOWN;
     rows->message = *message;
     message->data = NULL;
     return rows;
@@ -72,6 +74,11 @@ size_t txn_rows_length(const txn_rows *rows, int row, int column)
 long long txn_rows_affected(const txn_rows *rows)
 {
     return rows->affected;
+}
+
+enum txn_wrote txn_rows_wrote(const txn_rows *rows)
+{
+    return rows->wrote;
 }
 
 void txn_rows_free(txn_rows *rows)

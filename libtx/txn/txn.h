@@ -28,6 +28,7 @@ struct txn {
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;
     bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
+    bool watches_writes;   /* see txn_watch_writes() */
     uint64_t begun_ms;
     uint32_t timeout_ms;               /* the client's, or that of txn_set_timeout() */
     struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
