@@ -8,30 +8,15 @@
 
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/protocol/wire_cause.h"
+#include "libtx/txn/facts.h"
 
 _Static_assert(NAME_LIMIT == 63 && sizeof((struct tx_cause){0}).resource == 64, "the patterns read a name");
 
-/* The errors that a retry can get past. PostgreSQL 15 manual, Appendix A; MariaDB manual, "MariaDB Error Code
- * Reference"; MySQL manual, "Server Error Message Reference". The table lists single codes, because the classes
- * 08 and 40 also contain 08007 and 40003, which mean that the outcome is unknown. */
-static const struct {
-    int codes[4];
-    const char *sqlstates[5];
-    unsigned numbers[7];
-} temporary[] = {
-    /* a conflict with another transaction */
-    {{TX_EDEADLOCK}, {"40001", "40P01"}, {1020, 1213, 1402, 1614, 3058, 3101}},
-    /* a wait has timed out */
-    {{TX_ELOCKED, TX_ETIMEOUT}, {"55P03"}, {1205, 1613, 3572}},
-    /* the connection is lost, or cannot be opened */
-    {{TX_EUNREACHABLE}, {"08000", "08001", "08003", "08006"}, {2002, 2003, 2006, 2013, 2055}},
-    /* the server restarts, or has ended the session */
-    {{TX_ENOTLEADER, TX_ESESSION},
-     {"57P01", "57P02", "57P03", "57P05", "25P03"},
-     {1053, 1152, 1927, 3169, 4031}},
-    /* the server is full */
-    {{TX_EBUSY}, {"53300"}, {1040}},
-};
+/* The errors that a retry can get past. */
+static const int temporary_codes[] = {TX_EDEADLOCK,  TX_ELOCKED,  TX_ETIMEOUT, TX_EUNREACHABLE,
+                                      TX_ENOTLEADER, TX_ESESSION, TX_EBUSY};
+static const char *const temporary_sqlstates[] = {TEMPORARY_SQLSTATES};
+static const unsigned temporary_numbers[] = {TEMPORARY_NUMBERS};
 
 /* Older agents state no cause. If their text begins with one of these, the agent has lost the branch and the
  * transaction is not to blame, so a retry can succeed. Add nothing here: a new failure states its cause (struct
@@ -77,14 +62,12 @@ static bool cause_is_listed(int code, const char *sqlstate, unsigned number)
 {
     bool is_listed = false;
 
-    for (size_t row = 0; row < COUNT(temporary); row++) {
-        for (size_t i = 0; i < COUNT(temporary->codes) && code != TX_OK; i++)
-            is_listed |= temporary[row].codes[i] == code;
-        for (size_t i = 0; i < COUNT(temporary->sqlstates) && temporary[row].sqlstates[i] != NULL; i++)
-            is_listed |= strcmp(temporary[row].sqlstates[i], sqlstate) == 0;
-        for (size_t i = 0; i < COUNT(temporary->numbers) && number != 0; i++)
-            is_listed |= temporary[row].numbers[i] == number;
-    }
+    for (size_t i = 0; i < COUNT(temporary_codes); i++)
+        is_listed |= temporary_codes[i] == code;
+    for (size_t i = 0; i < COUNT(temporary_sqlstates); i++)
+        is_listed |= strcmp(temporary_sqlstates[i], sqlstate) == 0;
+    for (size_t i = 0; i < COUNT(temporary_numbers); i++)
+        is_listed |= temporary_numbers[i] == number;
     return is_listed;
 }
 

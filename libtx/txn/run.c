@@ -8,8 +8,7 @@
 #include <sys/random.h>
 
 #include "libtx/shared/util/clock.h"
-
-enum { DEFAULT_ATTEMPTS = 5, FIRST_PAUSE_MS = 20, MAX_PAUSE_MS = 1000 };
+#include "libtx/txn/facts.h"
 
 _Static_assert(TXN_ID_SIZE >= TXID_TEXT_SIZE, "an id fits the caller's buffer");
 
