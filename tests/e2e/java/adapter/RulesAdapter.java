@@ -1,0 +1,248 @@
+package assent.adapter;
+
+import assent.Assent;
+import assent.AssentException;
+import assent.Call;
+import assent.LockMode;
+import assent.NamedLock;
+import assent.Vote;
+import assent.testing.TestingAssent;
+import com.zaxxer.hikari.HikariDataSource;
+import jakarta.transaction.NotSupportedException;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.sql.Statement;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.IdentityHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.FutureTask;
+import javax.sql.DataSource;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+import tools.jackson.databind.node.ObjectNode;
+
+/** Runs the programs of tests/e2e/rules with the driver that the argument names. */
+public final class RulesAdapter {
+    private static final JsonMapper JSON = new JsonMapper();
+    private static final int POOL_SIZE = 16;
+
+    private final Assent assent;
+    private final Map<String, DataSource> banks;
+    private final Set<JsonNode> reached = Collections.newSetFromMap(new IdentityHashMap<>());
+    private final List<String> seen = new ArrayList<>();
+    private String value = "";
+    private int runs;
+
+    /** The error of the step "fail". */
+    private static final class ProgramError extends Exception {
+        private static final long serialVersionUID = 1;
+    }
+
+    private RulesAdapter(Assent assent, Map<String, DataSource> banks) {
+        this.assent = assent;
+        this.banks = banks;
+    }
+
+    public static void main(String[] arguments) throws Exception {
+        BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        JsonNode setup = JSON.readTree(input.readLine());
+        try (Assent assent = setup.get("testing").asBoolean() ? new TestingAssent() : Assent.open()) {
+            Map<String, DataSource> banks = new HashMap<>();
+            setup.get("ports").forEachEntry((resource, port) ->
+                    banks.put(resource, assent.dataSource(resource, openPool(arguments[0], port.asInt()))));
+            System.out.println("{}");
+            for (String line = input.readLine(); line != null; line = input.readLine()) {
+                System.out.println(new RulesAdapter(assent, banks).answer(JSON.readTree(line)));
+            }
+        }
+    }
+
+    private static DataSource openPool(String driver, int port) {
+        String address = "://127.0.0.1:" + port + "/bank?user=app";
+        HikariDataSource pool = new HikariDataSource();
+        pool.setJdbcUrl(switch (driver) {
+            case "pgjdbc" -> "jdbc:postgresql" + address + "&sslmode=disable";
+            case "connectorj" -> "jdbc:mysql" + address + "&sslMode=DISABLED&allowMultiQueries=true";
+            case "mariadb" -> "jdbc:mariadb" + address + "&allowMultiQueries=true";
+            default -> throw new IllegalArgumentException("unknown driver: " + driver);
+        });
+        pool.setMinimumIdle(0);
+        pool.setMaximumPoolSize(POOL_SIZE);
+        return pool;
+    }
+
+    private ObjectNode answer(JsonNode program) {
+        ObjectNode answer = JSON.createObjectNode().putNull("error").put("message", "");
+        try {
+            runAll(program);
+        } catch (Exception e) {
+            answer.put("error", classify(e)).put("message", e.toString());
+        }
+        seen.forEach(answer.put("runs", runs).putArray("seen")::add);
+        return answer;
+    }
+
+    private static String classify(Exception failure) {
+        for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
+            if (cause instanceof AssentException || cause instanceof NotSupportedException) {
+                return "assent";
+            }
+        }
+        if (failure instanceof IllegalStateException) { // from retry() inside a transaction
+            return "assent";
+        }
+        return failure instanceof ProgramError ? "program" : "database";
+    }
+
+    private Void runAll(JsonNode steps) throws Exception {
+        for (JsonNode step : steps) {
+            run(step);
+        }
+        return null;
+    }
+
+    private void run(JsonNode step) throws Exception {
+        JsonNode last = step.get(step.size() - 1);
+        switch (step.get(0).asString()) {
+            case "transaction" -> runTransaction(last);
+            case "retry" -> assent.retry(step.get(1).asInt(), () -> {
+                runs++;
+                runAll(last);
+            });
+            case "try" -> attempt(last);
+            case "once" -> {
+                if (reached.add(step)) {
+                    runAll(last);
+                }
+            }
+            case "fail" -> throw new ProgramError();
+            case "sql" -> execute(step.get(1).asString(), fillIn(last));
+            case "read" -> read(step.get(1).asString(), fillIn(last));
+            case "remote" -> assent.transaction().execute(step.get(1).asString(), fillIn(last));
+            case "nested" -> runNested(step.get(1).asString(), last);
+            case "lock" -> runLocked(step.get(1).asString(), last);
+            case "probe" -> seen.add(asStranger(() -> probe(last.asString())));
+            case "together" -> runEach(last);
+            case "call" -> callService(last);
+            default -> throw new AssertionError("unknown step: " + step);
+        }
+    }
+
+    private void runTransaction(JsonNode steps) throws Exception {
+        assent.userTransaction().begin();
+        try {
+            runAll(steps);
+        } catch (Exception e) {
+            assent.userTransaction().rollback();
+            throw e;
+        }
+        assent.userTransaction().commit();
+    }
+
+    /** Returns the error of the steps, or null. */
+    private Exception attempt(JsonNode steps) {
+        try {
+            runAll(steps);
+            return null;
+        } catch (Exception e) {
+            return e;
+        }
+    }
+
+    private String fillIn(JsonNode text) {
+        return text.asString().replace("{value}", value);
+    }
+
+    private void execute(String resource, String sql) throws SQLException {
+        try (Connection connection = banks.get(resource).getConnection();
+                Statement statement = connection.createStatement()) {
+            statement.execute(sql);
+        }
+    }
+
+    private void read(String resource, String sql) throws SQLException {
+        try (Connection connection = banks.get(resource).getConnection();
+                Statement statement = connection.createStatement();
+                ResultSet rows = statement.executeQuery(sql)) {
+            rows.next();
+            value = Long.toString(rows.getLong(1));
+            seen.add(value);
+        }
+    }
+
+    private void runNested(String resource, JsonNode steps) throws Exception {
+        try (Connection connection = banks.get(resource).getConnection()) {
+            Savepoint savepoint = connection.setSavepoint();
+            Exception failure = attempt(steps);
+            if (failure != null) {
+                try {
+                    connection.rollback(savepoint);
+                    connection.releaseSavepoint(savepoint);
+                } catch (SQLException e) {
+                    failure.addSuppressed(e);
+                }
+                throw failure;
+            }
+            connection.releaseSavepoint(savepoint);
+        }
+    }
+
+    private void runLocked(String name, JsonNode steps) throws Exception {
+        NamedLock lock = assent.lock(name);
+        try (lock) {
+            runAll(steps);
+        }
+    }
+
+    private String probe(String name) {
+        try {
+            assent.lock(name, LockMode.EXCLUSIVE, Duration.ZERO).close();
+            return "free";
+        } catch (AssentException e) {
+            if (e.code() != AssentException.Code.LOCKED) {
+                throw e;
+            }
+            return "locked";
+        }
+    }
+
+    /** Runs the lists one after the other, because a transaction belongs to one thread. */
+    private void runEach(JsonNode lists) throws Exception {
+        String inherited = value;
+        Exception first = null;
+        for (JsonNode steps : lists) {
+            Exception failure = attempt(steps);
+            first = first == null ? failure : first;
+            value = inherited;
+        }
+        if (first != null) {
+            throw first;
+        }
+    }
+
+    private void callService(JsonNode steps) throws Exception {
+        String own = value;
+        Call call = assent.transaction().call("service");
+        Vote vote = asStranger(() -> assent.join(call.context(), Set.of(), () -> runAll(steps)));
+        value = own;
+        call.accept(vote.text().orElse(null));
+    }
+
+    /** Runs the work in a thread that inherits nothing, and waits for it. */
+    private static <T> T asStranger(Callable<T> work) throws Exception {
+        FutureTask<T> task = new FutureTask<>(work);
+        new Thread(null, task, "stranger", 0, false).start();
+        return task.get();
+    }
+}
