@@ -4,7 +4,7 @@ import assent.Assent;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.Options;
-import assent.internal.Client;
+import assent.internal.core.Client;
 import assent.internal.libtx.LibtxBackend;
 import assent.testing.TestingAssent;
 import com.zaxxer.hikari.HikariDataSource;

@@ -1,8 +1,10 @@
 package assent;
 
-import assent.internal.Client;
+import assent.internal.backend.Libraries;
+import assent.internal.core.Client;
+import assent.internal.core.Tracing;
+import assent.internal.integrations.tracing.OpenTelemetryTracing;
 import assent.internal.libtx.LibtxBackend;
-import assent.internal.tracing.Tracing;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
@@ -23,7 +25,8 @@ public interface Assent extends AutoCloseable {
 
     /** Opens a client. It connects at its first use, so an outage does not keep the program from starting. */
     static Assent open(Options options) {
-        return new Client(LibtxBackend.open(options), Tracing.detect(LibtxBackend.version()));
+        return new Client(LibtxBackend.open(options),
+                Libraries.HAS_OPENTELEMETRY ? new OpenTelemetryTracing(LibtxBackend.version()) : Tracing.NONE);
     }
 
     /**

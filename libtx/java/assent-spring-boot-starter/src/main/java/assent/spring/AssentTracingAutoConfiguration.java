@@ -1,8 +1,8 @@
 package assent.spring;
 
 import assent.Assent;
-import assent.internal.jta.Manager;
-import assent.internal.tracing.OpenTelemetryTracing;
+import assent.internal.core.Manager;
+import assent.internal.integrations.tracing.OpenTelemetryTracing;
 import io.opentelemetry.api.OpenTelemetry;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.SmartInitializingSingleton;

@@ -2,7 +2,7 @@ package assent.spring;
 
 import assent.AssentException.Code;
 import assent.internal.backend.Errors;
-import assent.internal.jdbc.EnlistingDataSource;
+import assent.internal.drivers.EnlistingDataSource;
 import jakarta.transaction.TransactionManager;
 import java.sql.SQLException;
 import java.util.ArrayList;

@@ -2,7 +2,7 @@ package assent.spring;
 
 import assent.AssentException.Code;
 import assent.internal.backend.Errors;
-import assent.internal.hibernate.SettingsCheck;
+import assent.internal.integrations.hibernate.SettingsCheck;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceException;

@@ -2,7 +2,7 @@ package assent.spring;
 
 import assent.Assent;
 import assent.hibernate.AssentJtaPlatform;
-import assent.internal.hibernate.SettingsCheck;
+import assent.internal.integrations.hibernate.SettingsCheck;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.Map;
 import javax.sql.DataSource;

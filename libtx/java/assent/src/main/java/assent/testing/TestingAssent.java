@@ -2,7 +2,7 @@ package assent.testing;
 
 import assent.AssentTransaction;
 import assent.Options;
-import assent.internal.Client;
+import assent.internal.core.Client;
 import java.util.List;
 import java.util.Objects;
 

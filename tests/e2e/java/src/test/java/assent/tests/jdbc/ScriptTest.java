@@ -2,11 +2,11 @@ package assent.tests.jdbc;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import assent.internal.sql.Effect;
-import assent.internal.sql.Effect.Verb;
-import assent.internal.sql.Reads;
-import assent.internal.sql.Script;
-import assent.internal.sql.Syntax;
+import assent.internal.rules.sql.Effect;
+import assent.internal.rules.sql.Effect.Verb;
+import assent.internal.rules.sql.Reads;
+import assent.internal.rules.sql.Script;
+import assent.internal.rules.sql.Syntax;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

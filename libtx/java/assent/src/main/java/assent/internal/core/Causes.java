@@ -1,0 +1,25 @@
+package assent.internal.core;
+
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+
+/** Walks the causes of an exception. */
+final class Causes {
+    private static final int MAX_DEPTH = 64; // Causes can form a circle.
+
+    private Causes() {}
+
+    /** Returns the exception and its causes, the outermost first. The cause of a batch is its next exception. */
+    static List<Throwable> of(Throwable thrown) {
+        List<Throwable> causes = new ArrayList<>();
+        Throwable cause = thrown;
+        while (cause != null && causes.size() < MAX_DEPTH) {
+            causes.add(cause);
+            cause = cause.getCause() == null && cause instanceof SQLException e
+                    ? e.getNextException()
+                    : cause.getCause();
+        }
+        return causes;
+    }
+}

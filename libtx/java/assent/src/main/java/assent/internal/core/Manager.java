@@ -1,0 +1,208 @@
+package assent.internal.core;
+
+import assent.AssentException;
+import assent.AssentTransaction;
+import assent.Vote;
+import assent.Work;
+import assent.internal.backend.Backend;
+import assent.internal.backend.JoinFailure;
+import assent.internal.backend.Txn;
+import assent.internal.drivers.Owner;
+import assent.internal.drivers.Owners;
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.InvalidTransactionException;
+import jakarta.transaction.NotSupportedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.Status;
+import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
+import jakarta.transaction.TransactionManager;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.BiFunction;
+
+/** Begins transactions, and knows which one each thread is in. */
+public final class Manager implements TransactionManager, Owners {
+    private static final int MAX_TIMEOUT_S = Integer.MAX_VALUE / 1000; // libtx counts milliseconds in 32 bits
+
+    private final SharedBackend backend;
+    private final Tracing tracing;
+    private final ThreadLocal<ManagedTransaction> current = new ThreadLocal<>();
+    private final ThreadLocal<Duration> timeouts = new ThreadLocal<>();
+
+    /** Creates a manager whose transactions keep this backend open. */
+    public Manager(SharedBackend backend, Tracing tracing) {
+        this.backend = backend;
+        this.tracing = tracing;
+    }
+
+    public Tracing tracing() {
+        return tracing;
+    }
+
+    /** Returns the error of a call that needs a transaction. */
+    public static IllegalStateException explainNoTransaction() {
+        return new IllegalStateException(
+                "this thread is in no transaction; call this in a @Transactional method, or after begin()");
+    }
+
+    @Override
+    public void begin() throws NotSupportedException, SystemException {
+        if (current.get() != null) {
+            throw new NotSupportedException("this thread is already in a transaction, and transactions do not nest; "
+                    + "end or suspend it first");
+        }
+        try {
+            current.set(open(false, timeouts.get(), Backend::begin));
+        } catch (AssentException e) {
+            Retry.currentRun().noteError(e);
+            throw Exceptions.system(e);
+        }
+    }
+
+    /** See {@link assent.Assent#join}. A test may call a handler directly, so the thread can be in a transaction. */
+    public Vote join(String context, Set<String> callers, Work<?, ?> work) {
+        ManagedTransaction joined;
+        try {
+            joined = open(true, null, (b, timeout) -> b.join(context, callers));
+        } catch (JoinFailure e) {
+            return new Vote(Optional.of(e.vote()), Optional.of(e.error()));
+        } catch (AssentException e) {
+            return new Vote(Optional.empty(), Optional.of(e));
+        }
+        ManagedTransaction previous = associate(joined);
+        try {
+            Optional<Throwable> thrown = runIn(joined, work);
+            Optional<AssentException> error = joined.complete(thrown.isEmpty(), thrown.orElse(null));
+            return new Vote(
+                    Optional.ofNullable(joined.participants().txn().voteText()),
+                    error.map(e -> e.mayBeCommitted() ? e : thrown.orElse(e)));
+        } finally {
+            associate(previous);
+        }
+    }
+
+    private Optional<Throwable> runIn(ManagedTransaction joined, Work<?, ?> work) {
+        Throwable thrown = null;
+        try {
+            work.run();
+        } catch (Throwable e) {
+            thrown = e;
+        }
+        ManagedTransaction left = associate(joined);
+        if (left != joined && left != null && left.isActive() && !left.isJoined()) {
+            left.complete(false, null);
+        }
+        if (left != joined && thrown == null) {
+            thrown = new IllegalStateException("the service has left its caller's transaction suspended");
+        }
+        return Optional.ofNullable(thrown);
+    }
+
+    /** A null timeout means the client's. */
+    private ManagedTransaction open(boolean isJoined, Duration timeout, BiFunction<Backend, Duration, Txn> start) {
+        Backend acquired = backend.acquire();
+        Txn txn = null;
+        try {
+            Duration limit = timeout != null ? timeout : acquired.transactionTimeout();
+            txn = start.apply(acquired, limit);
+            return new ManagedTransaction(this, Participants.open(backend, txn, isJoined, limit), isJoined);
+        } finally {
+            if (txn == null) {
+                backend.release();
+            }
+        }
+    }
+
+    @Override
+    public void commit() throws RollbackException, HeuristicMixedException, SystemException {
+        require().commit();
+    }
+
+    @Override
+    public void rollback() throws SystemException {
+        require().rollback();
+    }
+
+    @Override
+    public void setRollbackOnly() {
+        require().setRollbackOnly();
+    }
+
+    @Override
+    public int getStatus() {
+        ManagedTransaction transaction = current.get();
+        return transaction == null ? Status.STATUS_NO_TRANSACTION : transaction.getStatus();
+    }
+
+    @Override
+    public AssentTransaction getTransaction() {
+        return current.get();
+    }
+
+    @Override
+    public Transaction suspend() {
+        return associate(null);
+    }
+
+    @Override
+    public void resume(Transaction transaction) throws InvalidTransactionException {
+        if (current.get() != null) {
+            throw new IllegalStateException("this thread is already in a transaction; end or suspend it first");
+        }
+        if (transaction == null) {
+            return;
+        }
+        if (!(transaction instanceof ManagedTransaction own) || !own.belongsTo(this)) {
+            throw new InvalidTransactionException("the transaction belongs to another manager");
+        }
+        if (!own.isActive()) {
+            throw new InvalidTransactionException("the transaction is over");
+        }
+        current.set(own);
+    }
+
+    @Override
+    public void setTransactionTimeout(int seconds) throws SystemException {
+        if (seconds < 0) {
+            throw new SystemException("the timeout is " + seconds + " s; pass a positive one, or 0 for the default");
+        }
+        timeouts.set(seconds == 0 ? null : Duration.ofSeconds(Math.min(seconds, MAX_TIMEOUT_S)));
+    }
+
+    @Override
+    public Optional<? extends Owner> findOwner() {
+        return Optional.ofNullable(current.get()).map(ManagedTransaction::participants);
+    }
+
+    @Override
+    public void noteOutside(String sql) {
+        Retry.currentRun().noteOutside(sql);
+    }
+
+    ManagedTransaction require() {
+        ManagedTransaction transaction = current.get();
+        if (transaction == null) {
+            throw explainNoTransaction();
+        }
+        return transaction;
+    }
+
+    /** Returns the thread's previous transaction. Both may be null. */
+    ManagedTransaction associate(ManagedTransaction transaction) {
+        ManagedTransaction previous = current.get();
+        current.set(transaction);
+        return previous;
+    }
+
+    void dissociate(ManagedTransaction transaction) {
+        if (current.get() == transaction) {
+            current.set(null);
+        }
+    }
+
+    SharedBackend backend() {
+        return backend;
+    }
+}

@@ -1,0 +1,384 @@
+package assent.internal.core;
+
+import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Blame;
+import assent.internal.backend.Errors;
+import assent.internal.backend.Link;
+import assent.internal.backend.Txn;
+import assent.internal.drivers.Branch;
+import assent.internal.drivers.History;
+import assent.internal.drivers.Owner;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Function;
+import javax.sql.DataSource;
+
+/**
+ * A transaction's connections and its handle in the backend. Either the program or the timeout ends them, whichever
+ * comes first. The other one waits for that result.
+ */
+final class Participants implements Owner {
+    private final SharedBackend backend;
+    private final Txn txn;
+    private final boolean isJoined;
+    private final Duration timeout;
+    private final long deadlineNs;
+    private final Retry.Run run = Retry.currentRun();
+    private final Failures failures = new Failures();
+    private final History history = new History();
+    private final Map<String, Branch> branches = new ConcurrentHashMap<>();
+
+    // The end does not wait for `borrowing`, because a pool may block for longer than the timeout.
+    private final ReentrantLock borrowing = new ReentrantLock();
+    // Held for each operation of the backend, and from a link's enlistment until its branch is listed.
+    private final ReentrantLock operating = new ReentrantLock();
+    private volatile Link enlisting;
+
+    private final AtomicBoolean isEnding = new AtomicBoolean();
+    private final CompletableFuture<Optional<AssentException>> result = new CompletableFuture<>();
+
+    private volatile int isolation = Connection.TRANSACTION_NONE;
+    private volatile boolean isReadOnly;
+    private volatile boolean awaitsBranches = true;
+    private volatile boolean hasRemoteWork;
+
+    private Participants(SharedBackend backend, Txn txn, boolean isJoined, Duration timeout) {
+        this.backend = backend;
+        this.txn = txn;
+        this.isJoined = isJoined;
+        this.timeout = timeout;
+        this.deadlineNs = System.nanoTime() + timeout.toNanos();
+    }
+
+    /** Takes over one use of the backend. */
+    static Participants open(SharedBackend backend, Txn txn, boolean isJoined, Duration timeout) {
+        Participants participants = new Participants(backend, txn, isJoined, timeout);
+        participants.run.noteBegin();
+        backend.timeouts().watch(participants);
+        return participants;
+    }
+
+    // The work
+
+    @Override
+    public Connection connect(String resource, DataSource pool) throws SQLException {
+        try {
+            checkOpen();
+            Branch known = branches.get(resource);
+            Branch branch = known != null ? known : openBranch(resource, pool);
+            if (branch.pool() != pool) {
+                throw reject(Errors.on(resource, Code.INVALID, resource + ": the transaction already has a "
+                        + "connection from another pool; give each pool a resource of its own"));
+            }
+            return branch.newHandle();
+        } catch (AssentException e) {
+            throw new SQLException(e.getMessage(), "25000", e);
+        }
+    }
+
+    private Branch openBranch(String resource, DataSource pool) throws SQLException {
+        borrowing.lock();
+        try {
+            Branch branch = branches.get(resource);
+            if (branch == null) {
+                branch = Branch.open(this, resource, pool);
+                branches.put(resource, branch);
+            }
+            return branch;
+        } finally {
+            if (enlisting != null) {
+                enlisting = null;
+                operating.unlock();
+            }
+            borrowing.unlock();
+        }
+    }
+
+    @Override
+    public void enlist(String resource, Link link) {
+        operating.lock();
+        enlisting = link;
+        try {
+            checkOpen();
+        } catch (AssentException e) {
+            enlisting = null;
+            operating.unlock();
+            link.release(link.isAborted());
+            throw e;
+        }
+        operate(t -> {
+            t.enlist(resource, link);
+            return null;
+        }, false);
+    }
+
+    /** Runs an operation of the backend. Its error forbids the commit, unless a lock was merely taken. */
+    <T> T operate(Function<Txn, T> operation) {
+        return operate(operation, true);
+    }
+
+    private <T> T operate(Function<Txn, T> operation, boolean mustCheck) {
+        operating.lock();
+        try {
+            if (mustCheck) {
+                checkOpen();
+            }
+            try {
+                return operation.apply(txn);
+            } catch (AssentException e) {
+                AssentException error = reject(e);
+                throw e.code() == Code.ROLLED_BACK ? failures.findHalt().orElse(error) : error;
+            }
+        } finally {
+            operating.unlock();
+        }
+    }
+
+    /** Notes an error that the program is about to get, and returns it. */
+    AssentException reject(AssentException error) {
+        if (error.code() == Code.LOCKED) {
+            run.noteError(error);
+        } else {
+            forbid(error);
+        }
+        return error;
+    }
+
+    void noteRemoteWork() {
+        hasRemoteWork = true;
+    }
+
+    void noteLostCall() {
+        run.noteLostCall();
+    }
+
+    void setIsolation(int level) {
+        checkNoConnection("the isolation level");
+        isolation = level;
+    }
+
+    void setReadOnly() {
+        checkNoConnection("read-only mode");
+        isReadOnly = true;
+    }
+
+    void returnWhenLogged() {
+        awaitsBranches = false;
+    }
+
+    private void checkNoConnection(String setting) {
+        if (!branches.isEmpty() || borrowing.isLocked()) {
+            throw new IllegalStateException("set " + setting + " before the transaction's first getConnection()");
+        }
+    }
+
+    // The end
+
+    boolean isOverdue() {
+        return System.nanoTime() - deadlineNs >= 0;
+    }
+
+    boolean forbidsCommit() {
+        return failures.forbidsCommit() || isOverdue();
+    }
+
+    void markRollbackOnly() {
+        failures.markRollbackOnly();
+    }
+
+    /** Rolls back because the time is up, unless the end has begun. */
+    void expire() {
+        if (!isEnding.getAndSet(true)) {
+            halt(explainTimeout());
+            txn.keepTrace(); // The program may still try to commit, and that has a span.
+            settle(false, null);
+        }
+    }
+
+    /**
+     * Commits, votes or rolls back, and returns the error unless that was a commit or a yes.
+     *
+     * @param thrown the exception that forbids the commit, or null
+     */
+    Optional<AssentException> end(boolean wantsCommit, Throwable thrown) {
+        if (isOverdue()) {
+            expire();
+        } else if (!isEnding.getAndSet(true)) {
+            settle(wantsCommit && thrown == null, thrown);
+        }
+        return result.join();
+    }
+
+    private void settle(boolean wantsCommit, Throwable thrown) {
+        backend.timeouts().forget(this);
+        AssentException error;
+        try {
+            stopWork();
+            try {
+                error = decide(wantsCommit, thrown);
+            } finally {
+                operating.unlock();
+            }
+        } catch (RuntimeException | Error e) {
+            branches.values().forEach(branch -> branch.seal(true));
+            error = new AssentException(
+                    Code.IN_DOUBT, "the outcome is unknown after " + e, Blame.NONE, txn.id(), e);
+        }
+        boolean hasNoEffect = error == null ? isReadOnly && !hasRemoteWork : !error.mayBeCommitted();
+        if (hasNoEffect && !failures.forbidsRetry()) {
+            run.noteRepeatable();
+        }
+        if (error != null && (wantsCommit || thrown != null)) {
+            run.noteError(error);
+        }
+        try {
+            backend.release();
+        } finally {
+            result.complete(Optional.ofNullable(error));
+        }
+    }
+
+    /** Takes the connections from the program, and returns with {@code operating} held. */
+    private void stopWork() {
+        boolean isAbort = isOverdue();
+        branches.values().forEach(branch -> branch.seal(isAbort));
+        if (!operating.tryLock()) {
+            forbid(Errors.of(Code.INVALID, "another thread was still working in the transaction; "
+                    + "wait for it before the commit"));
+            interruptOperation();
+        }
+        for (Branch branch : branches.values()) {
+            branch.seal(isAbort);
+            branch.finish();
+        }
+    }
+
+    /** An operation that has passed its check may not have started yet, so one interrupt may not be enough. */
+    private void interruptOperation() {
+        boolean wasInterrupted = false;
+        for (boolean isLocked = false; !isLocked; ) {
+            txn.interrupt();
+            Link link = enlisting;
+            if (link != null) {
+                link.abort();
+            }
+            try {
+                isLocked = operating.tryLock(50, TimeUnit.MILLISECONDS);
+            } catch (InterruptedException e) {
+                wasInterrupted = true;
+            }
+        }
+        if (wasInterrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private AssentException decide(boolean wantsCommit, Throwable thrown) {
+        AssentException found = txn.check().orElse(null);
+        AssentException ignored = history.findVeto().orElse(null);
+        if (wantsCommit && found == null && ignored == null && !failures.forbidsCommit()) {
+            return commit();
+        }
+        AssentException reason = failures.explain(thrown, found, ignored);
+        try {
+            txn.rollback(reason);
+        } catch (AssentException e) {
+            if (e.mayBeCommitted()) {
+                e.addSuppressed(reason);
+                return e;
+            }
+            reason.addSuppressed(e);
+        }
+        return new AssentException(reason.code(), reason.getMessage(), Blame.of(reason), txn.id(),
+                reason.mayBeCommitted() ? reason : reason.getCause());
+    }
+
+    private AssentException commit() {
+        try {
+            if (isJoined) {
+                txn.vote();
+            } else {
+                txn.commit(awaitsBranches);
+            }
+            return null;
+        } catch (AssentException e) {
+            if (e.code() != Code.ROLLED_BACK && e.code() != Code.DEADLOCK && !e.mayBeCommitted()) {
+                throw e;
+            }
+            return failures.explainCommit(e);
+        }
+    }
+
+    private AssentException explainTimeout() {
+        return Errors.of(Code.ROLLED_BACK, "rolled back: the transaction has reached its timeout of "
+                + timeout.toMillis() + " ms; shorten it, or raise the timeout");
+    }
+
+    // For the branches
+
+    @Override
+    public Txn txn() {
+        return txn;
+    }
+
+    @Override
+    public History history() {
+        return history;
+    }
+
+    @Override
+    public int isolation() {
+        return isolation;
+    }
+
+    @Override
+    public boolean isReadOnly() {
+        return isReadOnly;
+    }
+
+    @Override
+    public void checkOpen() {
+        Optional<AssentException> halt = failures.findHalt();
+        if (halt.isPresent()) {
+            AssentException reason = halt.get();
+            throw new AssentException(reason.code(), reason.getMessage(), Blame.of(reason), "", reason);
+        }
+        if (isEnding.get()) {
+            throw isOverdue() && !result.isDone()
+                    ? explainTimeout()
+                    : Errors.of(Code.INVALID, "the transaction is over");
+        }
+    }
+
+    @Override
+    public void halt(AssentException reason) {
+        failures.halt(reason);
+        run.noteError(reason);
+    }
+
+    @Override
+    public void forbid(AssentException reason) {
+        failures.forbid(reason);
+        run.noteError(reason);
+    }
+
+    @Override
+    public void noteError(AssentException error) {
+        failures.noteError(error);
+        run.noteError(error);
+    }
+
+    @Override
+    public boolean isTemporary(String sqlState, int number) {
+        return backend.isTemporary(sqlState, number);
+    }
+}

@@ -1,0 +1,81 @@
+package assent.internal.core;
+
+import assent.AssentException.Code;
+import assent.Stats;
+import assent.internal.backend.Backend;
+import assent.internal.backend.Errors;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Function;
+
+/** Counts a backend's users, so that the last one closes it. The client itself is one of them. */
+public final class SharedBackend {
+    private final Backend backend;
+    private final Timeouts timeouts = new Timeouts();
+    private final AtomicInteger users = new AtomicInteger(1);
+    private final AtomicBoolean isClosed = new AtomicBoolean();
+    private volatile Stats lastStats;
+
+    /** Takes over the backend. */
+    public SharedBackend(Backend backend) {
+        this.backend = backend;
+        this.lastStats = backend.stats();
+    }
+
+    /** Runs one call on the backend. */
+    public <T> T use(Function<Backend, T> call) {
+        acquire();
+        try {
+            return call.apply(backend);
+        } finally {
+            release();
+        }
+    }
+
+    /** Also works after the close, because a metrics registry may outlive the client. */
+    public Stats stats() {
+        if (!tryAcquire()) {
+            return lastStats;
+        }
+        try {
+            return backend.stats();
+        } finally {
+            release();
+        }
+    }
+
+    /** Refuses new users. */
+    public void close() {
+        if (!isClosed.getAndSet(true)) {
+            release();
+        }
+    }
+
+    /** The caller must {@link #release} the result. */
+    Backend acquire() {
+        if (isClosed.get() || !tryAcquire()) {
+            throw Errors.of(Code.INVALID, "the client is closed");
+        }
+        return backend;
+    }
+
+    void release() {
+        if (users.decrementAndGet() == 0) {
+            lastStats = backend.stats();
+            timeouts.close();
+            backend.close();
+        }
+    }
+
+    Timeouts timeouts() {
+        return timeouts;
+    }
+
+    boolean isTemporary(String sqlState, int number) {
+        return backend.isTemporary(sqlState, number);
+    }
+
+    private boolean tryAcquire() {
+        return users.getAndUpdate(n -> n == 0 ? 0 : n + 1) != 0;
+    }
+}

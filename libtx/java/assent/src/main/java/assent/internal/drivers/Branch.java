@@ -1,0 +1,330 @@
+package assent.internal.drivers;
+
+import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
+import assent.internal.backend.Link;
+import assent.internal.drivers.Faults.Risk;
+import assent.internal.rules.sql.Effect;
+import assent.internal.rules.sql.Script;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+import javax.sql.DataSource;
+
+/** A transaction's connection to one resource. Each of the program's calls passes its gate, until the end seals it. */
+public final class Branch {
+    /** How long the end waits for a running call, before it gives the connection up. */
+    private static final long GRACE_MS = 2000;
+
+    private static final Map<Integer, String> ISOLATION_LEVELS = Map.of(
+            Connection.TRANSACTION_READ_UNCOMMITTED, "READ UNCOMMITTED",
+            Connection.TRANSACTION_READ_COMMITTED, "READ COMMITTED",
+            Connection.TRANSACTION_REPEATABLE_READ, "REPEATABLE READ",
+            Connection.TRANSACTION_SERIALIZABLE, "SERIALIZABLE");
+
+    private final Owner owner;
+    private final String resource;
+    private final DataSource pool;
+    private final PooledLink link;
+    private final Faults faults;
+    private final ReentrantLock gate = new ReentrantLock();
+    private final AtomicBoolean isSealed = new AtomicBoolean();
+    // What the end must close, each with the handle whose close() does that too, or with this branch.
+    private final Map<Leftover, Object> leftovers = new ConcurrentHashMap<>();
+    private volatile boolean hasWritten;
+
+    /** A statement, stream or COPY that the program may leave open. */
+    interface Leftover {
+        /** Is called inside the gate. */
+        void closeTarget() throws SQLException;
+    }
+
+    private Branch(Owner owner, String resource, DataSource pool, PooledLink link) {
+        this.owner = owner;
+        this.resource = resource;
+        this.pool = pool;
+        this.link = link;
+        this.faults = new Faults(owner, resource, link);
+    }
+
+    /** Borrows a connection, and begins the branch on it. A failure forbids the commit. */
+    public static Branch open(Owner owner, String resource, DataSource pool) throws SQLException {
+        String isolation = ISOLATION_LEVELS.get(owner.isolation());
+        PooledLink link;
+        try {
+            link = borrow(resource, pool, isolation, owner.isReadOnly());
+        } catch (SQLException | RuntimeException e) {
+            owner.forbid(Faults.explainOpen(resource, "get a connection", e));
+            throw e;
+        }
+        try {
+            owner.enlist(resource, link);
+            link.watch(() -> {
+                link.wire().afterBegin(isolation, owner.isReadOnly());
+                return null;
+            });
+        } catch (AssentException e) {
+            throw Refusals.of(e);
+        } catch (SQLException | RuntimeException e) {
+            owner.halt(Faults.explainOpen(resource, "set the isolation level or read-only mode", e));
+            link.abort();
+            throw e;
+        }
+        return new Branch(owner, resource, pool, link);
+    }
+
+    private static PooledLink borrow(String resource, DataSource pool, String isolation, boolean isReadOnly)
+            throws SQLException {
+        Connection pooled = pool.getConnection();
+        PooledLink link;
+        try {
+            link = new PooledLink(pool, pooled, Wire.find(resource, pooled));
+        } catch (SQLException | RuntimeException | LinkageError e) {
+            try (pooled) {
+                throw e;
+            }
+        }
+        try {
+            link.wire().beforeBegin(isolation, isReadOnly);
+        } catch (SQLException | RuntimeException e) {
+            link.release(true);
+            throw e;
+        }
+        return link;
+    }
+
+    /** Returns the pool that the connection is from. */
+    public DataSource pool() {
+        return pool;
+    }
+
+    /** Returns a connection for the program. Closing it keeps the branch. */
+    public Connection newHandle() {
+        return new ConnectionHandle(this).connection();
+    }
+
+    /**
+     * Refuses all further calls. Never waits, and may be called again, also during {@link #finish}.
+     *
+     * @param isAbort also stop a running statement, and rows that may still be arriving
+     */
+    public void seal(boolean isAbort) {
+        boolean isFirst = !isSealed.getAndSet(true);
+        boolean isInUse = gate.isLocked() || gate.hasQueuedThreads();
+        if (isAbort && (isInUse || !leftovers.isEmpty())) {
+            link.abort(true);
+        } else if (isFirst && isInUse) {
+            forbidWhileInUse();
+        }
+    }
+
+    /** Makes a sealed branch ready for its commit or rollback. It forbids the commit if work may be missing. */
+    public void finish() {
+        if (link.isAborted()) {
+            return;
+        }
+        if (!awaitGate()) {
+            forbidWhileInUse();
+            link.abort(true);
+            return;
+        }
+        try {
+            closeLeftovers(null);
+        } catch (SQLException | RuntimeException e) {
+            owner.forbid(Faults.explainOpen(resource, "close a statement or stream that was left open", e));
+            link.abort(true);
+        } finally {
+            gate.unlock();
+        }
+        if (hasWritten) {
+            owner.txn().noteWrite(link);
+        }
+    }
+
+    private boolean awaitGate() {
+        try {
+            return !gate.isHeldByCurrentThread() && (gate.tryLock() || gate.tryLock(GRACE_MS, TimeUnit.MILLISECONDS));
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            return false;
+        }
+    }
+
+    /** The program has not seen the result of the running call. */
+    private void forbidWhileInUse() {
+        owner.forbid(Errors.on(resource, Code.INVALID,
+                resource + ": another thread was still using the connection; wait for it before the commit"));
+    }
+
+    // For the handles
+
+    Owner owner() {
+        return owner;
+    }
+
+    String resource() {
+        return resource;
+    }
+
+    PooledLink link() {
+        return link;
+    }
+
+    Faults faults() {
+        return faults;
+    }
+
+    /** Returns whether the connection is no longer the program's. */
+    boolean isOver() {
+        return isSealed.get() || link.isAborted();
+    }
+
+    /** Throws unless the transaction takes more work. */
+    void checkOpen() throws SQLException {
+        try {
+            owner.checkOpen();
+        } catch (AssentException e) {
+            throw Refusals.of(e);
+        }
+        if (isOver()) {
+            throw Refusals.of(Refusals.INVALID_STATE, resource, "the transaction is over; get a new connection");
+        }
+    }
+
+    /** Runs a call that sends none of the program's SQL. */
+    <T> T pass(Risk risk, SqlCall<T> call) throws SQLException {
+        enter();
+        try {
+            return call.run();
+        } catch (SQLException e) {
+            throw faults.judge(e, risk, List.of());
+        } finally {
+            gate.unlock();
+        }
+    }
+
+    /** Runs a call that cleans up, even in a halted transaction. Returns null without it if the branch is over. */
+    <T> T tidy(SqlCall<T> call) throws SQLException {
+        if (isOver()) {
+            return null;
+        }
+        gate.lock();
+        try {
+            return isOver() ? null : call.run();
+        } catch (SQLException e) {
+            throw faults.judge(e, Risk.FETCHES, List.of());
+        } finally {
+            gate.unlock();
+        }
+    }
+
+    /** Reads the program's SQL, and stops the transaction if a statement would end it. */
+    Script scan(String sql) throws SQLException {
+        checkOpen();
+        Script script = link.wire().scan(sql == null ? "" : sql);
+        if (script.endsTransaction()) {
+            throw faults.refuseEnd("a statement", null);
+        }
+        return script;
+    }
+
+    /** Runs a call that sends these scripts. */
+    <T> T execute(List<Script> scripts, SqlCall<T> call) throws SQLException {
+        enter();
+        try {
+            List<Effect> effects = new ArrayList<>(0);
+            scripts.forEach(script -> effects.addAll(script.effects()));
+            int lastCall = effects.isEmpty() ? 0 : owner.history().lastCall();
+            T result;
+            try {
+                announce(scripts);
+                result = call.run();
+            } catch (SQLException e) {
+                noteEffects(effects, lastCall, true);
+                throw faults.judge(e, Risk.EXECUTES, scripts);
+            } catch (RuntimeException | Error e) {
+                faults.noteCrash(e);
+                throw e;
+            }
+            noteEffects(effects, lastCall, false);
+            if (!link.isAborted() && link.isIdle()) {
+                throw faults.reportEnd(null);
+            }
+            return result;
+        } finally {
+            gate.unlock();
+        }
+    }
+
+    /** Notes that a result has shown a write, which saves the commit a request. */
+    void noteWrite() {
+        hasWritten = true;
+    }
+
+    void track(Leftover leftover, Object holder) {
+        leftovers.put(leftover, holder);
+    }
+
+    void forget(Leftover leftover) {
+        leftovers.remove(leftover);
+    }
+
+    /** Closes what one handle has left open, or everything for null. Is called inside the gate. */
+    void closeLeftovers(Object holder) throws SQLException {
+        for (Map.Entry<Leftover, Object> entry : leftovers.entrySet()) {
+            if (holder == null || entry.getValue() == holder) {
+                leftovers.remove(entry.getKey());
+                entry.getKey().closeTarget();
+            }
+        }
+    }
+
+    /** The first check keeps a late call from looking like a running one. */
+    private void enter() throws SQLException {
+        if (isOver()) {
+            checkOpen();
+        }
+        gate.lock();
+        try {
+            checkOpen();
+        } catch (SQLException | RuntimeException e) {
+            gate.unlock();
+            throw e;
+        }
+    }
+
+    /** libtx may need the session's counters from before a statement. */
+    private void announce(List<Script> scripts) throws SQLException {
+        if (link.session().kind() != Link.Kind.MYSQL) {
+            return;
+        }
+        for (Script script : scripts) {
+            // libtx does not know the escapes of JDBC, behind which a CALL usually stands.
+            String text = script.text().stripLeading().startsWith("{") ? null : script.text();
+            Optional<String> first = owner.txn().announce(link, text);
+            for (; first.isPresent(); first = owner.txn().announce(link, text)) {
+                try {
+                    link.wire().execute(first.get());
+                } catch (SQLException e) {
+                    owner.forbid(Faults.explainOpen(resource, "read the session's counters", e));
+                    throw e;
+                }
+            }
+        }
+    }
+
+    private void noteEffects(List<Effect> effects, int lastCall, boolean hasFailed) {
+        if (!effects.isEmpty()) {
+            owner.history().noteEffects(resource, effects, lastCall, hasFailed);
+            hasWritten &= effects.stream().noneMatch(effect -> effect.verb() == Effect.Verb.ROLLBACK_TO);
+        }
+    }
+}

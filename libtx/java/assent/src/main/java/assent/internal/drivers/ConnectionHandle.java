@@ -1,0 +1,163 @@
+package assent.internal.drivers;
+
+import assent.internal.backend.Link;
+import assent.internal.drivers.Faults.Risk;
+import assent.internal.rules.sql.Script;
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.sql.Statement;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicInteger;
+
+/** The result of one getConnection() in a transaction. */
+final class ConnectionHandle extends Handle {
+    private static final AtomicInteger SAVEPOINT_IDS = new AtomicInteger();
+
+    private final Connection pooled;
+    private volatile boolean isClosed;
+
+    /** {@code name} is null if the program has given none. */
+    private record BranchSavepoint(Branch branch, int id, String name) implements Savepoint {
+        @Override
+        public int getSavepointId() throws SQLException {
+            if (name != null) {
+                throw Refusals.of(Refusals.INVALID_SAVEPOINT, branch.resource(), "a named savepoint has no id");
+            }
+            return id;
+        }
+
+        @Override
+        public String getSavepointName() throws SQLException {
+            if (name == null) {
+                throw Refusals.of(Refusals.INVALID_SAVEPOINT, branch.resource(), "the savepoint has no name");
+            }
+            return name;
+        }
+
+        /** Sends SQL, because version 4 of MariaDB's driver refuses savepoints while autocommit is on. */
+        BranchSavepoint send(String command) throws SQLException {
+            String quote = branch.link().session().kind() == Link.Kind.MYSQL ? "`" : "\"";
+            String identifier = name == null ? "assent_savepoint_" + id : name.replace(quote, quote + quote);
+            String sql = command + " " + quote + identifier + quote;
+            branch.execute(List.of(branch.scan(sql)), () -> branch.link().wire().execute(sql));
+            return this;
+        }
+    }
+
+    ConnectionHandle(Branch branch) {
+        super(branch, null, Connection.class, branch.link().pooled());
+        this.pooled = branch.link().pooled();
+    }
+
+    Connection connection() {
+        return (Connection) proxy();
+    }
+
+    @Override
+    Object dispatch(Method method, Object[] arguments) throws SQLException {
+        boolean isOver = isClosed || branch.isOver();
+        return switch (method.getName()) {
+            case "close" -> close();
+            case "isClosed" -> isOver;
+            case "isValid" -> !isOver && Boolean.TRUE.equals(branch.tidy(() -> call(method, arguments)));
+            case "getWarnings", "clearWarnings" -> isOver ? null : super.dispatch(method, arguments);
+            case "isWrapperFor" -> super.dispatch(method, arguments);
+            case "getAutoCommit" -> false;
+            case "beginRequest", "endRequest" -> null;
+            case "abort" -> isOver ? null : abort();
+            default -> dispatchWork(method, arguments);
+        };
+    }
+
+    private Object dispatchWork(Method method, Object[] arguments) throws SQLException {
+        if (isClosed) {
+            throw Refusals.of(Refusals.CONNECTION_CLOSED, branch.resource(), "the connection is closed");
+        }
+        return switch (method.getName()) {
+            case "prepareStatement", "prepareCall" -> prepare(method, arguments);
+            case "commit" -> throw refuseEnd("commit()");
+            case "rollback" -> {
+                if (arguments == null) {
+                    throw refuseEnd("rollback()");
+                }
+                yield useSavepoint("ROLLBACK TO SAVEPOINT", arguments[0]);
+            }
+            case "setAutoCommit" -> {
+                if ((Boolean) arguments[0]) {
+                    throw refuseEnd("setAutoCommit(true)");
+                }
+                branch.checkOpen();
+                yield null;
+            }
+            case "setSavepoint" -> setSavepoint(arguments == null ? null : (String) arguments[0]);
+            case "releaseSavepoint" -> useSavepoint("RELEASE SAVEPOINT", arguments[0]);
+            case "getTransactionIsolation" -> isolation();
+            case "isReadOnly" -> isReadOnly();
+            case "setTransactionIsolation" -> keep(method, arguments[0].equals(isolation()), "setIsolation()");
+            case "setReadOnly" -> keep(method, arguments[0].equals(isReadOnly()), "setReadOnly()");
+            default -> super.dispatch(method, arguments);
+        };
+    }
+
+    private Object close() throws SQLException {
+        isClosed = true;
+        return branch.tidy(() -> {
+            branch.closeLeftovers(this);
+            return null;
+        });
+    }
+
+    /** The caller wants the session to end, and gets that. */
+    private Object abort() {
+        branch.faults().refuseEnd("abort()", null);
+        branch.link().abort(true);
+        return null;
+    }
+
+    private SQLException refuseEnd(String call) throws SQLException {
+        branch.checkOpen();
+        return branch.faults().refuseEnd(call, null);
+    }
+
+    private Object prepare(Method method, Object[] arguments) throws SQLException {
+        Script script = branch.scan((String) arguments[0]);
+        // A statement that cannot be prepared is missing from the transaction, like one that fails.
+        return branch.pass(Risk.EXECUTES, () ->
+                new StatementHandle(this, method.getReturnType(), (Statement) call(method, arguments), script).open());
+    }
+
+    private int isolation() throws SQLException {
+        int level = branch.owner().isolation();
+        return branch.pass(Risk.DESCRIBES,
+                () -> level != Connection.TRANSACTION_NONE ? level : pooled.getTransactionIsolation());
+    }
+
+    private boolean isReadOnly() throws SQLException {
+        return branch.pass(Risk.DESCRIBES, () -> branch.owner().isReadOnly() || branch.link().wire().isReadOnly());
+    }
+
+    private Object keep(Method setter, boolean isUnchanged, String remedy) throws SQLException {
+        if (!isUnchanged) {
+            throw Refusals.of(Refusals.ACTIVE_TRANSACTION, branch.resource(), setter.getName() + "() cannot change a "
+                    + "running transaction; say that in @Transactional, or call AssentTransaction." + remedy
+                    + " before the first getConnection()");
+        }
+        return null;
+    }
+
+    private Savepoint setSavepoint(String name) throws SQLException {
+        return new BranchSavepoint(branch, SAVEPOINT_IDS.incrementAndGet(), name).send("SAVEPOINT");
+    }
+
+    private Object useSavepoint(String command, Object argument) throws SQLException {
+        if (argument instanceof BranchSavepoint savepoint && savepoint.branch() == branch) {
+            return savepoint.send(command);
+        }
+        // Like a failed statement, this forbids the commit.
+        return branch.execute(List.of(), () -> {
+            throw new SQLException("the savepoint is from another transaction or resource", Refusals.INVALID_SAVEPOINT);
+        });
+    }
+}

@@ -1,0 +1,43 @@
+package assent.internal.drivers;
+
+import assent.internal.backend.Libraries;
+import com.zaxxer.hikari.HikariDataSource;
+import com.zaxxer.hikari.pool.ProxyConnection;
+import java.sql.Connection;
+import java.sql.SQLException;
+import javax.sql.DataSource;
+
+/** Makes a pool discard a connection whose session is over. */
+final class Eviction {
+    private Eviction() {}
+
+    static void evict(DataSource pool, Connection pooled) {
+        if (Libraries.HAS_HIKARI && Hikari.evict(pool, pooled)) {
+            return;
+        }
+        // JDBC has no call for this, but a pool discards a connection that reports its loss.
+        try (pooled) {
+            pooled.prepareStatement("SELECT 1").close();
+        } catch (SQLException expected) {
+            return;
+        }
+    }
+
+    private static final class Hikari {
+        private Hikari() {}
+
+        /** HikariCP closes its wrapper when it evicts a connection by itself. */
+        static boolean evict(DataSource pool, Connection pooled) {
+            try {
+                if (pool instanceof HikariDataSource hikari && pooled instanceof ProxyConnection
+                        && !pooled.isClosed()) {
+                    hikari.evictConnection(pooled);
+                    return true;
+                }
+                return false;
+            } catch (SQLException e) {
+                return false;
+            }
+        }
+    }
+}

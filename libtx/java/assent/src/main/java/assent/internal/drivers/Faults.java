@@ -1,0 +1,195 @@
+package assent.internal.drivers;
+
+import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Blame;
+import assent.internal.backend.Link;
+import assent.internal.backend.ServerErrors;
+import assent.internal.rules.sql.Script;
+import java.sql.SQLException;
+import java.sql.SQLTransientConnectionException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+
+/** Decides what an error on a branch means for its transaction. The methods return the exception for the program. */
+final class Faults {
+    private static final String LEAVE_THE_END = "leave the commit and the rollback to the transaction manager";
+
+    private static final String PG_IN_FAILED_TRANSACTION = "25P02";
+    private static final String PG_SHUTDOWN_CLASS = "57P";
+    private static final int MYSQL_DEADLOCK = 1213;
+    private static final int MYSQL_REFUSED_IN_BRANCH = 1399;
+    private static final Set<Integer> MYSQL_SESSION_ENDED = Set.of(1053, 1927, 4031);
+
+    /** What a call does, as far as its error matters. */
+    enum Risk {
+        /** It sends the program's SQL. After any error, work may be missing. */
+        EXECUTES,
+        /** It may meet a late error of such SQL. Frameworks probe with these calls, and ignore the driver's errors. */
+        FETCHES,
+        /** It only describes something. */
+        DESCRIBES
+    }
+
+    private final Owner owner;
+    private final String resource;
+    private final PooledLink link;
+
+    Faults(Owner owner, String resource, PooledLink link) {
+        this.owner = owner;
+        this.resource = resource;
+        this.link = link;
+    }
+
+    /** Describes an error from before the program has got its connection. */
+    static AssentException explainOpen(String resource, String step, Exception error) {
+        if (error instanceof AssentException own) {
+            return own;
+        }
+        if (error.getCause() instanceof AssentException own) {
+            return own;
+        }
+        boolean isLoss = error instanceof SQLTransientConnectionException
+                || error instanceof SQLException sql && PooledLink.isConnectionError(sql);
+        return new AssentException(isLoss ? Code.IO : Code.STATEMENT,
+                resource + ": cannot " + step + ": " + error.getMessage(),
+                new Blame(resource, "", 0, isLoss), "", error);
+    }
+
+    /** Stops the transaction, because the program has tried to end it. {@code cause} may be null. */
+    SQLException refuseEnd(String means, SQLException cause) {
+        AssentException error = new AssentException(Code.ROLLED_BACK, "rolled back, because the program tried to end "
+                + "the transaction on " + resource + " with " + means + "; " + LEAVE_THE_END, Blame.on(resource), "",
+                cause);
+        owner.halt(error);
+        return Refusals.of(Refusals.INVALID_TERMINATION, error);
+    }
+
+    /** Reports an end that the text of a statement has hidden. {@code cause} may be null. */
+    SQLException reportEnd(SQLException cause) {
+        AssentException error = new AssentException(Code.HAZARD, "a statement has ended the transaction on " + resource
+                + ", and may have committed it; " + LEAVE_THE_END, Blame.on(resource), "", cause);
+        owner.halt(error);
+        return Refusals.of(Refusals.INVALID_TERMINATION, error);
+    }
+
+    /** Gives the connection up, because a driver or the program's callback has left it in an unknown state. */
+    void noteCrash(Throwable error) {
+        owner.halt(new AssentException(
+                Code.STATEMENT, resource + ": a statement has failed with " + error, Blame.on(resource), "", error));
+        link.abort(true);
+    }
+
+    /** Takes the exception of a call that has sent these scripts, or none. */
+    SQLException judge(SQLException error, Risk risk, List<Script> scripts) {
+        if (error.getCause() instanceof AssentException) {
+            return error;
+        }
+        if (link.isAborted()) {
+            return hidesEnd(scripts) ? reportEnd(error) : explainAbort(error);
+        }
+        Link.Failed answer = link.wire().findAnswer(error);
+        boolean isLost = isLost(error, answer);
+        if (answer == null && !isLost && risk != Risk.EXECUTES && !isEvicted()) {
+            return error;
+        }
+        if (!isLost && link.isIdle()) {
+            return reportEnd(error);
+        }
+        Optional<AssentException> deadlock = owner.txn().check();
+        if (isLost) {
+            link.abort(risk != Risk.DESCRIBES); // After the driver's own timeout the statement runs on.
+            if (hidesEnd(scripts)) {
+                return reportEnd(error);
+            }
+        }
+        if (deadlock.isPresent()) {
+            AssentException victim = deadlock.get();
+            AssentException reason =
+                    new AssentException(victim.code(), victim.getMessage(), Blame.of(victim), "", error);
+            owner.halt(reason);
+            return Refusals.of(reason);
+        }
+        if (isLost) {
+            owner.halt(new AssentException(Code.IO, resource + ": the connection is lost: " + error.getMessage(),
+                    new Blame(resource, "", 0, true), "", error));
+            return error;
+        }
+        return judgeRefusal(error, answer, risk, scripts);
+    }
+
+    private SQLException judgeRefusal(SQLException error, Link.Failed answer, Risk risk, List<Script> scripts) {
+        String sqlState = answer == null ? "" : answer.sqlState();
+        int number = answer == null ? 0 : answer.number();
+        Blame blame = new Blame(resource, sqlState, number, answer != null && owner.isTemporary(sqlState, number));
+        AssentException refusal =
+                new AssentException(Code.STATEMENT, resource + ": " + error.getMessage(), blame, "", error);
+        if (isEvicted()) {
+            link.abort();
+            owner.halt(refusal);
+            return error;
+        }
+        if (ServerErrors.isReadOnly(sqlState, number)) {
+            discardUnlessReadOnly();
+        }
+        if (number != 0 && risk == Risk.DESCRIBES) {
+            return error;
+        }
+        AssentException first = owner.history().noteFailure(resource, refusal);
+        if (number == MYSQL_DEADLOCK) { // The server has rolled the whole branch back.
+            owner.halt(refusal);
+        } else if (number == MYSQL_REFUSED_IN_BRANCH && first.isRetryable()) { // So it may have after a lock's timeout.
+            owner.halt(first);
+        } else if (number == MYSQL_REFUSED_IN_BRANCH && scripts.stream().noneMatch(Script::impliesCommit)) {
+            return refuseEnd("a statement", error);
+        } else if (!sqlState.equals(PG_IN_FAILED_TRANSACTION)) {
+            owner.noteError(refusal);
+        }
+        return error;
+    }
+
+    /** A text with a backslash may have changed its meaning since it was prepared or added to a batch. */
+    private boolean hidesEnd(List<Script> scripts) {
+        return scripts.stream().anyMatch(script -> link.wire().scan(script.text()).endsTransaction());
+    }
+
+    /** The driver only knows that its connection was closed. */
+    private SQLException explainAbort(SQLException error) {
+        try {
+            owner.checkOpen();
+            return error;
+        } catch (AssentException reason) {
+            SQLException refusal = Refusals.of(reason);
+            refusal.addSuppressed(error);
+            return refusal;
+        }
+    }
+
+    private boolean isLost(SQLException error, Link.Failed answer) {
+        boolean saysSo = answer == null
+                ? PooledLink.isConnectionError(error)
+                : answer.sqlState().startsWith(PG_SHUTDOWN_CLASS) || MYSQL_SESSION_ENDED.contains(answer.number());
+        return saysSo || link.wire().isClosed() && !isEvicted();
+    }
+
+    /** A pool closes a connection after some ordinary errors, as HikariCP does after SQLSTATE 0A000. */
+    private boolean isEvicted() {
+        try {
+            return link.pooled().isClosed();
+        } catch (SQLException e) {
+            return true;
+        }
+    }
+
+    /** After a switchover, only a new connection reaches the primary. */
+    private void discardUnlessReadOnly() {
+        try {
+            if (!owner.isReadOnly() && !link.wire().isReadOnly()) {
+                link.discard();
+            }
+        } catch (SQLException e) {
+            link.discard();
+        }
+    }
+}

@@ -1,0 +1,65 @@
+package assent.internal.drivers;
+
+import java.io.IOException;
+import java.lang.reflect.Field;
+import java.net.Socket;
+import java.sql.SQLException;
+import java.util.Locale;
+import org.mariadb.jdbc.Configuration;
+import org.mariadb.jdbc.Connection;
+import org.mariadb.jdbc.Driver;
+import org.mariadb.jdbc.client.Client;
+import org.mariadb.jdbc.export.HaMode;
+
+/** MariaDB's driver. */
+final class MariadbWire extends MysqlWire {
+    private final Connection connection;
+    private final Configuration configuration;
+
+    /** A redirection by the server gives the connection a new context. */
+    private MariadbWire(Connection connection) {
+        super(connection, connection.getContext(), connection.getThreadId());
+        this.connection = connection;
+        this.configuration = connection.getContext().getConf();
+    }
+
+    /** Returns null for another driver. */
+    static Wire find(String resource, java.sql.Connection pooled) throws SQLException {
+        if (!pooled.isWrapperFor(Connection.class)) {
+            return null;
+        }
+        MariadbWire wire = new MariadbWire(pooled.unwrap(Connection.class));
+        HaMode mode = wire.configuration.haMode();
+        if (mode != HaMode.NONE) {
+            throw refuseReconnects(resource, "the mode " + mode.name().toLowerCase(Locale.ROOT));
+        }
+        if (wire.configuration.transactionReplay()) {
+            throw refuseReconnects(resource, "transactionReplay");
+        }
+        return wire;
+    }
+
+    @Override
+    public boolean isReadOnly() {
+        return connection.isReadOnly();
+    }
+
+    /** While a call is running, the driver's abort() first connects to the server, and kills a session by number. */
+    @Override
+    void closeSocket() throws SQLException {
+        Client client = connection.getClient();
+        try {
+            Field socket = client.getClass().getDeclaredField("socket");
+            socket.setAccessible(true);
+            ((Socket) socket.get(client)).close();
+        } catch (ReflectiveOperationException | IOException | RuntimeException e) {
+            client.abort(Runnable::run);
+        }
+        client.close();
+    }
+
+    @Override
+    java.sql.Connection connectAgain() throws SQLException {
+        return Driver.connect(configuration);
+    }
+}

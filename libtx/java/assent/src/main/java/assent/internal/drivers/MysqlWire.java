@@ -1,0 +1,189 @@
+package assent.internal.drivers;
+
+import assent.internal.backend.Link;
+import assent.internal.rules.sql.Script;
+import assent.internal.rules.sql.Syntax;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.WeakHashMap;
+import java.util.regex.Pattern;
+
+/** What the drivers for MariaDB and MySQL have in common. Autocommit stays as it is, because XA START overrides it. */
+abstract class MysqlWire implements Wire {
+    private static final int KILL_TIMEOUT_MS = 10_000;
+    private static final Pattern HAS_OLD_VARIABLES = Pattern.compile("(^|-)(10|11\\.0)\\..*MariaDB");
+
+    // Behind a load balancer or after a restart, a session's number can be a stranger's. So each session holds a
+    // user-level lock with a random name, its tag, by which another connection can kill it.
+    private static final Map<Object, String> TAGS = Collections.synchronizedMap(new WeakHashMap<>());
+
+    private final Connection connection;
+    private final Link.Session session;
+    private String restoration; // the statement that gives the session its own defaults back, or null
+
+    MysqlWire(Connection connection, Object key, long thread) {
+        this.connection = connection;
+        this.session = new Link.Session(key, Link.Kind.MYSQL, thread, false, false, true);
+    }
+
+    /** Refuses a setting with which the driver may move to a new session, where statements would commit alone. */
+    static SQLException refuseReconnects(String resource, String setting) {
+        return Refusals.unsupported(resource, "with " + setting + " the driver may change its session in "
+                + "mid-transaction; remove that from the URL, and let the pool replace lost connections");
+    }
+
+    /** Closes the socket, without waiting for a running call. */
+    abstract void closeSocket() throws SQLException;
+
+    /** Opens another connection to the server. The pool may have none left. */
+    abstract Connection connectAgain() throws SQLException;
+
+    @Override
+    public final Link.Session session() {
+        return session;
+    }
+
+    @Override
+    public final Script scan(String sql) {
+        return Script.scan(sql, Syntax.MYSQL);
+    }
+
+    /** The drivers do not know after an error, or while rows are streaming. libtx checks the branch at its end. */
+    @Override
+    public final boolean isIdle() {
+        return false;
+    }
+
+    @Override
+    public final boolean isClosed() {
+        try {
+            return connection.isClosed();
+        } catch (SQLException e) {
+            return true;
+        }
+    }
+
+    /**
+     * The servers refuse a level after the begin. This changes the session's defaults, because libtx may begin twice,
+     * and a setting for the next transaction would not last.
+     */
+    @Override
+    public final void beforeBegin(String isolation, boolean isReadOnly) throws SQLException {
+        tagSession();
+        if (isolation == null && !isReadOnly) {
+            return;
+        }
+        boolean isOld = HAS_OLD_VARIABLES.matcher(connection.getMetaData().getDatabaseProductVersion()).find();
+        String prefix = isOld ? "@@session.tx_" : "@@session.transaction_";
+        List<String> changes = new ArrayList<>();
+        List<String> restorations = new ArrayList<>();
+        if (isolation != null) {
+            changes.add("@assent_isolation = " + prefix + "isolation");
+            changes.add(prefix + "isolation = '" + isolation.replace(' ', '-') + "'");
+            restorations.add(prefix + "isolation = @assent_isolation");
+        }
+        if (isReadOnly) {
+            changes.add("@assent_read_only = " + prefix + "read_only, " + prefix + "read_only = 1");
+            restorations.add(prefix + "read_only = @assent_read_only");
+        }
+        // The server reads all values before it assigns any system variable.
+        restoration = "SET " + String.join(", ", restorations);
+        execute("SET " + String.join(", ", changes));
+    }
+
+    /** The running branch ignores the session's defaults. */
+    @Override
+    public final void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
+        if (restoration != null) {
+            execute(restoration);
+            restoration = null;
+        }
+    }
+
+    private void tagSession() throws SQLException {
+        if (TAGS.containsKey(session.key())) {
+            return;
+        }
+        String tag = "assent." + UUID.randomUUID();
+        TAGS.put(session.key(), tag);
+        try {
+            execute("DO GET_LOCK('" + tag + "', 0)");
+        } catch (SQLException e) {
+            if (findAnswer(e) == null) { // A server without such locks lets a statement run to its end.
+                throw e;
+            }
+        }
+    }
+
+    @Override
+    public final Link.Done execute(String sql) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            statement.setEscapeProcessing(false);
+            statement.setFetchSize(0);
+            if (sql.startsWith("INSERT")) { // Connector/J's execute() would first ask whether the session may write.
+                statement.executeUpdate(sql);
+                return new Link.Done(null, false);
+            }
+            byte[] value = null;
+            boolean hasRow = false;
+            for (boolean hasRows = statement.execute(sql);
+                    hasRows || statement.getUpdateCount() >= 0;
+                    hasRows = statement.getMoreResults()) {
+                if (hasRows && !hasRow) {
+                    ResultSet rows = statement.getResultSet();
+                    hasRow = rows.next();
+                    value = hasRow ? readValue(rows) : null;
+                }
+            }
+            return new Link.Done(value == null ? null : new String(value, StandardCharsets.UTF_8), false);
+        }
+    }
+
+    private static byte[] readValue(ResultSet rows) throws SQLException {
+        Object value = rows.getObject(1);
+        if (value == null || value instanceof byte[]) {
+            return (byte[]) value;
+        }
+        return value instanceof Number ? value.toString().getBytes(StandardCharsets.UTF_8) : rows.getBytes(1);
+    }
+
+    /** The drivers give their own errors no number, one of a client library, or the SQLSTATE of a lost connection. */
+    @Override
+    public final Link.Failed findAnswer(SQLException error) {
+        for (Throwable link : error) { // A batch's error may only point to the server's.
+            if (link instanceof SQLException own && !PooledLink.isConnectionError(own)) {
+                int number = own.getErrorCode();
+                if (number >= 1000 && number <= 0xffff && number / 1000 != 2 && number / 1000 != 5) {
+                    return new Link.Failed(own.getMessage(), "", number, error);
+                }
+            }
+        }
+        return null;
+    }
+
+    @Override
+    public final boolean restore() {
+        return restoration == null;
+    }
+
+    @Override
+    public final void disconnect(boolean isBusy) throws SQLException {
+        closeSocket();
+        String tag = TAGS.get(session.key());
+        if (!isBusy || tag == null) {
+            return;
+        }
+        try (Connection other = connectAgain(); Statement statement = other.createStatement()) {
+            other.setNetworkTimeout(Runnable::run, KILL_TIMEOUT_MS);
+            statement.execute("KILL IS_USED_LOCK('" + tag + "')"); // fails if the session is already over
+        }
+    }
+}

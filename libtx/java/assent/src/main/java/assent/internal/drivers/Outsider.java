@@ -1,0 +1,89 @@
+package assent.internal.drivers;
+
+import assent.AssentException;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.DatabaseMetaData;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Optional;
+
+/**
+ * Wraps a connection that was borrowed outside of a transaction, with its statements and results. They work as before,
+ * but execute nothing while the thread is in a transaction, because that work would commit alone.
+ */
+final class Outsider implements InvocationHandler {
+    private final Object target;
+    private final Outsider parent; // null for the connection
+    private final String resource;
+    private final Owners owners;
+    private final String sql; // of a prepared statement, else null
+    private Object proxy;
+
+    private Outsider(Object target, Outsider parent, String resource, Owners owners, String sql) {
+        this.target = target;
+        this.parent = parent;
+        this.resource = resource;
+        this.owners = owners;
+        this.sql = sql;
+    }
+
+    static Connection wrap(Connection pooled, String resource, Owners owners) {
+        return (Connection) new Outsider(pooled, null, resource, owners, null).createProxy(Connection.class);
+    }
+
+    private Object createProxy(Class<?> type) {
+        proxy = Proxies.create(type, this);
+        return proxy;
+    }
+
+    @Override
+    public Object invoke(Object self, Method method, Object[] arguments) throws SQLException {
+        if (method.getDeclaringClass() == Object.class) {
+            return Proxies.answerAsObject(self, target, method, arguments);
+        }
+        String text = arguments != null && arguments.length > 0 && arguments[0] instanceof String first ? first : sql;
+        if (mayWrite(method.getName())) {
+            checkNoTransaction();
+            owners.noteOutside(text);
+        }
+        Object result = Proxies.call(target, method, arguments);
+        Class<?> type = method.getReturnType();
+        String prepared = method.getName().startsWith("prepare") ? text : null;
+        return result != null && isGuarded(type) ? guard(type, result, prepared) : result;
+    }
+
+    /** The driver's own objects have no guard, so unwrapping counts too. */
+    private static boolean mayWrite(String method) {
+        return switch (method) {
+            case "insertRow", "updateRow", "deleteRow", "unwrap" -> true;
+            default -> method.startsWith("execute");
+        };
+    }
+
+    private static boolean isGuarded(Class<?> type) {
+        return type == Connection.class || type == ResultSet.class || type == DatabaseMetaData.class
+                || Statement.class.isAssignableFrom(type);
+    }
+
+    private Object guard(Class<?> type, Object result, String prepared) {
+        for (Outsider ancestor = parent; ancestor != null; ancestor = ancestor.parent) {
+            if (type.isInstance(ancestor.proxy)) {
+                return ancestor.proxy;
+            }
+        }
+        return new Outsider(result, this, resource, owners, prepared).createProxy(type);
+    }
+
+    private void checkNoTransaction() throws SQLException {
+        Optional<? extends Owner> owner = owners.findOwner();
+        if (owner.isPresent()) {
+            SQLException refusal = Refusals.of(Refusals.INVALID_STATE, resource, "this connection was borrowed outside "
+                    + "of the transaction, so its work would commit alone; call getConnection() after the begin");
+            owner.get().forbid((AssentException) refusal.getCause());
+            throw refusal;
+        }
+    }
+}

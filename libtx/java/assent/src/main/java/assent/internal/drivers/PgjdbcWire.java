@@ -1,0 +1,196 @@
+package assent.internal.drivers;
+
+import assent.internal.backend.Link;
+import assent.internal.rules.sql.Script;
+import assent.internal.rules.sql.Syntax;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.SQLWarning;
+import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import org.postgresql.core.BaseConnection;
+import org.postgresql.core.Field;
+import org.postgresql.core.Parser;
+import org.postgresql.core.Query;
+import org.postgresql.core.QueryExecutor;
+import org.postgresql.core.ResultCursor;
+import org.postgresql.core.ResultHandlerBase;
+import org.postgresql.core.TransactionState;
+import org.postgresql.core.Tuple;
+import org.postgresql.jdbc.AutoSave;
+import org.postgresql.jdbc.PreferQueryMode;
+import org.postgresql.util.PSQLException;
+
+/**
+ * pgjdbc. Autocommit is off throughout, because cursors, savepoints and large objects need that. Assent's SQL goes
+ * straight to the driver's executor, which then adds no BEGIN and caches nothing.
+ */
+final class PgjdbcWire implements Wire {
+    private static final long CANCEL_WAIT_MS = 1000;
+    private static final int FLAGS = QueryExecutor.QUERY_ONESHOT | QueryExecutor.QUERY_SUPPRESS_BEGIN
+            | QueryExecutor.QUERY_NO_BINARY_TRANSFER;
+    // Without that method, a script may travel as a pipeline with one Sync, which also stops at its first error.
+    private static final boolean CAN_SET_MODE =
+            Arrays.stream(QueryExecutor.class.getMethods()).anyMatch(m -> m.getName().equals("setPreferQueryMode"));
+
+    private final BaseConnection connection;
+    private final QueryExecutor executor;
+    private final boolean hadAutoCommit;
+    private final AutoSave ownAutoSave;
+
+    private PgjdbcWire(BaseConnection connection) throws SQLException {
+        this.connection = connection;
+        this.executor = connection.getQueryExecutor();
+        this.hadAutoCommit = connection.getAutoCommit();
+        this.ownAutoSave = connection.getAutosave();
+    }
+
+    /** Returns null for another driver. */
+    static Wire find(Connection pooled) throws SQLException {
+        return pooled.isWrapperFor(BaseConnection.class) ? new PgjdbcWire(pooled.unwrap(BaseConnection.class)) : null;
+    }
+
+    @Override
+    public Link.Session session() {
+        long pid = Integer.toUnsignedLong(executor.getBackendPID());
+        return new Link.Session(executor, Link.Kind.POSTGRESQL, pid, true, true, false);
+    }
+
+    /** A statement may or may not expand JDBC's escapes, so neither form of the text may end the transaction. */
+    @Override
+    public Script scan(String sql) {
+        boolean isStandard = executor.getStandardConformingStrings();
+        Syntax syntax = isStandard ? Syntax.POSTGRESQL : Syntax.POSTGRESQL_WITH_ESCAPES;
+        Script script = Script.scan(sql, syntax);
+        if (sql.indexOf('{') < 0) {
+            return script;
+        }
+        try {
+            Script expanded = Script.scan(Parser.replaceProcessing(sql, true, isStandard), syntax);
+            return expanded.endsTransaction() ? expanded : script;
+        } catch (SQLException malformed) { // The driver then sends no expanded text.
+            return script;
+        }
+    }
+
+    @Override
+    public boolean isIdle() {
+        return executor.getTransactionState() == TransactionState.IDLE;
+    }
+
+    @Override
+    public boolean isClosed() {
+        return executor.isClosed();
+    }
+
+    @Override
+    public boolean isReadOnly() {
+        return connection.hintReadOnly();
+    }
+
+    /** With autosave the driver would undo a failed statement, and with it the failure of one of libtx's checks. */
+    @Override
+    public void beforeBegin(String isolation, boolean isReadOnly) throws SQLException {
+        connection.setAutosave(AutoSave.NEVER);
+        connection.setAutoCommit(false);
+    }
+
+    /** The driver applies a read-only pool's setting only to a BEGIN of its own. */
+    @Override
+    public void afterBegin(String isolation, boolean isReadOnly) throws SQLException {
+        String modes = (isolation == null ? "" : " ISOLATION LEVEL " + isolation)
+                + (isReadOnly || isReadOnly() ? " READ ONLY" : "");
+        if (!modes.isEmpty()) {
+            execute("SET TRANSACTION" + modes);
+        }
+    }
+
+    @Override
+    public Link.Done execute(String sql) throws SQLException {
+        PreferQueryMode ownMode = executor.getPreferQueryMode();
+        FirstValue result = new FirstValue();
+        setMode(PreferQueryMode.SIMPLE);
+        try {
+            // The driver splits the script exactly if this mode is an extended one.
+            boolean isSimple = executor.getPreferQueryMode().compareTo(PreferQueryMode.EXTENDED) < 0;
+            int flags = isSimple ? FLAGS | QueryExecutor.QUERY_EXECUTE_AS_SIMPLE : FLAGS;
+            executor.execute(executor.createQuery(sql, false, false).query, null, result, 0, 0, flags);
+        } finally {
+            setMode(ownMode);
+        }
+        return new Link.Done(result.value, result.hasWarned);
+    }
+
+    private void setMode(PreferQueryMode mode) {
+        if (CAN_SET_MODE) {
+            executor.setPreferQueryMode(mode);
+        }
+    }
+
+    @Override
+    public Link.Failed findAnswer(SQLException error) {
+        for (Throwable link : error) { // A batch's error only points to the server's.
+            if (link instanceof PSQLException own && own.getServerErrorMessage() != null) {
+                return new Link.Failed(own.getServerErrorMessage().getMessage(), own.getSQLState(), 0, error);
+            }
+        }
+        return null;
+    }
+
+    /** Switching autocommit on would commit an open transaction. */
+    @Override
+    public boolean restore() throws SQLException {
+        if (!isIdle()) {
+            return false;
+        }
+        connection.setAutosave(ownAutoSave);
+        connection.setAutoCommit(hadAutoCommit);
+        return true;
+    }
+
+    /** A pooler takes a cancel request only before the close. The second one stops a statement that was just sent. */
+    @Override
+    public void disconnect(boolean isBusy) {
+        if (isBusy) {
+            CompletableFuture.runAsync(this::cancel, PooledLink.CLOSERS)
+                    .completeOnTimeout(null, CANCEL_WAIT_MS, TimeUnit.MILLISECONDS)
+                    .join();
+        }
+        executor.abort();
+        if (isBusy) {
+            cancel();
+        }
+    }
+
+    private void cancel() {
+        try {
+            executor.sendQueryCancel();
+        } catch (SQLException e) {
+            PooledLink.LOG.log(System.Logger.Level.DEBUG, "cannot cancel a statement", e);
+        }
+    }
+
+    private static final class FirstValue extends ResultHandlerBase {
+        private String value;
+        private boolean hasRow;
+        private boolean hasWarned;
+
+        @Override
+        public void handleResultRows(Query query, Field[] fields, List<Tuple> rows, ResultCursor cursor) {
+            if (!hasRow && !rows.isEmpty() && fields.length > 0) {
+                byte[] bytes = rows.get(0).get(0);
+                value = bytes == null ? null : new String(bytes, StandardCharsets.UTF_8);
+                hasRow = true;
+            }
+        }
+
+        /** The severity is in the server's language, but a mere notice has the SQLSTATE of a success. */
+        @Override
+        public void handleWarning(SQLWarning warning) {
+            hasWarned |= !"00000".equals(warning.getSQLState());
+        }
+    }
+}

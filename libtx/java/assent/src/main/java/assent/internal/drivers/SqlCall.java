@@ -1,0 +1,13 @@
+package assent.internal.drivers;
+
+import java.sql.SQLException;
+
+/**
+ * A call into a driver.
+ *
+ * @param <T> its result
+ */
+@FunctionalInterface
+interface SqlCall<T> {
+    T run() throws SQLException;
+}

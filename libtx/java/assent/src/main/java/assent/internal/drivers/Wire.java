@@ -1,0 +1,70 @@
+package assent.internal.drivers;
+
+import assent.internal.backend.Libraries;
+import assent.internal.backend.Link;
+import assent.internal.rules.sql.Script;
+import java.sql.Connection;
+import java.sql.SQLException;
+
+/**
+ * A driver's own connection, below the pool's wrapper, for one transaction. Assent's SQL bypasses that wrapper, because
+ * a pool may evict a connection after an error that libtx can handle.
+ */
+interface Wire {
+    /** Finds the driver behind a pool's connection, and refuses one that cannot take part. */
+    static Wire find(String resource, Connection pooled) throws SQLException {
+        Wire wire = null;
+        if (Libraries.HAS_PGJDBC) {
+            wire = PgjdbcWire.find(pooled);
+        }
+        if (wire == null && Libraries.HAS_CONNECTOR_J) {
+            wire = ConnectorJWire.find(resource, pooled);
+        }
+        if (wire == null && Libraries.HAS_MARIADB) {
+            wire = MariadbWire.find(resource, pooled);
+        }
+        if (wire == null) {
+            var metadata = pooled.getMetaData();
+            throw Refusals.unsupported(resource, metadata.getDatabaseProductName() + " with " + metadata.getDriverName()
+                    + " " + metadata.getDriverVersion() + " cannot take part; use PostgreSQL, MariaDB or MySQL, in "
+                    + "tests too, with pgjdbc, Connector/J or version 3 or later of MariaDB's driver. The pool must "
+                    + "support unwrap(), and Assent's class loader must see the driver");
+        }
+        return wire;
+    }
+
+    Link.Session session();
+
+    /** Reads the program's SQL as the server will. */
+    Script scan(String sql);
+
+    /** See {@link Link#isIdle}. */
+    boolean isIdle();
+
+    boolean isClosed();
+
+    /** Returns whether the pool has asked for a connection that only reads. */
+    boolean isReadOnly() throws SQLException;
+
+    /** Precedes the branch's begin. {@code isolation} is SQL's name for the level, or null. */
+    void beforeBegin(String isolation, boolean isReadOnly) throws SQLException;
+
+    /** Follows the begin, with the same arguments. */
+    void afterBegin(String isolation, boolean isReadOnly) throws SQLException;
+
+    /** Sends SQL unchanged, and reads all its results. */
+    Link.Done execute(String sql) throws SQLException;
+
+    /** Returns the server's answer in this exception, or null if the error is the driver's own. */
+    Link.Failed findAnswer(SQLException error);
+
+    /** Undoes {@link #beforeBegin}, without a request. Returns whether the pool may use the connection again. */
+    boolean restore() throws SQLException;
+
+    /**
+     * Ends the session, whatever another thread does with it. It may wait for the network.
+     *
+     * @param isBusy the server may be executing a statement, which a closed socket does not stop
+     */
+    void disconnect(boolean isBusy) throws SQLException;
+}

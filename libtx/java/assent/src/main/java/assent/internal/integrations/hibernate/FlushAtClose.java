@@ -1,0 +1,82 @@
+package assent.internal.integrations.hibernate;
+
+import assent.internal.core.Manager;
+import jakarta.transaction.Status;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.util.Set;
+import org.hibernate.FlushMode;
+import org.hibernate.SessionEventListener;
+import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
+import org.hibernate.event.service.spi.EventListenerRegistry;
+import org.hibernate.event.spi.EventSource;
+import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.PostLoadEventListener;
+import org.hibernate.service.ServiceRegistry;
+
+/**
+ * Flushes a session that is closed before its transaction ends. Unless its factory comes from JPA, Hibernate would drop
+ * its changes, and the other databases would commit without them. Hibernate has no event for a new session, so this
+ * class waits until one gets an entity.
+ */
+final class FlushAtClose implements InvocationHandler {
+    private static final String IS_WATCHED = FlushAtClose.class.getName();
+
+    /** The events by which a program gives a session an entity. Hibernate 7 lacks some, and their listeners' types. */
+    private static final Set<String> EVENTS =
+            Set.of("create", "merge", "delete", "lock", "replicate", "save", "update", "save-update");
+
+    private final Manager manager;
+
+    private FlushAtClose(Manager manager) {
+        this.manager = manager;
+    }
+
+    static void install(ServiceRegistry services) {
+        FlushAtClose watcher =
+                new FlushAtClose((Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager());
+        EventListenerRegistry events = services.requireService(EventListenerRegistry.class);
+        PostLoadEventListener onLoad = event -> watcher.watch(event.getSession());
+        events.getEventListenerGroup(EventType.POST_LOAD).appendListener(onLoad);
+        for (EventType<?> type : EventType.values()) {
+            if (EVENTS.contains(type.eventName())) {
+                watcher.listen(events, type);
+            }
+        }
+    }
+
+    private <T> void listen(EventListenerRegistry events, EventType<T> type) {
+        Class<T> role = type.baseListenerInterface();
+        Object listener = Proxy.newProxyInstance(role.getClassLoader(), new Class<?>[] {role}, this);
+        events.getEventListenerGroup(type).appendListener(role.cast(listener));
+    }
+
+    /** A listener's first argument is the event, whose base class depends on Hibernate's version. */
+    @Override
+    public Object invoke(Object listener, Method method, Object[] arguments) throws ReflectiveOperationException {
+        if (method.getDeclaringClass() == Object.class) {
+            return method.getName().equals("equals") ? listener == arguments[0] : method.invoke(this);
+        }
+        watch((EventSource) arguments[0].getClass().getMethod("getSession").invoke(arguments[0]));
+        return null;
+    }
+
+    private void watch(EventSource session) {
+        if (!session.getProperties().containsKey(IS_WATCHED)) {
+            session.setProperty(IS_WATCHED, true);
+            session.addEventListeners(new Closing(session, manager));
+        }
+    }
+
+    private record Closing(EventSource session, Manager manager) implements SessionEventListener {
+        @Override
+        public void end() {
+            if (manager.getStatus() == Status.STATUS_ACTIVE
+                    && session.getTransactionCoordinator().isJoined()
+                    && session.getHibernateFlushMode() != FlushMode.MANUAL) {
+                session.flush();
+            }
+        }
+    }
+}

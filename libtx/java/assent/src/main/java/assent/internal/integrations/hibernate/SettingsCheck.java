@@ -1,0 +1,107 @@
+package assent.internal.integrations.hibernate;
+
+import assent.hibernate.AssentJtaPlatform;
+import assent.internal.core.Manager;
+import assent.internal.drivers.EnlistingDataSource;
+import java.sql.SQLException;
+import java.util.Optional;
+import javax.sql.DataSource;
+import org.hibernate.ConnectionReleaseMode;
+import org.hibernate.HibernateException;
+import org.hibernate.boot.Metadata;
+import org.hibernate.boot.spi.BootstrapContext;
+import org.hibernate.engine.config.spi.ConfigurationService;
+import org.hibernate.engine.config.spi.StandardConverters;
+import org.hibernate.engine.jdbc.connections.spi.ConnectionProvider;
+import org.hibernate.engine.spi.SessionFactoryImplementor;
+import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
+import org.hibernate.integrator.spi.Integrator;
+import org.hibernate.resource.transaction.spi.TransactionCoordinatorBuilder;
+import org.hibernate.service.ServiceRegistry;
+import org.hibernate.service.spi.SessionFactoryServiceRegistry;
+
+/**
+ * Refuses a session factory that is only partly set up for Assent. Without any error, its sessions would never be
+ * flushed, or would write outside of the transaction. Hibernate finds this class as a service.
+ */
+public final class SettingsCheck implements Integrator {
+    private static final String DISCARD = "hibernate.discard_pc_on_close";
+
+    /** Returns whether this is a data source of Assent, or wraps one. */
+    public static boolean enlists(DataSource source) {
+        try {
+            return source.isWrapperFor(EnlistingDataSource.class);
+        } catch (SQLException | RuntimeException e) { // A router may have no target at the moment.
+            return false;
+        }
+    }
+
+    /** Returns whether the factory's sessions join Assent's transactions. */
+    public static boolean takesPart(SessionFactoryImplementor factory) {
+        ServiceRegistry services = factory.getServiceRegistry();
+        return isJta(services) && hasManager(services.getService(JtaPlatform.class));
+    }
+
+    @Override
+    public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
+        ServiceRegistry services = factory.getServiceRegistry();
+        boolean enlists = findDataSource(services).filter(SettingsCheck::enlists).isPresent();
+        if (!enlists && !takesPart(factory) && !(services.getService(JtaPlatform.class) instanceof AssentJtaPlatform)) {
+            return;
+        }
+        if (!isJta(services)) {
+            throw refuse("its transaction type is RESOURCE_LOCAL, so its changes would never be flushed. Set "
+                    + "jakarta.persistence.transactionType to JTA, or hibernate.transaction.coordinator_class to jta");
+        }
+        if (!takesPart(factory)) {
+            throw refuse("it does not know Assent's transaction manager, so its changes would never be flushed. Set "
+                    + "hibernate.transaction.jta.platform to new AssentJtaPlatform(assent)");
+        }
+        // With a database for each tenant, the program's own provider hides the data sources.
+        if (!enlists && !factory.getSessionFactoryOptions().isMultiTenancyEnabled()) {
+            throw refuse("its connections do not come from Assent, so each statement would commit by itself. Give it "
+                    + "assent.dataSource(resource, pool)");
+        }
+        if (factory.getSessionFactoryOptions().getPhysicalConnectionHandlingMode().getReleaseMode()
+                == ConnectionReleaseMode.ON_CLOSE) {
+            throw refuse("its sessions hold their connections, and would use one from outside of the transaction. Set "
+                    + "hibernate.connection.handling_mode to DELAYED_ACQUISITION_AND_RELEASE_AFTER_STATEMENT");
+        }
+        ConfigurationService settings = services.requireService(ConfigurationService.class);
+        if (settings.getSetting(DISCARD, StandardConverters.BOOLEAN, false)) {
+            throw refuse("a session that is closed before the commit, as Spring's are, would drop its changes. Remove "
+                    + DISCARD);
+        }
+        if (!factory.getSessionFactoryOptions().isJpaBootstrap()) {
+            FlushAtClose.install(services);
+        }
+    }
+
+    @Override
+    public void disintegrate(SessionFactoryImplementor factory, SessionFactoryServiceRegistry services) {
+        // Hibernate 6 has no default for this method.
+    }
+
+    private static Optional<DataSource> findDataSource(ServiceRegistry services) {
+        return Optional.ofNullable(services.getService(ConnectionProvider.class))
+                .filter(provider -> provider.isUnwrappableAs(DataSource.class))
+                .map(provider -> provider.unwrap(DataSource.class));
+    }
+
+    private static boolean isJta(ServiceRegistry services) {
+        return services.requireService(TransactionCoordinatorBuilder.class).isJta();
+    }
+
+    private static boolean hasManager(JtaPlatform platform) {
+        // Other platforms search JNDI or load classes, and throw if they find nothing.
+        try {
+            return platform != null && platform.retrieveTransactionManager() instanceof Manager;
+        } catch (HibernateException e) {
+            return false;
+        }
+    }
+
+    private static HibernateException refuse(String reason) {
+        return new HibernateException("this persistence unit cannot take part in Assent's transactions: " + reason);
+    }
+}
