@@ -1,0 +1,122 @@
+// rules-adapter.mjs pg|mysql2: runs the programs of ../rules/README.md with the package's public interface.
+import { AsyncResource } from 'node:async_hooks';
+import { createInterface } from 'node:readline';
+import { AssentError, attach, Client, LockedError, retry } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
+
+const MAX_CONNECTIONS = 16;
+const isPg = process.argv[2] === 'pg';
+const { default: driver } = await import(isPg ? 'pg' : 'mysql2/promise');
+const stranger = new AsyncResource('stranger');
+const pools = new Map();
+let client;
+
+class ProgramError extends Error {}
+
+function open({ testing, ports }) {
+  client = testing ? new TestingClient({ unsafeOutsideTests: true }) : new Client();
+  for (const [resource, port] of Object.entries(ports)) {
+    const options = { host: '127.0.0.1', port, user: 'app', database: 'bank' };
+    const pool = isPg
+      ? new driver.Pool({ ...options, max: MAX_CONNECTIONS })
+      : driver.createPool({ ...options, connectionLimit: MAX_CONNECTIONS, multipleStatements: true });
+    pools.set(resource, attach(resource, pool.on('error', () => {})));
+  }
+  return {};
+}
+
+const fill = (task, text) => text.replaceAll('{value}', task.memory.value);
+
+async function query(task, resource, text) {
+  const pool = pools.get(resource);
+  return (task.handles[resource] ?? (task.t ? await task.t.connect(resource, pool) : pool)).query(fill(task, text));
+}
+
+/** A task has the `program`'s record, its own `memory`, its transaction `t`, and the `handles` of the open `nested` steps. */
+const steps = {
+  transaction: (task, list) => client.transaction(t => run({ ...task, t, handles: {} }, list)),
+
+  retry: (task, attempts, list) => retry(() => {
+    task.program.runs++;
+    return run(task, list);
+  }, { attempts }),
+
+  try: (task, list) => run(task, list).catch(() => {}),
+
+  async once(task, list) {
+    if (task.program.reached.has(list)) return;
+    task.program.reached.add(list);
+    await run(task, list);
+  },
+
+  fail: () => Promise.reject(new ProgramError('the program has failed')),
+
+  sql: query,
+
+  async read(task, resource, text) {
+    const result = await query(task, resource, text);
+    task.memory.value = String(Object.values((isPg ? result.rows : result[0])[0])[0]);
+    task.program.seen.push(task.memory.value);
+  },
+
+  remote: (task, resource, text) => task.t.execute(resource, fill(task, text)),
+
+  async nested(task, resource, list) {
+    const pool = pools.get(resource), connection = await (isPg ? pool.connect() : pool.getConnection());
+    try {
+      await connection.query('BEGIN');
+      await run({ ...task, handles: { ...task.handles, [resource]: connection } }, list);
+      await connection.query('COMMIT');
+    } catch (error) {
+      await connection.query('ROLLBACK').catch(() => {});
+      throw error;
+    } finally {
+      connection.release();
+    }
+  },
+
+  async lock(task, name, list) {
+    const lock = await client.lock(name);
+    try {
+      await run(task, list);
+    } finally {
+      await lock.release();
+    }
+  },
+
+  probe: (task, name) => stranger.runInAsyncScope(async () => {
+    const lock = await client.lock(name, { waitMs: 0 }).catch(error => (error instanceof LockedError ? undefined : Promise.reject(error)));
+    await lock?.release();
+    task.program.seen.push(lock ? 'free' : 'locked');
+  }),
+
+  async together(task, lists) {
+    const errors = [];
+    await Promise.all(lists.map(list => run({ ...task, memory: { ...task.memory } }, list).catch(error => errors.push(error))));
+    if (errors.length > 0) throw errors[0];
+  },
+
+  async call(task, resource, list) {
+    const call = task.t.call('service');
+    const { vote } = await stranger.runInAsyncScope(() => client.join(call.context, t => run({ ...makeTask(task.program), t }, list)));
+    call.accept(vote);
+  },
+};
+
+const makeTask = program => ({ program, memory: { value: '0' }, handles: {} });
+
+async function run(task, list) {
+  for (const [name, ...values] of list) await steps[name](task, ...values);
+}
+
+async function play(list) {
+  const program = { runs: 0, seen: [], reached: new Set() };
+  const error = await run(makeTask(program), list).catch(reason => reason);
+  const kind = !error ? null : error instanceof ProgramError ? 'program' : error instanceof AssentError ? 'assent' : 'database';
+  return { error: kind, message: error?.message ?? '', runs: program.runs, seen: program.seen };
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  console.log(JSON.stringify(client ? await play(JSON.parse(line)) : open(JSON.parse(line))));
+}
+await Promise.allSettled([client?.close(), ...Array.from(pools.values(), pool => pool.end())]);
