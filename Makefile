@@ -138,7 +138,7 @@ $(ADDON): ALL_CFLAGS += $(NODE_CFLAGS)
 $(B)/assent.node: $(ADDON) $(B)/libtx-core.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-z,nodelete -o $@ $^ $(BUNDLED_LIBS)
-$(B)/node/index.js: $(wildcard libtx/node/src libtx/node/src/*) libtx/node/tsconfig.json package-lock.json
+$(B)/node/index.js: $(wildcard libtx/node/src libtx/node/src/* libtx/node/src/*/*) libtx/node/tsconfig.json package-lock.json
 	$(say) TSC $@
 	$(Q)rm -rf $(@D) && node_modules/.bin/tsc --project libtx/node --outDir $(@D)
 node-files: $(B)/assent.node $(B)/node/index.js

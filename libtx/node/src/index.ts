@@ -1,7 +1,7 @@
 /** Assent: one transaction across PostgreSQL, MariaDB, MySQL and Redis. */
-import { BaseClient } from './client';
-import { LibtxBackend } from './libtx';
-import type { ClientOptions } from './options';
+import { BaseClient } from './core/client';
+import { LibtxBackend } from './native/libtx';
+import type { ClientOptions } from './core/options';
 
 /** One for the whole program, or for each worker thread. It reads its keys at once, and connects at its first use. */
 export class Client extends BaseClient {
@@ -10,19 +10,19 @@ export class Client extends BaseClient {
   }
 }
 
-export { outside } from './ambient';
-export { attach, type AttachOptions } from './attach';
+export { outside } from './core/context';
+export { attach, type AttachOptions } from './integrations/attach';
 export * from './errors';
-export { wrapFetch } from './fetch';
-export { afterCommit } from './hooks';
-export { joinRequests } from './middleware';
-export { retry, type RetryOptions } from './retry';
-export type { Outcome } from './backend';
-export type { Call } from './call';
-export type { Joined, JoinOptions } from './join';
-export type { ClientOptions } from './options';
-export type { Isolation } from './isolation';
-export type { Lock } from './lock';
-export type { Connection, Pool } from './pools';
-export type { Transaction, TransactionOptions } from './transaction';
-export type { LockOptions, Parameter, Result } from './values';
+export { wrapFetch } from './integrations/fetch';
+export { afterCommit } from './core/hooks';
+export { joinRequests } from './integrations/middleware';
+export { retry, type RetryOptions } from './core/retry';
+export type { Outcome } from './core/backend';
+export type { Call } from './core/call';
+export type { Joined, JoinOptions } from './core/join';
+export type { ClientOptions } from './core/options';
+export type { Isolation } from './rules/isolation';
+export type { Lock } from './core/lock';
+export type { Connection, Pool } from './drivers/pools';
+export type { Transaction, TransactionOptions } from './core/transaction';
+export type { LockOptions, Parameter, Result } from './core/values';

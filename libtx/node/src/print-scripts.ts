@@ -2,7 +2,7 @@
 /** The command `assent-scripts`: prints the lines for an agent's `scripts_file`, for the BullMQ of the current directory. */
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
-import { formatLine, loadScripts, type ScriptLoader } from './bullmq-scripts';
+import { formatLine, loadScripts, type ScriptLoader } from './integrations/bullmq-scripts';
 
 const [name = 'bullmq', ...rest] = process.argv.slice(2);
 if (name.startsWith('-') || rest.length > 0) {

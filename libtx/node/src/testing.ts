@@ -1,9 +1,9 @@
 /** A client for your own tests. It needs no daemon, key or addon, and its commits are not atomic. */
-import { BaseClient } from './client';
+import { BaseClient } from './core/client';
 import { DeadlockError, InDoubtError, RolledBackError, UsageError } from './errors';
-import { checkClientOptions, type ClientOptions } from './options';
-import { type RedisCommand, StandIn } from './testing-backend';
-import { checkOptions, checkSwitch } from './values';
+import { checkClientOptions, type ClientOptions } from './core/options';
+import { type RedisCommand, StandIn } from './testing/backend';
+import { checkOptions, checkSwitch } from './core/values';
 
 export type { RedisCommand };
 

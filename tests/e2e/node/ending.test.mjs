@@ -14,12 +14,12 @@ const readRows = file =>
   readFileSync(new URL(`../drivers/${file}`, import.meta.url), 'utf8').match(/^\w.*/gm).map(line => line.split('\t'));
 
 test('the shared list of reads', async () => {
-  const { isRead } = await import('../../../build/node/sql.js');
+  const { isRead } = await import('../../../build/node/rules/sql.js');
   for (const [, verdict, json] of readRows('reads.tsv')) assert.equal(isRead(JSON.parse(json)) ? 'reads' : 'writes', verdict, json);
 });
 
 test('the shared list of statements', async () => {
-  const { findControls } = await import('../../../build/node/sql.js');
+  const { findControls } = await import('../../../build/node/rules/sql.js');
   const dialects = { postgresql: ['postgresql'], mariadb: ['mysql'], both: ['postgresql', 'mysql'] };
   for (const [database, verdict, json] of readRows('statements.tsv')) {
     for (const dialect of dialects[database]) {

@@ -170,8 +170,8 @@ test('it needs no addon, and refuses to run outside of tests', async () => {
 
 test('without the addon, the same errors are temporary', () => {
   const require = createRequire(import.meta.url);
-  const { isTemporary } = require('../../../build/node/causes.js'), libtx = require('../../../build/node/assent.node');
-  assert.equal(require('../../../build/node/addon.js').addon, undefined, 'this file must not create a real client');
+  const { isTemporary } = require('../../../build/node/rules/causes.js'), libtx = require('../../../build/node/assent.node');
+  assert.equal(require('../../../build/node/native/addon.js').addon, undefined, 'this file must not create a real client');
   for (let number = 1; number < 5000; number++) assert.equal(+isTemporary(undefined, number), libtx.isTemporary(undefined, number), `${number}`);
   for (let n = 0; n < 10000; n++) {
     for (const middle of '0P') {

@@ -238,7 +238,7 @@ def python_timeout() -> Iterator[str]:
     yield f"DEFAULT_TIMEOUT_MS = {TIMEOUT_MS}"
 
 
-@region("libtx/node/src/options.ts")
+@region("libtx/node/src/core/options.ts")
 def typescript() -> Iterator[str]:
     yield "export interface ClientOptions {"
     for option in BY_TYPE:

@@ -1,0 +1,94 @@
+/**
+ * What the public classes need from below: libtx, or its stand-in for users' tests. They have checked the arguments,
+ * and they take care of pools, unawaited calls and signals.
+ */
+import type { AssentError } from '../errors';
+import type { Link } from './link';
+import type { Result, Value } from './values';
+
+export type Outcome = 'committed' | 'aborted' | 'pending' | 'forgotten';
+
+export interface LockRequest {
+  name: string;
+  shared: boolean;
+  /** -1 waits without a limit. */
+  waitMs: number;
+}
+
+export interface JoinRequest {
+  context: string;
+  /** Separated by commas. '' admits all. */
+  callers: string;
+}
+
+/** Why a service refuses. */
+export type Refusal = Pick<AssentError, 'message' | 'retryable' | 'resource' | 'sqlstate' | 'number'>;
+
+/** `error` is what the program gets instead of a commit. */
+export type EndSpan = (error?: unknown) => void;
+
+export interface Backend {
+  /** The age at which a transaction rolls back. */
+  readonly timeoutMs: number;
+  /** `begin()` follows, and then `free()` in any case. */
+  makeTransaction(request?: JoinRequest): BackendTransaction;
+  /** After `signal` has aborted, it settles soon. If it still returns a lock, the caller releases that. */
+  lock(request: LockRequest, signal: AbortSignal): Promise<BackendLock>;
+  outcome(id: string): Promise<Outcome>;
+  /** Called once, when all other calls have settled and all locks are released. */
+  close(): Promise<void>;
+}
+
+/** It gets one asynchronous call at a time. */
+export interface BackendTransaction {
+  begin(name: string | undefined): Promise<void>;
+  enlist(resource: string, link: Link): Promise<void>;
+  /** Whether a branch is a transaction of its own, which can have an isolation level. */
+  readonly canIsolate: boolean;
+  execute(resource: string, text: string, values: Value[]): Promise<Result>;
+  lock(request: LockRequest): Promise<void>;
+  requireLock(lock: BackendLock): Promise<void>;
+  /** A link that is left in a transaction must be destroyed. The caller releases the others. A joined transaction only votes. */
+  commit(wait: boolean): Promise<void>;
+  rollback(): Promise<void>;
+  free(): void;
+
+  /** Makes the running call end soon, unless it is a commit or rollback. */
+  interrupt(): void;
+  /** Returns an error if the transaction is the victim of a deadlock, or has waited for another call of its caller. */
+  findDeadlock(): AssentError | undefined;
+  readId(): string;
+  commitLast(resource: string): void;
+  export(resource: string): string;
+  /** Another call may be running. */
+  openCall(service: string): BackendCall;
+  /** Gives the reason for a joined transaction's rollback. It has no effect while a call is running. */
+  refuse(refusal: Refusal): void;
+  /** A joined transaction has its vote once it is over. */
+  readVote(): string;
+  /** Only libtx has this. Starts the commit's span, if the program has a tracer. End it before `free()`. */
+  startSpan?(): EndSpan | undefined;
+  /** Only the stand-in has this. It cannot prepare, so it keeps a joined transaction's links until the caller has decided. */
+  readonly decided?: Promise<void>;
+  /** Only the stand-in has this. It has no agent, so it calls `send` after the databases have committed. */
+  sendAtCommit?(send: () => Promise<void>): void;
+}
+
+/** It must not be used after its transaction's `free()`. */
+export interface BackendCall {
+  readonly context: string;
+  /** '' stands for a response without a vote. */
+  accept(vote: string): void;
+  noteLost(why: string): void;
+}
+
+export interface BackendLock {
+  readonly token: bigint;
+  /** Rejects if the lock is lost or unconfirmed. */
+  check(): Promise<void>;
+  /** The client calls this once, after all other calls on the lock have ended. */
+  release(): Promise<void>;
+}
+
+/** The code of `accept()`'s error if a response has no vote. */
+export const TX_EPROTO = -5;

@@ -1,0 +1,49 @@
+import { type BackendCall, TX_EPROTO } from './backend';
+import { isFinal, readMessage } from '../rules/causes';
+import { type AssentError, RolledBackError } from '../errors';
+import type { Transaction } from './transaction';
+import { checkText } from './values';
+
+/** One request to a service. */
+export class Call {
+  /** Send it with the request. It admits one join. */
+  readonly context: string;
+  readonly #transaction: Transaction;
+  readonly #service: string;
+  readonly #backend: BackendCall;
+  #loss?: RolledBackError;
+
+  /** @internal */
+  constructor(transaction: Transaction, service: string, backend: BackendCall) {
+    this.context = backend.context;
+    this.#transaction = transaction;
+    this.#service = service;
+    this.#backend = backend;
+  }
+
+  /** Takes the vote from the response. It throws if the vote is missing or a refusal; the transaction then cannot commit. */
+  accept(vote: string | null | undefined): void {
+    const { guard, isFreed } = this.#transaction;
+    if (guard.temporaryError === this.#loss) guard.temporaryError = undefined;
+    try {
+      // A vote still counts just before a rollback. The service's rows are then freed at once.
+      if (!isFreed) this.#backend.accept(checkText('the vote', vote ?? ''));
+    } catch (error) {
+      if ((error as AssentError).code === TX_EPROTO || isFinal(error)) {
+        guard.finalVeto ??= new RolledBackError(`rolled back: ${readMessage(error)}`, { cause: error });
+      }
+      if (guard.isOpen) throw error;
+    }
+    if (!guard.isOpen) guard.checkOpen('call.accept()');
+  }
+
+  /** Reports that the request or its response was lost. The transaction then fails with `why`, and `retry()` runs it again. */
+  noteLost(why: string): void {
+    checkText('the reason', why);
+    if (this.#transaction.isFreed) return;
+    this.#backend.noteLost(why);
+    // The program will probably throw its HTTP client's error, which does not show that a retry is safe.
+    this.#loss ??= Object.assign(new RolledBackError(`${this.#service}: ${why}`), { retryable: true });
+    this.#transaction.guard.temporaryError ??= this.#loss;
+  }
+}

@@ -1,0 +1,58 @@
+/** What the connections that the application gets have in common, whatever their driver is. */
+import { EventEmitter } from 'node:events';
+import { UsageError } from '../errors';
+
+export type Callback = (error: unknown, ...values: unknown[]) => void;
+
+/** One call of a driver's `query()` or `execute()`. */
+export interface Statement {
+  readonly what: string;
+  readonly sql: string;
+  /** Hands the call to the driver, or sends `replacement` in its place. */
+  readonly send: (replacement?: string) => Promise<unknown>;
+  /** open: a cursor or stream waits for its reader. closing: the reader has left, and the driver finishes by itself. */
+  readonly readStream?: () => 'open' | 'closing' | undefined;
+}
+
+/** The way from one such connection to its branch. */
+export interface Channel {
+  /** Whether the connection comes from an attached pool, so that it may begin transactions. */
+  readonly isBorrowed: boolean;
+  submit(statement: Statement): Promise<unknown>;
+  release(): void;
+}
+
+/** The key is the connections' prototype. With one entry for each connection, V8 would see each wrapper as another class. */
+const knownRefusals = new WeakMap<object, object>();
+
+/** Returns the prototype of an emitter that refuses the other methods of a driver's connection. The types promise them all. */
+export function refuseMethods(connection: object): object {
+  const kind = Object.getPrototypeOf(connection) as object;
+  if (knownRefusals.has(kind)) return knownRefusals.get(kind)!;
+  const refusals = Object.create(EventEmitter.prototype) as Record<string, () => never>;
+  knownRefusals.set(kind, refusals);
+  for (let owner = connection; owner !== Object.prototype && owner; owner = Object.getPrototypeOf(owner) as object) {
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      if (typeof value !== 'function' || name in refusals || name.startsWith('_')) continue;
+      refusals[name] = () => {
+        throw new UsageError(`${name}() is not available in a transaction. Use query(), or take a connection in outside()`);
+      };
+    }
+  }
+  return refusals;
+}
+
+export function findCallback(args: unknown[]): Callback | undefined {
+  return args.find(argument => typeof argument === 'function') as Callback | undefined;
+}
+
+/** Calls the application from a promise's handler. Its exception is an uncaught one, as with the drivers. */
+export function callBack(call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    process.nextTick(() => {
+      throw error;
+    });
+  }
+}

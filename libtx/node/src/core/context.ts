@@ -1,0 +1,67 @@
+/** What surrounds the running code: its transaction, and the runs of `retry()`. It has one storage, as each one slows all promises. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { UsageError } from '../errors';
+import type { Run, Trace } from './retry';
+import type { Transaction } from './transaction';
+
+export interface Scope {
+  readonly runs: Run[];
+  readonly traces: Trace[];
+  /** The transaction whose function has started the code, even if it is over. It is `null` inside `outside()`. */
+  readonly transaction?: Transaction | null;
+}
+
+const NO_SCOPE: Scope = { runs: [], traces: [] };
+
+const scopes = new AsyncLocalStorage<Scope>();
+
+export function readScope(): Scope {
+  return scopes.getStore() ?? NO_SCOPE;
+}
+
+export function inScope<T>(scope: Scope, call: () => T): T {
+  return scope === readScope() ? call() : scopes.run(scope, call);
+}
+
+/** For calls that may open a pool's connection. Its callbacks would belong to the current scope for as long as it lives. */
+export function withoutScope<T>(call: () => T): T {
+  return inScope(NO_SCOPE, call);
+}
+
+/** Runs `work` with another current transaction. An ORM's query starts in its `then()`, so that call is in the scope too. */
+export function withTransaction<T>(transaction: Transaction | null, work: () => T | PromiseLike<T>): Promise<T> {
+  return inScope({ ...readScope(), transaction }, () => new Promise<T>(resolve => resolve(work())));
+}
+
+/**
+ * Returns the transaction that a call on an attached object belongs to, or `undefined` outside of any.
+ * It throws if that transaction is over, can only roll back, or has begun inside another one.
+ */
+export function findTransaction(what: string): Transaction | undefined {
+  const { transaction } = readScope();
+  if (!transaction) return undefined;
+  transaction.guard.checkOpen(what);
+  if (transaction.isNested) {
+    throw new UsageError(
+      `${what}: this client.transaction() is inside another one, but would commit by itself. ` +
+        'Call its function directly to take part in the outer one, or put it in outside()',
+    );
+  }
+  return transaction;
+}
+
+/** The resources that are attached with `strict`. */
+export const strictResources = new Set<string>();
+
+/** Code without a transaction may have lost it on the way. A strict resource serves it only in `outside()`. */
+export function checkIntent(what: string, resource: string): void {
+  if (!strictResources.has(resource) || readScope().transaction !== undefined) return;
+  throw new UsageError(`${what}: ${resource} is strict, and this code is in no transaction. If a callback has lost it, wrap that in ` +
+    'AsyncResource.bind(). To act without a transaction, use outside()');
+}
+
+/** Runs `work` outside of the current transaction. Attached pools and queues then act at once, and no rollback undoes that. */
+export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
+  if (typeof work !== 'function') throw new UsageError('outside() needs a function; write outside(() => …)');
+  return withTransaction(null, work);
+}

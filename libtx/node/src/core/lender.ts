@@ -1,0 +1,140 @@
+/** Shares one branch among the connections that an attached pool hands out, and that of `t.connect()`. */
+import { readScope } from './context';
+import type { Channel, Statement } from './connection';
+import { UsageError } from '../errors';
+import type { Guard } from './guard';
+import type { Isolation } from '../rules/isolation';
+import type { Link } from './link';
+import { type Borrower, Nesting } from '../rules/sharing';
+import { readRequest, type Request } from '../rules/sql';
+
+/** How long a BEGIN waits for an idle transaction beside it. That one may be waiting for this one. */
+const PATIENCE_MS = 1000;
+
+interface Job {
+  readonly borrower: Borrower;
+  readonly statement: Statement;
+  readonly request: Request | undefined;
+  readonly calledAt: number;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * The borrowers' statements run one at a time, and their transactions take turns. A BEGIN cannot simply wait for the open
+ * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle.
+ */
+export class Lender {
+  readonly #guard: Guard;
+  readonly #link: Link;
+  readonly #nesting: Nesting;
+  readonly #waiting: Job[] = [];
+  /** Stands for the holder of `t.connect()`'s connection, whose statements run as they are. */
+  readonly #owner: Borrower = {};
+  /** The unfinished statements that may have a cursor or stream, with their senders. */
+  readonly #streams = new Map<Statement, Borrower>();
+  /** The borrowers that have neither sent a statement nor released their connection. */
+  readonly #unused = new Set<Borrower>();
+  #isBusy = false;
+  #timer?: NodeJS.Timeout;
+  #own?: object;
+
+  constructor(guard: Guard, link: Link, isolation: Isolation | undefined) {
+    this.#guard = guard;
+    this.#link = link;
+    this.#nesting = new Nesting(guard, link, isolation);
+    link.guard = guard;
+  }
+
+  /** The connection of `t.connect()`. */
+  get own(): object {
+    return (this.#own ??= this.#link.wrap({
+      isBorrowed: false,
+      submit: statement => this.#submit(this.#owner, statement),
+      release() {},
+    }));
+  }
+
+  /** Returns a connection for one borrower. */
+  lend(): object {
+    const borrower: Borrower = {};
+    this.#link.hasBorrowers = true;
+    this.#unused.add(borrower);
+    const channel: Channel = {
+      isBorrowed: true,
+      submit: statement => this.#submit(borrower, statement),
+      release: () => void this.#unused.delete(borrower),
+    };
+    return this.#link.wrap(channel);
+  }
+
+  /** Forbids the commit if a borrower is in the middle of its work. */
+  checkFinished(resource: string): void {
+    if (this.#nesting.innermost) this.#guard.veto(`an ORM's transaction on ${resource} was still open when the function returned. Await it`);
+    if (this.#unused.size > 0) this.#guard.veto(`a connection to ${resource} was taken, but neither used nor released. Await its work`);
+  }
+
+  #submit(borrower: Borrower, statement: Statement): Promise<unknown> {
+    return this.#guard.track(statement.what, this.#link, () => {
+      const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#nesting.pass(borrower, statement);
+      if (!statement.readStream) return result;
+      this.#streams.set(statement, borrower);
+      return result.finally(() => this.#streams.delete(statement));
+    }, statement);
+  }
+
+  #enqueue(borrower: Borrower, statement: Statement): Promise<unknown> {
+    const { transaction } = readScope(), isOwner = borrower === this.#owner;
+    this.#unused.delete(borrower);
+    // Code without a scope may be a callback that has lost it, and its connection says where it belongs.
+    if (!isOwner && transaction !== undefined && transaction?.guard !== this.#guard) {
+      throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here`);
+    }
+    // The reader may be waiting for this statement, which would wait for the reader.
+    for (const [{ readStream }, reader] of this.#streams) {
+      if (reader === borrower || readStream?.() !== 'open') continue;
+      throw new UsageError(`${statement.what}: a cursor or stream occupies the transaction's only connection. Read it to its end first`);
+    }
+    const request = isOwner ? undefined : readRequest(statement.sql, this.#link.dialect);
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ borrower, statement, request, calledAt: ++this.#nesting.clock, resolve, reject });
+      this.#advance();
+    });
+  }
+
+  #advance(): void {
+    if (this.#isBusy || this.#waiting.length === 0) return;
+    const open = this.#guard.isOpen ? this.#nesting.innermost : undefined;
+    if (!open) return this.#start(this.#waiting[0]);
+    const begins = new Map<Borrower, Job>();
+    for (const job of this.#waiting) {
+      if (begins.has(job.borrower)) continue;
+      if (job.request?.kind !== 'begin') return this.#start(job);
+      begins.set(job.borrower, job);
+    }
+    // A BEGIN that is older than the open transaction cannot come from its function.
+    const inner = [...begins.values()].find(({ calledAt }) => calledAt > open.openedAt);
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#start(inner ?? this.#waiting[0]), inner ? 0 : PATIENCE_MS);
+  }
+
+  #start(job: Job): void {
+    clearTimeout(this.#timer);
+    this.#waiting.splice(this.#waiting.indexOf(job), 1);
+    this.#isBusy = true;
+    const finish = (settle: (outcome: unknown) => void, outcome: unknown) => {
+      this.#isBusy = false;
+      settle(outcome);
+      this.#advance();
+    };
+    const fail = (error: unknown) => finish(job.reject, error);
+    try {
+      this.#guard.checkOpen(job.statement.what);
+      const { borrower, statement, request } = job;
+      const result = borrower === this.#owner ? this.#nesting.pass(borrower, statement) : this.#nesting.run(borrower, statement, request);
+      result.then(value => finish(job.resolve, value), fail);
+    } catch (error) {
+      queueMicrotask(() => fail(error));
+    }
+  }
+}

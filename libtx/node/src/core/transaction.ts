@@ -1,0 +1,365 @@
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { unlessAborted } from './abort';
+import { withoutScope, withTransaction } from './context';
+import type { Backend, BackendTransaction, EndSpan, JoinRequest } from './backend';
+import { Call } from './call';
+import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
+import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from '../errors';
+import { Guard } from './guard';
+import { type Isolation, setIsolation } from '../rules/isolation';
+import { Lender } from './lender';
+import { type Source, takeLink } from '../drivers/lending';
+import { type Link, LOST, OK } from './link';
+import { Lock } from './lock';
+import { type Connection, findSource, type Pool } from '../drivers/pools';
+import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
+
+export interface TransactionOptions {
+  /** A label for `txadmin` and the logs. */
+  name?: string;
+  /** For each connection. The default is the session's own level. */
+  isolation?: Isolation;
+  /** Cancels the work and rolls back. It has no effect once the commit has begun. */
+  signal?: AbortSignal;
+  /** With `false`, the call returns as soon as the outcome is certain. The changes become visible a moment later. */
+  wait?: boolean;
+}
+
+/** How long an abort or the time limit waits for an answer that is due. */
+const PATIENCE_MS = 2000;
+
+/** What the function of `client.transaction()` works with. Await every call before that function returns. */
+export class Transaction {
+  /** @internal Whether it has begun inside an open transaction. */
+  readonly isNested: boolean;
+  /** @internal Whether it is a service's part of a caller's transaction. */
+  readonly isJoined: boolean;
+  /** @internal A joined transaction has it once it is over. */
+  vote = '';
+  /** @internal Whether the backend has let go of it. */
+  isFreed = false;
+  readonly #backend: BackendTransaction;
+  readonly #guard: Guard;
+  readonly #branches = new Map<string, { source: Source; lender: Promise<Lender> }>();
+  /** With their resources. */
+  readonly #lenders = new Map<Lender, string>();
+  /** With their resources. */
+  readonly #links = new Map<Link, string>();
+  readonly #timeoutMs: number;
+  #isolation?: Isolation;
+  #isExpired = false;
+  /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
+  #lastCall: Promise<unknown> = Promise.resolve();
+  /** The call that the backend is running. A wait for a pool is none. */
+  #operation?: Promise<unknown>;
+  #id?: string;
+
+  /** @internal */
+  constructor(backend: Backend, isNested: boolean, request?: JoinRequest) {
+    this.isNested = isNested;
+    this.isJoined = request !== undefined;
+    this.#backend = backend.makeTransaction(request);
+    this.#timeoutMs = backend.timeoutMs;
+    this.#guard = new Guard(() => this.#backend.findDeadlock());
+  }
+
+  /** @internal */
+  get guard(): Guard {
+    return this.#guard;
+  }
+
+  /**
+   * The id for `client.outcome()` and `txadmin`. Reading it inside the transaction makes the coordinators log the
+   * outcome. Otherwise it is '' after a commit that needed no log entry.
+   */
+  get id(): string {
+    if (this.#guard.isOpen) this.#id ??= this.#backend.readId();
+    return this.#id ?? '';
+  }
+
+  /** Takes a connection from the pool, as the branch on `resource`. A second call returns the same connection. */
+  connect<P extends Pool>(resource: string, pool: P): Promise<Connection<P>> {
+    return this.#guard.track('t.connect()', undefined, () =>
+      this.#findLender('t.connect()', checkText('the resource', resource), findSource(pool)).then(({ own }) => own as Connection<P>));
+  }
+
+  /** @internal Returns one more connection on the branch, for an attached pool. */
+  borrow(what: string, resource: string, source: Source): Promise<object> {
+    return this.#guard.track(what, undefined, () => this.#findLender(what, resource, source).then(lender => lender.lend()));
+  }
+
+  #findLender(what: string, resource: string, source: Source): Promise<Lender> {
+    let branch = this.#branches.get(resource);
+    if (!branch) {
+      branch = { source, lender: this.#takeTurn(() => this.#enlist(what, resource, source)) };
+      this.#branches.set(resource, branch);
+    }
+    if (branch.source !== source) throw new UsageError(`${what}: ${resource} has a connection of another pool already. Use one pool for it`);
+    return branch.lender;
+  }
+
+  async #enlist(what: string, resource: string, source: Source): Promise<Lender> {
+    let link: Link | undefined;
+    try {
+      link = await withoutScope(() => takeLink(source));
+      this.#guard.checkOpen(what);
+    } catch (error) {
+      link?.release();
+      this.#branches.delete(resource);
+      throw error;
+    }
+    this.#links.set(link, resource);
+    try {
+      await (this.#operation = this.#beginBranch(resource, link));
+    } catch (error) {
+      link.destroy(); // It may be in somebody's forgotten transaction.
+      this.#branches.delete(resource);
+      throw error;
+    }
+    const lender = new Lender(this.#guard, link, this.#isolation);
+    this.#lenders.set(lender, resource);
+    return lender;
+  }
+
+  /** MariaDB and MySQL take the level before the transaction begins, and PostgreSQL after it. */
+  #beginBranch(resource: string, link: Link): Promise<void> {
+    const enlist = () => this.#backend.enlist(resource, link);
+    if (!this.#isolation || !this.#backend.canIsolate) return enlist();
+    const sql = setIsolation(this.#isolation);
+    const isolate = () => new Promise<void>((resolve, reject) => link.run(sql, ({ kind, text, sqlstate, number }) => {
+      if (kind === OK) return resolve();
+      const error = new RolledBackError(`${resource}: cannot set the isolation level: ${text}`);
+      reject(Object.assign(error, { resource, sqlstate, number, retryable: kind === LOST }));
+    }));
+    return link.dialect === 'mysql' ? isolate().then(enlist) : enlist().then(isolate);
+  }
+
+  /** Has the resource's agent execute a statement, or a command of Redis. */
+  execute<Row = Result['rows'][0]>(resource: string, text: string, parameters: readonly Parameter[] = []): Promise<Result<Row>> {
+    return this.#guard.track('t.execute()', undefined, () => {
+      checkText('the resource', resource);
+      checkText('the statement', text);
+      if (this.#isolation && /\s/.test(text)) {
+        throw new UsageError('t.execute(): the option `isolation` does not reach an agent\'s session. Use a connection, or leave it out');
+      }
+      const values = encodeValues(parameters);
+      const run = () => this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values)));
+      return this.#guard.history.followRemote(resource, text, run) as Promise<Result<Row>>;
+    });
+  }
+
+  /** Takes a named lock until the transaction is finished. After any error but `LockedError` it cannot commit. */
+  lock(name: string, options: LockOptions = {}): Promise<void> {
+    return this.#protect('t.lock()', () => {
+      const request = makeLockRequest(name, options);
+      return this.#takeTurn(() => (this.#operation = this.#backend.lock(request)));
+    });
+  }
+
+  /** Lets the transaction commit only if this lock of `client.lock()` has not been lost. */
+  requireLock(lock: Lock): Promise<void> {
+    return this.#protect('t.requireLock()', () => {
+      if (!(lock instanceof Lock)) throw new UsageError('t.requireLock() needs the result of `await client.lock()`');
+      return this.#takeTurn(() => (this.#operation = lock.use(held => this.#backend.requireLock(held))));
+    });
+  }
+
+  /** Returns the text to send with one request to a service that takes part as `resource`. */
+  export(resource: string): string {
+    this.#guard.checkOpen('t.export()');
+    this.#guard.history.noteLastingWrite();
+    return this.#backend.export(checkText('the resource', resource));
+  }
+
+  /** Opens a call for one request to a service. From now on the transaction commits only if the call accepts a vote. */
+  call(service: string): Call {
+    this.#guard.checkOpen('t.call()');
+    const call = this.#backend.openCall(checkText('the service', service));
+    this.#guard.history.noteLastingWrite();
+    return new Call(this, service, call);
+  }
+
+  /** @internal Runs the function of a `client.transaction()` as a part of this joined transaction. */
+  async include<T>(work: (t: Transaction) => T | PromiseLike<T>, { isolation, signal }: TransactionOptions): Promise<T> {
+    const what = 'client.transaction()';
+    this.#guard.checkOpen(what);
+    if (isolation && isolation !== this.#isolation) {
+      this.#guard.refuse(what, `a joined transaction cannot change its isolation level. Pass isolation: '${isolation}' where it joins`);
+    }
+    const result = unlessAborted(withTransaction(this, () => work(this)), signal);
+    // The guard would take the function's error for a driver's.
+    await this.#guard.track(what, undefined, () => result.then(() => {}, (error: unknown) => {
+      if (isTemporaryError(error)) this.#guard.temporaryError = error;
+      this.#guard.ban(`a ${what} in the joined transaction has failed, and cannot roll back alone: ${readMessage(error)}`, error);
+    }));
+    return result;
+  }
+
+  /** Makes the branch on `resource` commit after the other databases, so that its row locks protect their data too. */
+  commitLast(resource: string): void {
+    this.#guard.checkOpen('t.commitLast()');
+    this.#backend.commitLast(checkText('the resource', resource));
+  }
+
+  /** @internal With the client for tests, `send` does the work of the last `execute()`. */
+  sendAtCommit(send: () => Promise<void>): void {
+    this.#backend.sendAtCommit?.(send);
+  }
+
+  /** Forbids the commit if a lock's arguments are refused. libtx does so for the errors that it sees. */
+  #protect(what: string, run: () => Promise<void>): Promise<void> {
+    return this.#guard.track(what, undefined, async () => {
+      try {
+        await run();
+      } catch (error) {
+        if (error instanceof UsageError) this.#guard.veto(`${what} has failed: ${error.message}`, error);
+        throw error;
+      }
+    });
+  }
+
+  #takeTurn<T>(run: () => Promise<T>): Promise<T> {
+    const start = () => {
+      this.#guard.checkOpen('a call');
+      return run();
+    };
+    return (this.#lastCall = this.#lastCall.then(start, start));
+  }
+
+  /** @internal */
+  async run<T>(work: (t: Transaction) => T | PromiseLike<T>, { name, isolation, signal, wait }: TransactionOptions): Promise<T> {
+    this.#isolation = isolation;
+    let endSpan: EndSpan | undefined;
+    try {
+      await this.#begin(name, signal);
+      let value: T;
+      try {
+        value = await this.#runInTime(work, signal);
+        signal?.throwIfAborted();
+        endSpan = this.#backend.startSpan?.();
+        this.#guard.findVeto(); // A running call is the better explanation.
+        for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
+        const veto = this.#guard.findVeto();
+        if (veto) throw this.#label(veto);
+      } catch (error) {
+        if (this.#isExpired) endSpan ??= this.#backend.startSpan?.();
+        throw this.#chooseError(await this.#rollBack(this.#guard.replaceRefusal(error), signal));
+      }
+      this.#guard.close();
+      await this.#commit((wait ?? true) || this.#guard.history.hooks.length > 0); // A hook must see the changes.
+      endSpan?.();
+      return value;
+    } catch (error) {
+      endSpan?.(error);
+      throw error;
+    } finally {
+      this.#guard.close();
+      this.#id ??= this.#backend.readId();
+      this.#free();
+    }
+  }
+
+  #free(): void {
+    if (this.isJoined) this.vote = this.#backend.readVote();
+    this.isFreed = true;
+    this.#backend.free();
+    const release = () => this.#links.forEach((_, link) => link.release());
+    if (this.#backend.decided) void this.#backend.decided.then(release);
+    else release();
+  }
+
+  async #begin(name: string | undefined, signal: AbortSignal | undefined): Promise<void> {
+    const begun = this.#backend.begin(name);
+    try {
+      await unlessAborted(begun, signal);
+    } catch (error) {
+      this.#backend.interrupt();
+      await begun.then(() => this.#backend.rollback()).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** Settles like `work`, unless the signal or the time limit comes first. */
+  #runInTime<T>(work: (t: Transaction) => T | PromiseLike<T>, signal: AbortSignal | undefined): Promise<T> {
+    let timer: NodeJS.Timeout;
+    const result = new Promise<T>((resolve, reject) => {
+      timer = setTimeout(() => void this.#expire().catch(reject), this.#timeoutMs).unref();
+      withTransaction(this, () => work(this)).then(value => {
+        const streams = this.#guard.awaitStreams();
+        if (streams) void streams.then(() => resolve(value));
+        else resolve(value);
+      }, reject);
+    });
+    return unlessAborted(result, signal).finally(() => clearTimeout(timer));
+  }
+
+  async #expire(): Promise<never> {
+    this.#isExpired = true;
+    // A wait for a lock ends at the same time, and its error says more.
+    await Promise.race([this.#operation?.catch(() => {}), sleep(PATIENCE_MS, undefined, { ref: false })]);
+    await nextTurn();
+    throw this.#label(new RolledBackError(
+      `rolled back, because the function has taken more than ${this.#timeoutMs} ms. Shorten it, or raise transactionTimeoutMs`));
+  }
+
+  async #commit(wait: boolean): Promise<void> {
+    try {
+      await this.#backend.commit(wait);
+    } catch (error) {
+      // Without a database's code, the fault may be the server's identity or role.
+      const { resource, sqlstate, number } = error as AssentError;
+      for (const [link, its] of this.#links) link.isUnfit ||= its === resource && !sqlstate && !number;
+      throw this.#label(error as Error);
+    }
+  }
+
+  /** Closes the connections that have not answered. Their servers then roll back by themselves. */
+  #dropSilentLinks(): void {
+    for (const link of [...this.#links.keys()].filter(({ awaitsReply }) => awaitsReply)) link.destroy();
+  }
+
+  /** Returns the error to report. Any error but one about the outcome means "rolled back". */
+  async #rollBack(error: unknown, signal: AbortSignal | undefined): Promise<unknown> {
+    const isAborted = signal?.aborted && error === signal.reason;
+    const deadlock = isAborted || error instanceof DeadlockError ? undefined : this.#backend.findDeadlock();
+    this.#backend.interrupt();
+    await this.#guard.cancel(error);
+    const watch = setInterval(() => (this.#isExpired || signal?.aborted) && this.#dropSilentLinks(), PATIENCE_MS);
+    try {
+      await this.#operation?.catch(() => {});
+      if (this.isJoined) this.#refuse(deadlock ?? error);
+      await this.#backend.rollback();
+    } catch (verdict) {
+      return this.#label(Object.assign(verdict as Error, { cause: error }));
+    } finally {
+      clearInterval(watch);
+    }
+    const resource = this.#guard.escaped && this.#links.get(this.#guard.escaped);
+    if (resource) {
+      const text = `${resource}: a statement may have ended the connection's transaction, and committed its work. Check the data`;
+      return this.#label(Object.assign(new HazardError(text, { cause: error }), { resource }));
+    }
+    // A query builder may have wrapped the victim's error.
+    return deadlock && !isFinal(error) ? this.#label(Object.assign(deadlock, { cause: error })) : error;
+  }
+
+  /** Returns `error`, unless that would invite a retry or hide a service's possible commit. */
+  #chooseError(error: unknown): unknown {
+    const { finalVeto, temporaryError } = this.#guard;
+    noteDroppedCause(error, temporaryError);
+    if (!finalVeto || isFinal(error) || !(isFinal(finalVeto) || isTemporaryError(error))) return error;
+    noteDroppedCause(finalVeto, undefined);
+    return this.#label(finalVeto);
+  }
+
+  #refuse(error: unknown): void {
+    const refusal = makeRefusal(this.#chooseError(error));
+    this.#backend.refuse({ ...refusal, retryable: refusal.retryable && !this.#guard.escaped });
+  }
+
+  #label(error: Error): Error {
+    this.#id ??= this.#backend.readId();
+    if (error instanceof AssentError && this.#id) error.transactionId = this.#id;
+    return error;
+  }
+}

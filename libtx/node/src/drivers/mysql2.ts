@@ -1,0 +1,271 @@
+/** mysql2, for MariaDB and MySQL. */
+import { randomUUID } from 'node:crypto';
+import type { EventEmitter } from 'node:events';
+import type { Readable } from 'node:stream';
+import { inScope, readScope } from '../core/context';
+import { type Callback, callBack, type Channel, findCallback, refuseMethods } from '../core/connection';
+import { UsageError } from '../errors';
+import { type Guard, HOW_TO_END, HOW_TO_NEST } from '../core/guard';
+import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, type Reply } from '../core/link';
+
+type Method = (...args: unknown[]) => unknown;
+
+interface MysqlError extends Error {
+  code?: string;
+  errno?: number;
+  sqlMessage?: string;
+}
+
+/** mysql2's callback connection. Its promise connections wrap one of these. */
+interface Connection extends EventEmitter, Record<'query' | 'execute' | 'escape' | 'escapeId' | 'format', Method> {
+  threadId: number;
+  config: { queryFormat?: unknown };
+  _pool?: { config: { resetOnRelease?: boolean } };
+  stream?: { destroy(): void };
+  /** Queues every command. One that prepares a statement has its text in `query`. */
+  addCommand(command: { sql?: string; query?: string }): unknown;
+  promise(): Record<'query' | 'execute', (...args: unknown[]) => Promise<unknown>>;
+  destroy(): void;
+}
+
+/** What the callback interface returns for a query. */
+interface Command extends EventEmitter {
+  sql: string;
+  onResult?: Callback;
+  stream: (options?: object) => Readable;
+}
+
+type Outcome = [rows?: { affectedRows?: number; changedRows?: number }, fields?: unknown];
+
+const ER_XAER_RMFAIL = 1399;
+/** ER_OPTION_PREVENTS_STATEMENT, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION and ER_READ_ONLY_MODE. */
+const READ_ONLY_ERRORS = [1290, 1792, 1836];
+const NO_VALUES: never[] = [];
+const readText = (field: { string(encoding: string): string | null }) => field.string('utf8');
+
+function disconnect(connection: Connection): void {
+  connection.destroy();
+  connection.stream?.destroy(); // mysql2 only shuts it down for writing, which a busy server does not answer
+}
+
+/** Sends SQL as it is, and reads values as text, whatever the pool's options are. */
+function sendPlain(connection: Connection, sql: string, done: (error: MysqlError | null, rows: unknown) => void): void {
+  const { config } = connection, { queryFormat } = config;
+  config.queryFormat = undefined;
+  try {
+    connection.query({ sql, values: NO_VALUES, rowsAsArray: true, nestTables: false, typeCast: readText }, done);
+  } finally {
+    config.queryFormat = queryFormat;
+  }
+}
+
+function readSql(query: unknown): string {
+  return typeof query === 'string' ? query : ((query as { sql?: string } | undefined)?.sql ?? '');
+}
+
+const streams = new WeakMap<object, Readable>();
+
+/** Remembers the stream that the caller makes of a command. A pool's `query()` returns its command before a connection sees it. */
+export function watchStream(query: object): object {
+  const command = query as Command, makeStream = command.stream.bind(command);
+  command.stream = options => streams.set(command, makeStream(options)).get(command)!;
+  return command;
+}
+
+const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
+const refuseEnd = (guard: Guard, what: string) => guard.track(what, undefined, () => guard.refuse(what, HOW_TO_END));
+
+class MysqlLink extends Link {
+  readonly dialect = 'mysql';
+  readonly backend: number;
+  readonly #promised: ReturnType<Connection['promise']>;
+  readonly #refusals: Record<'callback' | 'promise', object>;
+  /** For each query without a callback. The driver tells them nothing when it loses the connection. */
+  readonly #onLoss = new Set<(error: Error) => void>();
+  /** A lock that the session holds. Its number could be a stranger's, behind a load balancer or after a restart. */
+  readonly #tag = `assent.${randomUUID()}`;
+
+  constructor(readonly raw: Connection) {
+    super();
+    const connection = raw;
+    this.backend = connection.threadId;
+    this.#promised = connection.promise();
+    this.#refusals = { callback: refuseMethods(connection), promise: refuseMethods(this.#promised) };
+    connection.on('error', (error: Error) => {
+      this.isBroken = true;
+      for (const report of this.#onLoss) report(error);
+    });
+    // libtx would take a branch for empty if it missed a statement, so this also covers the driver's own connection object.
+    const addCommand = connection.addCommand.bind(connection);
+    connection.addCommand = command => {
+      const sql = command.sql ?? command.query;
+      for (let first; (first = this.onStatement?.(sql));) sendPlain(connection, first, () => {});
+      return addCommand(command);
+    };
+  }
+
+  /** Without the tag, a cancel only closes the socket. */
+  takeTag(): void {
+    sendPlain(this.raw, `DO GET_LOCK('${this.#tag}', 0)`, () => {});
+  }
+
+  /** A pool of the promise interface wraps the borrowed connection by itself. */
+  wrap(channel: Channel): object {
+    return channel.isBorrowed ? this.#wrapForCallbacks(channel) : this.#wrapForPromises(channel, this.#wrapForCallbacks(channel));
+  }
+
+  #makeConnection(style: 'callback' | 'promise', channel: Channel): object {
+    return Object.assign(Object.create(this.#refusals[style]) as object, {
+      escape: (...args: unknown[]) => this.raw.escape(...args),
+      escapeId: (...args: unknown[]) => this.raw.escapeId(...args),
+      format: (...args: unknown[]) => this.raw.format(...args),
+      threadId: this.backend,
+      config: this.raw.config,
+      release: () => channel.release(),
+      // The branch outlives its borrower.
+      ...(channel.isBorrowed && { destroy: () => channel.release() }),
+    });
+  }
+
+  #wrapForCallbacks(channel: Channel): object {
+    const control = (sql: string) => (callback?: Callback) => this.#command(channel, 'query', [sql, callback]);
+    const connection: object = Object.assign(this.#makeConnection('callback', channel), {
+      query: (...args: unknown[]) => this.#command(channel, 'query', args),
+      execute: (...args: unknown[]) => this.#command(channel, 'execute', args),
+      beginTransaction: control('START TRANSACTION'),
+      commit: control('COMMIT'),
+      rollback: control('ROLLBACK'),
+      promise: () => this.#wrapForPromises(channel, connection),
+      // On a pool's connection, end() is an old name for release(). Drizzle's iterator calls it.
+      ...(channel.isBorrowed && {
+        end(callback?: Callback) {
+          channel.release();
+          callback?.(null);
+        },
+      }),
+    });
+    return connection;
+  }
+
+  #wrapForPromises(channel: Channel, connection: object): object {
+    const guard = this.guard!, { isBorrowed } = channel;
+    const call = (method: 'query' | 'execute', args: unknown[]) => {
+      if (findCallback(args)) return this.#command(channel, method, args);
+      const sql = readSql(args[0]);
+      const send = (replacement?: string) => (replacement ? this.#promised.query(replacement) : this.#promised[method](...args));
+      return channel.submit({ what: `${method}()`, sql, send: text => send(text).then(outcome => this.#note(sql, outcome as Outcome)) });
+    };
+    return Object.assign(this.#makeConnection('promise', channel), {
+      connection,
+      query: (...args: unknown[]) => call('query', args),
+      execute: (...args: unknown[]) => call('execute', args),
+      beginTransaction: () => (isBorrowed ? call('query', ['BEGIN']) : guard.track('beginTransaction()', undefined, refuseBegin)),
+      commit: () => (isBorrowed ? call('query', ['COMMIT']) : refuseEnd(guard, 'commit()')),
+      rollback: () => (isBorrowed ? call('query', ['ROLLBACK']) : refuseEnd(guard, 'rollback()')),
+      [Symbol.asyncDispose]: () => Promise.resolve(channel.release()),
+    });
+  }
+
+  #note(sql: string, outcome: Outcome): Outcome {
+    // The affected rows also count those that an UPDATE has only matched, or that SELECT INTO has read.
+    const countsExactly = /^\s*(insert|delete|replace)\b/i.test(sql);
+    this.hasWritten ||= !!outcome[0]?.[countsExactly ? 'affectedRows' : 'changedRows'];
+    return outcome;
+  }
+
+  /**
+   * Runs a call of the callback interface. The statement may have to wait, or be replaced, so the caller gets an emitter
+   * that repeats the events of the driver's command, in the caller's scope. A pool's `query()` brings that emitter along.
+   */
+  #command(channel: Channel, method: 'query' | 'execute', args: unknown[]): Command {
+    const kind = this.raw.constructor as unknown as { createQuery(...args: unknown[]): Command }, scope = readScope();
+    const isMade = typeof (args[0] as Partial<Command> | undefined)?.stream === 'function';
+    const facade = isMade ? (args[0] as Command) : kind.createQuery(args[0], args[1], args[2], this.raw.config);
+    const { sql, onResult: callback } = facade, emit = facade.emit.bind(facade);
+    let onLoss: ((error: Error) => void) | undefined;
+    if (!callback) watchStream(facade);
+
+    const send = (replacement?: string) => new Promise<Outcome>((resolve, reject: (error: Error) => void) => {
+      const onResult = (error: unknown, ...outcome: unknown[]) => (error ? reject(error as Error) : resolve(outcome as Outcome));
+      const relay = (name: string | symbol, ...values: unknown[]) => {
+        if (name === 'error') reject(values[0] as Error);
+        else if (name === 'end' && !callback) resolve([]);
+        // These two events follow when the guard has seen the outcome.
+        return name === 'error' || name === 'end' || inScope(scope, () => emit(name, ...values));
+      };
+      const done = callback && onResult;
+      if (!callback) this.#onLoss.add(onLoss = reject);
+      if (replacement || method === 'execute') {
+        const rest = args.filter(argument => argument !== callback);
+        const command = (replacement ? this.raw.query(replacement, done) : this.raw.execute(...rest, ...(done ? [done] : []))) as Command;
+        Object.assign(facade, { _connection: this.raw }); // Its stream pauses this connection.
+        command.emit = relay;
+      } else {
+        this.raw.query(Object.assign(facade, { onResult: done, emit: relay }));
+      }
+    }).then(outcome => this.#note(sql, outcome));
+
+    const finish = (error: unknown, outcome: Outcome = []) => callBack(() => {
+      if (onLoss) this.#onLoss.delete(onLoss);
+      if (callback) callback(error, ...outcome);
+      else if (error && !streams.get(facade)?.destroyed) emit('error', error);
+      emit('end');
+    });
+    const readStream = callback ? undefined : () => streams.get(facade) && (streams.get(facade)!.destroyed ? 'closing' : 'open');
+    channel.submit({ what: `${method}()`, sql, send, readStream }).then(outcome => finish(null, outcome as Outcome), finish);
+    return facade;
+  }
+
+  readRow(sql: string): Promise<string[]> {
+    return new Promise((resolve, reject) =>
+      sendPlain(this.raw, sql, (error, rows) => (error ? reject(error) : resolve((rows as string[][])[0]))));
+  }
+
+  classify(error: unknown): Fault | undefined {
+    const { code, errno = 0, sqlMessage } = Object(error) as MysqlError;
+    if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') return 'timeout';
+    // After a deadlock, every statement gets this error with another state. The server does not translate the state.
+    if (errno === ER_XAER_RMFAIL && sqlMessage?.includes('ACTIVE')) return 'refused end';
+    return READ_ONLY_ERRORS.includes(errno) ? 'read-only' : undefined;
+  }
+
+  protected send(sql: string, onReply: (reply: Reply) => void): void {
+    sendPlain(this.raw, sql, (error, value) => {
+      if (error && this.classify(error) === 'read-only') this.isUnfit = true;
+      if (error?.sqlMessage !== undefined) return onReply({ kind: ERROR, text: error.sqlMessage, number: error.errno });
+      if (error) return onReply({ kind: LOST, text: error.message });
+      while (Array.isArray(value)) value = value[0]; // the first result, its first row, and that one's first value
+      onReply({ kind: OK, text: typeof value === 'string' ? value : undefined });
+    });
+  }
+
+  /** The pool may have no connection left, so this opens one with the class that pooled ones extend. */
+  protected cancel(): Promise<void> {
+    return new Promise(resolve => {
+      const Plain = ('_pool' in this.raw ? Object.getPrototypeOf(this.raw.constructor) : this.raw.constructor) as new (options: object) => Connection;
+      const killer = new Plain({ config: this.raw.config });
+      const finish = () => {
+        clearTimeout(timer);
+        disconnect(killer);
+        resolve();
+      };
+      const timer = setTimeout(finish, CANCEL_TIMEOUT_MS);
+      sendPlain(killer.on('error', finish), `KILL IS_USED_LOCK('${this.#tag}')`, finish);
+    });
+  }
+
+  protected override close(): unknown {
+    disconnect(this.raw);
+    return super.close();
+  }
+}
+
+const links = new WeakMap<Connection, MysqlLink>();
+
+export function findMysqlLink(raw: object): Link {
+  const connection = raw as Connection;
+  const known = links.get(connection), link = known ?? new MysqlLink(connection);
+  if (!known) links.set(connection, link);
+  if (!known || connection._pool?.config.resetOnRelease) link.takeTag(); // A reset frees the session's locks.
+  return link;
+}

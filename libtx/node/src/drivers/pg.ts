@@ -1,0 +1,207 @@
+/** node-postgres. */
+import type { EventEmitter } from 'node:events';
+import { connect } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { inScope, readScope, type Scope } from '../core/context';
+import { type Callback, callBack, type Channel, findCallback, refuseMethods } from '../core/connection';
+import { UsageError } from '../errors';
+import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, type Reply } from '../core/link';
+
+interface ServerMessage {
+  message: string;
+  severity?: string;
+  code?: string;
+}
+
+interface PgClient {
+  host: string;
+  port: number;
+  processID: number;
+  secretKey: number;
+  readyForQuery?: boolean;
+  pipeline?: boolean;
+  connection: {
+    emit: (...event: unknown[]) => boolean;
+    on(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
+    on(event: 'commandComplete', listener: (message: { text: string }) => void): void;
+  };
+  query(...args: unknown[]): unknown;
+  escapeIdentifier(text: string): string;
+  escapeLiteral(text: string): string;
+  on(event: 'error' | 'notice', listener: (message: ServerMessage) => void): void;
+}
+
+/** pg's `Query`, a cursor or a stream. */
+interface Submittable extends Partial<Pick<Duplex, 'destroyed' | 'readableEnded' | 'writableEnded'>> {
+  submit: unknown;
+  text?: string;
+  callback?: Callback;
+  cursor?: Submittable;
+  state?: string;
+  handleError: (error: unknown, connection: unknown) => void;
+  handleReadyForQuery: (connection: unknown) => void;
+}
+
+const CANCEL_REQUEST_CODE = 80877102;
+const AS_TEXT = { getTypeParser: () => String };
+const READ_ONLY_SQL_TRANSACTION = '25006';
+
+/** A cursor has a `state`, and the stream of a COPY has only Node's flags. */
+function readStreamState({ state, destroyed, readableEnded, writableEnded }: Submittable): 'open' | 'closing' | undefined {
+  if (state === undefined && destroyed === undefined) return undefined;
+  const isCopyTo = state === undefined && writableEnded === undefined; // Destroying it does not end the COPY.
+  return state === 'done' || (destroyed && !isCopyTo) || readableEnded || writableEnded ? 'closing' : 'open';
+}
+
+class PgLink extends Link {
+  readonly dialect = 'postgresql';
+  readonly backend: number;
+  readonly #refusals: object;
+  #hasWarned = false;
+  /** The connections that get the server's notices, with the scopes that have taken them. */
+  readonly #listeners = new Map<EventEmitter, Scope>();
+  /** The scope for the events and callbacks of cursors and streams. The socket's own has no transaction. */
+  #scope?: Scope;
+  #status?: string;
+  /** A stray query may be ahead of our request. These tags are ours if its callback runs by the next `readyForQuery`. */
+  readonly #unclaimedTags: string[] = [];
+  #hasReplied = false;
+
+  constructor(readonly raw: PgClient) {
+    super();
+    const client = raw, { connection } = raw, emit = connection.emit.bind(connection);
+    connection.emit = (...event) => (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event));
+    client.on('notice', notice => this.#listeners.forEach((scope, listener) => inScope(scope, () => listener.emit('notice', notice))));
+    this.backend = client.processID;
+    this.#refusals = refuseMethods(client);
+    // The pool does not listen while a client is checked out, so a lost connection would end the process.
+    client.on('error', () => (this.isBroken = true));
+    // The severity is translated. Lesser notices have codes of class 00.
+    client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
+    client.connection.on('commandComplete', ({ text }) => (this.awaitsReply ? this.#unclaimedTags.push(text) : this.#report(text)));
+    client.connection.on('readyForQuery', ({ status }) => {
+      this.#status = status;
+      if (!this.#hasReplied) {
+        this.#hasWarned = false;
+        for (const tag of this.#unclaimedTags) this.#report(tag);
+        this.#report(undefined, status);
+      }
+      this.#unclaimedTags.length = 0;
+      this.#hasReplied = false;
+    });
+  }
+
+  #report(tag: string | undefined, status?: string): void {
+    this.onResult?.(tag, status);
+    if (tag === 'COMMIT' || status === 'I') this.guard?.noteEscape(this);
+  }
+
+  override get isIdle(): boolean {
+    return this.#status === 'I' && this.raw.readyForQuery === true && !this.raw.pipeline;
+  }
+
+  wrap(channel: Channel): object {
+    const connection = Object.assign(Object.create(this.#refusals) as EventEmitter, {
+      query: (...args: unknown[]) => this.#query(channel, args),
+      escapeIdentifier: (text: string) => this.raw.escapeIdentifier(text),
+      escapeLiteral: (text: string) => this.raw.escapeLiteral(text),
+      processID: this.backend,
+      release: () => {
+        if (channel.isBorrowed) this.#listeners.delete(connection);
+        channel.release();
+      },
+    });
+    this.#listeners.set(connection, readScope());
+    return connection;
+  }
+
+  #query(channel: Channel, args: unknown[]): unknown {
+    const config = Object(args[0]) as Submittable;
+    if (typeof config.submit === 'function') return this.#submit(channel, config, findCallback(args));
+    const callback = findCallback(args) ?? config.callback;
+    const query = config.callback ? { ...config, callback: undefined } : args[0], values = args[1] === callback ? undefined : args[1];
+    const result = channel.submit({
+      what: 'query()',
+      sql: typeof query === 'string' ? query : (config.text ?? ''),
+      send: replacement => (replacement ? this.raw.query(replacement) : this.raw.query(query, values)) as Promise<unknown>,
+    });
+    if (!callback) return result;
+    return void result.then(value => callBack(() => callback(null, value)), error => callBack(() => callback(error)));
+  }
+
+  /** The driver reports to the object itself. This listens in, and reports only the errors that keep it from the driver. */
+  #submit(channel: Channel, query: Submittable, callback: Callback | undefined): Submittable {
+    const { handleError, handleReadyForQuery } = query, cursor = query.cursor ?? query, scope = readScope();
+    let isSent = false;
+    query.callback ??= callback;
+    const send = (replacement?: string) => new Promise((resolve, reject: (error: Error) => void) => {
+      if (replacement) cursor.text = replacement;
+      query.handleError = (error, connection) => {
+        reject(error as Error);
+        inScope(scope, () => handleError.call(query, error, connection));
+      };
+      query.handleReadyForQuery = connection => {
+        handleReadyForQuery.call(query, connection);
+        resolve(undefined);
+      };
+      this.#scope = scope;
+      this.raw.query(query);
+      isSent = true;
+    });
+    channel.submit({ what: 'query()', sql: cursor.text ?? '', send, readStream: () => readStreamState(cursor) })
+      .catch(error => isSent || callBack(() => handleError.call(query, error, this.raw.connection)));
+    return query;
+  }
+
+  async readRow(text: string): Promise<string[]> {
+    const { rows } = (await this.raw.query({ text, rowMode: 'array', types: AS_TEXT })) as { rows: string[][] };
+    return rows[0];
+  }
+
+  override release(): void {
+    this.#scope = undefined;
+    this.#listeners.clear();
+    super.release();
+  }
+
+  classify(error: unknown): Fault | undefined {
+    const { message, code } = Object(error) as ServerMessage;
+    if (message === 'Query read timeout') return 'timeout';
+    return code === READ_ONLY_SQL_TRANSACTION ? 'read-only' : undefined;
+  }
+
+  protected send(text: string, onReply: (reply: Reply) => void): void {
+    type Rows = { rows: (string | null)[][] };
+    this.#hasWarned = false;
+    this.raw.query({ text, rowMode: 'array', types: AS_TEXT }, (error: ServerMessage | null, results: Rows | Rows[]) => {
+      const warned = this.#hasWarned;
+      this.#hasReplied = true;
+      if (error && this.classify(error) === 'read-only') this.isUnfit = true;
+      if (error?.severity) return onReply({ kind: ERROR, text: error.message, sqlstate: error.code, warned });
+      if (error) return onReply({ kind: LOST, text: error.message });
+      const result = Array.isArray(results) ? results.find(({ rows }) => rows.length > 0) : results;
+      onReply({ kind: OK, text: result?.rows[0]?.[0] ?? undefined, warned });
+    });
+  }
+
+  protected cancel(): Promise<void> {
+    const { host, port, processID, secretKey } = this.raw;
+    const request = Buffer.alloc(16);
+    [request.length, CANCEL_REQUEST_CODE, processID, secretKey].forEach((n, i) => request.writeInt32BE(n | 0, 4 * i));
+    return new Promise(resolve => {
+      const socket = host.startsWith('/') ? connect(`${host}/.s.PGSQL.${port}`) : connect(port, host);
+      socket.setTimeout(CANCEL_TIMEOUT_MS, () => socket.destroy());
+      socket.on('error', () => {}).on('close', () => resolve());
+      socket.resume().write(request);
+    });
+  }
+}
+
+const links = new WeakMap<PgClient, PgLink>();
+
+export function findPgLink(raw: object): Link {
+  const client = raw as PgClient;
+  if ('native' in client) throw new UsageError("pg-native is not supported; use pg's own Pool");
+  if (!links.has(client)) links.set(client, new PgLink(client));
+  return links.get(client)!;
+}

@@ -1,0 +1,147 @@
+/** Keeps a response in memory, because the vote must leave with its headers. */
+import type { OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { isUint8Array } from 'node:util/types';
+import { findCallback } from '../core/connection';
+import { UsageError } from '../errors';
+
+/** For the data of `write()`. An endless stream must not fill the memory. */
+const MAX_WRITTEN_BYTES = 16 * 1024 * 1024;
+const HEADER_SETTERS = ['setHeader', 'setHeaders', 'appendHeader', 'removeHeader'];
+
+type HeaderList = OutgoingHttpHeaders | OutgoingHttpHeader[];
+
+function listHeaders(headers: HeaderList): [string, OutgoingHttpHeader][] {
+  if (!Array.isArray(headers)) return Object.entries(headers) as [string, OutgoingHttpHeader][];
+  if (Array.isArray(headers[0])) return headers as [string, string][];
+  return headers.flatMap((name, i) => (i % 2 === 0 ? [[name as string, headers[i + 1]]] : []));
+}
+
+/** A writer may reuse its buffer after the callback. */
+function copyChunk(data: unknown, encoding: unknown): Buffer {
+  if (!data || typeof data === 'function') return Buffer.alloc(0);
+  if (typeof data === 'string') return Buffer.from(data, typeof encoding === 'string' ? (encoding as BufferEncoding) : 'utf8');
+  if (isUint8Array(data)) return Buffer.from(data);
+  throw new TypeError(`a response takes a string, Buffer or Uint8Array, not ${typeof data}`);
+}
+
+export class HeldResponse {
+  /** Resolves at the handler's `end()`, and rejects if the response cannot wait for the vote. */
+  readonly ended: Promise<void>;
+  /** It is set once the handler believes that the headers have left. */
+  status?: { code: number; message: string };
+  isEnded = false;
+  /** Express would close the connection after an error if the headers had left, and the vote with its cause would be lost. */
+  hidesHeaders = false;
+  readonly #response: ServerResponse;
+  readonly #chunks: Uint8Array[] = [];
+  #size = 0;
+  /** passing: our own calls reach Node. replaced: the handler may still be running, and its calls do nothing. */
+  #state: 'holding' | 'passing' | 'replaced' = 'holding';
+  #finish!: () => void;
+  #abandon!: (error: Error) => void;
+  /** Later middleware may wrap `end()` too, and has already done its part. */
+  readonly #endBelow: (body: Buffer) => unknown;
+
+  constructor(response: ServerResponse) {
+    this.#response = response;
+    this.#endBelow = response.end.bind(response);
+    this.ended = new Promise((...settle) => ([this.#finish, this.#abandon] = settle));
+    this.#divert('writeHead', (...args) => this.#writeHead(args), () => this.#isReplacing);
+    this.#divert('write', (...args) => this.#write(args));
+    this.#divert('end', (...args) => this.#end(args));
+    this.#divert('flushHeaders', () => this.#refuseStream('calls flushHeaders()'));
+    // A handler that outlives its transaction cannot know that we have answered, so a late header must not throw.
+    for (const name of HEADER_SETTERS) if (name in response) this.#divert(name, () => response, () => this.#mayChangeHeaders);
+    Object.defineProperties(response, {
+      headersSent: { get: () => !!this.status && !this.hidesHeaders, configurable: true },
+      writableEnded: { get: () => this.isEnded, configurable: true },
+    });
+  }
+
+  /** The start of the body, if it is short text. */
+  get excerpt(): string {
+    const text = Buffer.concat(this.#chunks, Math.min(this.#size, 200)).toString().trim();
+    return /^[^\p{Cc}\ufffd<]*$/u.test(text) ? text : '';
+  }
+
+  /** Earlier middleware may send our replacement later, and then calls `writeHead()`. */
+  get #isReplacing(): boolean {
+    return this.#state === 'replaced' && !this.#response.headersSent;
+  }
+
+  get #mayChangeHeaders(): boolean {
+    return this.#isReplacing || (this.#state === 'holding' && !this.status);
+  }
+
+  #divert(name: string, hold: (...args: unknown[]) => unknown, mayPass = () => false): void {
+    const methods = this.#response as unknown as Record<string, (...args: unknown[]) => unknown>, original = methods[name];
+    methods[name] = (...args) => (this.#state === 'passing' || mayPass() ? original.apply(methods, args) : hold(...args));
+  }
+
+  #refuseStream(sign: string): void {
+    this.#abandon(new UsageError(`the handler ${sign}, but a joined request cannot stream its response. Send it whole, with end()`));
+  }
+
+  #writeHead([code, ...rest]: unknown[]): ServerResponse {
+    const response = this.#response;
+    if (!this.#mayChangeHeaders) return response;
+    const message = typeof rest[0] === 'string' ? rest[0] : response.statusMessage;
+    const headers = listHeaders((rest.find(argument => typeof argument === 'object') ?? {}) as HeaderList);
+    for (const [name] of headers) response.removeHeader(name);
+    for (const [name, value] of headers) {
+      response.setHeader(name, response.hasHeader(name) ? [response.getHeader(name)!, value].flat().map(String) : value);
+    }
+    response.statusCode = code as number;
+    this.status = { code: response.statusCode, message };
+    if (response.statusCode === 101) this.#refuseStream('switches protocols');
+    if (/^text\/event-stream/i.test(String(response.getHeader('Content-Type')))) this.#refuseStream('sends events');
+    return response;
+  }
+
+  #keep([data, encoding]: unknown[]): void {
+    if (this.isEnded || this.#state === 'replaced') return;
+    const chunk = copyChunk(data, encoding);
+    if (!this.status) this.#response.writeHead(this.#response.statusCode); // As Node does. Middleware relies on that call.
+    this.#chunks.push(chunk);
+    this.#size += chunk.length;
+  }
+
+  #write(args: unknown[]): boolean {
+    const isTooLarge = this.#size > MAX_WRITTEN_BYTES, callback = findCallback(args);
+    if (isTooLarge) this.#refuseStream(`writes more than ${MAX_WRITTEN_BYTES} bytes`);
+    else this.#keep(args);
+    if (callback) setImmediate(callback);
+    return !isTooLarge && this.#state === 'holding'; // A pipe then pauses, until the response closes.
+  }
+
+  #end(args: unknown[]): ServerResponse {
+    const callback = findCallback(args);
+    this.#keep(args);
+    if (callback) this.#response.once('finish', callback);
+    this.isEnded = true;
+    this.#finish();
+    return this.#response;
+  }
+
+  #pass(): void {
+    this.#state = 'passing';
+    for (const name of ['headersSent', 'writableEnded']) Reflect.deleteProperty(this.#response, name);
+  }
+
+  /** Sends the handler's response, with one more header. */
+  send(name: string, value: string): void {
+    this.#pass();
+    Object.assign(this.#response, { statusCode: this.status!.code, statusMessage: this.status!.message });
+    this.#response.setHeader(name, value);
+    this.#endBelow(Buffer.concat(this.#chunks.splice(0)));
+  }
+
+  /** Drops the handler's response. `answer` writes another one. */
+  replace(answer: (end: (body: Buffer) => unknown) => void): void {
+    this.#pass();
+    this.#chunks.length = 0;
+    for (const name of this.#response.getHeaderNames()) this.#response.removeHeader(name);
+    answer(this.#endBelow);
+    this.#state = 'replaced';
+  }
+}

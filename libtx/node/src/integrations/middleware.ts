@@ -1,0 +1,137 @@
+/** Makes an HTTP server's handlers take part in their callers' transactions. */
+import type { EventEmitter } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { inScope, readScope, type Scope } from '../core/context';
+import { readMessage } from '../rules/causes';
+import { BaseClient } from '../core/client';
+import { DeniedError, RolledBackError, UsageError } from '../errors';
+import { followRouter } from './express';
+import type { Guard } from '../core/guard';
+import { CONTEXT_HEADER, VOTE_HEADER } from './headers';
+import { HeldResponse } from './held-response';
+import { checkJoinOptions, type JoinOptions } from '../core/join';
+
+/** How long the vote waits for queries after the response's end. They may be waiting for the response. */
+const PATIENCE_MS = 5000;
+
+const joinedRequests = new WeakSet<IncomingMessage>();
+
+/** Events come from the socket, without the transaction. The listeners that are added from now on get it back. */
+function bindListeners(emitter: EventEmitter, scope: Scope, outer: Scope): void {
+  const earlier = new Set(emitter.eventNames().flatMap(name => emitter.rawListeners(name))), emit = emitter.emit.bind(emitter);
+  emitter.emit = (name, ...values: unknown[]) => {
+    const listeners = emitter.rawListeners(name);
+    if (listeners.every(listener => earlier.has(listener))) return inScope(outer, () => emit(name, ...values));
+    for (const listener of listeners) inScope(earlier.has(listener) ? outer : scope, () => void listener.apply(emitter, values));
+    return true;
+  };
+}
+
+/** A handler may answer inside its ORM's transaction, or go on after `end()`. That work and its errors still count. */
+async function awaitQuiet(guard: Guard): Promise<void> {
+  await nextTurn();
+  if (!guard.isOpen || !guard.awaitIdle()) return;
+  let isLate = false;
+  const deadline = sleep(PATIENCE_MS, undefined, { ref: false }).then(() => (isLate = true));
+  for (let idle; !isLate && guard.isOpen && (idle = guard.awaitIdle()); await nextTurn()) await Promise.race([idle, deadline]);
+}
+
+/** A handler might forward its headers to a third party. */
+function hideContext(request: IncomingMessage): void {
+  const name = CONTEXT_HEADER.toLowerCase();
+  // Node builds both from `rawHeaders` when they are first read.
+  for (const headers of [request.headers, request.headersDistinct]) Reflect.deleteProperty(headers ?? {}, name);
+  request.rawHeaders = request.rawHeaders.filter((_, i, all) => all[i - (i % 2)].toLowerCase() !== name);
+}
+
+/** Only a closed client has no vote. After 503 the caller retries, and may reach another replica. */
+function chooseStatus({ reason, vote }: { reason: unknown; vote: string }, hasJoined: boolean): number {
+  if (hasJoined) return 409;
+  return !vote ? 503 : reason instanceof DeniedError ? 403 : 409;
+}
+
+/** One request with a context. */
+class Exchange {
+  readonly #outer = readScope();
+  /** It is missing until the join has succeeded. */
+  #held?: HeldResponse;
+  /** The handler's first error. */
+  #failure?: { error: unknown };
+  #stop?: (error: unknown) => void;
+
+  constructor(readonly request: IncomingMessage, readonly response: ServerResponse, readonly next: () => unknown) {}
+
+  async serve(client: BaseClient, context: string, options: JoinOptions): Promise<void> {
+    const gone = new AbortController(), onClose = () => gone.abort(new RolledBackError('the caller has closed the connection'));
+    if (this.response.destroyed) return;
+    this.response.once('close', onClose);
+    const result = await client.join(context, () => this.#runHandler(), { ...options, signal: gone.signal })
+      .catch((reason: unknown) => ({ status: 'rejected' as const, reason, vote: '' }));
+    this.response.off('close', onClose);
+    const held = this.#held;
+    if (result.status === 'fulfilled' || (held?.isEnded && held.status!.code >= 400)) return held!.send(VOTE_HEADER, result.vote);
+    const answer = (end: (body: Buffer) => unknown) => {
+      const body = Buffer.from(`${readMessage(result.reason)}\n`);
+      Object.assign(this.response, { statusCode: chooseStatus(result, !!held), statusMessage: '' });
+      this.response.setHeader('Content-Type', 'text/plain; charset=utf-8').setHeader('Content-Length', body.length);
+      if (result.vote) this.response.setHeader(VOTE_HEADER, result.vote);
+      end(body);
+    };
+    if (held) held.replace(answer);
+    else answer(body => this.response.end(body));
+  }
+
+  async #runHandler(): Promise<void> {
+    const scope = readScope();
+    followRouter(this.request, { scope, onError: error => this.#noteError(error) });
+    for (const emitter of [this.request, this.response]) bindListeners(emitter, scope, this.#outer);
+    const held = (this.#held = new HeldResponse(this.response));
+    await new Promise<void>((resolve, reject) => {
+      this.#stop = reject;
+      held.ended.then(resolve, reject);
+      // Express catches its handlers' errors. Without it, nobody else would report them.
+      new Promise(run => run(this.next())).catch((error: unknown) => {
+        process.emitWarning(Object.assign(new Error(`a handler has failed: ${readMessage(error)}`, { cause: error }), { name: 'AssentWarning' }));
+        this.#noteError(error);
+        this.#stop!(error);
+      });
+    });
+    if (!this.#failure && held.status!.code < 400) await awaitQuiet(scope.transaction!.guard);
+    if (this.#failure) throw this.#failure.error;
+    const { code } = held.status!;
+    if (code >= 400) throw new Error([`the handler has answered with the status ${code}`, held.excerpt].filter(Boolean).join(': '));
+  }
+
+  /** Error middleware may still answer, unless the response has begun. */
+  #noteError(error: unknown): void {
+    this.#failure ??= { error };
+    if (!this.#held!.status) return;
+    this.#held!.hidesHeaders = true;
+    this.#stop!(error);
+  }
+}
+
+/**
+ * Returns a middleware for Express. It runs a request that has the header `Assent-Context` in its caller's transaction, and votes
+ * when the response ends. With `node:http`, pass a function that calls your handler as `next`.
+ */
+export function joinRequests(
+  client: BaseClient,
+  options: Omit<JoinOptions, 'signal'> = {},
+): (request: IncomingMessage, response: ServerResponse, next: () => unknown) => void {
+  if (!(client instanceof BaseClient)) throw new UsageError('joinRequests() needs a client; write app.use(joinRequests(client))');
+  checkJoinOptions(options);
+  return (request, response, next) => {
+    const context = request.headers[CONTEXT_HEADER.toLowerCase()];
+    if (joinedRequests.has(request)) throw new UsageError('the request has passed joinRequests() already. Use it once for each route');
+    if (context === undefined) return void next();
+    joinedRequests.add(request);
+    hideContext(request);
+    // Node refuses a wrong status only when the response leaves.
+    new Exchange(request, response, next).serve(client, String(context), options).catch((error: Error) => {
+      process.emitWarning(`cannot send the response of a joined request: ${error.message}`, 'AssentWarning');
+      response.destroy();
+    });
+  };
+}

@@ -1,0 +1,86 @@
+/** Finds the database's code in the errors of drivers and query builders. libtx says which codes are temporary. */
+import { inspect } from 'node:util';
+import { addon } from '../native/addon';
+import type { Refusal } from '../core/backend';
+import { AssentError, HazardError, HeuristicError, InDoubtError } from '../errors';
+import { isListedAsTemporary } from '../testing/codes';
+
+interface DriverError {
+  message?: string;
+  code?: string;
+  /** From PostgreSQL. */
+  severity?: string;
+  /** From MariaDB or MySQL. */
+  sqlMessage?: string;
+  errno?: number;
+  /** From a socket. */
+  syscall?: string;
+  /** From Node, which has tried several addresses. */
+  errors?: DriverError[];
+}
+
+const MAX_WRAPPERS = 8;
+const CONNECTION_FAILURE = '08006';
+/** The drivers have no code for these. */
+const LOSS = /^(Connection (terminated|lost)|Client has encountered a connection error|Can't add new command when connection)/;
+
+/** An HTTP request fails with the same codes as a driver, and is no reason to retry. */
+const driverErrors = new WeakSet<object>();
+
+export function noteDriverError(error: unknown): void {
+  if (typeof error === 'object' && error !== null) driverErrors.add(error);
+}
+
+/** For an ORM's error without a `cause`: the driver's error before it. */
+const droppedCauses = new WeakMap<object, unknown>();
+
+export function noteDroppedCause(error: unknown, cause: unknown): void {
+  if (typeof error === 'object' && error !== null) droppedCauses.set(error, cause);
+}
+
+export function isTemporary(sqlstate: string | undefined, number: number | undefined): boolean {
+  return addon ? addon.isTemporary(sqlstate, number ?? 0) === 1 : isListedAsTemporary(sqlstate, number);
+}
+
+function isTemporaryDriverError(error: DriverError): boolean {
+  if (error.severity) return isTemporary(error.code, 0);
+  if (error.sqlMessage !== undefined) return isTemporary(undefined, error.errno);
+  const isLost = !!(error.errors?.[0] ?? error).syscall || error.code === 'EPIPE' || LOSS.test(error.message ?? '');
+  return isLost && isTemporary(CONNECTION_FAILURE, 0);
+}
+
+/** Returns the outermost errors that match. It looks into each `cause`, and into the members of an `AggregateError`. */
+export function unwrap(error: unknown, matches: (error: object) => boolean, depth = 0): object[] {
+  if (depth > MAX_WRAPPERS || typeof error !== 'object' || error === null) return [];
+  if (matches(error)) return [error];
+  const members: unknown[] = error instanceof AggregateError ? error.errors : [];
+  return [(error as Error).cause, ...members].flatMap(inner => unwrap(inner, matches, depth + 1));
+}
+
+/** Whether the error says that some work is or may be committed, as that of a nested transaction can. */
+export function isFinal(error: unknown): boolean {
+  return unwrap(error, inner => [InDoubtError, HeuristicError, HazardError].some(kind => inner instanceof kind)).length > 0;
+}
+
+function findCauses(error: unknown): (AssentError | DriverError)[] {
+  const isKnown = (inner: object) => inner instanceof AssentError || driverErrors.has(inner);
+  return [error, droppedCauses.get(error as object)].flatMap(each => unwrap(each, isKnown));
+}
+
+/** One temporary error among several is enough, because it makes the statements after it fail too. */
+export function isTemporaryError(error: unknown): boolean {
+  return findCauses(error).some(cause => (cause instanceof AssentError ? cause.retryable : isTemporaryDriverError(cause)));
+}
+
+/** A program may throw any value. */
+export function readMessage(error: unknown): string {
+  const { message } = Object(error) as Partial<Error>;
+  return typeof message === 'string' && message ? message : typeof error === 'string' ? error : inspect(error, { breakLength: Infinity });
+}
+
+/** Describes the error of a joined transaction for its caller. */
+export function makeRefusal(error: unknown): Refusal {
+  const [cause = {}] = findCauses(error), refusal = { message: readMessage(error), retryable: !isFinal(error) && isTemporaryError(error) };
+  if (cause instanceof AssentError) return { ...refusal, resource: cause.resource, sqlstate: cause.sqlstate, number: cause.number };
+  return { ...refusal, sqlstate: cause.severity && cause.code, number: cause.sqlMessage === undefined ? undefined : cause.errno };
+}

@@ -1,0 +1,137 @@
+/** A connection of the client for tests: in a transaction that is never prepared, or in a savepoint. */
+import { randomUUID } from 'node:crypto';
+import { isTemporary } from '../rules/causes';
+import { type AssentError, HazardError, HeuristicError, RolledBackError, StatementError, UsageError } from '../errors';
+import { type Link, LOST, OK, type Reply } from '../core/link';
+import { announcesWrite } from '../rules/sql';
+
+const READ_MARK = "SELECT current_setting('assent.testing', true)";
+const FROM_OWN_LOCKS = 'FROM pg_locks WHERE pid = pg_backend_pid()';
+/** The last value changes with a branch's first write. Only SHOW has the counters in both MariaDB and MySQL. */
+const READ_WRITES = {
+  postgresql: [`SELECT pg_current_xact_id_if_assigned() ${FROM_OWN_LOCKS} AND mode = 'RowExclusiveLock'`],
+  mysql: [
+    'SET @assent_writes = 0',
+    "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete'), " +
+      '@assent_writes := @assent_writes + Value, 0) < 0',
+    'SELECT @assent_writes',
+  ],
+};
+const READ_ROLLBACKS = [
+  "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0",
+  'SELECT @assent_tried',
+];
+const NO_SAVEPOINT = ['25P01', '3B001', 1305];
+
+/** `vote` finds what would make the commit fail, while no other branch has committed yet. */
+type Script = Record<'begin' | 'vote' | 'commit' | 'rollBack', string[]>;
+
+function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Script {
+  if (join) {
+    const save = `SAVEPOINT ${mark}`, release = `RELEASE ${save}`;
+    // The rollback defers the constraints again.
+    const vote = dialect === 'mysql' ? 'DO 1' : 'SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote';
+    // Outside of a transaction, MariaDB and MySQL accept a savepoint, but cannot release it.
+    return { begin: [save, release, save], vote: [vote], commit: [release], rollBack: [`ROLLBACK TO ${save}`, release] };
+  }
+  if (dialect === 'mysql') {
+    // XA makes the server refuse the same statements as in a real branch.
+    const [start, end, commit, rollBack] = ['START', 'END', 'COMMIT', 'ROLLBACK'].map(verb => `XA ${verb} '${mark}'`);
+    return { begin: [start], vote: [end], commit: [`${commit} ONE PHASE`], rollBack: [end, rollBack] };
+  }
+  // Only a commit keeps the first value. The lock marks the transaction even after RESET ALL.
+  return {
+    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; LOCK pg_transform IN ACCESS SHARE MODE`],
+    vote: [`SET CONSTRAINTS ALL IMMEDIATE; SELECT '${mark}' ${FROM_OWN_LOCKS} AND relation = 'pg_transform'::regclass`],
+    commit: ['COMMIT'],
+    rollBack: [`ROLLBACK; ${READ_MARK}`],
+  };
+}
+
+export class Branch {
+  /** Known after the vote. */
+  isReader = false;
+  readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
+  readonly #script: Script;
+  #earlierWrites?: string;
+  #earlierRollbacks?: string;
+  #isWriter?: boolean;
+  /** The program's first command tag that may have ended the transaction. */
+  #endTag?: string;
+
+  constructor(readonly resource: string, readonly link: Link, readonly join: boolean) {
+    this.#script = makeScript(link.dialect, join, this.#mark);
+  }
+
+  #send(sql: string): Promise<Reply> {
+    return new Promise(resolve => this.link.run(sql, resolve));
+  }
+
+  /** Returns the first failure, or else the last reply. */
+  async #run([sql, ...rest]: string[]): Promise<Reply> {
+    const reply = await this.#send(sql);
+    return reply.kind === OK && rest.length > 0 ? this.#run(rest) : reply;
+  }
+
+  #blame(kind: typeof AssentError, { kind: replyKind, text, sqlstate, number }: Reply): AssentError {
+    const retryable = kind === RolledBackError && (replyKind === LOST || isTemporary(sqlstate, number));
+    return Object.assign(new kind(`${this.resource}: ${text}`), { resource: this.resource, sqlstate, number, retryable });
+  }
+
+  #blameEnd(kind: typeof AssentError): AssentError {
+    return this.#blame(kind, { kind: OK, text: "the connection's transaction has ended. Leave the commit and rollback to Assent" });
+  }
+
+  async begin(): Promise<void> {
+    const reply = await this.#run(this.#script.begin);
+    if (lacksSavepoint(reply)) {
+      throw new UsageError(`${this.resource}: with join: true, give the pool one connection, and send BEGIN on it first`);
+    }
+    if (reply.warned) throw new UsageError(`${this.resource}: the connection is in a transaction already; end it, or pass join: true`);
+    if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
+    this.#earlierRollbacks = await this.#readRollbacks();
+    if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
+    this.link.onStatement = sql => void (this.#isWriter ??= announcesWrite(sql ?? ''));
+    this.link.onResult = tag => {
+      if (tag === 'COMMIT' || tag === 'ROLLBACK') this.#endTag ??= tag;
+    };
+  }
+
+  /** A failure shows again in the next statement. Savepoints need no order, because their end frees no lock. */
+  async #readWrites(): Promise<string | undefined> {
+    return this.join ? undefined : (await this.#run(READ_WRITES[this.link.dialect])).text;
+  }
+
+  async #readRollbacks(): Promise<string | undefined> {
+    return this.join || this.link.dialect !== 'mysql' ? undefined : (await this.#run(READ_ROLLBACKS)).text;
+  }
+
+  async vote(): Promise<void> {
+    this.isReader = !this.#isWriter && !this.link.hasWritten && (await this.#readWrites()) === this.#earlierWrites;
+    const rollbacks = await this.#readRollbacks();
+    const reply = await this.#run(this.#script.vote);
+    if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
+    if (rollbacks !== this.#earlierRollbacks) {
+      throw this.#blame(RolledBackError, { kind: OK, text: "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint" });
+    }
+    if (this.link.dialect === 'postgresql' && !this.join && reply.text !== this.#mark) throw this.#blameEnd(RolledBackError);
+  }
+
+  async commit(): Promise<void> {
+    const reply = await this.#run(this.#script.commit);
+    if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? HazardError : RolledBackError, reply);
+  }
+
+  /** Returns an error if the branch's work is or may be committed. */
+  async rollBack(): Promise<AssentError | undefined> {
+    let reply!: Reply;
+    for (const sql of this.#script.rollBack) reply = await this.#send(sql); // XA END fails after the vote
+    if (reply.kind !== OK) this.link.destroy(); // Then the server rolls back.
+    if (reply.text === `${this.#mark}_kept` || (this.#endTag === 'COMMIT' && !this.join)) return this.#blameEnd(HeuristicError);
+    return lacksSavepoint(reply) ? this.#blameEnd(HazardError) : undefined;
+  }
+}
+
+function lacksSavepoint({ sqlstate, number }: Reply): boolean {
+  return NO_SAVEPOINT.includes(sqlstate ?? number ?? '');
+}

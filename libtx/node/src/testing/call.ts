@@ -1,0 +1,63 @@
+/** The contexts and votes of the client for tests. A context is valid only in the thread that has made it. */
+import { randomUUID } from 'node:crypto';
+import { type BackendCall, type Refusal, TX_EPROTO } from '../core/backend';
+import { AssentError, RefusedError, RolledBackError } from '../errors';
+
+const PREFIX = 'testing-call-';
+
+/** The calls that a service can still join, by their contexts. */
+const joinable = new Map<string, StandInCall<unknown>>();
+
+function makeProtocolError(text: string): AssentError {
+  return Object.assign(new AssentError(text), { code: TX_EPROTO });
+}
+
+export class StandInCall<Caller> implements BackendCall {
+  readonly context = PREFIX + randomUUID();
+  /** Why the caller cannot commit. */
+  failure?: AssentError;
+  /** Whether the caller's commit or rollback has begun. */
+  isClosed = false;
+  #hasVote = false;
+
+  constructor(readonly caller: Caller, readonly service: string) {
+    this.failure = new RolledBackError(`rolled back: the call to ${service} has no vote. Pass the response's vote to call.accept()`);
+    joinable.set(this.context, this);
+  }
+
+  static join<Caller>(context: string): StandInCall<Caller> {
+    if (!context.startsWith(PREFIX)) throw makeProtocolError('this is no context of assent/testing. Use its client in the caller too');
+    const call = joinable.get(context);
+    if (joinable.delete(context)) return call as StandInCall<Caller>;
+    throw new RefusedError('the request is a duplicate, its transaction is over, or its caller runs in another process');
+  }
+
+  static formatVote(context: string, refusal: Refusal | undefined): string {
+    const name = context.startsWith(PREFIX) ? encodeURIComponent(context) : PREFIX;
+    return `${name}:${refusal ? Buffer.from(JSON.stringify(refusal)).toString('base64url') : 'yes'}`;
+  }
+
+  accept(vote: string): void {
+    const [context, verdict] = vote.split(':');
+    this.#hasVote = true;
+    if (context !== this.context) {
+      this.failure = makeProtocolError(`${this.service}: the response has no vote for this call. Give the service Assent's middleware`);
+    } else if (verdict === 'yes') {
+      this.failure = undefined;
+    } else {
+      const { message, ...cause } = JSON.parse(Buffer.from(verdict, 'base64url').toString()) as Refusal;
+      this.failure = Object.assign(new RolledBackError(`${this.service} has refused: ${message}`), cause);
+    }
+    if (this.failure) throw this.failure;
+  }
+
+  noteLost(why: string): void {
+    if (this.#hasVote) return;
+    this.failure = Object.assign(new RolledBackError(`rolled back: the call to ${this.service} was lost: ${why}`), { retryable: true });
+  }
+
+  close(): void {
+    this.isClosed = true;
+    joinable.delete(this.context);
+  }
+}
