@@ -43,6 +43,12 @@ drive() {
     ASSENT_TEST_JOBS=${ASSENT_TEST_JOBS:-4} tests/tools/run-tests "$logs/$part" "${programs[@]}"
 }
 
+# play NAME KIND COMMAND… [-- NAME …] runs the programs of tests/e2e/rules through these adapters.
+play() {
+    tests/tools/install-deps rules &&
+        "${stage[0]}" rules timeout 1800 /usr/bin/python3 -B tests/e2e/rules/play.py "$ASSENT_BUILD/rules-records" "$@"
+}
+
 # try_benchmark COMMAND… runs one transfer of each kind. The benchmark checks the balances.
 try_benchmark() {
     check "${stage[0]}" bench timeout 600 "$@" --clients=2 --rounds=1 --seconds=0.001

@@ -1,0 +1,76 @@
+"""Runs programs in a binding's adapter, and collects what they have done."""
+
+import json
+import select
+import subprocess
+
+from banks import wait_for
+from plain import Outcome
+from steps import REMOTE, has_statement, translate
+
+ANSWER_PATIENCE_S = 60
+CLOSE_PATIENCE_S = 5
+NEXT_USER = [["sql", "a", "@write next"], ["sql", "b", "@write next"]]
+
+
+class Broken(Exception):
+    """The adapter hangs or has ended."""
+
+
+class Adapter:
+    def __init__(self, command, banks, is_testing):
+        self.banks, self.is_testing = banks, is_testing
+        self._command, self._process = command, None
+        self._results = {}  # the rows of each program, as they were at its end
+
+    def _ask(self, value):
+        self._process.stdin.write(json.dumps(value) + "\n")
+        self._process.stdin.flush()
+        is_ready = select.select([self._process.stdout], [], [], ANSWER_PATIENCE_S)[0]
+        if not (line := is_ready and self._process.stdout.readline()):
+            self._process.kill()
+            self._process.wait()
+            self._process = None
+            raise Broken("the adapter has ended" if is_ready else "the adapter does not answer")
+        return json.loads(line)
+
+    def _start(self):
+        self._process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                         text=True)
+        ports = {self.banks.resources[at]: port for at, port in self.banks.ports.items() if at != REMOTE}
+        self._ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports})
+
+    def run(self, program, may_be_dirty=False):
+        number = next(self.banks.numbers)
+        steps = translate(program, self.banks.database, number, self.banks.resources, not self.is_testing)
+        if not self._process:
+            self._start()
+        if has_statement(program, "lock_counter"):
+            self.banks.add_counter(number)
+        answer = self._ask(steps)
+        self._results[number] = self.banks.read_rows(number)
+        is_clean = may_be_dirty or not has_statement(program, "hold") or wait_for(
+            lambda: not self.banks.has_session_lock(number), CLOSE_PATIENCE_S)
+        return Outcome(self._results[number], bool(answer["error"]), answer["runs"],
+                       [each for each in answer["seen"] if each in ("locked", "free")],
+                       f"{answer['error']}: {answer.get('message')}", not is_clean)
+
+    def check_pools(self):
+        """Return a complaint unless the pools' next user has a working connection without a transaction."""
+        outcome = self.run(NEXT_USER)
+        if outcome.rows != ["a:next", "b:next"]:
+            return f"the pools' next user has the rows {outcome.rows} ({outcome.message})"
+
+    def finish(self):
+        """Return a complaint if work is left open, a row has come late, or the adapter exits with an error."""
+        is_settled = wait_for(lambda: not self.banks.has_open_work())
+        late = [number for number, rows in self._results.items() if self.banks.read_rows(number) != rows]
+        status = 0
+        if self._process:
+            self._process.stdin.close()
+            status = self._process.wait(ANSWER_PATIENCE_S)
+        if not is_settled:
+            return "a transaction stays open or prepared"
+        if late:
+            return f"the rows of the programs {late} have changed after their ends"
+        return f"the adapter has exited with {status}" if status else None

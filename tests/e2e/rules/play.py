@@ -1,0 +1,174 @@
+"""play.py RECORDS NAME KIND COMMAND… [-- NAME …] runs the scenarios and generated programs. See README.md."""
+
+import collections
+import concurrent.futures
+import fnmatch
+import itertools
+import json
+import os
+import re
+import sys
+import tomllib
+from pathlib import Path
+
+from adapter import Adapter, Broken
+from banks import Banks
+from generator import generate, remove_faults, shrink
+from plain import Oracle
+from steps import REMOTE, DoesNotApply
+
+SUITE = tomllib.loads((Path(__file__).parent / "scenarios.toml").read_text())
+SELECTED = os.environ.get("ASSENT_TEST") or "*"
+FIRST_SEED, LAST_SEED = map(int, (os.environ.get("SEEDS") or "1-80").split("-"))
+MAX_SHRUNK = int(os.environ.get("SHRINK") or 3)  # failures of one adapter
+COMMON_REFUSALS = 5
+
+
+def drop_remote(rows, adapter):
+    return [row for row in rows if not (adapter.is_testing and row.startswith(f"{REMOTE}:"))]
+
+
+def describe(outcome):
+    error = f"the error {outcome.message!r}" if outcome.has_failed else "no error"
+    probes = f", the probes {outcome.probes}" if outcome.probes else ""
+    return f"the rows {outcome.rows}, {outcome.runs} runs{probes}, and {error}"
+
+
+def find_exceptions(name, traits):
+    """Return those named exceptions that let this adapter refuse a program with these traits."""
+    return {each for each, entry in SUITE["exceptions"].items()
+            if each in traits and name.split("-")[0] in entry["languages"]}
+
+
+def check_scenario(name, adapter, scenario):
+    """Return a complaint or None."""
+    outcome = adapter.run(scenario["steps"])
+    is_refused = outcome.has_failed and not outcome.rows
+    expected = (drop_remote(sorted(scenario["rows"]), adapter), scenario.get("runs", 0),
+                scenario.get("probes", []), scenario.get("fails", False))
+    if find_exceptions(name, [scenario.get("exception")]):
+        is_right = is_refused
+    else:
+        is_right = ((outcome.rows, outcome.runs, outcome.probes, outcome.has_failed) == expected
+                    and re.search(scenario.get("message", ""), outcome.message)
+                    or is_refused and scenario.get("may_refuse"))
+    if not is_right:
+        return f"it has {describe(outcome)}"
+    return "the session has kept its lock" if outcome.is_dirty else adapter.check_pools()
+
+
+class Judge:
+    """Compares generated programs with the oracle."""
+
+    def __init__(self, banks):
+        self._oracle, self._known = Oracle(banks), {}
+
+    def ask_oracle(self, program):
+        if (key := json.dumps(program)) not in self._known:
+            self._known[key] = self._oracle.run(program)
+        return self._known[key]
+
+    def judge(self, adapter, program):
+        """Return "same", "repeated", "refused" or "wrong"; the outcome; and the complaint if it is wrong."""
+        plain = self.ask_oracle(program)
+        outcome = adapter.run(program, may_be_dirty=plain.is_dirty)
+        if complaint := "the session has kept its lock" if outcome.is_dirty else adapter.check_pools():
+            return "wrong", outcome, complaint
+        verdict = self._compare(adapter, outcome, plain)
+        # Assent may refuse a run in which the program has caught a temporary error, and then repeat it.
+        if outcome.runs == 2 and plain.runs == 1 and program[0][0] == "retry":
+            second = self._compare(adapter, outcome, self.ask_oracle(remove_faults(program)), is_second=True)
+            verdict = "repeated" if second == "same" else second
+        return verdict, outcome, f"it has {describe(outcome)}; the plain driver has {describe(plain)}"
+
+    def _compare(self, adapter, outcome, plain, is_second=False):
+        if outcome.runs > plain.runs + is_second:
+            return "wrong"
+        if outcome.rows == drop_remote(plain.rows, adapter) and outcome.has_failed == plain.has_failed:
+            if outcome.has_failed or is_second or (outcome.probes, outcome.runs) == (plain.probes, plain.runs):
+                return "same"
+        stops = [drop_remote(rows, adapter) for rows in plain.stops]
+        return "refused" if outcome.has_failed and outcome.rows in stops else "wrong"
+
+
+class Match:
+    """One adapter with one of its two clients."""
+
+    def __init__(self, name, adapter, judge):
+        self._name, self._adapter, self._judge = name, adapter, judge
+        self.passed, self.failures = 0, []
+        self.verdicts, self.refusals, self.records = collections.Counter(), collections.Counter(), {}
+
+    def _attempt(self, test, check, *arguments):
+        if not fnmatch.fnmatch(f"{self._name}.{test}", SELECTED):
+            return
+        try:
+            complaint = check(*arguments)
+        except DoesNotApply:
+            return
+        except Broken as error:
+            complaint = str(error)
+        self._count(test, complaint)
+
+    def _count(self, test, complaint):
+        if complaint:
+            self.failures.append(test)
+            print(f"FAIL {self._name}.{test}: {complaint}", flush=True)
+        else:
+            self.passed += 1
+
+    def _check_seed(self, seed):
+        program = generate(seed, self._adapter.banks.database)
+        verdict, outcome, complaint = self._judge.judge(self._adapter, program)
+        traits = self._judge.ask_oracle(program).traits
+        self.verdicts[verdict] += 1
+        if verdict == "refused":
+            self.refusals[re.sub(r"\d+|\b(postgresql|mariadb)_[a-z]\b", "_", outcome.message)[:130]] += 1
+        if "concurrent" not in traits and not find_exceptions(self._name, traits):
+            self.records[seed] = {"result": [outcome.rows, outcome.has_failed], "message": outcome.message}
+        if verdict != "wrong":
+            return None
+        if self.verdicts["wrong"] <= MAX_SHRUNK:
+            program = shrink(program, lambda smaller: self._judge.judge(self._adapter, smaller)[0] == "wrong")
+            complaint = self._judge.judge(self._adapter, program)[2]
+        return f"{complaint}\n    steps = {json.dumps(program)}"
+
+    def play(self):
+        for name, scenario in SUITE["scenarios"].items():
+            if self._adapter.banks.kind in scenario.get("only", self._adapter.banks.kind):
+                self._attempt(name, check_scenario, self._name, self._adapter, scenario)
+        for seed in range(FIRST_SEED, LAST_SEED + 1):
+            self._attempt(f"seed_{seed}", self._check_seed, seed)
+        self._count("end", self._adapter.finish())
+        lines = [f"{self._name}: {self.passed} tests passed; generated programs: {dict(self.verdicts)}"]
+        lines += [f"    refused {n} times: {text}" for text, n in self.refusals.most_common(COMMON_REFUSALS)]
+        print("\n".join(lines), flush=True)
+
+
+def play_kind(kind, entries, records):
+    """Run one adapter after the other, so that whatever stays open in these servers is that one's."""
+    banks = Banks(kind)
+    judge, matches = Judge(banks), []
+    for (name, _, *command), is_testing in itertools.product(entries, [False, True]):
+        name += "-testing" * is_testing
+        matches.append(match := Match(name, Adapter(command, banks, is_testing), judge))
+        match.play()
+        group = records / (banks.database + "-testing" * is_testing)
+        group.mkdir(parents=True, exist_ok=True)
+        (group / f"{name}.json").write_text(json.dumps(match.records))
+    return matches
+
+
+def main(records, *words):
+    entries = [list(group) for is_gap, group in itertools.groupby(words, "--".__eq__) if not is_gap]
+    kinds = {kind: [entry for entry in entries if entry[1] == kind] for _, kind, *_ in entries}
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        results = pool.map(lambda kind: play_kind(kind, kinds[kind], Path(records)), kinds)
+        matches = [match for result in results for match in result]
+    failed = sum(len(match.failures) for match in matches)
+    print(f"{sum(match.passed for match in matches)} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
