@@ -116,6 +116,10 @@ python-newest: deps ; @tests/tools/install-deps python-newest $(abspath $(NEWEST
 test-python-newest: deps python-newest
 	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) test -m 'not debian_only' $(PYTEST_ARGS)
 
+# The programs of rules/README.md, in all four languages.
+test-rules: ; @tests/e2e/rules/run
+.PHONY: test-rules
+
 # The npm package and the Go module
 
 node_modules/.package-lock.json: package.json package-lock.json

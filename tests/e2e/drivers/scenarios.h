@@ -1,4 +1,4 @@
-/* scenarios: the list that every driver must pass. */
+/* scenarios: the lists that every driver must pass. */
 #ifndef ASSENT_TESTS_DRIVERS_SCENARIOS_H
 #define ASSENT_TESTS_DRIVERS_SCENARIOS_H
 
@@ -46,8 +46,9 @@ struct scenario {
     bool needs_daemons;                /* it does not apply to a testing client */
     bool involves_orm;                 /* an ORM could change its result */
     bool is_warm;                      /* see struct program */
+    const struct scenario *next_list;  /* only in the row that ends a list */
 };
 
-extern const struct scenario scenarios[];
+extern const struct scenario scenarios_work[], scenarios_ends[], scenarios_faults[];
 
 #endif

@@ -125,9 +125,16 @@ static const char *find_exclusion(const struct scenario *s, unsigned traits)
     return s->exclusion != NULL && (s->exclusion->traits & traits) != 0 ? s->exclusion->reason : NULL;
 }
 
+/* Returns the scenario after `s` in all lists, or NULL. The first one is scenarios_work. */
+static const struct scenario *next_scenario(const struct scenario *s)
+{
+    s++;
+    return s->name != NULL ? s : s->next_list;
+}
+
 static void add_pairings(struct adapter *a)
 {
-    for (const struct scenario *s = scenarios; s->name != NULL; s++) {
+    for (const struct scenario *s = scenarios_work; s != NULL; s = next_scenario(s)) {
         struct pairing *pairing = &pairings[n_pairings];
 
         if (find_exclusion(s, a->traits) != NULL) {
@@ -203,7 +210,7 @@ static bool add_given_adapters(char **args)
 
 static void list_scenarios(unsigned traits)
 {
-    for (const struct scenario *s = scenarios; s->name != NULL; s++) {
+    for (const struct scenario *s = scenarios_work; s != NULL; s = next_scenario(s)) {
         if (find_exclusion(s, traits) == NULL)
             puts(s->name);
     }
