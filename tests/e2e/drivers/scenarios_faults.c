@@ -1,4 +1,5 @@
 /* scenarios_faults: lost connections, killed processes, standbys and deadlocks. */
+#include <string.h>
 
 #include "tests/e2e/drivers/scene.h"
 
