@@ -15,13 +15,15 @@ See also `AsyncClient`, `assent.django`, `assent.sqlalchemy`, `assent.httpx`, `a
 `assent.testing`.
 """
 
-from ._async_client import AsyncClient, AsyncLock, AsyncTransaction
-from ._backend import Outcome
-from ._calls import Call
-from ._client import Client, Lock, Transaction
-from ._retry import retry
-from ._rows import Parameter, Rows
-from ._stats import Stats
+import sys
+
+from ._core.async_client import AsyncClient, AsyncLock, AsyncTransaction
+from ._core.backend import Outcome
+from ._core.calls import Call
+from ._core.client import Client, Lock, Transaction
+from ._core.retry import retry
+from ._native.rows import Parameter, Rows
+from ._native.stats import Stats
 from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, Heuristic, InDoubt,
                      LibraryError, Locked, LockLost, NotFound, Refused, RolledBack, StatementError, Timeout,
                      TooBig, Unreachable, UsageError)
@@ -34,3 +36,9 @@ __all__ = [
     "LibraryError", "Locked", "LockLost", "NotFound", "Refused", "RolledBack", "StatementError", "Timeout",
     "TooBig", "Unreachable", "UsageError",
 ]
+
+# Pickles name a class's module, and every release must be able to read those of the others.
+Outcome.__module__, Rows.__module__, Stats.__module__ = (
+    f"{__name__}._backend", f"{__name__}._rows", f"{__name__}._stats")
+for _name in "backend", "client", "rows", "stats":
+    sys.modules[f"{__name__}._{_name}"] = sys.modules[__name__]

@@ -4,9 +4,9 @@ from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequen
 from typing import Any
 
 from . import AsyncClient, Client, Denied, Error, UsageError
-from ._ambient import forget_ended
-from ._calls import CONTEXT_HEADER, VOTE_HEADER
-from ._serving import STREAMED, Request, Service
+from ._core.ambient import forget_ended
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
+from ._integrations.serving import STREAMED, Request, Service
 
 __all__ = ["JoinMiddleware"]
 

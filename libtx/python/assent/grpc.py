@@ -9,11 +9,11 @@ from typing import Any, NoReturn
 import grpc
 
 from . import AsyncClient, Call, Client, Denied, Error, UsageError
-from ._ambient import find_transaction, forget_ended
-from ._calls import CONTEXT_HEADER, VOTE_HEADER, open_call
-from ._causes import describe
-from ._serving import Request, Service
-from ._threads import follow_threads
+from ._core.ambient import find_transaction, forget_ended
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER, open_call
+from ._integrations.serving import Request, Service
+from ._integrations.threads import follow_threads
+from ._rules.causes import describe
 
 __all__ = ["AsyncJoinInterceptor", "CallInterceptor", "JoinInterceptor", "make_async_call_interceptors"]
 

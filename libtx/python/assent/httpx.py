@@ -6,8 +6,8 @@ from typing import Any
 
 import httpx
 
-from ._calls import CONTEXT_HEADER, VOTE_HEADER
-from ._services import Services
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
+from ._integrations.services import Services
 from .errors import UsageError
 
 __all__ = ["AsyncTransport", "Transport"]

@@ -5,8 +5,8 @@ from typing import Any
 
 import requests
 
-from ._calls import CONTEXT_HEADER, VOTE_HEADER
-from ._services import Services
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
+from ._integrations.services import Services
 
 __all__ = ["Session"]
 

@@ -12,7 +12,7 @@ import time
 
 import psycopg
 import pymysql
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 
 ROOT = pathlib.Path(__file__).parents[3]
 BUILD = pathlib.Path(os.environ["ASSENT_BUILD"])

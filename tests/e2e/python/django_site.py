@@ -6,7 +6,7 @@ import sys
 import django
 import psycopg
 import pytest
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from banks import BANK_A, BANK_B, BANK_M, admin, count_prepared, sql, wait_until
 from django.conf import settings
 from django.db import connections, models

@@ -6,7 +6,7 @@ The server's state cannot show such a step: a branch is prepared there before th
 import contextlib
 import re
 
-from assent._libtx import TX_QUERY, TX_SCRIPT, TX_WAIT, libtx
+from assent._native.libtx import TX_QUERY, TX_SCRIPT, TX_WAIT, libtx
 from banks import stopped
 
 VOTE = rb"PREPARE TRANSACTION|XA PREPARE"

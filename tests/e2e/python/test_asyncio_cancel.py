@@ -11,7 +11,7 @@ import assent
 import pytest
 from aio import (ADD, BALANCE, POOLS, count_descriptors_and_threads, count_sessions, fetch, in_loop, move,
                  open_pools, stopped_backend, until)
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from banks import (BANK_A, BANKS, MOVED, UNCHANGED, admin, balances, before_next, count_prepared, sql, stopped,
                    txadmin)
 

@@ -12,7 +12,7 @@ import assent
 import psycopg
 import psycopg2
 import pytest
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from banks import (BANK_A, BANK_B, MOVED, UNCHANGED, admin, assert_usable, balances, move, sql, unseen_sql,
                    wait_until)
 

@@ -3,8 +3,8 @@
 import pathlib
 import re
 
-from assent._causes import TEMPORARY_CODES
-from assent._libtx import libtx
+from assent._rules.causes import TEMPORARY_CODES
+from assent._native.libtx import libtx
 from banks import ROOT, python
 
 

@@ -14,8 +14,8 @@ import psycopg2.sql
 import psycopg_pool
 import pytest
 from assent._drivers.psycopg2 import Psycopg2Link
-from assent._libtx import libtx
-from assent._statements import ends_transaction
+from assent._native.libtx import libtx
+from assent._rules.sql import ends_transaction
 from assent.sqlalchemy import atomic
 from banks import BANK_A, MOVED, ROOT, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, unseen_sql
 from drivers import done, entered

@@ -11,7 +11,7 @@ import sys
 import assent
 import psycopg
 import pytest
-from assent._libtx import TX_WAIT, libtx
+from assent._native.libtx import TX_WAIT, libtx
 from banks import BANKS, admin, move, sql, wait_until
 
 PACKAGE = os.path.dirname(assent.__file__)
@@ -36,7 +36,7 @@ class Tracer:
     def __call__(self, frame, event, _):
         if not frame.f_code.co_filename.startswith(PACKAGE):
             return None
-        if frame.f_globals["__name__"] == "assent._tracing" and isinstance(self.exception, Exception):
+        if frame.f_globals["__name__"] == "assent._native.tracing" and isinstance(self.exception, Exception):
             return None  # It would count as a failure of OpenTelemetry, which is only logged.
         if event == "line" and self.is_exposed(frame):
             place = self.phase, frame.f_code.co_qualname, frame.f_lineno

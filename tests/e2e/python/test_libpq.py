@@ -14,8 +14,8 @@ import psycopg2
 import pytest
 from assent._drivers import find_link_class, make_link
 from assent._drivers.link import Purpose, TxConn
-from assent._libtx import TX_MARIADB, TX_POSTGRESQL, call, libtx
-from assent._runtime import THREADS
+from assent._native.libtx import TX_MARIADB, TX_POSTGRESQL, call, libtx
+from assent._native.runtime import THREADS
 from banks import (BANK_A, BANK_B, MOVED, ROOT, UNCHANGED, admin, assert_usable, balances, count_prepared,
                    kill_session, move, python, sql, unseen_sql, wait_until)
 from scene import CREDIT, DEBIT

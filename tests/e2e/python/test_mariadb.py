@@ -7,7 +7,7 @@ import threading
 import assent
 import assent.testing
 import pytest
-from assent._libtx import TX_MARIADB, TX_MYSQL, libtx
+from assent._native.libtx import TX_MARIADB, TX_MYSQL, libtx
 from banks import BANK_M, IS_MYSQL, MOVED, UNCHANGED, admin, growing_timeouts_ms, sql, wait_until
 from drivers import done, entered
 from pymysql.constants import FIELD_TYPE

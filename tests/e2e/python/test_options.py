@@ -7,7 +7,7 @@ import pathlib
 
 import assent
 import pytest
-from assent._libtx import TxClientOptions, libtx
+from assent._native.libtx import TxClientOptions, libtx
 from banks import txadmin
 
 # For each annotation: arguments, and the values that libtx must get.

@@ -13,19 +13,20 @@ from banks import MOVED, ROOT, ask_stock, balances
 from pages import BLOCKS, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
 
 site = django_site.site
-MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
+MODULES = [assent] + [importlib.import_module(each.name)
+                      for each in pkgutil.walk_packages(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
 
 
 def test_the_package_matches_the_header():
     header = (ROOT / "libtx/libtx.h").read_text()
     assert f'TX_VERSION "{assent.__version__}"' in header
-    assert f"TX_BUCKETS {assent._stats.TX_BUCKETS}\n" in header
+    assert f"TX_BUCKETS {assent._native.stats.TX_BUCKETS}\n" in header
     fields = {name: re.findall(r"(\w+)[;[]", body)
               for name, body in re.findall(r"(?s)struct (\w+) {(.*?)}", re.sub(r"(?s)/\*.*?\*/", "", header))}
     assert fields["tx_stats"] == list(assent.Stats._fields)
-    assert fields["tx_trace"] == [name for name, _ in assent._libtx.TxTrace._fields_]
-    assert fields["tx_client_options"] == [name for name, _ in assent._libtx.TxClientOptions._fields_]
+    assert fields["tx_trace"] == [name for name, _ in assent._native.libtx.TxTrace._fields_]
+    assert fields["tx_client_options"] == [name for name, _ in assent._native.libtx.TxClientOptions._fields_]
 
 
 @pytest.fixture

@@ -246,6 +246,6 @@ def test_the_program_dies_in_its_commit(point, expected):
 
 @pytest.mark.parametrize("soname, advice", [("libtx.so.absent", "libtx0"), ("libc.so.6", "Upgrade libtx")])
 def test_no_suitable_libtx(monkeypatch, soname, advice):
-    monkeypatch.setattr(assent._libtx, "SONAME", soname)
+    monkeypatch.setattr(assent._native.libtx, "SONAME", soname)
     with pytest.raises(assent.LibraryError, match=advice):
-        assent._libtx.libtx.__wrapped__()
+        assent._native.libtx.libtx.__wrapped__()

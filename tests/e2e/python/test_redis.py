@@ -13,7 +13,7 @@ import django_site
 import psycopg
 import pytest
 import redis.asyncio
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from assent.django import atomic
 from banks import BANK_A, balances, before_next, python, sql
 from django.db import transaction

@@ -8,7 +8,7 @@ import assent.testing
 import django_site
 import psycopg
 import pytest
-from assent._statements import find_savepoint_commands, only_reads
+from assent._rules.sql import find_savepoint_commands, only_reads
 from assent.django import atomic
 from banks import MOVED, ROOT, UNCHANGED
 from django.db import connections, transaction

@@ -11,7 +11,7 @@ import MySQLdb
 import psycopg2
 import pytest
 from assent._drivers import AsyncpgLink, Psycopg2Link
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from banks import (BANK_B, BANK_M, MOVED, UNCHANGED, admin, assert_usable, balances, count_prepared, move, sql,
                    wait_until)
 from engines import open_banks, transfer

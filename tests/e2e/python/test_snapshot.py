@@ -4,7 +4,7 @@ from unittest import mock
 
 import assent
 import pytest
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from banks import BANKS, MOVED, UNCHANGED, assert_usable, move, sql
 
 

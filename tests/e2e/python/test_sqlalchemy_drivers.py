@@ -91,7 +91,7 @@ def test_a_name_and_no_wait(banks, caplog):
     assert (banks.balances(), caplog.records) == (MOVED, [])
     names = []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(assent._libtx.libtx(), "txn_set_name", lambda _, name: names.append(name))
+        patch.setattr(assent._native.libtx.libtx(), "txn_set_name", lambda _, name: names.append(name))
         banks.run(transfer, name="order 4711")
     assert names == [b"order 4711"]
 

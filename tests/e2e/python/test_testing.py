@@ -413,7 +413,7 @@ def test_a_remote_statement_is_never_dropped(fake):
 def test_production_is_refused_and_libtx_is_not_needed():
     python("-c", f"""if True:
         import unittest, unittest.mock, pytest, psycopg, assent.testing
-        assent._libtx.SONAME = "missing"
+        assent._native.libtx.SONAME = "missing"
         for options in {{}}, {{"unsafe_outside_tests": "no"}}:
             with pytest.raises(assent.UsageError, match="unsafe_outside_tests"):
                 assent.testing.Client(**options)

@@ -8,7 +8,7 @@ import assent.testing
 import django_site
 import psycopg
 import pytest
-from assent._libtx import libtx
+from assent._native.libtx import libtx
 from assent.django import atomic
 from banks import MOVED, balances, before_next, move, python, sql, unseen_sql
 from django.db import IntegrityError
@@ -124,7 +124,7 @@ def test_ctrl_c_before_libtx_has_begun_the_commit(client, a, b, traces, monkeypa
     def interrupt(*_):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("assent._steps.Steps.seize_all", interrupt)
+    monkeypatch.setattr("assent._core.real.steps.Steps.seize_all", interrupt)
     with pytest.raises(KeyboardInterrupt), client.transaction() as t:
         move(t, a, b)
     traces.check("rolled_back", None)

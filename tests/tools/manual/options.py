@@ -211,14 +211,14 @@ def table() -> Iterator[str]:
         yield from (line.replace("~", " = ") for line in wrap(f"{{{text}}},", "    ", "     ", WIDTH - 8))
 
 
-@region("libtx/python/assent/_libtx.py")
+@region("libtx/python/assent/_native/libtx.py")
 def ctypes_fields() -> Iterator[str]:
     for field in lay_out():
         name, ctype = (field, "c_int") if isinstance(field, str) else (field.name, TYPES[field.type].ctypes)
         yield f'        ("{name}", {ctype}),'
 
 
-@region("libtx/python/assent/_base.py")
+@region("libtx/python/assent/_core/base.py")
 def parameters() -> Iterator[str]:
     for option in BY_TYPE:
         yield f"        {option.name}: {TYPES[option.type].python},"
@@ -226,14 +226,14 @@ def parameters() -> Iterator[str]:
             yield "        *,"
 
 
-@region("libtx/python/assent/_base.py")
+@region("libtx/python/assent/_core/base.py")
 def arguments() -> Iterator[str]:
     for option in OPTIONS:
         name, converter = option.name, TYPES[option.type].converter
         yield from wrap(f'{name}={converter}_option("{name}", {name}),', " " * 12, " " * 16)
 
 
-@region("libtx/python/assent/_expiry.py")
+@region("libtx/python/assent/_core/expiry.py")
 def python_timeout() -> Iterator[str]:
     yield f"DEFAULT_TIMEOUT_MS = {TIMEOUT_MS}"
 

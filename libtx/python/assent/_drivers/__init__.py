@@ -4,8 +4,8 @@ import functools
 import sys
 from typing import Any
 
-from .._gate import Gate
-from .._runtime import Runtime
+from .._native.runtime import Runtime
+from .._rules.gate import Gate
 from .asyncpg import AsyncpgLink
 from .link import Link, Purpose
 from .mariadb import AiomysqlLink, MysqlclientLink, PymysqlLink

@@ -8,8 +8,8 @@ import weakref
 from collections.abc import AsyncIterator
 from typing import Any
 
-from .._libtx import TX_COPY_VALUE, TX_POSTGRESQL, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply
-from .._runtime import Runtime
+from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_COPY_VALUE, TX_POSTGRESQL, TxReply
+from .._native.runtime import Runtime
 from .asyncpg_session import SESSIONS, call_muted, find_session
 from .coroutine_link import CoroutineLink
 from .link import Purpose, failed, succeeded, unwrap

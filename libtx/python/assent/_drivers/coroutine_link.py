@@ -6,7 +6,7 @@ import contextvars
 import sys
 from typing import TYPE_CHECKING, Any
 
-from .._libtx import TxReply
+from .._native.libtx import TxReply
 from .link import Link, lost
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ import abc
 import logging
 import os
 
-from .._libtx import TX_POSTGRESQL, call, libtx
+from .._native.libtx import TX_POSTGRESQL, call, libtx
 from ..errors import Error
 from .link import Link
 

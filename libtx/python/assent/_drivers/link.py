@@ -10,8 +10,8 @@ import weakref
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, ClassVar, NoReturn
 
-from .._libtx import TX_REPLY_ERROR, TX_REPLY_LOST, TX_REPLY_OK, TxReply, call, libtx
-from .._runtime import Awaited, Runtime
+from .._native.libtx import TX_REPLY_ERROR, TX_REPLY_LOST, TX_REPLY_OK, TxReply, call, libtx
+from .._native.runtime import Awaited, Runtime
 from ..errors import UsageError
 
 

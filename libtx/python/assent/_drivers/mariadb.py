@@ -6,12 +6,12 @@ import sys
 from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
-from .._libtx import TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS, TxReply
-from .._runtime import Runtime
-from .._system import POLLIN, poll
+from .._native.libtx import TX_ANNOUNCES, TX_MARIADB, TX_MYSQL, TX_ONE_SESSION, TX_RAISES_ERRORS, TxReply
+from .._native.runtime import Runtime
+from .._native.system import POLLIN, poll
+from .coroutine_link import CoroutineLink
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .sentry import MariadbSentry, note_refusal
-from .coroutine_link import CoroutineLink
 from .watchdog import Watch, shut_down
 
 SERVER_STATUS_IN_TRANS = 1

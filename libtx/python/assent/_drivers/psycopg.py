@@ -7,11 +7,12 @@ import time
 from collections.abc import Container
 from typing import Any, NoReturn
 
-from .._gate import POOL_REMEDY, REMEDY
-from .._libtx import TX_SAW_STRAY, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply, libtx
-from .._runs import is_older_than_run, note_adoption
-from .._runtime import Runtime
-from .._system import POLLIN, POLLOUT
+from .._native.libtx import (TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_SAW_STRAY, TX_SCRIPT_VALUE, TX_WARNINGS,
+                             TxReply, libtx)
+from .._native.runtime import Runtime
+from .._native.system import POLLIN, POLLOUT
+from .._rules.gate import POOL_REMEDY, REMEDY
+from .._rules.runs import is_older_than_run, note_adoption
 from .libpq import LibpqLink
 from .link import Purpose, failed, find_bound, lost, succeeded, unwrap
 from .sentry import PsycopgSentry, note_refusal

@@ -7,9 +7,9 @@ import threading
 import weakref
 from typing import Any
 
-from .._libtx import TX_SAW_STRAY, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TxReply
-from .._runtime import Runtime
-from .._statements import ends_transaction
+from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TXN_IDLE, TX_SAW_STRAY, TX_WARNINGS, TxReply
+from .._native.runtime import Runtime
+from .._rules.sql import ends_transaction
 from .libpq import LibpqLink
 from .link import Purpose, failed, lost, succeeded, unwrap
 from .watchdog import Watch, shut_down

@@ -13,16 +13,16 @@ import time
 import weakref
 from typing import Any, ClassVar
 
-from .._causes import read_codes
-from .._gate import ENDING, Gate
-from .._libtx import libtx
-from .._runs import RUNS, find_open_blocks
-from .._runtime import Runtime, find_runtime, run_now
-from .._statements import only_begins
-from .._suspects import Suspects
+from .._native.libtx import libtx
+from .._native.runtime import Runtime, find_runtime, run_now
+from .._rules.causes import read_codes
+from .._rules.gate import ENDING, Gate
+from .._rules.runs import RUNS, find_open_blocks
+from .._rules.sql import only_begins
 from ..errors import UsageError
 from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_settings
 from .link import Link, find_bound, unwrap
+from .suspects import Suspects
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 SERVER_STATUS_NO_BACKSLASH_ESCAPES = 512

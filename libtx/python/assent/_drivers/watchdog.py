@@ -5,8 +5,8 @@ import os
 import time
 from collections.abc import Callable
 
-from .._runtime import start_thread
-from .._system import close_socket, copy_socket, shut_down_socket, sleep
+from .._native.runtime import start_thread
+from .._native.system import close_socket, copy_socket, shut_down_socket, sleep
 
 TICK_MS = 200
 

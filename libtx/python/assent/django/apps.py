@@ -3,7 +3,7 @@
 from django.apps import AppConfig
 from django.core import checks
 
-from ._checks import check_client, check_databases, check_deployment
+from .._integrations.django.checks import check_client, check_databases, check_deployment
 
 
 class AssentConfig(AppConfig):

@@ -8,11 +8,11 @@ from sqlalchemy.engine import Engine
 from sqlalchemy.orm import Session, scoped_session
 
 from .. import AsyncClient, AsyncTransaction, Client, Transaction, UsageError
-from .._serving import Request, find_request
-from . import _hooks  # noqa: F401
-from ._bridge import AsyncBridge, Bridge
-from ._engines import read_engines
-from ._sharing import adopt_engines
+from .._integrations.serving import Request, find_request
+from .._integrations.sqlalchemy import hooks  # noqa: F401
+from .._integrations.sqlalchemy.bridge import AsyncBridge, Bridge
+from .._integrations.sqlalchemy.engines import read_engines
+from .._integrations.sqlalchemy.sharing import adopt_engines
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session

@@ -14,10 +14,10 @@ import sys
 import traceback
 from typing import Any
 
-from .. import _async_client, _client
-from .._backend import Backend
-from .._base import BaseClient
-from .._libtx import TxClientOptions
+from .._core import async_client as _async_client, client as _client
+from .._core.backend import Backend
+from .._core.base import BaseClient
+from .._native.libtx import TxClientOptions
 from ..errors import Deadlock, Error, InDoubt, RolledBack, UsageError
 from ._backend import StandIn
 from ._core import Failure

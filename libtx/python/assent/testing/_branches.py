@@ -7,12 +7,12 @@ import sys
 import uuid
 from typing import Any, NoReturn
 
-from .._causes import blame, read_codes
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
 from .._drivers.sentry import note_refusal
-from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TX_SAW_COMMIT, TXN_ADOPT, TXN_BEGUN
-from .._runtime import IDLE_WAIT_MS, Runtime
+from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TX_SAW_COMMIT
+from .._native.runtime import IDLE_WAIT_MS, Runtime
+from .._rules.causes import blame, read_codes
 from ..errors import Error, Hazard, Heuristic, RolledBack, StatementError, UsageError
 
 ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766

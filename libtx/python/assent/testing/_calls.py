@@ -4,9 +4,9 @@ import uuid
 import weakref
 from typing import TYPE_CHECKING
 
-from .._calls import Call
-from .._causes import Cause
-from .._libtx import TX_EPROTO
+from .._core.calls import Call
+from .._native.libtx import TX_EPROTO
+from .._rules.causes import Cause
 from ..errors import Error, Refused, RolledBack, from_code
 
 if TYPE_CHECKING:

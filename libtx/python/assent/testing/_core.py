@@ -10,17 +10,17 @@ import uuid
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from .._arguments import check_name
-from .._backend import Holder, Outcome
-from .._calls import Call
-from .._causes import Cause, read_cause
-from .._core import Core
+from .._core.backend import Holder, Outcome
+from .._core.calls import Call
+from .._core.outbox import Command
+from .._core.transaction import Core
 from .._drivers.link import Link, Purpose
-from .._libtx import TxnStatement, encode
-from .._outbox import Command
-from .._rows import Rows
-from .._runtime import Runtime
-from .._stats import Stats
+from .._native.arguments import check_name
+from .._native.libtx import TxnStatement, encode
+from .._native.rows import Rows
+from .._native.runtime import Runtime
+from .._native.stats import Stats
+from .._rules.causes import Cause, read_cause
 from ..errors import (Deadlock, Error, Hazard, Heuristic, InDoubt, Locked, NotFound, Refused, RolledBack,
                       UsageError)
 from ._branches import Branch, Ended, Failed, LinkBranch, SavepointBranch, give_back_all, open_branch

@@ -6,8 +6,8 @@ import re
 import threading
 import time
 
-from .._backend import Holder
-from .._runtime import Runtime
+from .._core.backend import Holder
+from .._native.runtime import Runtime
 from ..errors import Deadlock, Locked, UsageError
 
 MAX_LOCK_NAME_BYTES = 127

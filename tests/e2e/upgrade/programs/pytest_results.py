@@ -22,7 +22,8 @@ def pytest_collection_modifyitems(items: list[Any]) -> None:
 
 def pytest_collection_finish() -> None:
     """Before 0.4.0, a test's meddler replaces only txn_step(). txn_drive() would hide the steps from it."""
-    if os.environ["SUITE"] in ("0.2.0/python", "0.3.0/python") and (module := sys.modules.get("assent._steps")):
+    module = sys.modules.get("assent._core.real.steps")
+    if module and os.environ["SUITE"] in ("0.2.0/python", "0.3.0/python"):
         can_drive = module.Steps._can_drive
         module.Steps._can_drive = lambda steps: not inspect.ismethod(steps._step) and can_drive(steps)
 

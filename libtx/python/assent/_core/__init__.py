@@ -1,0 +1,1 @@
+"""Clients, transactions and locks, above a backend."""

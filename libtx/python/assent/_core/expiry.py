@@ -1,0 +1,61 @@
+"""Frees the rows of a transaction that has outlived its timeout while its block waits for something else."""
+
+import os
+from collections.abc import Callable
+
+from .._drivers.watchdog import call_later
+from .._native.runtime import Runtime
+from .._native.system import read_clock_ns
+
+# make manual: python_timeout, from libtx/client/options.toml
+DEFAULT_TIMEOUT_MS = 60000
+# end
+GRACE_MS = 1000  # A block whose wait for a lock ends at the timeout keeps its connections.
+POLL_MS = 5
+
+
+def _now_ms() -> int:
+    return read_clock_ns() // 1_000_000
+
+
+class Expiry:
+    """Calls `expire` after the timeout, maybe in another thread, and again until that returns True."""
+
+    _is_at_work = False
+
+    def __init__(self, runtime: Runtime, timeout_ms: int) -> None:
+        self._runtime = runtime
+        self._timeout_ms = timeout_ms or DEFAULT_TIMEOUT_MS
+        self._expire: Callable[[str], bool] | None = None
+        self._cancel: Callable[[], object] | None = None
+
+    def start(self, expire: Callable[[str], bool]) -> None:
+        self._pid, self._start_ms, self._expire = os.getpid(), _now_ms(), expire
+        self._set_timer(self._timeout_ms + GRACE_MS)
+
+    def explain(self) -> str | None:
+        """Return None before the timeout."""
+        if (age_ms := _now_ms() - self._start_ms) <= self._timeout_ms:
+            return None
+        return (f"rolled back: the transaction is {age_ms} ms old, and its timeout is {self._timeout_ms} ms; "
+                "shorten it, or raise transaction_timeout_ms")
+
+    async def stop(self) -> None:
+        self._expire = None
+        while self._is_at_work:
+            await self._runtime.wait([], POLL_MS)
+        cancel, self._cancel = self._cancel, None
+        if cancel:
+            cancel()
+
+    def _set_timer(self, wait_ms: int) -> None:
+        self._cancel = self._runtime.call_later(wait_ms, self._ring) or call_later(wait_ms, self._ring)
+
+    def _ring(self) -> None:
+        try:
+            self._is_at_work = True  # first, because stop() clears `_expire` before it reads this
+            if (expire := self._expire) and self._pid == os.getpid():
+                if not ((why := self.explain()) and expire(why)):
+                    self._set_timer(GRACE_MS)
+        finally:
+            self._is_at_work = False

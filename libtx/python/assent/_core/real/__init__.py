@@ -1,0 +1,1 @@
+"""The backend that libtx provides. `assent.testing` has the other one."""

@@ -1,0 +1,259 @@
+"""A transaction in libtx."""
+
+import ctypes
+import logging
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from ..._drivers.link import Link, Purpose
+from ..._native.handle import Handle
+from ..._native.libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED,
+                              TX_RESULT_COMMITTED, TxCause, TxError, TxnStatement, encode, encode_foreign,
+                              libtx)
+from ..._native.rows import Rows, read_rows
+from ..._native.runtime import Runtime
+from ..._rules.causes import Cause
+from ...errors import Error, InDoubt, UsageError
+from ..backend import Holder
+from ..calls import Call
+from ..transaction import Core
+from .lock import LibtxHolder
+from .steps import Steps
+
+TX_ENOMEM = -2
+
+_log = logging.getLogger("assent")
+
+
+def _read_cause(function: Any, pointer: ctypes.c_void_p) -> Cause:
+    cause = TxCause()
+    function(pointer, cause, ctypes.sizeof(cause))
+    return Cause(cause.resource.decode(errors="replace") or None,
+                 cause.sqlstate.decode(errors="replace") or None, cause.number or None,
+                 bool(cause.is_temporary))
+
+
+class LibtxCall(Call):
+    def __init__(self, core: Core, transaction: ctypes.c_void_p, service: bytes | None) -> None:
+        super().__init__(core)
+        self._pointer, error = ctypes.c_void_p(), TxError()
+        if libtx().txn_call(transaction, service, self._pointer, error):
+            raise error.to_exception()
+        self.context = str(libtx().tx_call_context(self._pointer), "ascii")
+
+    def _take_vote(self, vote: bytes) -> None:
+        error = TxError()
+        if libtx().txn_accept(self._pointer, vote, error):
+            raise _read_cause(libtx().tx_call_cause, self._pointer).mark(error.to_exception(self._core._id))
+
+    def _record_loss(self, why: bytes) -> None:
+        libtx().tx_call_note_lost(self._pointer, why)
+
+
+class LibtxCore(Core):
+    def __init__(self, acquire_client: Callable[[], Handle], runtime: Runtime, name: str | None,
+                 wait: bool, timeout_ms: int) -> None:
+        super().__init__(runtime, name, wait, timeout_ms)
+        self._acquire_client = acquire_client
+        self._client: Handle | None = None
+        self._libtx = libtx()
+        self._steps = Steps(runtime, "txn")
+        self._pointer = self._steps.pointer
+        self._is_over = False  # libtx has ended every branch
+        self._lent: object = None  # A coroutine that is closed leaves its operation running until txn_free().
+
+    async def _begin(self) -> None:
+        self._client = self._acquire_client()
+        start = self._libtx.txn_start_join if self.is_joined else self._libtx.txn_start
+        arguments = (self.context, self.callers) if self.is_joined else ()
+        await self._steps.run(start, self._client.pointer, *arguments, self._pointer,
+                              interrupt=self._libtx.txn_interrupt)
+        if self._steps.result.code:
+            self._read_vote()
+            raise self._steps.result.to_exception()
+
+    def _read_id(self) -> str:
+        return str(self._libtx.txn_id(self._pointer), "ascii")
+
+    def _read_vote(self) -> None:
+        if self.is_joined and self._pointer:
+            self._vote = str(self._libtx.txn_vote_text(self._pointer) or b"", "ascii")
+
+    def _set_name(self, name: bytes) -> None:
+        self._libtx.txn_set_name(self._pointer, name)  # it cuts a long one
+
+    def interrupt(self) -> None:
+        if self.is_open:
+            self._libtx.txn_interrupt(self._pointer)
+
+    # Work
+
+    async def _enlist(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
+        def start(error: TxError) -> int:
+            flags = TXN_BEGUN if is_begun else link.flags
+            code: int = self._libtx.txn_enlist(self._pointer, encode("the resource", resource),
+                                               link.tx_conn.address, flags, error)
+            refusals.append(code)
+            return code
+
+        refusals: list[int] = []
+        link = await self._steps.borrow(resource, connection, Purpose.MANAGED if is_managed else Purpose.OWN)
+        try:
+            await self._run(start)
+        finally:
+            if any(refusals):
+                await self._steps.give_back(link, is_clean=True)
+
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+        try:
+            array = (TxnStatement * len(statements))(*statements.values())
+            await self._work(self._libtx.txn_exec_all_typed, self._libtx.txn_start_exec,
+                             array, len(array), last)
+            return {name: read_rows(statement.rows[0]) for name, statement in statements.items()}
+        finally:
+            if self._steps.is_done:  # Otherwise libtx may still write them.
+                for statement in statements.values():
+                    self._libtx.txn_rows_free(statement.rows[0])
+
+    def _export(self, resource: bytes) -> str:
+        context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)
+        self._call(self._libtx.txn_export, resource, context)
+        return context.value.decode()
+
+    def _open_call(self, service: bytes | None) -> Call:
+        return LibtxCall(self, self._pointer, service)
+
+    def _commit_last(self, resource: bytes) -> None:
+        self._call(self._libtx.txn_commit_last, resource)
+
+    async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
+        await self._work(self._libtx.txn_lock, self._libtx.txn_start_lock, name, shared, wait_ms)
+
+    async def _require(self, holder: Holder) -> None:
+        if not isinstance(holder, LibtxHolder):
+            raise UsageError("the lock belongs to another client")
+        pointer = holder.handle.acquire()
+        try:
+            await self._work(self._libtx.txn_require_lock, self._libtx.txn_start_require_lock, pointer)
+        finally:
+            await holder.handle.release(self.runtime)
+
+    async def _work(self, blocking: Any, starting: Any, *arguments: object) -> None:
+        """Call the one form of a function that suits the caller. The blocking one saves the steps."""
+        def start(error: TxError) -> int:
+            try:
+                self._libtx.tx_set_owner(owner)
+                code: int = starting(self._pointer, *arguments, error)
+                return code
+            finally:
+                self._libtx.tx_set_owner(0)
+
+        if owner := self.runtime.owner():
+            self._lent = arguments
+            await self._run(start)
+        else:
+            self._call(blocking, *arguments)
+
+    def _call(self, function: Any, *arguments: object) -> None:
+        error = TxError()
+        if function(self._pointer, *arguments, error):
+            raise self._explain(error)
+
+    async def _run(self, start: Callable[[TxError], int]) -> None:
+        try:
+            await self._steps.run(start, interrupt=self._libtx.txn_interrupt)
+        except BaseException as mishap:  # The program cannot tell whether the call has taken effect.
+            self.veto(f"rolled back, because a call was interrupted by {mishap!r}")
+            raise
+        if self._steps.result.code:
+            raise self._explain(self._steps.result)
+
+    def _explain(self, error: TxError) -> Error:
+        # The transaction may go on after a UsageError, and reading its id would change how it commits.
+        if error.code == UsageError.code:
+            return error.to_exception()
+        exception = _read_cause(self._libtx.txn_cause, self._pointer).mark(error.to_exception(self._read_id()))
+        for link in self._steps.links:
+            if link.resource == exception.resource:
+                self.suspects.note_error(link, exception)
+        if isinstance(exception, InDoubt) and exception.transaction_id:
+            exception.add_note("Do not run it again before client.outcome(error.transaction_id) has answered")
+        return exception
+
+    # The end
+
+    def _list_links(self) -> list[Link]:
+        return self._steps.links
+
+    async def _conclude(self, commit: bool) -> None:
+        if busy := await self._steps.seize_all():
+            self.veto(f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
+                      "threads and tasks, and read or close every stream, inside the block")
+        if commit and not self._veto:
+            writers = self._list_written()
+            for link in self._steps.links:
+                if link.resource in writers and not link.tx_conn.is_watched:
+                    self._libtx.tx_conn_note_write(link.tx_conn.address)
+            if self.is_joined:
+                return await self._run_end(True, self._libtx.txn_start_vote)
+            return await self._run_end(True, self._libtx.txn_start_commit,
+                                       TXN_COMPLETED if self.wait else TXN_DECISION_LOGGED)
+        error = TxError()
+        if self._libtx.txn_check(self._pointer, error):
+            self._deadlock = self._explain(error)
+        if self.is_joined:
+            self._refuse()
+        await self._run_end(False, self._libtx.txn_start_rollback)
+
+    def _refuse(self) -> None:
+        why, (resource, sqlstate, number, retryable) = self._choose_grounds()
+        cause = TxCause((resource or "").encode()[:TxCause.resource.size - 1],
+                        (sqlstate or "").encode()[:TxCause.sqlstate.size - 1], number or 0, retryable)
+        self._libtx.txn_refuse(self._pointer, encode_foreign("the reason", why), cause, ctypes.sizeof(cause))
+        self._hear_refusing_parts()
+
+    async def _run_end(self, commit: bool, start: Any, *arguments: object) -> None:
+        self._steps.forget_result()
+        try:
+            await self._steps.run(start, self._pointer, *arguments)
+        finally:
+            try:
+                self._record_outcome(commit)
+            except BaseException:  # A signal's handler has interrupted it.
+                self._record_outcome(commit)
+                raise
+
+    def _record_outcome(self, commit: bool) -> None:
+        result = self._steps.result
+        if not self._steps.is_done:
+            if commit and not self.is_joined:
+                self.verdict = InDoubt("the commit was given up before its end", self._read_id())
+            return
+        if self._span:
+            self._span.read_trace(self._pointer)
+        code = result.code
+        self._is_over = code not in (UsageError.code, TX_ENOMEM)
+        if self.is_joined:
+            self.is_prepared = commit and code == 0
+            self._read_vote()
+        else:
+            self.is_committed = commit and self._libtx.tx_result_of(code) == TX_RESULT_COMMITTED
+            self.is_completed = commit and code == 0 and self.wait
+        if code and self.is_committed:  # An exception would invite a second run.
+            _log.warning("%s", result.to_exception(self._read_id()))
+        elif code and code != UsageError.code:  # The latter: an exception came before the start.
+            self.verdict = self._explain(result)
+
+    async def _free(self) -> None:
+        try:
+            if not self._is_over:
+                self._steps.close_all()
+            pointer, self._pointer.value = self._pointer.value, None
+            self._libtx.txn_free(pointer)
+        finally:
+            try:
+                await self._steps.give_back_all(self.is_kept)
+            finally:
+                client, self._client = self._client, None
+                if client:
+                    await client.release(self.runtime)

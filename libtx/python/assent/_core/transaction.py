@@ -1,0 +1,620 @@
+"""What a transaction promises its block: the checks, and which exception reports the outcome."""
+
+import _thread
+import abc
+import contextlib
+import logging
+import os
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from .._drivers import make_sentry
+from .._drivers.link import Link
+from .._drivers.sentry import Sentry
+from .._drivers.suspects import Suspects
+from .._integrations.redis import find_sender
+from .._native.arguments import lock_arguments
+from .._native.libtx import TxnStatement, encode, encode_foreign
+from .._native.rows import Parameter, Rows, make_statement
+from .._native.runtime import Runtime
+from .._native.tracing import Span, start_span
+from .._rules.causes import Cause, describe, read_cause
+from .._rules.gate import ENDING, Gate
+from .._rules.order import CommitOrder
+from .._rules.runs import note_begin, note_exception
+from ..errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, UsageError
+from .ambient import Scope
+from .calls import Call
+from .expiry import Expiry
+from .outbox import Command, Outbox, make_command
+
+if TYPE_CHECKING:
+    from .backend import Holder
+
+T = TypeVar("T")
+
+_FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
+_FAILURES = {RolledBack: "rolled_back", InDoubt: "in_doubt", Heuristic: "heuristic", Hazard: "hazard"}
+_UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.export(), t.enlist() or a call to "
+                   "a service was rolled back, and their branches have no savepoints. Move that call after the "
+                   "nested block")
+_LEFT_BEHIND = ("rolled back, because a connection has returned to a savepoint from before t.execute(), "
+                "t.export(), a call to a service or a Redis command, which it cannot undo. Move that call "
+                "after the savepoint's end")
+_STRAYED = ("the transaction is %s, but another statement ran on the connection while it ended. That one may "
+            "have committed alone, or be lost. Check the data, and wait for other threads inside the block")
+_log = logging.getLogger("assent")
+
+
+class Core(abc.ABC):
+    """The state behind a `Transaction` or `AsyncTransaction`, which serializes its calls."""
+
+    # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
+    is_real = True
+
+    def __init__(self, runtime: Runtime, name: str | None, wait: bool, timeout_ms: int) -> None:
+        self.runtime = runtime
+        self.wait = wait
+        self.is_open = False
+        self.is_committed = False
+        self.is_completed = False
+        self.verdict: Error | None = None  # the exception that reports the outcome
+        self.refusal: str | None = None  # why the program may not call commit() or rollback()
+        self.gate = Gate()
+        self.outbox = Outbox(self.gate.savepoints)
+        self.order = CommitOrder()
+        self.scope = Scope()
+        self.sentries: list[Sentry] = []
+        self.suspects = Suspects()
+        self._expiry = Expiry(runtime, timeout_ms)
+        self._name = name
+        self._pid: int | None = None  # None until it begins
+        self._id: str | None = None  # None until somebody needs it
+        self._is_busy = False
+        self._is_ended = False
+        self._deadlock: Error | None = None  # set by the rollback of a victim
+        self._veto: str | None = None  # why the commit must roll back, although libtx may know no reason
+        self._span: Span | None = None
+
+        # As a caller
+        self.calls_mutex: Any = getattr(_thread, "RLock")()  # It keeps the end from freeing a call in use.
+        self.losses: list[object] = []  # the exceptions and responses of lost requests
+        self.has_loose_work = False  # a service may have committed alone, so a retry could repeat that
+
+        # As a service. A transaction that begins inside a joined one is a part: it calls its parent and joins
+        # that call. So it has its own runtime, and its connections are free at the end of its own block.
+        self.context: bytes | None = None
+        self.callers: bytes | None = None
+        self.parent: Core | None = None
+        self.is_prepared = False  # it has voted yes
+        self._vote = ""
+        self._grounds: tuple[str, Cause] | None = None  # for the refusal
+        self._is_refused = False
+        self._parent_call: Call | None = None
+        self._refusing_parts: list[Core] = []
+        self._written_by_parts: set[str] = set()  # resources
+
+    # What a backend provides
+
+    @abc.abstractmethod
+    async def _begin(self) -> None:
+        pass
+
+    @abc.abstractmethod
+    def _read_id(self) -> str:
+        pass
+
+    @abc.abstractmethod
+    def _set_name(self, name: bytes) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _enlist(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+        pass
+
+    @abc.abstractmethod
+    def _export(self, resource: bytes) -> str:
+        pass
+
+    @abc.abstractmethod
+    def _open_call(self, service: bytes | None) -> Call:
+        """None stands for this service itself."""
+
+    @abc.abstractmethod
+    def _commit_last(self, resource: bytes) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _require(self, holder: "Holder") -> None:
+        pass
+
+    @abc.abstractmethod
+    def _list_links(self) -> list[Link]:
+        pass
+
+    @abc.abstractmethod
+    async def _conclude(self, commit: bool) -> None:
+        """Commit or vote unless there is a veto, or roll back. Record the outcome, even if this raises."""
+
+    @abc.abstractmethod
+    async def _free(self) -> None:
+        """Leave every connection idle or closed. It follows even a failed `_begin()`, and may run twice."""
+
+    async def _send_commands(self, commands: list[Command]) -> None:
+        try:
+            for statements, is_last in self.outbox.make_rounds(commands):
+                await self._execute(statements, is_last)
+        except UsageError as cause:
+            self.veto(f"rolled back: {cause}")
+        except Error:  # The transaction can only roll back now, and its commit reports why.
+            pass
+
+    def _must_queue(self, resource: str, statement: str) -> bool:
+        """A command must not overtake those of a pipeline."""
+        return resource in self.outbox.resources
+
+    def interrupt(self) -> None:
+        """Make a call that waits for a lock or a statement end soon."""
+
+    # The block
+
+    async def enter(self) -> None:
+        if self._pid is not None:
+            raise UsageError("a transaction serves one `with` block; call client.transaction() again")
+        self._pid = os.getpid()
+        try:
+            note_begin(self)
+            if self.parent:
+                self._call_parent(self.parent)
+            await self._begin()
+            self._expiry.start(self._expire)
+            self.scope.open(is_guest=self.is_open)  # A framework has announced it, maybe in another thread.
+            self.is_open = True
+            if self._name is not None:
+                self.set_name(self._name)
+        except BaseException as failure:
+            self.is_open, self._id, self._is_ended = False, "", True
+            self.scope.close()
+            await self._expiry.stop()
+            await self._free()
+            if isinstance(failure, Error):
+                failure.vote = self._vote
+            self._fail_parent(failure)
+            raise
+
+    def _expire(self, why: str) -> bool:
+        """Return False if a call is under way, and so a connection is left for later."""
+        self.gate.shut(why)
+        if self._is_busy:
+            return False
+        busy = {sentry.resource for sentry in self.sentries if sentry.running}
+        for link in self._list_links():
+            if link.resource not in busy:
+                with contextlib.suppress(link.driver_error, OSError):  # It is closed already.
+                    link.cut()
+        return not busy
+
+    async def leave(self, exception: BaseException | None) -> None:
+        self.scope.close()
+        if exception is not None:
+            note_exception(exception)
+            if self.is_joined:
+                self.refuse_for(exception)
+        try:
+            if self.is_open:
+                await self.end(commit=exception is None)
+        finally:
+            if self._parent_call:
+                self._fail_parent(self._deadlock or exception or self.verdict)
+        # Any exception means "rolled back", so the program may replace only that verdict with its own.
+        if isinstance(exception, Exception) and not isinstance(self.verdict, RolledBack):
+            self._raise_outcome_instead(exception)
+        # A victim's driver reports only that its statement was cancelled.
+        if self._deadlock and isinstance(exception, Exception) and not isinstance(exception, _FINAL):
+            raise self._deadlock from exception
+
+    async def end_early(self, commit: bool) -> None:
+        if self.refusal is not None:
+            if not commit:
+                self.gate.note_own_end(None, "t.rollback()")
+            raise UsageError(self.refusal)
+        if commit and self.is_joined and not self.parent:
+            raise UsageError("a joined transaction cannot commit, because its caller decides. Leave the block "
+                             "to vote")
+        await self.end(commit)
+
+    async def end(self, commit: bool) -> None:
+        self._check_idle()
+        commit = commit and not self._is_refused
+        outer = ENDING.get()
+        self._is_busy = True
+        try:
+            ENDING.set(self.gate)
+            if commit:
+                self._start_span()
+            if commit and not all(has_survived() for has_survived in list(self.outbox.bypasses)):
+                self.veto(_UNDONE_IN_PART)
+            if commit and self.gate.savepoints.has_leftovers():
+                self.veto(_LEFT_BEHIND)
+            if commit and not self._veto and not self.gate.make_error():
+                for resource in self.order.choose_last():
+                    self._commit_last(resource.encode())
+                await self._empty_outbox()
+            if refusal := await self._stop_statements():
+                self.veto(refusal.text)
+            if commit and self.parent:
+                self.parent._written_by_parts |= self._list_written()
+            await self._conclude(commit)
+            self._heed_blind_spots(links := self._list_links())
+            if commit and self._veto and self.verdict is None:
+                self.verdict = refusal or self._choose_grounds()[1].mark(RolledBack(self._veto))
+                self.verdict.transaction_id = self._read_id() or None
+            await self._close()
+            self._heed_strays(links)
+            if self._parent_call:
+                self._answer_parent(self._parent_call)
+        except BaseException as mishap:  # from a signal handler, for example
+            await self._close()
+            self._keep_outcome_visible(mishap)
+            raise
+        finally:
+            ENDING.set(outer)
+            self._end_span()
+        if self.verdict:
+            raise self.verdict
+
+    async def _stop_statements(self) -> RolledBack | None:
+        """Return the gate's objection to a commit."""
+        await self._expiry.stop()
+        self.gate.is_ending = True
+        for sentry in self.sentries:
+            await sentry.settle(self.runtime)
+        return self.gate.make_error()
+
+    def _heed_blind_spots(self, links: list[Link]) -> None:
+        for link in () if self.is_kept else links:
+            if spot := link.find_blind_spot():
+                self._report_hazard(link.resource, f"the connection is lost, and {spot} may have committed "
+                                    "work on it. Check the data, and leave COMMIT and ROLLBACK to the block")
+
+    def _heed_strays(self, links: list[Link]) -> None:
+        for link in links:
+            if link.has_strays:
+                self._report_hazard(link.resource, _STRAYED % ("committed" if self.is_committed else "over"))
+
+    def _report_hazard(self, resource: str, why: str) -> None:
+        if not isinstance(self.verdict, (Heuristic, Hazard)):
+            self.verdict = Hazard(f"{resource}: {why}", self._read_id() if self._id is None else self._id)
+            self.verdict.resource = resource
+
+    async def _empty_outbox(self) -> None:
+        try:
+            await self._send_commands(self.outbox.close())
+        except GeneratorExit:
+            raise
+        except BaseException:  # Without this rollback, the enlisted connections would be closed.
+            await self._conclude(commit=False)
+            raise
+
+    async def recover(self, mishap: BaseException) -> None:
+        """Finish a block whose start or end a signal's handler has interrupted, however far that had got."""
+        self.scope.close()
+        if self.is_open and self._pid is not None:
+            await self.end(commit=False)
+        self._keep_outcome_visible(mishap)
+
+    def announce(self) -> None:
+        """Open the block of a framework, which calls `enter()` at the first use, or else `end_unbegun()`."""
+        note_begin(self)
+        self.scope.open()
+        self.is_open = True
+
+    def end_unbegun(self, commit: bool) -> None:
+        self._pid, self._id = os.getpid(), ""
+        self.is_open, self._is_ended = False, True
+        self.is_committed = self.is_completed = commit
+        self.scope.close()
+        note_begin(self)
+
+    async def abandon(self) -> None:
+        """End a transaction whose `leave()` was cancelled before it began."""
+        self.scope.close()
+        if self.is_open and not self._is_busy:
+            await self._close()
+
+    async def _close(self) -> None:
+        with self.calls_mutex:
+            self.is_open, self._is_ended = False, True
+        self.outbox.close()
+        if self._id is None:
+            self._id = self._read_id()
+        await self._expiry.stop()
+        try:
+            await self._free()
+        finally:
+            for sentry in self.sentries:
+                sentry.withdraw()
+            self.sentries = []
+
+    @property
+    def is_kept(self) -> bool:
+        """True if the work is committed, or prepared for the caller's decision."""
+        return self.is_committed or self.is_prepared
+
+    @property
+    def is_undone(self) -> bool:
+        """True if it is over, and none of its work is committed or can be."""
+        return (self._is_ended and not (self.is_kept or self.has_loose_work)
+                and isinstance(self.verdict, RolledBack | None))
+
+    def _keep_outcome_visible(self, mishap: BaseException) -> None:
+        """Nothing may replace Ctrl-C or a cancellation, so an outcome that needs attention rides along."""
+        if isinstance(mishap, Exception):
+            self._raise_outcome_instead(mishap)
+        elif isinstance(self.verdict, (InDoubt, Heuristic, Hazard)) and mishap.__cause__ is not self.verdict:
+            _log.error("%s hides this %s: %s", type(mishap).__name__, type(self.verdict).__name__, self.verdict)
+            mishap.__cause__ = self.verdict
+
+    def _raise_outcome_instead(self, mishap: Exception) -> None:
+        """Return only if `mishap` reports the outcome truly."""
+        if mishap is self.verdict:
+            return
+        if self.is_committed:
+            self.verdict = CommittedWithError("the transaction is committed, so do not run it again. "
+                                              f"Afterwards this failed: {mishap!r}", self._id)
+        if self.verdict:
+            raise self.verdict from mishap
+
+    # The span
+
+    def _start_span(self) -> None:
+        if self.is_real and self._pid is not None:
+            self._span = start_span("assent.vote" if self.is_joined else "assent.commit")
+
+    def _end_span(self) -> None:
+        if span := self._span:
+            self._span = None
+            failures = [name for kind, name in _FAILURES.items() if isinstance(self.verdict, kind)]
+            span.end(self._id, failures[0] if failures else None)
+
+    def trace_refusal(self) -> None:
+        """A framework refuses the commit. It rolls back next, or has done so already."""
+        self._start_span()
+        if not self.is_open:
+            self._end_span()
+
+    # Calls and joins
+
+    def open_call(self, service: bytes | None) -> Call:
+        self.check_process()
+        with self.calls_mutex:
+            self.check_open()
+            self.gate.check_open()
+            call = self._open_call(service)
+            self.outbox.note_bypass()
+            self.gate.savepoints.note_work()
+        return call
+
+    def is_loss(self, exception: BaseException) -> bool:
+        """True if it reports a lost request, maybe through the raise_for_status() of a proxy's response."""
+        return any(each is exception or each is getattr(exception, "response", None) for each in self.losses)
+
+    @property
+    def is_joined(self) -> bool:
+        return self.context is not None or self.parent is not None
+
+    @property
+    def vote(self) -> str:
+        """A yes is withheld if a check after the PREPARE has failed."""
+        return "" if self.is_prepared and self.verdict else self._vote
+
+    def refuse(self, why: str, exception: BaseException | None = None) -> None:
+        """Make a joined transaction's end roll back without an exception. The first reason stays."""
+        self._is_refused = True
+        cause = Cause() if exception is None else read_cause(exception)
+        if exception is not None and self.is_loss(exception):
+            cause = cause._replace(retryable=True)
+        self._grounds = self._grounds or (why, cause)
+
+    def refuse_for(self, exception: BaseException) -> None:
+        self.refuse(describe(exception), exception)
+
+    def _choose_grounds(self) -> tuple[str, Cause]:
+        why, cause = self._grounds or (self._veto or "its transaction was rolled back", Cause())
+        return why, cause._replace(retryable=False) if self.has_loose_work else cause
+
+    def _call_parent(self, parent: "Core") -> None:
+        if not parent.is_open:
+            raise UsageError("the request that began this code has voted already, so this transaction would "
+                             "commit alone. Finish it before the response, or queue a job in the transaction")
+        self._parent_call = parent.open_call(None)
+        self.context = self._parent_call.context.encode()
+
+    def _list_written(self) -> set[str]:
+        return {sentry.resource for sentry in self.sentries if sentry.has_written}
+
+    def _refuse_blind_branch(self, resource: str) -> None:
+        """An UPDATE of a row that another branch has inserted would find nothing, without an error."""
+        core: Core | None = self
+        while core:
+            if resource in core._written_by_parts or (core is not self and resource in core._list_written()):
+                why = (f"{resource}: this request has written there in another block, and a new branch cannot "
+                       "see that before the caller commits. Do all work on this resource in one block")
+                self.veto(f"rolled back: {why}")
+                raise UsageError(why)
+            core = core.parent
+
+    def _answer_parent(self, call: Call) -> None:
+        if self.is_prepared and not self.verdict:
+            try:
+                call.accept(self._vote)
+            except Error as cause:
+                self.is_prepared = False
+                self.verdict = read_cause(cause).mark(RolledBack(f"rolled back: {cause.text}", self._id))
+
+    def _fail_parent(self, failure: BaseException | None) -> None:
+        """A framework may roll back before it knows the exception, so the part's vote can lack the cause."""
+        if not (self.parent and self._parent_call) or (self.is_prepared and not self.verdict):
+            return
+        self._grounds = None
+        if failure is not None:
+            self.refuse_for(failure)
+        why, cause = self._choose_grounds()
+        with self.parent.calls_mutex:
+            self.parent._grounds = self.parent._grounds or (why, cause)
+            self.parent.has_loose_work |= self.has_loose_work
+            self.parent._refusing_parts.append(self)
+            self.parent.veto(f"rolled back, because a transaction inside the joined one has failed: {why}")
+
+    def _hear_refusing_parts(self) -> None:
+        """Their votes list what may still be prepared. Call it after the grounds are set, so those stay."""
+        for part in self._refusing_parts:
+            with contextlib.suppress(Error):
+                if part._parent_call and part.vote:
+                    part._parent_call.accept(part.vote)
+
+    # Inside the block
+
+    @property
+    def id(self) -> str:
+        if self._id is None:
+            self._check_idle()
+            self._id = self._read_id()
+        return self._id
+
+    def set_name(self, name: str) -> None:
+        self._check_idle()
+        self._set_name(encode_foreign("the name", str(name)))
+
+    def export(self, resource: str) -> str:
+        name = encode("the resource", resource)
+        self._check_idle()
+        self.gate.check_open()
+        context = self._export(name)
+        self.outbox.note_bypass()
+        self.gate.savepoints.note_work()
+        return context
+
+    def commit_last(self, resource: str) -> None:
+        name = encode("the resource", resource)
+        self._check_idle()
+        if resource in self.outbox.resources:  # Redis is last anyway.
+            return
+        # A framework's resource may have no branch yet, so its mark waits for the commit.
+        if resource not in self.order.resources:
+            self._commit_last(name)
+        self.order.marked.add(resource)
+
+    def admit(self, resource: str, sql: object) -> None:
+        """A framework calls this before each statement, because sentries miss old cursors and cached ones."""
+        if self.gate.is_ending or not self.is_open:
+            return
+        if sentry := next((each for each in self.sentries if each.resource == resource), None):
+            sentry.admit(sql)
+        else:  # SQLite, in a test
+            self.gate.check(resource, str(sql), is_postgresql=False, has_escapes=False)
+        self.order.note_statement(resource, sql)
+
+    async def enlist(self, resource: str, connection: object, is_managed: bool = False,
+                     is_begun: bool = False) -> None:
+        """`is_managed`: a framework owns the connection, and keeps the program from ending its transaction.
+
+        `is_begun`: the framework has just sent BEGIN to PostgreSQL, so there is no work to adopt.
+        """
+        encode("the resource", resource)
+        sentry = make_sentry(self.gate, resource, connection)
+        if sentry is None and (enlist_sender := find_sender(connection)):
+            self._check_idle()
+            enlist_sender(self, resource, connection)
+            self.outbox.resources.add(resource)
+        else:
+            self._refuse_blind_branch(resource)
+            await self._alone(self._enlist, resource, connection, is_managed, is_begun)
+            self.order.used.add(resource)
+            if not is_managed:
+                self.outbox.note_bypass()
+            if sentry:
+                self.sentries.append(sentry)
+                if self.is_real:
+                    sentry.link, sentry.suspects = self._list_links()[-1], self.suspects
+                sentry.post()
+
+    async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
+                      last: bool) -> dict[str, Rows]:
+        if self.is_open:
+            self.gate.check_open()
+        made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
+        queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
+        if not self.outbox.resources.issuperset(queued):
+            self.outbox.note_bypass()
+        results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
+        self.order.used.update(results)
+        for name in results:
+            self.outbox.note_bypass(self.gate.savepoints.note_remote(name, statements[name][0]))
+        for command in queued.values():
+            self.outbox.add(command)
+        return {name: results.get(name, Rows()) for name in made}
+
+    async def lock(self, name: str, shared: bool, wait_ms: int | None) -> None:
+        self._check_idle()
+        with self._vetoing():
+            await self._alone(self._lock, *lock_arguments(name, shared, wait_ms))
+
+    async def require(self, lock: object) -> None:
+        self._check_idle()
+        with self._vetoing():
+            if (holder := getattr(lock, "_holder", None)) is None:
+                raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
+            await self._alone(self._require, holder)
+
+    def veto(self, why: str) -> None:
+        """Turn the commit into a rollback, which raises `RolledBack` with this text."""
+        self._veto = self._veto or why
+
+    def is_inherited(self) -> bool:
+        return self._pid is not None and self._pid != os.getpid()
+
+    def check_process(self) -> None:
+        """Call this before taking a lock: after fork(), its owner may be a thread that no longer exists."""
+        if self.is_inherited():
+            raise UsageError("the transaction began before fork() and belongs to the parent process; begin a "
+                             "new one, on new connections")
+
+    def check_open(self) -> None:
+        if self._pid is None:
+            raise UsageError("the transaction has not begun; write `" + "async " * self.runtime.is_async
+                             + "with client.transaction() as t:`")
+        if not self.is_open:
+            raise UsageError("the transaction is over already", self._id)
+
+    def _check_idle(self) -> None:
+        self.check_process()
+        self.check_open()
+        if self._is_busy:
+            raise UsageError("another call on the transaction is still running; wait for it first")
+
+    async def _alone(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
+        """It is no context manager, because a signal's handler could keep one from clearing the flag."""
+        self._check_idle()
+        try:
+            self._is_busy = True
+            return await work(*arguments)
+        finally:
+            self._is_busy = False
+
+    @contextlib.contextmanager
+    def _vetoing(self) -> Iterator[None]:
+        """Forbid the commit if a lock's arguments are rejected. libtx does so for the errors that it sees."""
+        try:
+            yield
+        except (UsageError, TypeError, ValueError) as cause:
+            self.veto(f"rolled back, because a request for a lock failed: {cause}")
+            raise

@@ -1,0 +1,1 @@
+"""Frameworks, queues and services. The public modules at the top lead here."""

@@ -1,0 +1,350 @@
+"""`atomic()`: the blocks of one transaction, and the order of things at their ends."""
+
+import contextlib
+import dataclasses
+import functools
+import inspect
+from collections.abc import Callable, Sequence
+from typing import ParamSpec, TypeVar
+
+from asgiref.local import Local
+from asgiref.sync import iscoroutinefunction
+from django.db import Error as DjangoError, connections
+from django.db.transaction import TransactionManagementError
+from django.utils.asyncio import async_unsafe
+
+from ... import Error, Hazard, RolledBack, Transaction, UsageError
+from ..._rules.causes import blame, read_codes
+from ..._rules.journal import Journal
+from .database import Database, is_in_test_case, is_in_transaction
+from .settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
+from .transaction import NO_END, LazyTransaction
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+MIDDLEWARE = "assent.django.AtomicRequestsMiddleware"
+
+decorated_aliases: set[str] = set()  # for the system checks
+_current = Local(thread_critical=True)  # the scope of Django's connections
+
+
+@dataclasses.dataclass
+class _InnerBlock:
+    aliases: Sequence[str]
+    position: int  # in the journal
+
+
+@dataclasses.dataclass(eq=False)
+class _Marker:
+    """An on_commit hook on each database of an inner block. It vanishes when Django undoes that part."""
+
+    parts: int  # the number of databases that got the hook
+    left: int = 0  # the parts that are known to remain
+
+    def __call__(self) -> None:
+        self.left += 1
+
+
+def _check_alias(alias: str, is_real: bool) -> None:
+    wrapper = connections[alias]
+    if is_in_test_case(wrapper):
+        if is_real:
+            raise UsageError(f"{alias}: atomic() would commit the transaction of Django's TestCase. Put "
+                             f"{USE_TESTING_CLIENT} into the test settings, or use TransactionTestCase")
+    elif wrapper.in_atomic_block:
+        remedy = "Replace that block with assent.django.atomic(), or move it inside"
+        if wrapper.settings_dict["ATOMIC_REQUESTS"]:
+            remedy += f'. For ATOMIC_REQUESTS, add "{MIDDLEWARE}" to MIDDLEWARE'
+        raise UsageError(f"{alias}: the connection is in Django's own atomic(), which would commit it alone. "
+                         + remedy)
+    elif not (wrapper.settings_dict["AUTOCOMMIT"] if wrapper.connection is None else wrapper.autocommit):
+        raise UsageError(f"{alias}: autocommit is off, so the connection's transaction belongs to somebody "
+                         "else. End that transaction, and turn autocommit on")
+    elif is_in_transaction(wrapper, wrapper.connection):
+        raise UsageError(f"{alias}: the connection is in a transaction that Django does not know of, such as "
+                         "one from BEGIN as SQL. End that transaction first")
+    if is_real and wrapper.vendor not in VENDORS:
+        raise UsageError(f"{alias}: Assent takes PostgreSQL, MariaDB and MySQL, not {wrapper.display_name}. "
+                         f"For tests, put {USE_TESTING_CLIENT} into the test settings")
+
+
+def _explain(alias: str, cause: Exception, may_have_committed: bool) -> Error:
+    resource = find_resource(alias)
+    error = (Hazard(f"{resource}: the commit failed, and assent.testing may have committed others: {cause}")
+             if may_have_committed else RolledBack(f"rolled back: {resource}: {cause}"))
+    return blame(error, resource, *read_codes(cause))
+
+
+class _Work:
+    """The outermost block and all that is inside. Each inner block covers every database of the transaction."""
+
+    def __init__(self, transaction: Transaction, journal: Journal) -> None:
+        self.journal = journal
+        self.transaction = transaction
+        self.databases: dict[str, Database] = {}
+        self.inner: list[_InnerBlock] = []
+        self.markers: list[_Marker] = []
+
+    def add(self, aliases: Sequence[str]) -> None:
+        """An alias that an inner block adds stays until the end, because a branch cannot end earlier."""
+        new = [alias for alias in aliases if alias not in self.databases]
+        for alias in new:
+            _check_alias(alias, self.transaction._core.is_real)
+        for alias in new:
+            database = self.databases[alias] = Database(alias, self.transaction, self.journal)
+            self.transaction._core.order.resources.append(database.resource)
+            for _ in self.inner:
+                database.enter_savepoint()
+
+    def is_rollback_wanted(self) -> bool:
+        return any(database.is_rollback_wanted for database in self.databases.values())
+
+    def find_broken(self) -> Database | None:
+        """Django would roll it back silently. Here that drops the other databases' work too."""
+        return next((database for database in self.databases.values() if database.needs_rollback), None)
+
+    # Inner blocks
+
+    def enter_inner(self, aliases: Sequence[str]) -> None:
+        self.add(aliases)
+        with contextlib.ExitStack() as undo:
+            for database in self.databases.values():
+                database.enter_savepoint()
+                undo.callback(database.leave_savepoint, keep=True)
+            undo.pop_all()
+        self.inner.append(_InnerBlock(aliases, self.journal.position))
+
+    def leave_inner(self, has_failed: bool) -> None:
+        block = self.inner.pop()
+        keep = not has_failed and not self.is_rollback_wanted()
+        kept: list[Database] = []
+        failure: BaseException | None = None
+        if keep and (broken := self.find_broken()):
+            keep, failure = False, TransactionManagementError(
+                f"the inner atomic() is rolled back on all aliases: {broken.describe_damage()}")
+        for database in sorted(self.databases.values(), key=lambda each: not each.is_active):
+            try:
+                database.leave_savepoint(keep)
+                if keep:
+                    kept.append(database)
+            except BaseException as error:
+                keep, failure = False, failure or error
+        if keep:
+            return self.watch_parts(block)
+        self.journal.undo(block.position)
+        if kept:
+            self.transaction._core.veto("rolled back, because an inner atomic() could release only some of its "
+                                        f"savepoints: {failure}")
+        if failure:
+            raise failure
+
+    def watch_parts(self, block: _InnerBlock) -> None:
+        """One of Django's own blocks around this one can still undo it in a single database."""
+        used = [self.databases[alias] for alias in block.aliases if self.databases[alias].is_active]
+        if len(used) > 1 and any(database.has_foreign_block for database in used):
+            self.markers.append(_Marker(parts=len(used)))
+            for database in used:
+                database.add_own_hook(self.markers[-1])
+
+    def check_markers(self) -> None:
+        for database in self.databases.values():
+            hooks = database.wrapper.run_on_commit
+            for hook in hooks:
+                if isinstance(hook[1], _Marker):
+                    hook[1]()
+            hooks[:] = [hook for hook in hooks if not isinstance(hook[1], _Marker)]
+        if any(0 < marker.left < marker.parts for marker in self.markers):
+            self.transaction._core.veto("rolled back, because Django's own atomic() undid only one database's "
+                                        "part of an assent.django.atomic() inside it. Use "
+                                        "assent.django.atomic() for both blocks")
+
+    # The end
+
+    def leave(self, exception: BaseException | None) -> None:
+        try:
+            if exception is not None:
+                self.refuse(exception)
+            if not self.transaction._core.is_inherited():
+                self.end(commit=exception is None and not self.is_rollback_wanted())
+        except BaseException as failure:
+            self.transaction.__exit__(type(failure), failure, None)
+            raise
+        self.transaction.__exit__(type(exception), exception, None)
+
+    def end(self, commit: bool) -> None:
+        with contextlib.ExitStack() as afterwards:
+            try:
+                if self.markers:
+                    self.check_markers()
+                if commit:
+                    self.check_databases()
+                self.transaction._end(commit)
+            finally:
+                hooks = [(each, each.take_hooks(self.transaction._core.is_kept))
+                         for each in self.databases.values()]
+                self.close_databases()
+                for database, due in reversed(hooks):
+                    if due:
+                        afterwards.callback(database.run_hooks, due)
+
+    def find_objection(self) -> RolledBack | None:
+        objection, broken = self.transaction._core.gate.make_error(), self.find_broken()
+        # A pool calls rollback() on a connection that Django closes. The gate blames the program for that.
+        if broken and (objection is None or broken.wrapper.closed_in_transaction):
+            objection = RolledBack(f"rolled back: {broken.describe_damage()}")
+            objection.resource, objection.__cause__ = broken.resource, broken.caught_error
+        return objection
+
+    def refuse(self, exception: BaseException) -> None:
+        """The vote of a joined transaction must name the cause."""
+        if self.transaction._core.is_joined:
+            self.transaction._core.refuse_for(exception)
+
+    def refuse_commit(self, exception: BaseException) -> None:
+        self.refuse(exception)
+        self.transaction._core.trace_refusal()
+        self.transaction._end(commit=False)
+
+    def check_databases(self) -> None:
+        """Find what libtx cannot see, and for the testing client what would fail a PREPARE."""
+        if objection := self.find_objection():
+            self.refuse_commit(objection)
+            objection.transaction_id = self.transaction.id or None
+            raise objection
+        try:
+            for alias, database in self.databases.items():
+                database.refuse_stray_work()
+                if not self.transaction._core.is_real:
+                    database.vote()
+        except BaseException as error:
+            self.refuse_commit(error)
+            if isinstance(error, DjangoError):
+                raise _explain(alias, error, may_have_committed=False) from error
+            raise
+
+    def close_databases(self) -> None:
+        if not self.transaction._core.is_real and self.transaction._core.is_kept:
+            return self.commit_one_by_one()
+        with contextlib.ExitStack() as stack:  # Even if Ctrl-C interrupts one of them.
+            for database in self.databases.values():
+                stack.enter_context(database.dropping_on_error())
+                stack.callback(database.close, self.transaction._core.is_kept)
+
+    def commit_one_by_one(self) -> None:
+        """The testing client leaves the connections to Django."""
+        core = self.transaction._core
+        has_committed = bool(core.outbox.bypasses)
+        failure = None
+        last = core.order.choose_last()
+        for alias, database in sorted(self.databases.items(), key=lambda each: each[1].resource in last):
+            try:
+                database.close(keep=failure is None)
+                has_committed |= database.is_active
+            except Exception as error:
+                if failure is None:
+                    failure, core.is_committed, core.is_completed = error, False, False
+                    core.verdict = _explain(alias, error, may_have_committed=has_committed
+                                            or not read_codes(error)[0])
+        if core.verdict:
+            raise core.verdict from failure
+
+
+class atomic:
+    """Like Django's `atomic()`, but commits on all of these aliases or on none. It is also a decorator.
+
+    `with atomic(...) as t` gives the `Transaction`, for remote statements and locks, and `name` labels it.
+    A block inside another one sets savepoints, unless it is `durable`: then it raises `RuntimeError`.
+    """
+
+    _is_first_innermost = False
+
+    def __init__(self, *aliases: str, name: str | None = None, durable: bool = False) -> None:
+        if not aliases or not all(isinstance(alias, str) for alias in aliases):
+            raise TypeError('atomic() takes the aliases of its databases, as in atomic("default", "billing")')
+        self._aliases = aliases
+        self._name = name
+        self._is_durable = durable
+
+    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+        if iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError("atomic() cannot decorate an async function, because Django's transactions are "
+                            "synchronous. Decorate a plain function, and call it with sync_to_async()")
+        decorated_aliases.update(self._aliases)
+
+        @functools.wraps(function)
+        def run(*arguments: P.args, **keywords: P.kwargs) -> T:
+            with self:
+                return function(*arguments, **keywords)
+
+        return run
+
+    def __enter__(self) -> Transaction:
+        _refuse_event_loop()
+        # Tests often let a replica's alias share the connection of its primary.
+        aliases = list(dict.fromkeys(connections[alias].alias for alias in self._aliases))
+        work: _Work | None = getattr(_current, "work", None)
+        if work is None:
+            journal = Journal()
+            work = _Work(LazyTransaction(get_client(), self._name, journal.watch), journal)
+            try:
+                work.add(aliases)
+            except BaseException:
+                work.end(commit=False)
+                raise
+            if self._is_first_innermost:
+                work.transaction._core.order.resources.reverse()
+            _current.work = work
+        elif self._is_durable:
+            raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
+        else:
+            work.enter_inner(aliases)
+        return work.transaction
+
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        work: _Work = _current.work
+        if work.inner:
+            work.leave_inner(has_failed=exception is not None)
+        else:
+            _current.work = None  # A hook may open a new block.
+            work.leave(exception)
+
+
+def open_joined(transaction: Transaction) -> Callable[[BaseException | None], None]:
+    """Open the outermost block of a joined request, over every alias that can take part. Return its end."""
+    def leave(exception: BaseException | None) -> None:
+        _current.work = None
+        work.leave(exception)
+
+    core, work = transaction._core, _Work(transaction, Journal())
+    core.refusal, core.outbox.watch_savepoints = NO_END, work.journal.watch
+    try:
+        work.add(list(dict.fromkeys(
+            wrapper.alias for wrapper in connections.all()
+            if wrapper.settings_dict["AUTOCOMMIT"] and (wrapper.vendor in VENDORS or not core.is_real))))
+    except BaseException as failure:
+        work.leave(failure)
+        raise
+    core.order.resources.reverse()  # as with ATOMIC_REQUESTS
+    _current.work = work
+    return leave
+
+
+def is_in_block(wrapper: object) -> bool:
+    work: _Work | None = getattr(_current, "work", None)
+    return work is not None and any(database.wrapper is wrapper for database in work.databases.values())
+
+
+def commit_last(alias: str) -> None:
+    """Commit this alias of the open `atomic()` after the others, so that its row locks protect them too."""
+    work: _Work | None = getattr(_current, "work", None)
+    if work is None or (database := work.databases.get(connections[alias].alias)) is None:
+        raise UsageError(f"{alias}: no atomic() of assent.django is open on this alias. Call commit_last() "
+                         "inside such a block")
+    work.transaction._core.order.marked.add(database.resource)
+
+
+@async_unsafe("atomic() cannot be used in an async context, where Django runs queries in another thread. Put "
+              "the block into a plain function, and call that with sync_to_async()")
+def _refuse_event_loop() -> None:
+    pass

@@ -1,0 +1,350 @@
+"""One alias in a transaction. It is in an atomic block at once, but connects only at its first use."""
+
+import collections
+import contextlib
+import functools
+import itertools
+import logging
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from django.db import DatabaseError, ProgrammingError, connections, transaction
+
+from ... import Transaction, UsageError
+from ..._drivers.replacing import replacing
+from ..._native.system import POLLIN, poll
+from ..._rules.journal import Journal
+from .hooks import IS_OWN_HOOK
+from .settings import find_resource
+
+# What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
+_BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
+_OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
+
+_log = logging.getLogger("assent")
+_savepoint_numbers = itertools.count(1)
+
+
+class _FirstUse:
+    """Stands in for the attribute that holds the driver's connection. All of Django's database work reads it.
+
+    Django's own hooks miss some first uses. `connection_created` does not fire for a persistent connection,
+    and an execute wrapper runs after select_for_update() and iterator() have looked for a transaction.
+    """
+
+    def __get__(self, wrapper: Any, owner: object = None) -> Any:
+        if wrapper is None:
+            return self
+        wrapper.assent_database.activate()
+        return wrapper.connection
+
+
+@functools.cache
+def _make_watching_class(wrapper_class: Any) -> type:
+    def validate_no_broken_transaction(wrapper: Any) -> None:
+        """A cursor from before the block never reads the attribute, but calls this for each statement."""
+        wrapper_class.validate_no_broken_transaction(wrapper)
+        wrapper.connection
+
+    return type(wrapper_class.__name__, (wrapper_class,),
+                {"connection": _FirstUse(), "validate_no_broken_transaction": validate_no_broken_transaction})
+
+
+def is_in_transaction(wrapper: Any, connection: Any) -> bool:
+    """Asks the driver, not Django. Only PostgreSQL's drivers know it without a round trip."""
+    return (wrapper.vendor == "postgresql" and connection is not None
+            and connection.info.transaction_status in _OPEN_STATUSES)
+
+
+def is_in_test_case(wrapper: Any) -> bool:
+    """True if the open atomic blocks are those of a `TestCase`. Only they may surround a durable block."""
+    if not wrapper.in_atomic_block:
+        return False
+    try:
+        with transaction.atomic(wrapper.alias, savepoint=False, durable=True):
+            pass
+    except RuntimeError:
+        return False
+    # Django 3.2 allows any block in a TestCase, which itself opens one transaction and one savepoint.
+    return hasattr(wrapper, "atomic_blocks") or len(wrapper.savepoint_ids) <= 1
+
+
+class Database:
+    """`wrapper` is Django's connection. Call `close()` at the end.
+
+    In a `TestCase`, the transaction is a savepoint in the test's own, and its hooks stay there.
+    """
+
+    def __init__(self, alias: str, owner: Transaction, journal: Journal) -> None:
+        self.wrapper = wrapper = connections[alias]
+        self.is_active = False
+        self.resource = find_resource(alias)
+        self._owner = owner
+        self._is_in_test = wrapper.in_atomic_block
+        self._outermost = transaction.atomic(alias)
+        self._inner: list[Any] = []
+        self._unsent: list[str] = []  # savepoints that wait for the first use
+        self._earlier_hooks = len(wrapper.run_on_commit) if self._is_in_test else 0
+        self._earlier_blocks = len(wrapper.savepoint_ids)
+        self._earlier_error = getattr(wrapper, "rollback_exc", None)
+        self._journal = journal
+        self._positions: dict[str, int] = {}  # in the journal, by savepoint
+        self._wanted_in: set[str] | None = None  # the savepoints around the program's set_rollback(True)
+        self._start_waiting()
+        self._hooks = contextlib.ExitStack()
+        wrapper.execute_wrappers.insert(0, self._watch_statement)  # Django removes others from the end.
+        self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
+        self._intercept("connect", self._guard_connect)
+        self._intercept("rollback", self._watch_rollback)
+        self._intercept("set_rollback", self._watch_set_rollback)
+        self._intercept("savepoint", self._watch_savepoint)
+        self._intercept("savepoint_rollback", self._watch_savepoint_rollback)
+        if self._is_in_test:
+            self.enter_savepoint()
+
+    @property
+    def needs_rollback(self) -> bool:
+        return bool(self.wrapper.needs_rollback or self.wrapper.closed_in_transaction)
+
+    @property
+    def has_foreign_block(self) -> bool:
+        """True inside one of Django's own atomic blocks that began during the transaction."""
+        return len(self.wrapper.savepoint_ids) > self._earlier_blocks + len(self._inner)
+
+    @property
+    def is_rollback_wanted(self) -> bool:
+        """True from set_rollback(True) until the end of the block that this call rolls back."""
+        return (self.needs_rollback and self._wanted_in is not None
+                and self._wanted_in.issubset(self.wrapper.savepoint_ids))
+
+    @property
+    def caught_error(self) -> Exception | None:
+        """Django keeps it from version 4.2 on, even beyond its transaction."""
+        error = getattr(self.wrapper, "rollback_exc", None)
+        return None if error is self._earlier_error else error
+
+    def describe_damage(self) -> str:
+        alias = self.wrapper.alias
+        if self.wrapper.closed_in_transaction:
+            return f"{alias}: the connection was closed inside the block. Close it afterwards"
+        return (f"{alias}: an error was caught inside the block, and Django cannot commit after it. To go on, "
+                f'put transaction.atomic("{alias}") inside the `try`. To give up, call set_rollback(True)')
+
+    def add_own_hook(self, hook: Callable[[], None]) -> None:
+        """It passes in a joined transaction too, so it must be removed before the end."""
+        token = IS_OWN_HOOK.set(True)
+        try:
+            self.wrapper.on_commit(hook)
+        finally:
+            IS_OWN_HOOK.reset(token)
+
+    # The program's calls
+
+    def _intercept(self, name: str, method: Callable[..., object]) -> None:
+        """Until `close()`, the method gets the wrapper's own one and its arguments."""
+        replacement = functools.partial(method, getattr(self.wrapper, name))
+        self._hooks.enter_context(replacing(self.wrapper, name, replacement))
+
+    def _watch_statement(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
+        self.wrapper.connection  # This can be the first use, on a cursor from before the block.
+        if self.is_active:
+            self._owner._core.admit(self.resource, sql)
+        return execute(sql, *arguments)
+
+    def _watch_rollback(self, original: Callable[[], None]) -> None:
+        """Django refuses it inside a block, but would commit if the program ignores that."""
+        if self.wrapper.in_atomic_block:
+            self._owner._core.gate.note_own_end(self.resource, "transaction.rollback()")
+        original()
+
+    def _watch_set_rollback(self, original: Callable[[bool], None], rollback: bool) -> None:
+        original(rollback)
+        self._wanted_in = set(filter(None, self.wrapper.savepoint_ids)) if rollback else None
+
+    def _watch_savepoint(self, original: Callable[[], str]) -> str:
+        self._positions[sid := original()] = self._journal.position
+        return sid
+
+    def _watch_savepoint_rollback(self, original: Callable[[str], None], sid: str) -> None:
+        original(sid)
+        self._journal.undo(self._positions.get(sid, self._journal.position))
+
+    def _guard_connect(self, original: Callable[[], None]) -> None:
+        """Some backends reconnect after an error. Django would forget the block, and commit each statement."""
+        if not self.wrapper.in_atomic_block:
+            original()
+        elif not self.is_active:
+            self.activate()
+        else:
+            self.wrapper.needs_rollback = True
+            raise ProgrammingError(f"{self.wrapper.alias}: cannot open a new connection inside atomic(), "
+                                   "because it would not be part of the transaction. Run the block again")
+
+    # The first use
+
+    def _start_waiting(self) -> None:
+        wrapper = self.wrapper
+        self._found = type(wrapper), wrapper.connection, wrapper.autocommit
+        self._switch_driver(autocommit=False)
+        del wrapper.connection
+        wrapper.__class__ = _make_watching_class(wrapper.__class__)
+        wrapper.assent_database = self
+        if not self._is_in_test:
+            wrapper.in_atomic_block = wrapper.commit_on_exit = True
+            wrapper.autocommit = wrapper.needs_rollback = wrapper.closed_in_transaction = False
+            if hasattr(wrapper, "atomic_blocks"):
+                wrapper.atomic_blocks = [self._outermost]
+
+    def _stop_waiting(self) -> None:
+        wrapper = self.wrapper
+        wrapper.__class__, wrapper.connection, wrapper.autocommit = self._found
+        del wrapper.assent_database
+        if not self._is_in_test:
+            wrapper.in_atomic_block = wrapper.needs_rollback = False
+            wrapper.savepoint_ids, wrapper.run_on_commit = [], []
+            if hasattr(wrapper, "atomic_blocks"):
+                wrapper.atomic_blocks = []
+        self._switch_driver(autocommit=True)
+
+    def _switch_driver(self, autocommit: bool) -> None:
+        """Keep a statement that bypasses Django from committing. On MariaDB this would cost round trips."""
+        wrapper, connection = self.wrapper, self._found[1]
+        if self._is_in_test or wrapper.vendor != "postgresql" or connection is None:
+            return
+        try:
+            if is_in_transaction(wrapper, connection):
+                connection.rollback()
+            connection.autocommit = autocommit
+        except wrapper.Database.Error:
+            connection.close()
+            wrapper.errors_occurred = True
+
+    def refuse_stray_work(self) -> None:
+        """Such a statement has preceded the branch and its savepoints."""
+        if not (self.is_active or self._is_in_test) and is_in_transaction(self.wrapper, self._found[1]):
+            raise UsageError(f"{self.wrapper.alias}: a statement has bypassed Django, on a cursor or "
+                             "connection from before the block, so the block rolls back. Get that object "
+                             "inside the block")
+
+    def activate(self) -> None:
+        """Begin the branch. If that fails, the next use tries again, so no statement runs outside of it."""
+        self._owner._core.gate.check_open()
+        self.refuse_stray_work()
+        wrapper = self.wrapper
+        state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
+        self._stop_waiting()
+        try:
+            self._begin()
+            self.is_active, wrapper.needs_rollback = True, False
+            unsent, self._unsent = self._unsent, []
+            for savepoint in unsent:
+                with wrapper.cursor() as cursor:
+                    cursor.execute(wrapper.ops.savepoint_create_sql(savepoint))
+        finally:
+            if not self.is_active:
+                self._start_waiting()
+            for name, value in state.items():
+                setattr(wrapper, name, value)
+
+    def _begin(self) -> None:
+        if self._is_in_test:
+            return self._owner._enlist_managed(self.resource, self.wrapper.connection)
+        self._outermost.__enter__()
+        try:
+            with self.wrapper.wrap_database_errors:
+                self._owner._enlist_managed(self.resource, self.wrapper.connection)
+        except BaseException:
+            with self.dropping_on_error():
+                self._exit(self._outermost, keep=False)
+            raise
+
+    # Savepoints
+
+    def enter_savepoint(self) -> None:
+        wrapper = self.wrapper
+        block = transaction.atomic(wrapper.alias, savepoint=self.is_active)
+        block.__enter__()
+        self._inner.append(block)
+        if not self.is_active and not wrapper.needs_rollback:
+            wrapper.savepoint_ids[-1] = f"assent_{next(_savepoint_numbers)}"
+            self._unsent.append(wrapper.savepoint_ids[-1])
+
+    def leave_savepoint(self, keep: bool) -> None:
+        wrapper = self.wrapper
+        if self._unsent and self._unsent[-1] == wrapper.savepoint_ids[-1]:
+            savepoint, wrapper.savepoint_ids[-1] = self._unsent.pop(), None
+            wrapper.needs_rollback = False
+            if not keep:
+                wrapper.run_on_commit = [hook for hook in wrapper.run_on_commit if savepoint not in hook[0]]
+            keep = True
+        self._exit(self._inner.pop(), keep)
+
+    def _exit(self, block: Any, keep: bool) -> None:
+        if not keep:
+            self.wrapper.needs_rollback = True
+        block.__exit__(None, None, None)
+
+    # The end
+
+    def vote(self) -> None:
+        """Raise what would fail a PREPARE. A `TestCase` checks the constraints itself, at the test's end."""
+        wrapper = self.wrapper
+        if not self.is_active:
+            return
+        if not wrapper.is_usable():
+            raise DatabaseError("a statement has failed in this transaction, or the connection is lost")
+        if not self._is_in_test and wrapper.features.can_defer_constraint_checks:
+            observers = wrapper.queries_log, wrapper.execute_wrappers  # A test may count its queries.
+            wrapper.queries_log, wrapper.execute_wrappers = collections.deque(), []
+            try:
+                wrapper.check_constraints()
+            finally:
+                wrapper.queries_log, wrapper.execute_wrappers = observers
+
+    def take_hooks(self, is_committed: bool) -> list[Any]:
+        """Keep Django from running the on_commit hooks. Return those that are due."""
+        if self._is_in_test and is_committed:
+            return []
+        hooks: list[Any] = self.wrapper.run_on_commit[self._earlier_hooks:]
+        del self.wrapper.run_on_commit[self._earlier_hooks:]
+        return hooks if is_committed else []
+
+    def run_hooks(self, hooks: list[Any]) -> None:
+        self.wrapper.run_on_commit = hooks
+        self.wrapper.run_and_clear_commit_hooks()
+
+    def close(self, keep: bool) -> None:
+        """Leave Django's block. After libtx has ended the branch, that finds nothing to commit or roll back."""
+        try:
+            if self._is_in_test:
+                self.leave_savepoint(keep)
+            elif self.is_active:
+                self._exit(self._outermost, keep)
+                self._drop_if_broken()
+        finally:
+            self._hooks.close()
+            if not self.is_active:
+                self._stop_waiting()
+        self._drop_if_unfit()
+
+    def _drop_if_unfit(self) -> None:
+        suspects = self._owner._core.suspects
+        if self.resource in suspects and suspects.close_if_unfit(self.resource, self.wrapper.connection):
+            self.wrapper.close()
+
+    def _drop_if_broken(self) -> None:
+        """psycopg 3 sends nothing for Django's commit, so Django cannot notice that the server has hung up."""
+        wrapper = self.wrapper
+        if wrapper.vendor == "postgresql" and wrapper.connection is not None:
+            if poll([(wrapper.connection.fileno(), POLLIN)], 0) and not wrapper.is_usable():
+                wrapper.close()
+
+    @contextlib.contextmanager
+    def dropping_on_error(self) -> Iterator[None]:
+        """A broken connection must neither hide the outcome nor serve the next request."""
+        try:
+            yield
+        except Exception as error:
+            _log.info("%s: closed the connection, because its clean-up failed: %r", self.wrapper.alias, error)
+            with contextlib.suppress(Exception):
+                self.wrapper.close()

@@ -1,0 +1,172 @@
+"""The connection that a joined request shares, and the savepoints that stand for its users' transactions."""
+
+import contextlib
+import itertools
+from typing import TYPE_CHECKING, Any
+
+from sqlalchemy.engine import Engine
+
+from ... import RolledBack, UsageError
+from .connections import (HARMLESS, explaining_early_listeners, find_driver_connection, is_autocommit, is_lost,
+                          settle)
+
+if TYPE_CHECKING:
+    from .sharing import Share
+
+# The execution options that are modes of the connection, and the dialect's methods that set them.
+SETTERS = {"isolation_level": "set_isolation_level", "postgresql_readonly": "set_readonly",
+           "postgresql_deferrable": "set_deferrable"}
+
+_TANGLED = ("a session or connection has rolled back its writes, but another one has written meanwhile. In a "
+            "joined request they share one connection, so end the first one's transaction before the second "
+            "writes")
+_UNFINISHED = ("a session or connection has written, and has neither committed nor rolled back. End its "
+               "transaction inside the request")
+
+
+class Branch:
+    """`connection`, `dialect`, `closed` and `invalidated` mean what they do in SQLAlchemy's `Connection`.
+
+    The program's transactions are known by their savepoints, which they get at their first write.
+    """
+
+    closed = False
+
+    def __init__(self, share: "Share", resource: str, engine: Engine, connection: Any) -> None:
+        self.resource, self.dialect, self.connection = resource, engine.dialect, connection
+        self.conn, self.info = connection.dbapi_connection, connection.info
+        self._request = share.request
+        self._modes: dict[str, Any] = {}
+        self._numbers = itertools.count(1)
+        self._outermost: str | None = None
+        self._open: set[str] = set()
+        self._abandoned: list[str] = []  # open, but their connections are closed
+        self._writers: list[str] = []  # in the order of the writes that remain; "" is one under AUTOCOMMIT
+        self._damage: str | None = None
+        try:
+            self._begin(share, engine)
+        except BaseException as failure:
+            connection.invalidate()
+            if isinstance(failure, self.dialect.dbapi.Error):
+                self._request.note_failure(failure)
+            raise
+
+    @property
+    def invalidated(self) -> bool:
+        return not self.connection.is_valid
+
+    def _begin(self, share: "Share", engine: Engine) -> None:
+        self.is_autocommit = is_autocommit(self)
+        for mode, value in engine.get_execution_options().items():
+            if mode in SETTERS and hasattr(self.dialect, SETTERS[mode]) and value != "AUTOCOMMIT":
+                self._modes[mode] = value
+                getattr(self.dialect, SETTERS[mode])(self.conn, value)
+        conn = find_driver_connection(self)
+        is_begun = self.dialect.driver == "asyncpg" and not (is_autocommit(self) or conn.is_in_transaction())
+        if is_begun:  # SQLAlchemy's adapter begins at its first statement, and cannot do that inside a branch.
+            self._execute(HARMLESS)
+        with explaining_early_listeners(self.resource, self):
+            share.finish(self._request.transaction._enlist_managed(self.resource, conn, is_begun))
+
+    def _execute(self, sql: str) -> None:
+        self._request.core.admit(self.resource, sql)
+        with contextlib.closing(self.connection.cursor()) as cursor:
+            cursor.execute(sql)
+
+    def check_alive(self) -> None:
+        if self._damage or self.invalidated:
+            error = RolledBack(f"{self.resource}: {self._damage or 'the connection is lost'}")
+            error.resource, error.retryable = self.resource, self.invalidated
+            raise error from self._request.failure
+
+    def check_usable(self) -> None:
+        while self._abandoned:
+            self.roll_back(self._abandoned.pop())
+        self.check_alive()
+
+    def check_modes(self, modes: dict[str, Any]) -> None:
+        for mode, value in modes.items():
+            usual = self.dialect.default_isolation_level if mode == "isolation_level" else False
+            if value not in ("AUTOCOMMIT", self._modes.get(mode, usual)):
+                raise UsageError(f"{self.resource}: {mode} cannot change to {value!r}, because a joined "
+                                 "request has one transaction on each database. Set it on the engine")
+
+    # The program's transactions
+
+    def begin(self) -> str:
+        """A commit leaves its savepoint until now, which saves most requests a round trip."""
+        if self._outermost and not self._open:
+            self._execute(f"RELEASE SAVEPOINT {self._outermost}")
+            self._outermost = None
+        savepoint = f"assent_{next(self._numbers)}"
+        self._execute(f"SAVEPOINT {savepoint}")
+        self._outermost = self._outermost or savepoint
+        self._open.add(savepoint)
+        return savepoint
+
+    def note_write(self, savepoint: str) -> None:
+        if self._writers[-1:] != [savepoint]:
+            self._writers.append(savepoint)
+
+    def check_alone(self, savepoint: str) -> bool:
+        """Return False, and forbid the vote, if a rollback would also undo the writes of somebody else."""
+        if savepoint in self._writers and set(self._writers[self._writers.index(savepoint):]) != {savepoint}:
+            self._damage = self._damage or _TANGLED
+        return self._damage is None
+
+    def commit(self, savepoint: str) -> None:
+        self._open.discard(savepoint)
+
+    def abandon(self, savepoint: str) -> None:
+        """The garbage collector may call this, so the rollback waits for the next use."""
+        self._abandoned.append(savepoint)
+
+    def roll_back(self, savepoint: str) -> None:
+        """A failure only forbids the vote, because an exception would hide the reason for the rollback."""
+        try:
+            if not self.invalidated and self.check_alone(savepoint):
+                self._execute(f"ROLLBACK TO SAVEPOINT {savepoint}")
+                if savepoint in self._writers:
+                    self._writers.pop()
+            self._open.discard(savepoint)
+        except Exception as error:
+            self._damage = f"a rollback has failed: {error}"
+
+    # The end
+
+    def check_finished(self) -> None:
+        with contextlib.suppress(RolledBack):
+            self.check_usable()
+        if why := self._damage or (_UNFINISHED if self._open and not self.invalidated else None):
+            self._request.refuse(f"{self.resource}: {why}")
+
+    def release(self) -> None:
+        core = self._request.core
+        if self.invalidated:
+            return
+        try:
+            if core.is_real:
+                settle(self)
+                if self.resource in core.suspects:
+                    core.suspects.close_if_unfit(self.resource, self.conn)
+            elif core.is_kept:  # The testing client leaves that to the framework.
+                self.connection.commit()
+            if is_lost(self):  # as after each yes vote on MariaDB
+                self.connection.invalidate()
+            elif self._modes:
+                self._reset_modes()
+        finally:
+            if not self.invalidated:
+                self.connection.close()
+
+    def _reset_modes(self) -> None:
+        conn = self.conn
+        try:
+            conn.rollback()
+            for mode in self._modes:
+                if mode == "isolation_level":
+                    self.dialect.reset_isolation_level(conn)
+                else:
+                    getattr(self.dialect, SETTERS[mode])(conn, False)
+        except Exception:  # The vote stands.
+            self.connection.invalidate()

@@ -1,0 +1,159 @@
+"""Gives all code in a joined request one connection for each engine, which is the engine's branch.
+
+SQLAlchemy gets every connection from `Engine.raw_connection()`, and no event can choose it. So this module
+wraps that method, and hands out leases on the branch. It also refuses the writes that would miss the branch.
+"""
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterator, Mapping
+from contextvars import ContextVar
+from typing import Any
+
+from sqlalchemy import util
+from sqlalchemy.engine import Connection, Engine
+from sqlalchemy.pool import NullPool
+
+from ... import UsageError
+from ..._rules.sql import only_reads
+from ..serving import Request, find_request
+from .branch import SETTERS, Branch
+from .engines import find_resource, read_engines
+from .lease import Lease
+from .watch import enable_events, listens_to_connections
+
+_connect = Engine.raw_connection
+_is_connecting: ContextVar[bool] = ContextVar("assent.is_connecting", default=False)
+
+
+def adopt_engines(engines: Mapping[Any, Any], is_async: bool) -> dict[str, Engine]:
+    named = read_engines(engines)
+    for resource, engine in named.items():
+        if engine.dialect.is_async != is_async:
+            kind, client = ("synchronous", "Client") if is_async else ("asynchronous", "AsyncClient")
+            raise TypeError(f"{resource}: the engine is {kind}, so the middleware needs assent.{client}. All "
+                            "its engines must be of one kind")
+        enable_events(engine)
+        _divert_modes(engine.dialect)
+    return named
+
+
+class Share:
+    """A request's branches. Under asyncio, its methods run in SQLAlchemy's greenlets."""
+
+    def __init__(self, request: Request, engines: Mapping[str, Engine]) -> None:
+        self.request = request
+        self.engines: dict[str, Engine] = {}
+        self._is_async = request.core.runtime.is_async
+        self._branches: dict[str, Branch] = {}
+        self._mutex: Any = request.core.runtime.make_mutex()
+        self.add(engines)
+
+    def add(self, engines: Mapping[str, Engine]) -> None:
+        for resource, engine in engines.items():
+            if (known := self.engines.get(resource)) is None:
+                self.engines[resource] = engine
+                self.request.core.order.resources.append(resource)
+            elif known.pool is not engine.pool:
+                raise UsageError(f"{resource}: the middleware has another engine under this name. Use that one")
+
+    def finish(self, result: Any) -> None:
+        """Finish a call of a method that is a coroutine under asyncio."""
+        if self._is_async:
+            util.await_only(result)
+
+    async def run_async(self, work: Callable[[], None]) -> None:
+        await util.greenlet_spawn(work)
+
+    @contextlib.contextmanager
+    def exclusive(self) -> Iterator[None]:
+        self.finish(self._mutex.acquire())
+        try:
+            yield
+        finally:
+            self._mutex.release()
+
+    @contextlib.contextmanager
+    def using(self, resource: str) -> Iterator[None]:
+        """Threads and tasks with sessions of their own take turns, also with the vote."""
+        with self.exclusive():
+            self.request.check_open(resource)
+            yield
+
+    def lend(self, resource: str, engine: Engine) -> Any:
+        """Return what `raw_connection()` would. Only a pool can make that kind of object."""
+        with self.using(resource):
+            if (branch := self._branches.get(resource)) is None:
+                branch = self._branches[resource] = Branch(self, resource, engine, _connect_unwatched(engine))
+        lease = Lease(self, branch)
+        pool = NullPool(lambda: lease, reset_on_return=None, events=[(lease.invalidate, "invalidate")])
+        pooled = pool.connect()
+        pooled.info.update(branch.info)
+        return pooled
+
+    def stop(self) -> None:
+        """Call this before the vote."""
+        with self.exclusive():
+            for branch in self._branches.values():
+                branch.check_finished()
+
+    def release(self) -> None:
+        """Call this after the vote."""
+        with contextlib.ExitStack() as stack:
+            for branch in self._branches.values():
+                stack.callback(branch.release)
+
+
+def _connect_unwatched(engine: Engine, *arguments: Any, **options: Any) -> Any:
+    """The dialect's first connection runs statements of its own."""
+    token = _is_connecting.set(True)
+    try:
+        return _connect(engine, *arguments, **options)
+    finally:
+        _is_connecting.reset(token)
+
+
+@functools.wraps(_connect)
+def _raw_connection(engine: Engine, *arguments: Any, **options: Any) -> Any:
+    if (request := find_request()) is None:
+        return _connect(engine, *arguments, **options)
+    if request.share and (resource := find_resource(request.share.engines, engine)):
+        return request.share.lend(resource, engine)
+    enable_events(engine)
+    return _connect_unwatched(engine, *arguments, **options)
+
+
+@functools.cache
+def watch_engines() -> None:
+    """Until a request joins, engines pay nothing for this module."""
+    Engine.raw_connection = _raw_connection
+
+
+@functools.cache
+def _divert_modes(dialect: Any) -> None:
+    """A driver may commit to change a mode. So a lease only notes the mode, and checks it at its next use."""
+    def set_mode(mode: str, original: Callable[[Any, Any], None], conn: Any, value: Any) -> None:
+        if isinstance(conn, Lease):
+            conn.modes[mode] = value
+        else:
+            original(conn, value)
+
+    for mode, name in SETTERS.items():
+        if hasattr(dialect, name):
+            setattr(dialect, name, functools.partial(set_mode, mode, getattr(dialect, name)))
+
+
+@listens_to_connections("before_cursor_execute")
+def _refuse_escape(connection: Connection, cursor: object, statement: str, *_: object) -> None:
+    if (request := find_request()) is None or _is_connecting.get():
+        return
+    if isinstance(connection.connection.dbapi_connection, Lease) or only_reads(statement):
+        return
+    if not (resource := request.share and find_resource(request.share.engines, connection.engine)):
+        raise UsageError(f"the engine for the database {connection.engine.url.database!r} has no resource "
+                         "name, so its write would commit without the request's caller. Add it to the "
+                         "`engines` of the middleware, or name it in assent.sqlalchemy.atomic()")
+    if request.core.is_real:  # Otherwise it is in a test's own transaction.
+        raise UsageError(f"{resource}: the connection is older than the request, so its write would commit "
+                         "without the request's caller. Open the session inside the request, or end its "
+                         "transaction before the middleware")

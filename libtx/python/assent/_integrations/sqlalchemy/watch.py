@@ -1,0 +1,226 @@
+"""Tells the bridge how a session gets its connections, and when they end their transactions.
+
+SQLAlchemy's events are not enough. `after_begin` does not say whether the session has joined an outer
+transaction, `begin` does not say whose connection it is, and no event chooses the connection. So for the time
+of a block, the session's get_bind() and connection() go through this module.
+"""
+
+import contextlib
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any
+
+from sqlalchemy import event, exc
+from sqlalchemy.engine import Connection, Engine
+from sqlalchemy.orm import Session
+
+from ... import UsageError
+from .copies import Guest, check_sharing
+
+if TYPE_CHECKING:
+    from .bridge import Bridge
+
+_watches: dict[Session | Connection, "Watch"] = {}
+# Set while a session connects to this engine.
+_connecting: ContextVar[tuple["Watch", Engine] | None] = ContextVar("connecting", default=None)
+
+
+class Watch:
+    """Calls the bridge before the program's listeners for `begin`, if there are any, and for `after_begin`."""
+
+    def __init__(self, bridge: "Bridge", session: Session) -> None:
+        self.bridge = bridge
+        self._session = session
+        self._get_bind = session.get_bind
+        self._connection = session.connection
+        self._given: dict[Connection, object] = {}  # the program's own, with their outer transactions
+        self._guests: dict[Engine, Guest] = {}
+        self._followed: list[Connection] = []
+        self._is_connecting = False
+
+    @contextlib.contextmanager
+    def installed(self) -> Iterator[None]:
+        attributes = vars(self._session)
+        methods = {"get_bind": self._watch_get_bind, "connection": self._watch_connection}
+        replaced = {name: attributes[name] for name in methods if name in attributes}
+        try:
+            _watches[self._session] = self
+            attributes.update(methods)
+            yield
+        finally:
+            for watched in self._session, *self._followed:
+                _watches.pop(watched, None)
+            for name in methods:
+                attributes.pop(name, None)
+            attributes.update(replaced)
+
+    def follow(self, connection: Connection) -> bool:
+        """Report the connection's commit and rollback from now on. Return False if that is so already."""
+        if connection in self._followed:
+            return False
+        self._followed.append(connection)
+        _watches[connection] = self
+        enable_events(connection.engine)
+        return True
+
+    def is_given(self, connection: Connection) -> bool:
+        """True if the program has opened it. Version 1.4 copies a connection to add options."""
+        return any(given.engine is connection.engine for given in self._given)
+
+    def is_guest(self, connection: Connection) -> bool:
+        return connection.engine in self._guests
+
+    def is_joined(self, connection: Connection) -> bool:
+        """True if the connection's transaction is older than the session's, which has no right to end it."""
+        if not connection.in_transaction() or connection.get_transaction() not in self._given.values():
+            return False
+        mode = getattr(self._session, "join_transaction_mode", None)
+        return mode != "control_fully" or bool(connection.in_nested_transaction())
+
+    def _watch_get_bind(self, *arguments: Any, **options: Any) -> Any:
+        bind = self._get_bind(*arguments, **options)
+        if bind is None or self._is_connecting or not (self._session.is_active and self.bridge.can_connect()):
+            return bind
+        bind = self._choose(bind)
+        # The caller need not be the session. Only by connecting here do we know whose connection begins next.
+        if bind in self._guests or (_has_listeners(bind, "begin") and self.bridge.find_resource(bind.engine)):
+            self._connect(bind)
+        return bind
+
+    def _watch_connection(self, bind_arguments: dict[str, Any] | None = None, *arguments: Any,
+                          **options: Any) -> Any:
+        """Version 1.4 also takes the arguments for get_bind() as keywords."""
+        own = {key: options.pop(key) for key in ("close_with_result", "execution_options") if key in options}
+        clues = dict(bind_arguments or options)
+        if (bind := clues.pop("bind", None)) is None:
+            bind = self._get_bind(**clues)
+        return self._connect(self._choose(bind), *arguments, **own)
+
+    def _choose(self, bind: Engine | Connection) -> Engine | Connection:
+        self.bridge.check_alive()
+        if isinstance(bind, Connection):
+            if self._given.get(bind) is None:
+                self._given[bind] = bind.get_transaction()
+        elif bind not in self._guests and (branch := self.bridge.find_other_copy(bind)):
+            resource, owner = branch
+            if bind.get_execution_options() == owner.engine.get_execution_options():
+                return owner.engine
+            engines = bind, owner.engine
+            options = {*bind.get_execution_options(), *owner.engine.get_execution_options()}
+            check_sharing(resource, options, _has_listeners(self._session, "after_begin") or any(
+                _has_listeners(engine, name) for engine in engines for name in ("engine_connect", "begin")))
+            self._guests[bind] = Guest(resource, owner, bind)
+        return bind
+
+    def _connect(self, bind: Engine | Connection, *arguments: Any, **options: Any) -> Any:
+        if guest := self._guests.get(bind):
+            self._connection({"bind": guest.owner})  # makes the savepoint, if the session is in a new one
+            try:
+                guest.is_joining = True
+                return self._connection({"bind": guest.connection}, *arguments, **options)
+            finally:
+                guest.is_joining = False
+        token = _connecting.set((self, bind.engine))
+        try:
+            self._is_connecting = True
+            return self._connection({"bind": bind}, *arguments, **options)
+        finally:
+            self._is_connecting = False
+            _connecting.reset(token)
+
+
+def _has_listeners(target: Any, name: str) -> bool:
+    """Those of SQLAlchemy itself and of this module do not count."""
+    return any(not str(getattr(listener, "__module__", "")).startswith(("sqlalchemy.", __name__))
+               for listener in getattr(target.dispatch, name))
+
+
+def _find_original(connection: Connection) -> Any:
+    """Version 1.4 copies a connection to add options."""
+    return getattr(connection.get_transaction(), "connection", connection)
+
+
+def enable_events(engine: Engine) -> None:
+    """The listeners of the class `Connection` run only if the engine has one too. Other engines pay nothing."""
+    if _do_nothing not in list(engine.dispatch.engine_disposed):
+        try:
+            event.listen(engine, "engine_disposed", _do_nothing)
+        except exc.InvalidRequestError:  # Version 1.4 cannot add one to a copy of a copy.
+            event.listen(Engine, "engine_disposed", _do_nothing)
+
+
+def _do_nothing(engine: Engine) -> None:
+    pass
+
+
+def listens_to_connections(name: str) -> Callable[[Callable[..., None]], None]:
+    """In version 2.1, such a listener switches the events of every engine on. This undoes that."""
+    def listen(listener: Callable[..., None]) -> None:
+        had_events = getattr(Connection, "_has_events", False)
+        event.listen(Connection, name, listener)
+        Connection._has_events = had_events
+
+    return listen
+
+
+# SQLAlchemy calls a class's listeners before an instance's, and a connection's before its engine's. These stay
+# for good: adding or removing a shared listener would disturb other threads, and version 1.4 cannot add one to
+# a single connection of an engine's copy.
+
+@listens_to_connections("begin")
+def _on_begin(connection: Connection) -> None:
+    if (connecting := _connecting.get()) is not None and connecting[1] is connection.engine:
+        _connecting.set(None)  # The program's listeners may open other connections.
+        connecting[0].bridge.on_begin(connection)
+
+
+@listens_to_connections("before_cursor_execute")
+def _before_statement(connection: Connection, cursor: object, statement: str, *_: object) -> None:
+    if (watch := _watches.get(original := _find_original(connection))) is not None:
+        watch.bridge.before_statement(original, statement)
+
+
+@listens_to_connections("set_connection_execution_options")
+def _on_options(connection: Connection, options: dict[str, Any]) -> None:
+    """Version 2 refuses this itself. Version 1.4 copies the connection, and lets its driver end the branch."""
+    original = _find_original(connection)
+    if "isolation_level" in options and original is not connection and original in _watches:
+        raise UsageError("isolation_level cannot change once the connection's branch has begun. Set it on the "
+                         "engine, or pass it to the first session.connection() in execution_options")
+
+
+@listens_to_connections("savepoint")
+def _on_savepoint(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_savepoint(connection)
+
+
+@listens_to_connections("release_savepoint")
+def _on_release(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_savepoint_end(connection, is_undone=False)
+
+
+@listens_to_connections("rollback_savepoint")
+def _on_undo(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_savepoint_end(connection, is_undone=True)
+
+
+@listens_to_connections("commit")
+def _on_commit(connection: Connection) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_commit(connection)
+
+
+@listens_to_connections("rollback")
+def _on_rollback(connection: Connection) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.on_rollback()
+
+
+@event.listens_for(Session, "after_begin", insert=True)
+def _after_begin(session: Session, transaction: Any, connection: Connection) -> None:
+    if (watch := _watches.get(session)) is not None:
+        _connecting.set(None)
+        watch.bridge.after_begin(connection)

@@ -1,0 +1,1 @@
+"""libtx's functions and types, and the ways to wait for them."""

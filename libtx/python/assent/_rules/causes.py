@@ -1,0 +1,103 @@
+"""The database's codes in the exceptions of drivers and frameworks."""
+
+from typing import NamedTuple
+
+from .._native.libtx import libtx
+from ..errors import Error, LibraryError, RolledBack
+
+_MARIADB_DRIVERS = {"pymysql", "MySQLdb"}  # aiomysql raises PyMySQL's exceptions
+_POSTGRESQL_DRIVERS = {"psycopg", "psycopg2", "asyncpg"}
+_FRAMEWORKS = {"django", "sqlalchemy"}
+_LOSSES = "OperationalError", "ConnectionTimeout"
+CONNECTION_FAILURE = "08006"
+MAX_WRAPPERS = 8
+# Those of tx_is_temporary(), for a machine without libtx. A test compares the two.
+TEMPORARY_CODES = {"08000", "08001", "08003", "08006", "25P03", "40001", "40P01", "53300", "55P03", "57P01",
+                   "57P02", "57P03", "57P05", 1020, 1040, 1053, 1152, 1205, 1213, 1402, 1613, 1614, 1927, 2002,
+                   2003, 2006, 2013, 2055, 3058, 3101, 3169, 3572, 4031}
+
+
+class Cause(NamedTuple):
+    """What an `Error` says besides its text."""
+
+    resource: str | None = None
+    sqlstate: str | None = None
+    number: int | None = None
+    retryable: bool = False
+
+    def mark(self, error: Error) -> Error:
+        error.resource, error.sqlstate, error.number, error.retryable = self
+        return error
+
+
+def _find_packages(exception: object) -> set[str]:
+    return {kind.__module__.partition(".")[0] for kind in type(exception).__mro__}
+
+
+def _unwrap(cause: object) -> object:
+    for _ in range(MAX_WRAPPERS):
+        packages = _find_packages(cause)
+        if packages & (_POSTGRESQL_DRIVERS | _MARIADB_DRIVERS) or not packages & _FRAMEWORKS:
+            break
+        cause = getattr(cause, "orig", None) or getattr(cause, "__cause__")
+    return cause
+
+
+def read_codes(exception: BaseException) -> tuple[str | None, int | None]:
+    """Return PostgreSQL's SQLSTATE and MariaDB's or MySQL's number. Other exceptions have neither."""
+    packages = _find_packages(cause := _unwrap(exception))
+    if packages & _POSTGRESQL_DRIVERS:
+        return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None), None
+    if packages & _MARIADB_DRIVERS:
+        number = next(iter(getattr(cause, "args")), None)
+        return None, number if isinstance(number, int) and number > 0 else None
+    return None, None
+
+
+def is_temporary_exception(exception: BaseException) -> bool:
+    sqlstate, number = read_codes(exception)
+    cause = _unwrap(exception)
+    # libpq has no SQLSTATE for a connection that breaks or cannot be made.
+    if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and type(cause).__name__ in _LOSSES:
+        sqlstate = CONNECTION_FAILURE
+    return is_temporary(sqlstate, number)
+
+
+def is_transport_error(exception: BaseException) -> bool:
+    """Those of sockets, urllib, requests and asyncio's timeouts are an `OSError`."""
+    is_of_httpx = "httpx" in _find_packages(exception)
+    return isinstance(exception, OSError) or is_of_httpx and any(kind.__name__ == "TransportError"
+                                                                 for kind in type(exception).__mro__)
+
+
+def read_cause(exception: BaseException) -> Cause:
+    if isinstance(exception, Error):
+        return Cause(exception.resource, exception.sqlstate, exception.number, exception.retryable)
+    return Cause(None, *read_codes(exception), is_temporary_exception(exception))
+
+
+def describe(exception: BaseException) -> str:
+    """Further lines often quote a statement or a row."""
+    if isinstance(exception, Error):
+        return exception.text
+    try:
+        line = str(exception).partition("\n")[0]
+    except Exception:
+        line = ""
+    return f"{type(exception).__name__}: {line}" if line else type(exception).__name__
+
+
+def is_temporary(sqlstate: str | None, number: int | None) -> bool:
+    if not (sqlstate or number):
+        return False
+    try:
+        return bool(libtx().tx_is_temporary(sqlstate and sqlstate.encode(), number or 0))
+    except LibraryError:  # assent.testing works without libtx
+        return (number or sqlstate) in TEMPORARY_CODES
+
+
+def blame(error: Error, resource: str, sqlstate: str | None, number: int | None) -> Error:
+    """Give an error of `assent.testing` the attributes that libtx would."""
+    error.resource, error.sqlstate, error.number = resource, sqlstate, number
+    error.retryable = isinstance(error, RolledBack) and is_temporary(sqlstate, number)
+    return error
