@@ -119,7 +119,8 @@ static void exec_encode(struct execution *x)
                                          .number = remote_count(b),
                                          .timeout_ms = b->txn->timeout_ms,
                                          .resource = b->resource,
-                                         .statement = s->text};
+                                         .statement = s->text,
+                                         .watches = b->txn->watches_writes};
     x->rc = remote_encode_values(s, &x->cells, &x->request.exec, &x->error);
 }
 

@@ -32,7 +32,7 @@ struct txn_rows *rows_take(const struct wire_rows *w, struct channel_message *me
     rows->n_rows = w->n_rows > INT_MAX ? INT_MAX : (int)w->n_rows;
     rows->n_columns = w->n_columns;
     rows->affected = w->affected > LLONG_MAX ? LLONG_MAX : (long long)w->affected;
-    rows->wrote = TXN_WROTE_UNKNOWN;
+    rows->wrote = w->wrote;
     rows->message = *message;
     message->data = NULL;
     return rows;

@@ -3,6 +3,7 @@
  *   driver.c            the table of functions, opening and closing; settings.c: the operator's settings
  *   dialect.c           the SQL that differs between the two
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
+ *   watch.c             whether a statement has written
  *   commit_prepared.c   a prepared branch: find it, commit it or roll it back
  *   receipts.c          what receipts show about a branch; deleting old ones
  *   delegations.c       for clients: the outcome of a lost commit, and cancelling a victim's statement
@@ -38,6 +39,7 @@
 
 #include <mysql.h>
 
+#include "libtx/libtx_step.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"

@@ -22,6 +22,7 @@
 #include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/db/mariadb_statement.h"
 #include "participant/mariadb/driver.h"
+#include "participant/mariadb/watch.h"
 #include "participant/rm/branch.h"
 
 struct branch {
@@ -29,14 +30,18 @@ struct branch {
     struct rm_mariadb *rm;
     struct rm_mariadb_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
-    bool failed;        /* a statement has failed */
-    bool has_locked;    /* a statement asked for locks, so the branch must outlast its vote */
-    bool has_written;   /* a statement has reported changed rows, so the counters need not be read */
-    bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
-    bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
-    bool asks_warnings; /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
-    bool asks_counters; /* the request in flight is that of branch_count() */
-    bool is_victim;     /* branch_count_victim() has sent its request */
+    bool failed;           /* a statement has failed */
+    bool has_locked;       /* a statement asked for locks, so the branch must outlast its vote */
+    bool has_written;      /* a statement has reported changed rows, so the counters need not be read */
+    bool sent;             /* XA PREPARE or XA COMMIT may have taken effect */
+    bool prepares;         /* a one-phase commit must prepare first, or a crash could undo it */
+    bool asks_warnings;    /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
+    bool asks_counters;    /* the request in flight is that of branch_count() */
+    bool is_victim;        /* branch_count_victim() has sent its request */
+    bool watches;          /* RM_MARIADB_WATCH_SQL precedes the present statement */
+    bool asks_writes;      /* RM_BRANCH_CHECKING: the request in flight is that of branch_ask_writes() */
+    bool hides_found_rows; /* RM_MARIADB_WATCH_SQL has run since the application's last query */
+    struct rm_mariadb_watch watched; /* the counters before the present statement */
     struct rm_branch_common common;
     /* The session's id and its MARIADB_STAMP. They are kept after the connection is gone, so that
      * find_prepared() can ask whether the session still exists. */
@@ -509,7 +514,8 @@ static void branch_gone(struct branch *b, int code, const char *why)
     rm_branch_end_statement(&b->common, code, why);
 }
 
-/* Handles a failed XA START. Usually the xid is taken, because the branch was prepared before a restart. */
+/* Handles a failure before the statement. Usually the xid is taken, because the branch was prepared before a
+ * restart. */
 static void branch_not_begun(struct branch *b, const struct rm_mariadb_result *r)
 {
     branch_note_error(b, r, b->text);
@@ -530,6 +536,35 @@ static void branch_statement_over(struct branch *b)
     branch_rows_result(b, &b->result);
 }
 
+/* Reads the counters after a watched statement. DO gives ROW_COUNT() the value 0 again. */
+static void branch_ask_writes(struct branch *b)
+{
+    static const char *const sql[] = {RM_MARIADB_WATCH_SQL, "DO 0"};
+
+    b->phase = RM_BRANCH_CHECKING;
+    b->asks_writes = b->hides_found_rows = true;
+    rm_mariadb_send(b->conn, sql, b->common.n_columns == 0 ? 2 : 1, false);
+}
+
+static void branch_writes_known(struct branch *b, const struct rm_mariadb_reply *reply)
+{
+    b->asks_writes = false;
+    b->common.wrote =
+        rm_mariadb_watch_compare(b->rm->dialect, b->watched, rm_mariadb_watch_read(&reply->results[0]));
+    branch_statement_over(b);
+}
+
+/* Finds out whether a watched statement has written, and then reports its result. It leaves that unknown if
+ * reading the counters would erase the statement's warnings, which the application may ask for next. */
+static void branch_check_writes(struct branch *b)
+{
+    if (b->watches && b->common.wrote == TXN_WROTE_UNKNOWN && b->result.error == 0 && !b->common.abandoned &&
+        mysql_warning_count(b->conn->my) == 0)
+        branch_ask_writes(b);
+    else
+        branch_statement_over(b);
+}
+
 /* Asks whether the statement has ended the branch, if that is possible; otherwise reports its result. */
 static void branch_check_branch(struct branch *b)
 {
@@ -537,7 +572,7 @@ static void branch_check_branch(struct branch *b)
         (b->result.error == 0 && !rm_mariadb_io_in_transaction(b->conn)))
         branch_count(b, RM_BRANCH_CHECKING);
     else
-        branch_statement_over(b);
+        branch_check_writes(b);
 }
 
 /* Returns the number of the statement's first parameter that has an offset from UTC, or 0. */
@@ -553,7 +588,7 @@ static int branch_zoned(const struct branch *b)
 static void branch_executed(struct branch *b, const struct rm_mariadb_reply *reply)
 {
     const struct rm_mariadb_result *last = &reply->results[reply->n - 1];
-    unsigned n_own = b->thread != 0 ? 0 : b->conn->is_before_stale ? 2 : 1;
+    unsigned n_begin = b->thread != 0 ? 0 : b->conn->is_before_stale ? 2 : 1, n_own = n_begin + b->watches;
 
     b->thread = b->conn->thread;
     b->stamp = b->conn->stamp;
@@ -561,12 +596,16 @@ static void branch_executed(struct branch *b, const struct rm_mariadb_reply *rep
         branch_not_begun(b, last);
         return;
     }
-    if (n_own == 2) /* if counters are missing, the branch only looks like a writer */
+    if (n_begin == 2) /* if counters are missing, the branch only looks like a writer */
         (void)rm_mariadb_counters_read(reply, 1, &b->conn->before);
+    if (b->watches)
+        b->watched = rm_mariadb_watch_read(&reply->results[n_begin]);
     b->result = *last;
     /* Affected rows alone prove no write: SELECT INTO reports them too, and so does a CALL that runs it. */
-    if (last->affected > 0 && mariadb_statement_is_write(b->common.statement.text))
+    if (last->affected > 0 && mariadb_statement_is_write(b->common.statement.text)) {
         b->has_written = true;
+        b->common.wrote = b->common.statement.is_watched ? TXN_WROTE_SOMETHING : TXN_WROTE_UNKNOWN;
+    }
     b->asks_warnings = last->error == 0 && branch_zoned(b) != 0;
     if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
         b->phase = RM_BRANCH_CHECKING;
@@ -638,7 +677,7 @@ static void branch_checked(struct branch *b, const struct rm_mariadb_reply *repl
             strcpy(b->result.text,
                    "the server refused a procedure's ROLLBACK, and a handler hid that; use a savepoint");
         }
-        branch_statement_over(b);
+        branch_check_writes(b);
     }
 }
 
@@ -648,12 +687,17 @@ static void branch_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn
 {
     struct branch *b = branch_of(op);
     char sql[XA_XID_SQL_SIZE + 16];
-    const char *const own[] = {sql, RM_MARIADB_COUNTERS_SQL};
+    const char *own[3] = {sql};
+    unsigned n = 1;
 
+    if (c->is_before_stale)
+        own[n++] = RM_MARIADB_COUNTERS_SQL;
+    if (b->watches)
+        own[n++] = RM_MARIADB_WATCH_SQL;
     b->conn = c;
     b->phase = RM_BRANCH_EXECUTING;
     snprintf(sql, sizeof sql, "XA START %s", b->xid);
-    rm_mariadb_send_statement(c, own, c->is_before_stale ? 2 : 1, &b->common.statement);
+    rm_mariadb_send_statement(c, own, n, &b->common.statement);
 }
 
 int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
@@ -669,8 +713,15 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
             "to it (savepoints are allowed)");
     if (b->failed)
         return err_set(e, TX_ESTATEMENT, "roll back: %s", b->failure);
+    if (b->hides_found_rows && mariadb_statement_reads_found_rows(s->text))
+        return err_set(
+            e, TX_EREFUSED,
+            "FOUND_ROWS() has lost its value, because the agent checks for writes while another connection has "
+            "a savepoint; call it right after a SELECT SQL_CALC_FOUND_ROWS, or use COUNT(*)");
     if (rm_branch_keep_statement(&b->common, s, e) != TX_OK)
         return TX_ENOMEM;
+    b->watches = s->is_watched && mariadb_statement_can_be_counted(s->text);
+    b->hides_found_rows = (b->hides_found_rows || b->watches) && !mariadb_statement_is_query(s->text);
     rm_branch_expect_rows(&b->common, done, arg);
     b->has_locked = b->has_locked || lock_clause_is_in(s->text);
     if (b->phase == RM_BRANCH_NEW) {
@@ -679,7 +730,8 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
         return TX_OK;
     }
     b->phase = RM_BRANCH_EXECUTING;
-    rm_mariadb_send_statement(b->conn, NULL, 0, &b->common.statement);
+    rm_mariadb_send_statement(b->conn, (const char *const[]){RM_MARIADB_WATCH_SQL}, b->watches,
+                              &b->common.statement);
     return TX_OK;
 }
 
@@ -688,7 +740,7 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
 /* Whether a statement is under way that may have ended the branch, and the agent has not checked that yet. */
 static bool branch_is_unchecked(const struct branch *b, enum rm_branch_phase phase)
 {
-    return phase == RM_BRANCH_CHECKING ||
+    return (phase == RM_BRANCH_CHECKING && !b->asks_writes) ||
            (phase == RM_BRANCH_EXECUTING && mariadb_statement_executes_others(b->common.statement.text));
 }
 
@@ -727,6 +779,8 @@ static void branch_replied(struct rm_mariadb_operation *op, struct rm_mariadb_co
         branch_executed(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING && b->asks_warnings)
         branch_warned(b, reply);
+    else if (b->phase == RM_BRANCH_CHECKING && b->asks_writes)
+        branch_writes_known(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING)
         branch_checked(b, reply);
     else

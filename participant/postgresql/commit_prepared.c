@@ -338,8 +338,9 @@ static void commit_prepared_ask_xid_status(struct pg_commit_prepared *p)
 {
     const char *xid = p->vote.xid;
     struct rm_statement s = {
-        "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()", 1,
-        &xid, false, NULL};
+        .text = "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()",
+        .n_values = 1,
+        .values = &xid};
 
     if (commit_prepared_reset_role(p, commit_prepared_ask_xid_status))
         return;
@@ -362,7 +363,7 @@ static void commit_prepared_ask_status(struct pg_commit_prepared *p)
 {
     const char *xid = p->xid;
     char sql[512];
-    struct rm_statement s = {sql, 1, &xid, false, NULL};
+    struct rm_statement s = {.text = sql, .n_values = 1, .values = &xid};
 
     snprintf(sql, sizeof sql, "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), %s",
              pg_incarnation(PQserverVersion(p->conn->pg)));

@@ -11,6 +11,7 @@
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/watch.h"
 
 enum {
     PG_HOST_SIZE = 256,
@@ -122,6 +123,18 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 }
 
 /* Reading results */
+
+/* Recognizes a notice by the server's function, because its text may be translated. */
+static void conn_notice(void *conn, const PGresult *r)
+{
+    const char *function = PQresultErrorField(r, PG_DIAG_SOURCE_FUNCTION);
+    struct pg_conn *c = conn;
+
+    if (function == NULL)
+        return;
+    c->gave_up = c->gave_up || strcmp(function, PG_SYNCHRONOUS_WAIT) == 0;
+    c->has_notified = c->has_notified || rm_pg_watch_is_notification(function);
+}
 
 /* Passes the complete reply to replied(), which may send again, release the connection or close it. */
 static void conn_complete(struct pg_conn *c)
@@ -547,7 +560,7 @@ static void session_connect_to(struct pg_conn *c, const char *hosts, const char 
         c->pg = session_dial(&s, hosts, addresses, &c->login_error);
     rm_pg_settings_release(&s);
     if (c->pg != NULL)
-        PQsetNoticeReceiver(c->pg, rm_pg_standby_notice, c);
+        PQsetNoticeReceiver(c->pg, conn_notice, c);
     if (PQstatus(c->pg) == CONNECTION_BAD ||
         !rm_socket_watch(&c->base, PQsocket(c->pg), UV_WRITABLE, session_step))
         rm_conn_break(&c->base);

@@ -3,6 +3,7 @@
  *   driver.c            the table of functions, opening and closing
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   statement.c         what the agent learns from a statement's text
+ *   watch.c             whether a statement has written
  *   commit_prepared.c   a prepared branch: find it, commit it, roll it back, or establish its outcome
  *   parallel_commit.c   a staged branch: find it, or end the session that may still prepare it
  *   cancel.c            the statement of a deadlock's victim
@@ -26,6 +27,7 @@
 
 #include <libpq-fe.h>
 
+#include "libtx/libtx_step.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
@@ -138,6 +140,7 @@ struct pg_request {
      * PG_XID_INFO_COLUMNS, sends PREPARE TRANSACTION, and resets the session. */
     const char *prepare;
     bool describe; /* adds a result after the statement's, with the SQL types of its parameters */
+    bool watch;    /* reads PG_WATCH_SQL before and after those two; not together with `prepare` */
 };
 
 struct pg_operation {
@@ -189,6 +192,7 @@ struct pg_conn {
     char role[PG_USER_SIZE]; /* the role from SET ROLE; "": the agent's own */
     bool cancelled;          /* a cancel request may still be on its way, and must not hit another operation */
     bool gave_up;            /* the server stopped waiting for its standby too early */
+    bool has_notified;       /* the watched statement has run NOTIFY or LISTEN */
     bool had_no_standby;     /* at the last vote, the server had no synchronous standby */
     struct pg_pipeline pipeline;
     struct pg_cache cache;
@@ -351,8 +355,6 @@ void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, cons
 
 /* The synchronous standby: standby.c */
 
-/* libpq calls this for each notice on a connection. */
-void rm_pg_standby_notice(void *conn, const PGresult *r);
 /* Whether the server has stopped waiting for its standby too early since the last call of this function. */
 bool rm_pg_standby_gave_up(struct pg_conn *c);
 
@@ -394,6 +396,15 @@ enum pg_statement {
 enum pg_statement rm_pg_statement(const char *sql);
 /* Whether the statement's text contains an INSERT, UPDATE, DELETE or MERGE command. */
 bool rm_pg_statement_writes(const char *sql);
+/* What the first word says about the statement's writes. */
+enum pg_effect {
+    PG_EFFECT_OPEN,    /* nothing, but PG_WATCH_SQL can show them */
+    PG_EFFECT_NONE,    /* it only reads */
+    PG_EFFECT_SESSION, /* it changes settings, savepoints, cursors or locks, which later statements may notice
+                        */
+    PG_EFFECT_WRITES,  /* any other command, such as DDL */
+};
+enum pg_effect rm_pg_statement_effect(const char *sql);
 /* Whether the statement is of a kind that does not create or drop prepared statements, or change how
  * the server would parse them. */
 bool rm_pg_statement_spares_cache(const char *sql);

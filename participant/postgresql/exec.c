@@ -9,6 +9,7 @@
 
 #include "libtx/shared/db/values.h"
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/watch.h"
 #include "participant/rm/branch.h"
 
 enum { BYTEA_OID = 17, TIME_OID = 1083, TIMESTAMP_OID = 1114, FIRST_USER_OID = 16384 }; /* from pg_type */
@@ -464,17 +465,29 @@ static bool pg_branch_refuse_changed_value(struct pg_branch *b, const PGresult *
     return false;
 }
 
+/* `at` is the position of the watched statement's result, counted from the end. */
+static enum txn_wrote pg_branch_wrote(const struct pg_branch *b, const struct pg_reply *reply, int at)
+{
+    if (b->conn->has_notified || pg_branch_affected(rm_pg_vote_result(reply, at)) > 0)
+        return TXN_WROTE_SOMETHING;
+    return rm_pg_watch_compare(rm_pg_vote_result(reply, at + PG_WATCH_RESULTS),
+                               rm_pg_vote_result(reply, PG_WATCH_RESULTS - 1));
+}
+
 static void pg_branch_executed(struct pg_branch *b, const struct pg_reply *reply)
 {
-    const PGresult *r = rm_pg_vote_result(reply, b->votes ? VOTE_RESULTS : b->describes ? 1 : 0);
+    int n_later = b->votes ? VOTE_RESULTS : b->watches ? PG_WATCH_RESULTS : 0, at = n_later + b->describes;
+    const PGresult *r = rm_pg_vote_result(reply, at);
     bool votes = b->votes, open = votes || PQtransactionStatus(b->conn->pg) != PQTRANS_IDLE;
 
     if (pg_branch_ended(b, r, open)) {
         pg_branch_ended_by_statement(b);
         return;
     }
-    if (b->describes && pg_branch_refuse_changed_value(b, rm_pg_vote_result(reply, 0)))
+    if (b->describes && pg_branch_refuse_changed_value(b, rm_pg_vote_result(reply, n_later)))
         return;
+    if (b->watches)
+        b->common.wrote = pg_branch_wrote(b, reply, at);
     b->wrote = b->wrote || (b->writes && pg_branch_changed(r));
     b->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
     if (b->common.abandoned) {
@@ -501,16 +514,30 @@ static void pg_branch_executed(struct pg_branch *b, const struct pg_reply *reply
         pg_branch_vote_replied(b, reply);
 }
 
+/* Notes what the text of a watched statement shows. Returns true if only the server can find out more. */
+static bool pg_branch_must_watch(struct pg_branch *b, const char *sql)
+{
+    enum pg_effect effect = rm_pg_statement_effect(sql);
+
+    if (effect == PG_EFFECT_NONE)
+        b->common.wrote = TXN_WROTE_NOTHING;
+    else if (effect == PG_EFFECT_WRITES)
+        b->common.wrote = TXN_WROTE_SOMETHING;
+    return effect == PG_EFFECT_OPEN && PQtransactionStatus(b->conn->pg) != PQTRANS_INERROR;
+}
+
 /* Sends a statement. If it is the last one of a branch that writes, PREPARE TRANSACTION goes with it,
- * unless its offsets must be checked first. */
+ * unless its offsets or its writes must be checked first. */
 static void pg_branch_send(struct pg_branch *b, const struct rm_statement *s, bool begin)
 {
     b->phase = RM_BRANCH_EXECUTING;
     b->writes = rm_pg_statement_writes(s->text);
-    b->votes = s->last && !b->describes && (b->writes || b->wrote);
+    b->watches = s->is_watched && pg_branch_must_watch(b, s->text);
+    b->votes = s->last && !b->describes && !b->watches && (b->writes || b->wrote);
     if (pg_cache_is_usable(&b->conn->cache) && !rm_pg_statement_spares_cache(s->text))
         b->conn->cache.is_stale = true;
-    rm_pg_send_request(b->conn, &(struct pg_request){begin, s, b->votes ? b->gid : NULL, b->describes});
+    rm_pg_send_request(b->conn,
+                       &(struct pg_request){begin, s, b->votes ? b->gid : NULL, b->describes, b->watches});
 }
 
 static void pg_branch_start(struct pg_operation *op, struct pg_conn *c)

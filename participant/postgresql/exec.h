@@ -30,6 +30,7 @@ struct pg_branch {
     bool prepared;  /* the last statement has prepared the branch, and prepare() has not been called yet */
     bool undoes;    /* RM_BRANCH_ABANDONING: ROLLBACK PREPARED is sent */
     bool describes; /* the present statement has types to check, so common.statement keeps a copy of it */
+    bool watches;   /* the present statement was sent between two readings of PG_WATCH_SQL */
     bool clean;     /* the session has been reset already */
     bool writes;    /* the present statement writes, judging by its text */
     bool wrote;     /* an earlier statement has written */

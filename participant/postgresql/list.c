@@ -38,23 +38,24 @@ static void list_start(struct pg_operation *op, struct pg_conn *c)
     char limit[16], young[16], wait[2 * GID_SIZE];
     const char *values[] = {l->prefix, l->after, limit, young, wait};
     const struct rm_statement s = {
-        "SELECT gid, age, transaction,"
-        " (SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())),"
-        " pg_catalog.count(*) OVER (),"
-        " pg_catalog.count(*) FILTER (WHERE age OPERATOR(pg_catalog.>=) $4::bigint) OVER (),"
-        " pg_catalog.max(age) OVER ()"
-        " FROM (SELECT " PG_ESCAPED_GID " AS gid, transaction,"
-        "   greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
-        "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
-        "  FROM pg_catalog.pg_prepared_xacts"
-        "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
-        "   AND gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($1, '%')"
-        "   AND NOT (gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($5, '%')"
-        "    AND prepared OPERATOR(pg_catalog.>)"
-        "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval)) OFFSET 0) p"
-        " WHERE gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
-        " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
-        5, values, false, NULL};
+        .text = "SELECT gid, age, transaction,"
+                " (SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())),"
+                " pg_catalog.count(*) OVER (),"
+                " pg_catalog.count(*) FILTER (WHERE age OPERATOR(pg_catalog.>=) $4::bigint) OVER (),"
+                " pg_catalog.max(age) OVER ()"
+                " FROM (SELECT " PG_ESCAPED_GID " AS gid, transaction,"
+                "   greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
+                "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
+                "  FROM pg_catalog.pg_prepared_xacts"
+                "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
+                "   AND gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($1, '%')"
+                "   AND NOT (gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($5, '%')"
+                "    AND prepared OPERATOR(pg_catalog.>)"
+                "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval)) OFFSET 0) p"
+                " WHERE gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
+                " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
+        .n_values = 5,
+        .values = values};
 
     snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
     snprintf(limit, sizeof limit, "%u", l->limit);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "participant/postgresql/driver.h"
+#include "participant/postgresql/watch.h"
 
 static bool pipeline_begin(struct pg_conn *c)
 {
@@ -88,6 +89,31 @@ static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement 
     return ok && (!describe || pipeline_count(c, PQsendDescribePrepared(c->pg, name)));
 }
 
+/* Queues a command that shares its result with the next one. */
+static bool pipeline_put_joined(struct pg_conn *c, const char *sql)
+{
+    bool ok = pipeline_put(c, sql);
+
+    pipeline_join(c);
+    return ok;
+}
+
+/* Reads PG_WATCH_SQL in a savepoint, so that a missing privilege does not cost the branch. In a failed
+ * transaction the return to that savepoint fails too, and the server skips the rest of the request. */
+static bool pipeline_put_watch(struct pg_conn *c)
+{
+    return pipeline_put_joined(c, "SAVEPOINT assent_watch") && pipeline_put_joined(c, PG_OWN_NAMES) &&
+           pipeline_put_frequent(c, PG_WATCH_SQL) && pipeline_put_sync(c) &&
+           pipeline_put_joined(c, "ROLLBACK TO assent_watch") && pipeline_put(c, "RELEASE assent_watch");
+}
+
+static bool pipeline_begin_watch(struct pg_conn *c)
+{
+    c->has_notified = false;
+    return pipeline_put_joined(c, PG_WATCH_TRACE) && pipeline_put_joined(c, PG_WATCH_HEAR) &&
+           pipeline_put_watch(c);
+}
+
 /* Resets the session after PREPARE TRANSACTION. To keep the cache, it sends only some parts of DISCARD ALL.
  * Temporary tables, LISTEN and cursors WITH HOLD need no reset, because the server refuses to prepare a
  * transaction that has used them. */
@@ -127,8 +153,12 @@ void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r)
     c->statement_at = c->result_at;
     if (ok && r->begin)
         ok = pipeline_put_frequent(c, "BEGIN");
+    if (ok && r->watch)
+        ok = pipeline_begin_watch(c);
     if (ok && r->statement != NULL)
         ok = pipeline_put_statement(c, r->statement, r->describe);
+    if (ok && r->watch)
+        ok = pipeline_put_watch(c);
     if (ok && r->prepare != NULL)
         ok = pipeline_put_prepare(c, r->prepare);
     rm_pg_conn_sent(c, ok && pipeline_put_sync(c));

@@ -33,14 +33,6 @@
  * (OBJECT_*). */
 enum { TRIAL_PREPARE = 2, TRIAL_END = 4, TRIAL_RESULTS = 8, OBJECT_DONE = 1, OBJECT_RESULTS = 5 };
 
-void rm_pg_standby_notice(void *conn, const PGresult *r)
-{
-    const char *function = PQresultErrorField(r, PG_DIAG_SOURCE_FUNCTION);
-
-    if (function != NULL && strcmp(function, PG_SYNCHRONOUS_WAIT) == 0)
-        ((struct pg_conn *)conn)->gave_up = true;
-}
-
 bool rm_pg_standby_gave_up(struct pg_conn *c)
 {
     bool gave_up = c->gave_up;

@@ -119,6 +119,29 @@ bool rm_pg_statement_spares_cache(const char *sql)
     return strcmp(first, "SET") == 0 ? statement_set_spares_cache(sql) : statement_is_one_of(first, words);
 }
 
+/* A query in front of the commands in `session` could fix the isolation level or the snapshot too early. The
+ * two functions have effects that no count shows. */
+enum pg_effect rm_pg_statement_effect(const char *sql)
+{
+    static const char *const open[] = {"SELECT", "WITH", "VALUES", "TABLE",   "INSERT",  "UPDATE", "DELETE",
+                                       "MERGE",  "CALL", "DO",     "EXECUTE", "EXPLAIN", NULL};
+    static const char *const session[] = {"SET",      "RESET",      "LOCK",  "SAVEPOINT", "RELEASE",
+                                          "ROLLBACK", "DECLARE",    "FETCH", "MOVE",      "CLOSE",
+                                          "PREPARE",  "DEALLOCATE", "",      NULL};
+    char first[16];
+
+    while (*(sql = statement_skip(sql)) == '(')
+        sql++;
+    statement_word(&sql, first, sizeof first);
+    if (strcmp(first, "SHOW") == 0)
+        return PG_EFFECT_NONE;
+    if (statement_is_one_of(first, session) || strcasestr(sql, "set_config") != NULL)
+        return PG_EFFECT_SESSION;
+    if (statement_is_one_of(first, open) && strcasestr(sql, "pg_logical_emit_message") == NULL)
+        return PG_EFFECT_OPEN;
+    return PG_EFFECT_WRITES;
+}
+
 /* Returns the end of a string or a quoted name. */
 static const char *statement_skip_quoted(const char *s)
 {

@@ -37,7 +37,8 @@ int rm_branch_keep_statement(struct rm_branch_common *c, const struct rm_stateme
         if (s->values[i] != NULL)
             p = stpcpy(p, s->values[i]) + 1;
     }
-    c->statement = (struct rm_statement){strcpy(p, s->text), s->n_values, values, s->last, types};
+    c->statement =
+        (struct rm_statement){strcpy(p, s->text), s->n_values, values, s->last, types, s->is_watched};
     c->statement_memory = values;
     return TX_OK;
 }
@@ -56,6 +57,7 @@ void rm_branch_expect_rows(struct rm_branch_common *c, rm_rows_cb done, void *ar
     c->n_rows = 0;
     c->n_columns = 0;
     c->refused = NULL;
+    c->wrote = TXN_WROTE_UNKNOWN;
     c->cause = WIRE_CAUSE_REFUSED;
     buf_reset(&c->cells);
 }
@@ -98,7 +100,8 @@ void rm_branch_answer_rows(struct rm_branch_common *c, uint64_t affected, const 
                                    .n_columns = c->n_columns,
                                    .cells = c->cells.data,
                                    .cells_len = c->cells.len,
-                                   .early_vote = early_vote};
+                                   .early_vote = early_vote,
+                                   .wrote = (uint8_t)c->wrote};
 
     branch_answer_statement(c, &rows, lost);
 }

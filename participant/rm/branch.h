@@ -6,6 +6,7 @@
 #ifndef ASSENT_PARTICIPANT_RM_BRANCH_H
 #define ASSENT_PARTICIPANT_RM_BRANCH_H
 
+#include "libtx/libtx_step.h"
 #include "libtx/shared/util/buf.h"
 #include "participant/rm/rm.h"
 
@@ -44,7 +45,8 @@ struct rm_branch_common {
     struct buf cells; /* the names of the columns, then the values of each row */
     uint32_t n_rows;
     uint16_t n_columns;
-    const char *refused; /* if set, further rows are dropped for this reason */
+    const char *refused;  /* if set, further rows are dropped for this reason */
+    enum txn_wrote wrote; /* reported with the rows */
 };
 
 void rm_branch_release(struct rm_branch_common *c);

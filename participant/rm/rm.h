@@ -59,6 +59,7 @@ struct rm_statement {
      * prepare() will answer RM_DONE before any other event. */
     bool last;
     const uint8_t *types; /* one enum txn_type for each value; NULL: all are TXN_TEXT */
+    bool is_watched;      /* the driver should set `wrote` in the rows, if it can find that out */
 };
 
 /* Returns the type of value `i`. An SQL null counts as TXN_TEXT. */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/libtx_step.h"
 #include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/txn/rows.h"
 #include "tests/fuzz/fuzz_wire.h"
@@ -161,8 +162,9 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
         {WIRE_ADMIN_REPLY, .admin = {"{}"}},
         {WIRE_EXEC, .exec = {id, 1, 1, 60000, 0, "a", "SELECT $1", 1, cells, 6, "order 1",
-                             (const uint8_t[]){TXN_NUMBER}, true}},
-        {WIRE_ROWS, .rows = {TX_OK, NULL, 1, 2, 1, cells, sizeof cells, 7, NULL, false, .cause = {0}}},
+                             (const uint8_t[]){TXN_NUMBER}, true, true}},
+        {WIRE_ROWS,
+         .rows = {TX_OK, NULL, 1, 2, 1, cells, sizeof cells, 7, NULL, false, .wrote = TXN_WROTE_NOTHING}},
         {WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "division by zero"}},
         {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, id, 1, "a", "xid=7"}},
         {WIRE_FINISHED, .finished = {TX_EINDOUBT, "lost", "xid=7"}},

@@ -149,6 +149,27 @@ bool mariadb_statement_may_hide_rollback(const char *sql)
     return !statement_begins_with(sql, simple) || statement_mentions(sql, signs);
 }
 
+bool mariadb_statement_can_be_counted(const char *sql)
+{
+    static const char *const counted[] = {"CALL", "DO", "BEGIN", "IF", "CASE", NULL};
+    static const char *const signs[] = {"ROW_COUNT",     "FOUND_ROWS",  "SQL_CALC_FOUND_ROWS",
+                                        "WARNING_COUNT", "DIAGNOSTICS", NULL};
+
+    return (mariadb_statement_is_query(sql) || mariadb_statement_is_write(sql) ||
+            statement_begins_with(sql, counted)) &&
+           !statement_mentions(sql, signs);
+}
+
+bool mariadb_statement_reads_found_rows(const char *sql)
+{
+    return statement_mentions(sql, (const char *const[]){"FOUND_ROWS", NULL});
+}
+
+bool mariadb_statement_is_query(const char *sql)
+{
+    return statement_begins_with(sql, (const char *const[]){"SELECT", "WITH", NULL});
+}
+
 /* The server's version decides which comments are executed. So the statement is checked both with and without
  * each leading executable comment. */
 bool mariadb_statement_ends_transaction(const char *sql)

@@ -21,5 +21,12 @@ bool mariadb_statement_executes_others(const char *sql);
 bool mariadb_statement_may_hide_rollback(const char *sql);
 /* Whether the statement certainly is an INSERT, UPDATE, DELETE or REPLACE. */
 bool mariadb_statement_is_write(const char *sql);
+/* Whether the session's counters show all that the statement changes, and reading them before and after it
+ * changes no result. It would change those of ROW_COUNT(), FOUND_ROWS() and the count of warnings. */
+bool mariadb_statement_can_be_counted(const char *sql);
+/* Whether the statement may call FOUND_ROWS(). */
+bool mariadb_statement_reads_found_rows(const char *sql);
+/* Whether the statement certainly gives FOUND_ROWS() a new value. */
+bool mariadb_statement_is_query(const char *sql);
 
 #endif

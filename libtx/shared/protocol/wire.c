@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "libtx/libtx_step.h"
 #include "libtx/shared/protocol/call_context.h"
 #include "libtx/shared/protocol/wire_field.h"
 #include "libtx/shared/protocol/wire_table.h"
@@ -559,9 +560,14 @@ static void decode_admin(struct wire_reader *r, struct wire_message *m)
 
 /* Messages between application and agent */
 
+/* These share a byte, because a statement travels in chunks only if it keeps its size in an older version. */
+enum { EXEC_INSISTS = 1, EXEC_WATCHES = 2 };
+enum { ROWS_WROTE_SHIFT = 1 /* wire_rows.wrote shares the byte of `is_declined` */ };
+
 static void encode_exec(struct wire_writer *w, const struct wire_message *m)
 {
     const struct wire_exec *x = &m->exec;
+    bool watches = x->watches && w->version >= WIRE_WATCH_VERSION;
 
     wire_put_txid(w, &x->id);
     buf_put_u16(w->to, x->branch);
@@ -574,13 +580,14 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     wire_put_block(w, x->values, x->values_len);
     wire_put_label(w, x->label);
     if (w->version >= 9)
-        buf_put_u8(w->to, x->insists);
+        buf_put_u8(w->to, (x->insists ? EXEC_INSISTS : 0) | (watches ? EXEC_WATCHES : 0));
     wire_put_types(w, x->types, x->n_values); /* must be last, because only the length shows them */
 }
 
 static void decode_exec(struct wire_reader *r, struct wire_message *m)
 {
     struct wire_exec *x = &m->exec;
+    uint8_t known = EXEC_INSISTS | (r->version >= WIRE_WATCH_VERSION ? EXEC_WATCHES : 0), flags = 0;
 
     x->id = wire_get_txid(r);
     x->branch = wire_get_u16(r, "branch");
@@ -597,13 +604,16 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->values = wire_get_block(r, "values", x->n_values, &x->values_len);
     x->label = wire_get_label(r);
     if (r->version >= 9)
-        x->insists = wire_get_enum(r, "insists", 0, 1);
+        flags = wire_get_enum(r, "flags", 0, known);
+    x->insists = (flags & EXEC_INSISTS) != 0;
+    x->watches = (flags & EXEC_WATCHES) != 0;
     x->types = wire_get_types(r, x->n_values);
 }
 
 static void encode_rows(struct wire_writer *w, const struct wire_message *m)
 {
     const struct wire_rows *x = &m->rows;
+    unsigned wrote = w->version >= WIRE_WATCH_VERSION ? x->wrote : TXN_WROTE_UNKNOWN;
 
     buf_put_u32(w->to, (uint32_t)x->code);
     wire_put_text(w, x->text);
@@ -614,7 +624,7 @@ static void encode_rows(struct wire_writer *w, const struct wire_message *m)
     buf_put_u64(w->to, x->epoch);
     wire_put_early_vote(w, x->early_vote);
     if (w->version >= 9)
-        buf_put_u8(w->to, x->is_declined);
+        buf_put_u8(w->to, (uint8_t)(x->is_declined | wrote << ROWS_WROTE_SHIFT));
     if (x->code != TX_OK)
         wire_put_cause(w, &x->cause);
 }
@@ -622,6 +632,7 @@ static void encode_rows(struct wire_writer *w, const struct wire_message *m)
 static void decode_rows(struct wire_reader *r, struct wire_message *m)
 {
     struct wire_rows *x = &m->rows;
+    uint8_t most = r->version >= WIRE_WATCH_VERSION ? TXN_WROTE_SOMETHING << ROWS_WROTE_SHIFT : 1, flags = 0;
 
     x->code = wire_get_code(r);
     x->text = wire_get_text(r, x->code);
@@ -632,7 +643,9 @@ static void decode_rows(struct wire_reader *r, struct wire_message *m)
     x->epoch = wire_get_u64(r, "mark");
     x->early_vote = wire_get_early_vote(r);
     if (r->version >= 9)
-        x->is_declined = wire_get_enum(r, "declined", 0, 1);
+        flags = wire_get_enum(r, "flags", 0, most);
+    x->is_declined = (flags & 1) != 0;
+    x->wrote = flags >> ROWS_WROTE_SHIFT;
     if (x->code != TX_OK)
         x->cause = wire_get_cause(r);
 }

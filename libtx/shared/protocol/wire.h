@@ -489,6 +489,7 @@ struct wire_exec {
     /* The client knows no better agent, so this one should try even if its resource is down. Since version 9.
      */
     bool insists;
+    bool watches; /* asks for wire_rows.wrote. Since version 11 */
 };
 
 struct wire_rows {
@@ -508,6 +509,7 @@ struct wire_rows {
      * prepare a copy of this statement. The code is TX_EUNREACHABLE. Since version 9. */
     bool is_declined;
     struct wire_cause cause;
+    uint8_t wrote; /* enum txn_wrote; since version 11 */
 };
 
 enum wire_finish_op {

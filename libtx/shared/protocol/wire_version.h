@@ -9,7 +9,7 @@
  *
  * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
  * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, 8 that of 0.2.0, 9 that of
- * 0.3.0, and 10 that of 0.4.0. All stay supported.
+ * 0.3.0, 10 that of 0.4.0, and 11 that of 0.5.0. All stay supported.
  */
 #ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
 #define ASSENT_PROTOCOL_WIRE_VERSION_H
@@ -21,11 +21,12 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-enum { WIRE_OLDEST = 7, WIRE_VERSION = 10 };
+enum { WIRE_OLDEST = 7, WIRE_VERSION = 11 };
 enum { WIRE_TYPES_VERSION = 9 /* the first version with typed values */ };
 enum { WIRE_ORDER_VERSION = 9 /* the first version whose leaders commit a Redis branch last */ };
 enum { WIRE_STANDING_VERSION = 10 /* the first version whose leaders check each agent's server */ };
 enum { WIRE_CALLS_VERSION = 10 /* the first version whose leaders roll back an unlisted branch */ };
+enum { WIRE_WATCH_VERSION = 11 /* the first version whose agents report whether a statement has written */ };
 
 struct wire_scratch;
 

@@ -319,7 +319,7 @@ TEST(test_inspect)
 TEST(test_closed_meanwhile)
 {
     static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
-    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL};
+    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL, false};
     char parked[GID_SIZE], executing[GID_SIZE], preparing[GID_SIZE], foreign[GID_SIZE], text[128];
     struct rm_branch *w[3];
     struct tx_error e;

@@ -5,6 +5,7 @@
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_pg.h"
+#include "libtx/libtx_step.h"
 
 enum { SETTLE_MS = 30000, ACCOUNTS = 10, BALANCE = 1000 };
 
@@ -122,6 +123,25 @@ static tx_client *open_client_of(int agent)
     if (!world_wait(SETTLE_MS, is_found, &trial))
         fail_msg("no coordinator knows the agent");
     return trial.client;
+}
+
+TEST(test_agent_reports_the_writes_of_named_statements)
+{
+    tx_client *client = open_client_of(NAMED);
+    txn *t = begin(client);
+
+    txn_watch_writes(t, 1);
+    for (int writes = 1; writes >= 0; writes--) {
+        txn_rows *rows;
+
+        assert_int_equal(
+            txn_exec(t, "named", writes ? "@debit" : "@look", 1 + writes, WORLD_ARGS("1", "10"), &rows, NULL),
+            TX_OK);
+        assert_int_equal(txn_rows_wrote(rows), writes ? TXN_WROTE_SOMETHING : TXN_WROTE_NOTHING);
+        txn_rows_free(rows);
+    }
+    txn_free(t);
+    tx_client_close(client);
 }
 
 static void assert_balance(long long balance)

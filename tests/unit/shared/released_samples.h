@@ -6,6 +6,7 @@
 
 #include "coordinator/ledger/record.h"
 #include "coordinator/raft/message.h"
+#include "libtx/libtx_step.h"
 #include "libtx/shared/protocol/call_vote.h"
 #include "libtx/shared/protocol/wire.h"
 
@@ -112,10 +113,11 @@ static const struct {
     {"admin", {WIRE_ADMIN, .admin = {.json = "{\"verb\":\"status\"}"}}},
     {"admin_reply", {WIRE_ADMIN_REPLY, .admin = {.json = "{\"ok\":true}"}}},
     {"exec", {WIRE_EXEC, .exec = {EXEC, .insists = true}}},
-    {"exec_binary", {WIRE_EXEC_BINARY, .exec = {EXEC}}},
+    {"exec_binary", {WIRE_EXEC_BINARY, .exec = {EXEC, .watches = true}}},
     {"exec_typed", {WIRE_EXEC_BINARY, .exec = {EXEC, .types = value_types, .insists = true}}},
     {"rows", {WIRE_ROWS, .rows = {.code = TX_OK, .text = "fine", .affected = 11, .n_rows = 1, .n_columns = 2,
-        .cells = (const uint8_t *)CELLS, .cells_len = sizeof CELLS - 1, .epoch = 12, .early_vote = "xid=72"}}},
+        .cells = (const uint8_t *)CELLS, .cells_len = sizeof CELLS - 1, .epoch = 12, .early_vote = "xid=72",
+        .wrote = TXN_WROTE_SOMETHING}}},
     {"rows_failed", {WIRE_ROWS, .rows = {.code = TX_EUNREACHABLE, .text = "why", .is_declined = true,
         .cause = CAUSE}}},
     {"finish", {WIRE_FINISH, .finish = {.op = FINISH_STATUS, .id = ID, .branch = 11, .resource = "bank_a",

@@ -571,7 +571,7 @@ TEST(foreign_headers_are_refused)
         {0, 'B', "not an Assent message"},
         {3, 1, "not an Assent message"},
         {1, 0, "version 0"},
-        {1, WIRE_VERSION + 1, "version 11"},
+        {1, WIRE_VERSION + 1, "version 12"},
         {2, 0, "unknown type 0"},
         {2, WIRE_LAST + 1, "unknown type"},
         {2, 255, "unknown type 255"},
