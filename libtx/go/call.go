@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -15,10 +16,10 @@ import (
 // the request was cancelled. A service's refusal is ErrRolledBack or ErrDeadlock, with the cause and Retryable as the
 // service has found them. A missing vote is ErrProtocol. Every error forbids the commit.
 func (t *Tx) Call(service string, send func(callContext string) (vote string, err error)) error {
-	t.gate.count(1) // The transaction's end must see a running call, but other calls must not wait for it.
-	defer t.gate.count(-1)
+	t.turnstile.count(1) // The transaction's end must see a running call, but other calls must not wait for it.
+	defer t.turnstile.count(-1)
 	var call seam.Call
-	err := t.gate.Do(t.ctx, func(context.Context) (err error) {
+	err := t.turnstile.Do(t.ctx, func(context.Context) (err error) {
 		if call, err = t.txn.Call(service); err == nil {
 			t.mu.Lock()
 			defer t.mu.Unlock()
@@ -37,10 +38,10 @@ func (t *Tx) Call(service string, send func(callContext string) (vote string, er
 				Retryable: !errors.Is(err, context.Canceled)}
 		}
 		switch err = call.Accept(vote); {
-		case mayBeCommitted(err):
+		case rules.MayBeCommitted(err):
 			_ = t.stop(err)
-		case !t.gate.count(0):
-			return t.gate.explainSeal()
+		case !t.turnstile.count(0):
+			return t.turnstile.explainSeal()
 		case errors.Is(err, ErrProtocol): // The service may have committed alone, so no later error may cause a retry.
 			_ = t.stop(&Error{Code: ErrRolledBack, Message: "rolled back, because " + service + " has not voted", Err: err})
 		}

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"assent/internal/native"
 	"assent/internal/seam"
 )
 
@@ -67,7 +68,7 @@ func NewClient(options Options) (*Client, error) {
 	if options.TransactionTimeout == 0 {
 		options.TransactionTimeout = seam.TransactionTimeout
 	}
-	backend, err := newLibtxClient(options)
+	backend, err := native.NewClient(options)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"sync"
 
+	"assent/internal/drivers/sqllink"
 	"assent/internal/seam"
 )
 
@@ -13,9 +14,9 @@ import (
 // The transaction's end closes its statements and rows, and all later calls fail with ErrInvalid. As with an sql.Tx,
 // close the rows of one query before the next statement.
 type Conn struct {
-	link *sqlLink
-	gate *gate
-	kept map[string]*sql.Stmt // by their text; used only inside the gate
+	link      *sqllink.Link
+	turnstile *turnstile
+	kept      map[string]*sql.Stmt // by their text; used only inside the turnstile
 
 	mu     sync.Mutex
 	isOver bool
@@ -29,14 +30,14 @@ type Conn struct {
 // If db limits its connections, take them from the pools in the same order everywhere.
 func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, error) {
 	db = unwrapDB(db)
-	link, err := seam.Enlist(ctx, t, resource, db, func(ctx context.Context, g seam.Gate) (seam.Link, error) {
-		link, err := openSQLLink(ctx, db)
+	g, err := t.enlist(ctx, resource, db, func(ctx context.Context, g seam.Turnstile) (seam.Link, error) {
+		link, err := sqllink.Open(ctx, db)
 		if err != nil {
 			return nil, err
 		}
-		link.gate = g.(*gate)
-		link.gate.front = &Conn{link: link, gate: link.gate}
-		if err := link.presetIsolation(ctx, t.isolation); err != nil {
+		own := g.(*turnstile)
+		own.front = &Conn{link: link, turnstile: own}
+		if err := link.PresetIsolation(ctx, t.isolation); err != nil {
 			link.Release(true)
 			return nil, err
 		}
@@ -45,13 +46,13 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 	if err != nil {
 		return nil, err
 	}
-	return link.(*sqlLink).gate.front, nil
+	return g.front, nil
 }
 
 // ExecContext is like that of sql.Tx.
 func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	return frontConn{Conn: c}.passage(query).exec(ctx, func(ctx context.Context) (sql.Result, error) {
-		return c.link.conn.ExecContext(ctx, query, args...)
+		return c.link.Conn.ExecContext(ctx, query, args...)
 	})
 }
 

@@ -88,7 +88,7 @@ func (t *Tx) reject(resource string, err error) error {
 // mistake, because each call there names its transaction.
 func (t *Tx) checkNesting() error {
 	outer, origin := findTx(t.ctx)
-	if origin == seam.InContext && !outer.gate.count(0) && outer.checkHalt() == nil { // It is over.
+	if origin == seam.InContext && !outer.turnstile.count(0) && outer.checkHalt() == nil { // It is over.
 		outer, origin = findRunningTx()
 	}
 	if outer != nil && (outer.isInContext || t.isInContext) || origin == seam.Unidentified && t.isInContext {

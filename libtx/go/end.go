@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 	"time"
-)
 
-// After the context has ended or the time is up, a rollback waits this long for a connection. Closing it rolls back too.
-const rollbackGrace = 2 * time.Second
+	"assent/internal/rules"
+	"assent/internal/seam"
+)
 
 // An ending is what the commit or rollback has found.
 type ending struct {
@@ -51,9 +51,9 @@ func (t *Tx) explainAge() error {
 
 // finish takes the connections from the program, and commits, votes or rolls back. It runs in endOnce.
 func (t *Tx) finish(workErr error, isAbort bool) {
-	t.poolGate.seal(isAbort)
-	t.gate.seal(isAbort)
-	t.gate.drain()
+	t.poolTurnstile.seal(isAbort)
+	t.turnstile.seal(isAbort)
+	t.turnstile.drain()
 	for _, b := range t.branches {
 		b.seal(isAbort)
 	}
@@ -68,8 +68,8 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		t.txn.Refuse(t.explainRefusal(workErr))
 	}
 
-	t.gate.lock <- struct{}{} // ID reads the backend under this lock.
-	defer func() { <-t.gate.lock }()
+	t.turnstile.lock <- struct{}{} // ID reads the backend under this lock.
+	defer func() { <-t.turnstile.lock }()
 	switch {
 	case !t.ending.triedCommit:
 		limit, cancel := context.WithDeadline(t.ctx, t.deadline)
@@ -105,7 +105,7 @@ func (t *Tx) tidy(b *branch) bool {
 	select {
 	case <-done:
 		return true
-	case <-time.After(rollbackGrace):
+	case <-time.After(seam.RollbackGrace):
 	}
 	t.txn.Abandon(b.link)
 	go func() { <-done; b.link.Release(true) }()
@@ -194,7 +194,7 @@ func (t *Tx) explainHalt(halt *Error, workErr, chosen error) error {
 	switch {
 	case workErr == nil, workErr == error(halt), errors.Is(halt, workErr):
 		return &result
-	case mayBeCommitted(halt), errors.As(chosen, &own) && own.Retryable && halt.Err != errTooOld:
+	case rules.MayBeCommitted(halt), errors.As(chosen, &own) && own.Retryable && halt.Err != errTooOld:
 		return withCause(&result, workErr)
 	}
 	return chosen
@@ -242,12 +242,10 @@ func describeIgnored(resource string) string {
 	return text + " on " + resource
 }
 
-const sqlstateInFailedTransaction = "25P02"
-
 // explainCommit adds the statement's error that has failed the transaction. Whether a retry is safe stays as libtx says.
 func explainCommit(err error, refusal failure) error {
 	var e *Error
-	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == sqlstateInFailedTransaction {
+	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == rules.SQLStateInFailedTransaction {
 		if e.Code == ErrRolledBack && refusal.err != nil {
 			e.Message = describeIgnored(e.Resource)
 		}
@@ -269,9 +267,9 @@ func (t *Tx) explainRollback(cause failure) *Error {
 		if own.Code == ErrDeadlock {
 			e.Code = ErrDeadlock
 		}
-	} else if found, ok := findServerError(cause.err); ok {
-		e.SQLState, e.Number = found.sqlstate, found.number
-		e.Retryable = t.client.backend.IsTemporary(found.sqlstate, found.number)
+	} else if found, ok := rules.FindServerError(cause.err); ok {
+		e.SQLState, e.Number = found.SQLState, found.Number
+		e.Retryable = found.IsTemporary()
 	}
 	return e
 }

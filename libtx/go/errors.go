@@ -1,15 +1,12 @@
 package assent
 
 import (
-	"context"
-	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"reflect"
 	"strings"
+
+	"assent/internal/fault"
+	"assent/internal/rules"
 )
 
 // A Code is libtx's number for an error. Test for one with errors.Is.
@@ -17,28 +14,28 @@ type Code int
 
 // The results of a transaction that did not simply commit.
 const (
-	ErrRolledBack Code = -11 // rolled back everywhere
-	ErrDeadlock   Code = -21 // the victim of a deadlock; also matches ErrRolledBack
-	ErrInDoubt    Code = -12 // all branches will commit, or none; ask Client.Outcome
-	ErrHeuristic  Code = -13 // a branch was finished against the decision; a person must repair the data
-	ErrHazard     Code = -14 // a branch may have been finished against the decision; a person must check the data
+	ErrRolledBack Code = fault.RolledBack // rolled back everywhere
+	ErrDeadlock   Code = fault.Deadlock   // the victim of a deadlock; also matches ErrRolledBack
+	ErrInDoubt    Code = fault.InDoubt    // all branches will commit, or none; ask Client.Outcome
+	ErrHeuristic  Code = fault.Heuristic  // a branch was finished against the decision; a person must repair the data
+	ErrHazard     Code = fault.Hazard     // a branch may have been finished against the decision; a person must check the data
 )
 
 // After these errors nothing is committed.
 const (
-	ErrInvalid     Code = -1  // an argument is wrong, or the transaction is over
-	ErrIO          Code = -3  // a connection is lost or cannot be opened, or a key file cannot be read
-	ErrProtocol    Code = -5  // a call's context or vote is missing or damaged
-	ErrBusy        Code = -6  // a coordinator or agent has reached a limit
-	ErrTimeout     Code = -7  // no answer arrived in time
-	ErrUnreachable Code = -8  // no coordinator or agent can be reached
-	ErrNotFound    Code = -15 // no agent serves the resource, or the id was never issued
-	ErrStatement   Code = -16 // the resource refused a statement of its agent or of libtx
-	ErrTooBig      Code = -17 // a remote statement or its result is too large
-	ErrRefused     Code = -18 // the request breaks a rule that the message names
-	ErrDenied      Code = -20 // the program's key is unknown, or does not permit the request
-	ErrLocked      Code = -22 // somebody else holds the lock
-	ErrLockLost    Code = -23 // the session has expired, or an operator has broken the lock
+	ErrInvalid     Code = fault.Invalid     // an argument is wrong, or the transaction is over
+	ErrIO          Code = fault.IO          // a connection is lost or cannot be opened, or a key file cannot be read
+	ErrProtocol    Code = fault.Protocol    // a call's context or vote is missing or damaged
+	ErrBusy        Code = fault.Busy        // a coordinator or agent has reached a limit
+	ErrTimeout     Code = fault.Timeout     // no answer arrived in time
+	ErrUnreachable Code = fault.Unreachable // no coordinator or agent can be reached
+	ErrNotFound    Code = fault.NotFound    // no agent serves the resource, or the id was never issued
+	ErrStatement   Code = fault.Statement   // the resource refused a statement of its agent or of libtx
+	ErrTooBig      Code = fault.TooBig      // a remote statement or its result is too large
+	ErrRefused     Code = fault.Refused     // the request breaks a rule that the message names
+	ErrDenied      Code = fault.Denied      // the program's key is unknown, or does not permit the request
+	ErrLocked      Code = fault.Locked      // somebody else holds the lock
+	ErrLockLost    Code = fault.LockLost    // the session has expired, or an operator has broken the lock
 )
 
 func (c Code) Error() string { return fmt.Sprintf("assent: error %d", int(c)) }
@@ -74,14 +71,10 @@ func (e *Error) Is(target error) bool {
 // Unwrap returns the cause, unless something may be committed. Programs take an error such as context.Canceled or
 // driver.ErrBadConn to mean that the work was not done.
 func (e *Error) Unwrap() error {
-	if mayBeCommitted(e.Code) {
+	if rules.MayBeCommitted(e.Code) {
 		return nil
 	}
 	return e.Err
-}
-
-func mayBeCommitted(err error) bool {
-	return errors.Is(err, ErrInDoubt) || errors.Is(err, ErrHeuristic) || errors.Is(err, ErrHazard)
 }
 
 func invalid(format string, args ...any) *Error {
@@ -99,80 +92,17 @@ func withCause(err, cause error) error {
 	return &wrapper
 }
 
-// interrupted is the error of a driver that does not mention the context that has stopped it.
-type interrupted struct {
-	error
-	reason error
-}
-
-func (i interrupted) Error() string        { return i.reason.Error() + ": " + i.error.Error() }
-func (i interrupted) Is(target error) bool { return target == i.reason }
-func (i interrupted) Unwrap() error        { return i.error }
-
-// serverError is what a database has answered. Its zero value stands for any other error.
-type serverError struct {
-	sqlstate string
-	number   int
-	message  string
-}
-
-// findServerError reads the public fields of the drivers' errors, whose packages this one must not import.
-func findServerError(err error) (found serverError, ok bool) {
-	for ; err != nil; err = errors.Unwrap(err) {
-		if joined, isJoin := err.(interface{ Unwrap() []error }); isJoin {
-			return findJoinedServerError(joined.Unwrap())
-		}
-		fields := reflect.Indirect(reflect.ValueOf(err))
-		if fields.Kind() != reflect.Struct {
-			continue
-		}
-		if e, isPostgreSQL := err.(interface{ SQLState() string }); isPostgreSQL {
-			found.sqlstate = e.SQLState()
-		} else if number := fields.FieldByName("Number"); fields.Type().Name() == "MySQLError" && number.CanUint() {
-			found.number = int(number.Uint())
-		} else {
-			continue
-		}
-		found.message = err.Error()
-		if message := fields.FieldByName("Message"); message.Kind() == reflect.String {
-			found.message = message.String()
-		}
-		return found, true
+func init() {
+	fault.New = func(f fault.Fields) error {
+		return &Error{Code(f.Code), f.Message, f.Resource, f.SQLState, f.Number, f.Retryable, f.TransactionID, f.Err}
 	}
-	return found, false
-}
-
-// findJoinedServerError prefers the first error that is not just the result of another one.
-func findJoinedServerError(errs []error) (found serverError, ok bool) {
-	for _, err := range errs {
-		isResult := found.sqlstate == sqlstateInFailedTransaction || found.number == numberRefusedInBranch
-		if next, isServers := findServerError(err); isServers && (!ok || isResult) {
-			found, ok = next, true
+	fault.Find = func(err error) (fault.Fields, bool) {
+		var e *Error
+		if !errors.As(err, &e) {
+			return fault.Fields{}, false
 		}
+		return fault.Fields{Code: int(e.Code), Message: e.Message, Resource: e.Resource, SQLState: e.SQLState,
+			Number: e.Number, Retryable: e.Retryable, TransactionID: e.TransactionID, Err: e.Err}, true
 	}
-	return found, ok
-}
-
-// isReadOnly reports whether a server takes no writes in this session. After a switchover, only a new connection
-// reaches the primary.
-func isReadOnly(err error) bool {
-	const byOption, inTransaction, byMode = 1290, 1792, 1836
-	found, _ := findServerError(err)
-	return found.sqlstate == "25006" || found.number == byOption || found.number == inTransaction || found.number == byMode
-}
-
-// isLoss reports whether a driver's error says that the connection is broken, or cannot be opened.
-func isLoss(err error) bool {
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return false
-	}
-	for _, loss := range []error{driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF} {
-		if errors.Is(err, loss) {
-			return true
-		}
-	}
-	var network *net.OpError
-	// The two texts are all that go-sql-driver and pgx offer.
-	return errors.As(err, &network) || err.Error() == "invalid connection" ||
-		strings.HasSuffix(err.Error(), "conn closed")
+	fault.Is = func(err error, code int) bool { return errors.Is(err, Code(code)) }
 }

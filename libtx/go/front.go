@@ -1,8 +1,8 @@
 package assent
 
-// A Conn must return *sql.Rows and *sql.Stmt. Those of the real connection would bypass the gate: nobody could close
+// A Conn must return *sql.Rows and *sql.Stmt. Those of the real connection would bypass the turnstile: nobody could close
 // a statement's rows before the commit, and lib/pq would take their end for the answer to PREPARE TRANSACTION. So they
-// come from a second sql.DB, the front, whose driver passes each call through the gate to the real connection.
+// come from a second sql.DB, the front, whose driver passes each call through the turnstile to the real connection.
 
 import (
 	"context"
@@ -11,6 +11,9 @@ import (
 	"errors"
 	"strings"
 	"sync"
+
+	"assent/internal/drivers/sqllink"
+	"assent/internal/fault"
 )
 
 var (
@@ -19,8 +22,8 @@ var (
 )
 
 func (c *Conn) openFront(ctx context.Context) *sql.DB {
-	if ctx.Err() != nil { // The front would fail without calling its driver, so the gate would miss the error.
-		_ = c.gate.Do(ctx, func(ctx context.Context) error { return ctx.Err() })
+	if ctx.Err() != nil { // The front would fail without calling its driver, so the turnstile would miss the error.
+		_ = c.turnstile.Do(ctx, func(ctx context.Context) error { return ctx.Err() })
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,7 +55,7 @@ type frontConn struct {
 }
 
 func (f frontConn) passage(text string) statements {
-	return statements{gate: f.gate, texts: []string{text}, owner: f.owner}
+	return statements{turnstile: f.turnstile, texts: []string{text}, owner: f.owner}
 }
 
 func (f frontConn) Connect(context.Context) (driver.Conn, error) { return f.Open("") }
@@ -64,7 +67,7 @@ func (frontConn) CheckNamedValue(*driver.NamedValue) error       { return nil }
 
 func (f frontConn) Open(string) (driver.Conn, error) {
 	if f.Conn == nil {
-		return nil, errOver()
+		return nil, fault.Over()
 	}
 	return f, nil
 }
@@ -92,24 +95,24 @@ func restoreArguments(values []driver.NamedValue) []any {
 
 func (f frontConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	result, err := f.passage(query).exec(ctx, func(ctx context.Context) (sql.Result, error) {
-		return f.link.conn.ExecContext(ctx, query, restoreArguments(args)...)
+		return f.link.Conn.ExecContext(ctx, query, restoreArguments(args)...)
 	})
 	return result, hideBadConn(err)
 }
 
 func (f frontConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	return f.openRows(ctx, query, func(ctx context.Context) (*sql.Rows, error) {
-		return f.link.conn.QueryContext(ctx, query, restoreArguments(args)...)
+		return f.link.Conn.QueryContext(ctx, query, restoreArguments(args)...)
 	})
 }
 
 func (f frontConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	s := frontStmt{conn: f, text: query}
-	err := f.gate.Do(ctx, func(ctx context.Context) (err error) {
+	err := f.turnstile.Do(ctx, func(ctx context.Context) (err error) {
 		if s.stmt, s.isKept = f.kept[query]; s.isKept {
 			return nil
 		}
-		if s.stmt, err = f.link.prepare(ctx, query); err == nil && f.isRouted {
+		if s.stmt, err = f.link.Prepare(ctx, query); err == nil && f.isRouted {
 			s.isKept = f.keep(query, s.stmt)
 		}
 		return err
@@ -150,7 +153,7 @@ func (contextOnly) Query([]driver.Value) (driver.Rows, error)  { return nil, dri
 // Close leaves the real statement to the link, because the connection may be busy now.
 func (s frontStmt) Close() error {
 	if !s.isKept {
-		s.conn.link.retire(s.stmt)
+		s.conn.link.Retire(s.stmt)
 	}
 	return nil
 }
@@ -178,9 +181,9 @@ func (f frontConn) openRows(ctx context.Context, text string,
 			return nil, err
 		}
 		if r.start(rows); f.isRouted {
-			f.gate.buffer = r.buffer
+			f.turnstile.buffer = r.buffer
 		}
-		return func() error { f.gate.NoteRows(text, r.count); return closeRows(rows) }, nil
+		return func() error { f.turnstile.NoteRows(text, r.count); return sqllink.CloseRows(rows) }, nil
 	})
 	return r, hideBadConn(err)
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
-	"assent/internal/sqltext"
 )
 
 const maxIdleRouters = 1024
@@ -149,7 +149,7 @@ func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 
 // isHarmless includes the query that ORMs send at their start, with a context of their own.
 func isHarmless(query string) bool {
-	return sqltext.IsLockFreeRead(query) || strings.EqualFold(query, "SELECT version()")
+	return rules.IsLockFreeRead(query) || strings.EqualFold(query, "SELECT version()")
 }
 
 func (r *router) route(ctx context.Context, query string) (target, error) {
@@ -235,7 +235,7 @@ func (r *router) Ping(ctx context.Context) error {
 		return err
 	}
 	if front, ok := to.(frontConn); ok {
-		return hideBadConn(front.gate.Do(ctx, front.link.conn.PingContext))
+		return hideBadConn(front.turnstile.Do(ctx, front.link.Conn.PingContext))
 	}
 	return r.check(ctx, r.pooled.PingContext(ctx))
 }

@@ -22,7 +22,7 @@ type hook struct {
 // In a joined transaction it fails with ErrRefused, because a service does not learn the outcome.
 func (t *Tx) AfterCommit(run func(ctx context.Context)) error {
 	isOwn := t.isOwnGoroutine()
-	return t.gate.Do(t.ctx, func(context.Context) error {
+	return t.turnstile.Do(t.ctx, func(context.Context) error {
 		if run == nil {
 			return invalid("AfterCommit got a nil function")
 		}

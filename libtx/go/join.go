@@ -46,9 +46,9 @@ func init() {
 // absorb runs a handler's own Do or Transact in the joined transaction, so that the handler serves requests with and
 // without a context.
 func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
-	defer t.gate.count(-1)
-	if !t.gate.count(1) {
-		return t.gate.explainSeal()
+	defer t.turnstile.count(-1)
+	if !t.turnstile.count(1) {
+		return t.turnstile.explainSeal()
 	}
 	return t.runPart(func() error {
 		if inner.isolation > t.isolation {
@@ -61,8 +61,8 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 		if err := inner.ctx.Err(); err != nil {
 			return err
 		}
-		if !t.gate.count(0) {
-			return t.gate.explainSeal()
+		if !t.turnstile.count(0) {
+			return t.turnstile.explainSeal()
 		}
 		return t.checkHalt()
 	})

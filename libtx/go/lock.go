@@ -2,7 +2,6 @@ package assent
 
 import (
 	"context"
-	"math"
 	"sync"
 	"time"
 
@@ -21,12 +20,7 @@ func Shared() LockOption {
 
 // MaxWait makes the call return ErrLocked if others still hold the lock after this time. With 0 it does not wait.
 func MaxWait(limit time.Duration) LockOption {
-	return LockOption{func(r *seam.LockRequest) { r.WaitMs = toMilliseconds(limit) }}
-}
-
-// toMilliseconds rounds up, because 0 has a meaning of its own.
-func toMilliseconds(d time.Duration) int {
-	return int(math.Max(0, math.Min(math.Ceil(float64(d)/float64(time.Millisecond)), math.MaxInt32)))
+	return LockOption{func(r *seam.LockRequest) { r.WaitMs = seam.ToMilliseconds(limit) }}
 }
 
 func makeLockRequest(name string, options []LockOption) seam.LockRequest {
@@ -49,7 +43,7 @@ type Lock struct {
 // Lock takes a named lock, which the caller must release. ctx limits only the wait. In a joined transaction it fails
 // with ErrRefused.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
-	if t, _ := findTx(ctx); t != nil && t.join != nil && t.gate.count(0) {
+	if t, _ := findTx(ctx); t != nil && t.join != nil && t.turnstile.count(0) {
 		return nil, t.reject("", &Error{Code: ErrRefused, Message: "a joined transaction would release this lock before " +
 			"the caller commits; lock a row instead, or take the lock in the caller"})
 	}

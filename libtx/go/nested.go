@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"strconv"
+
+	"assent/internal/rules"
 )
 
 // A nestedTx is a handle's sql.Tx inside a transaction: a savepoint. All of a branch's savepoints form one stack, but
@@ -19,7 +21,7 @@ type nestedTx struct {
 }
 
 func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*nestedTx, error) {
-	t, resource := front.gate.tx, front.gate.resource
+	t, resource := front.turnstile.tx, front.turnstile.resource
 	if options.ReadOnly {
 		return nil, t.reject(resource, invalid("%s: an sql.Tx inside a transaction is a savepoint, which cannot be "+
 			"read-only; leave the option out, or begin it with assent.Outside(ctx)", resource))
@@ -30,7 +32,7 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 	}
 	n := &nestedTx{front: front, ctx: ctx}
 	n.front.owner = n
-	err := front.gate.Do(ctx, func(ctx context.Context) error {
+	err := front.turnstile.Do(ctx, func(ctx context.Context) error {
 		t.mu.Lock()
 		t.history.nestedTxs++
 		n.name = "assent_nested_" + strconv.Itoa(t.history.nestedTxs)
@@ -50,7 +52,7 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 	return n, nil
 }
 
-// send runs inside the gate.
+// send runs inside the turnstile.
 func (n *nestedTx) send(ctx context.Context, text string) error {
 	_, err := n.front.passage(text).run(ctx, func(ctx context.Context) (func() error, error) {
 		return nil, n.front.link.Run(ctx, text, true).Err
@@ -61,7 +63,7 @@ func (n *nestedTx) send(ctx context.Context, text string) error {
 func (n *nestedTx) Commit() error { return n.end(n.release) }
 
 func (n *nestedTx) Rollback() error {
-	g := n.front.gate
+	g := n.front.turnstile
 	if err := n.ctx.Err(); err != nil { // database/sql rolls back by itself then, and tells nobody.
 		g.tx.forbidCommit(g.resource, err)
 	}
@@ -80,7 +82,7 @@ func (n *nestedTx) Rollback() error {
 }
 
 func (n *nestedTx) release(ctx context.Context) error {
-	g := n.front.gate
+	g := n.front.turnstile
 	g.tx.mu.Lock()
 	name := g.tx.history.of(g.resource).planRelease(n)
 	g.tx.mu.Unlock()
@@ -92,7 +94,7 @@ func (n *nestedTx) release(ctx context.Context) error {
 
 // end forbids the commit if it fails, because programs ignore the result of Rollback.
 func (n *nestedTx) end(call func(context.Context) error) error {
-	g := n.front.gate
+	g := n.front.turnstile
 	t := g.tx
 	err := g.Do(t.ctx, call)
 	t.mu.Lock()
@@ -100,7 +102,7 @@ func (n *nestedTx) end(call func(context.Context) error) error {
 	t.history.of(g.resource).close(n)
 	if err != nil && t.veto.err == nil {
 		t.veto = failure{g.resource, err}
-		if _, isServers := findServerError(err); isServers && t.refusal.err != nil {
+		if _, isServers := rules.FindServerError(err); isServers && t.refusal.err != nil {
 			t.veto = t.refusal
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
-	"assent/internal/sqltext"
 )
 
 // A Number is an exact integer or decimal for Tx.Exec, such as "0.10". MariaDB and MySQL would compute with a plain
@@ -29,7 +29,7 @@ type Result struct {
 // is binary. JSON from a Valuer or a json.RawMessage also fits a JSON column.
 func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Result, error) {
 	var result seam.Result
-	err := t.gate.Do(ctx, func(ctx context.Context) (err error) {
+	err := t.turnstile.Do(ctx, func(ctx context.Context) (err error) {
 		values := make([]seam.Value, len(args))
 		for i, arg := range args {
 			if values[i], err = encodeArgument(arg); err != nil {
@@ -42,7 +42,7 @@ func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Resu
 				}
 			}
 		}
-		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil && !sqltext.IsRead(text) {
+		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil && !rules.IsRead(text) {
 			t.noteRemote(resource, text)
 		}
 		return err
@@ -56,13 +56,13 @@ func init() {
 		if _, isRecorder := t.client.backend.(seam.Recorder); isRecorder {
 			call = func(context.Context) error { return nil }
 		}
-		return t.gate.Do(ctx, call)
+		return t.turnstile.Do(ctx, call)
 	}
 }
 
 // noteRemote does not know the resource's kind. MySQL's rules also read PostgreSQL's savepoints.
 func (t *Tx) noteRemote(resource, text string) {
-	effects := sqltext.Scan(text, true)
+	effects := rules.Scan(text, true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.history.noteRemote(resource, effects)

@@ -8,8 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
-	"assent/internal/sqltext"
 )
 
 // A driver.Valuer returns JSON as bytes, but a JSON column takes only text. A binary column stores that text unchanged,
@@ -20,7 +20,7 @@ func (t *Tx) retypeJSON(ctx context.Context, resource, text string, n int, value
 	if value.Type != seam.Bytes || !utf8.ValidString(value.Data) || !json.Valid([]byte(value.Data)) {
 		return nil
 	}
-	if strings.Contains(value.Data, `\`) && sqltext.HasParameter(text, n) {
+	if strings.Contains(value.Data, `\`) && rules.HasParameter(text, n) {
 		if mayBe, err := t.mayBeBytea(ctx, resource, text, n); mayBe || err != nil {
 			return err
 		}
@@ -30,7 +30,7 @@ func (t *Tx) retypeJSON(ctx context.Context, resource, text string, n int, value
 }
 
 func (t *Tx) mayBeBytea(ctx context.Context, resource, text string, n int) (bool, error) {
-	if !sqltext.IsPreparable(text) {
+	if !rules.IsPreparable(text) {
 		return !strings.Contains(strings.ToLower(text), fmt.Sprintf("$%d::json", n)), nil
 	}
 	name := fmt.Sprint("assent_json_", time.Now().UnixNano()) // An interrupted probe may stay in the agent's session.

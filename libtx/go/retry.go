@@ -6,13 +6,14 @@ import (
 	"math/rand"
 	"sync"
 	"time"
+
+	"assent/internal/rules"
 )
 
 const (
-	defaultAttempts = 5
-	firstPause      = 20 * time.Millisecond
-	maxPause        = time.Second
-	maxFailures     = 1024 // the most that a run remembers, so that one which polls for ever does not grow
+	firstPause  = rules.FirstPauseMs * time.Millisecond
+	maxPause    = rules.MaxPauseMs * time.Millisecond
+	maxFailures = 1024 // the most that a run remembers, so that one which polls for ever does not grow
 )
 
 // A RetryOption is an option of Retry.
@@ -28,7 +29,7 @@ func Attempts(n int) RetryOption { return RetryOption{n} }
 // repeat a run in which one has committed, may have committed, or is still open. It knows nothing of other effects,
 // so never call it inside a transaction.
 func Retry(ctx context.Context, work func(ctx context.Context) error, options ...RetryOption) error {
-	attempts := defaultAttempts
+	attempts := rules.DefaultAttempts
 	for _, option := range options {
 		attempts = option.attempts
 	}
@@ -38,11 +39,11 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 	for pause := firstPause; ; attempts-- {
 		r := &retryRun{outer: findRetryRun(ctx)}
 		err := work(context.WithValue(ctx, retryRunKey{}, r))
-		if attempts == 1 || mayBeCommitted(err) || !r.replace(err) {
+		if attempts == 1 || rules.MayBeCommitted(err) || !r.replace(err) {
 			return err
 		}
 		if sleep(ctx, pause); ctx.Err() != nil {
-			return interrupted{err, ctx.Err()}
+			return rules.Interrupted(err, ctx.Err())
 		}
 		if pause *= 2; pause > maxPause {
 			pause = maxPause
@@ -97,7 +98,7 @@ func (r *retryRun) watch(transact func() error) error {
 			"wait for it inside the function of Retry")
 	}
 	err := transact()
-	if err != nil && !mayBeCommitted(err) {
+	if err != nil && !rules.MayBeCommitted(err) {
 		r.count(-1)
 		r.noteFailure(err)
 	}

@@ -40,13 +40,6 @@ func (r *frontRows) start(rows *sql.Rows) {
 	r.columns, _ = rows.ColumnTypes() // It fails only if the rows have failed, and Next reports that.
 }
 
-func closeRows(rows *sql.Rows) error {
-	if err := rows.Close(); err != nil {
-		return err
-	}
-	return rows.Err()
-}
-
 func (r *frontRows) readRow(values []driver.Value) (hasRow bool, err error) {
 	if r.hasNext {
 		return false, nil

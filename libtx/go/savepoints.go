@@ -1,6 +1,6 @@
 package assent
 
-import "assent/internal/sqltext"
+import "assent/internal/rules"
 
 // history follows the program's savepoints, to know which errors and remote calls a ROLLBACK TO has undone, and which
 // it has left behind. It needs Tx.mu.
@@ -57,15 +57,15 @@ func (r *resourceHistory) find(name string) (int, savepoint) {
 }
 
 // apply updates the savepoints, and returns the one that the effect names. A new one is a copy of start.
-func (r *resourceHistory) apply(effect sqltext.Effect, start savepoint) savepoint {
+func (r *resourceHistory) apply(effect rules.Effect, start savepoint) savepoint {
 	i, found := r.find(effect.Name)
 	switch {
-	case effect.Verb == sqltext.Savepoint:
+	case effect.Verb == rules.Savepoint:
 		start.name, start.failure = effect.Name, r.failure
 		r.savepoints = append(r.savepoints, start)
-	case effect.Verb == sqltext.RollbackTo && i >= 0:
+	case effect.Verb == rules.RollbackTo && i >= 0:
 		r.savepoints = r.savepoints[:i+1]
-	case effect.Verb == sqltext.Release && i >= 0:
+	case effect.Verb == rules.Release && i >= 0:
 		r.savepoints = r.savepoints[:i]
 	}
 	return found
@@ -73,7 +73,7 @@ func (r *resourceHistory) apply(effect sqltext.Effect, start savepoint) savepoin
 
 // noteStatements notes a call on a connection, which began at start. If it has failed, any of its statements may or may
 // not have run, so it assumes whichever is more likely to forbid the commit. It returns an error if work is lost.
-func (h *history) noteStatements(resource string, effects []sqltext.Effect, start savepoint, hasFailed bool) (lost error) {
+func (h *history) noteStatements(resource string, effects []rules.Effect, start savepoint, hasFailed bool) (lost error) {
 	r := h.of(resource)
 	for _, effect := range effects {
 		since := start
@@ -82,7 +82,7 @@ func (h *history) noteStatements(resource string, effects []sqltext.Effect, star
 				since.calls, since.lastHook, since.isShared = older.calls, older.lastHook, older.isShared
 			}
 		}
-		if target := r.apply(effect, since); effect.Verb == sqltext.RollbackTo {
+		if target := r.apply(effect, since); effect.Verb == rules.RollbackTo {
 			h.markUndone(resource, target)
 			if !hasFailed {
 				r.failure = target.failure
@@ -107,12 +107,12 @@ func (h *history) markUndone(resource string, target savepoint) {
 }
 
 // noteRemote notes a remote call that has succeeded. A remote branch can have savepoints of its own.
-func (h *history) noteRemote(resource string, effects []sqltext.Effect) {
+func (h *history) noteRemote(resource string, effects []rules.Effect) {
 	r := h.of(resource)
-	if len(effects) != 1 || effects[0].Verb == sqltext.End {
+	if len(effects) != 1 || effects[0].Verb == rules.End {
 		h.calls++
 		r.calls = append(r.calls, remoteCall{number: h.calls})
-	} else if target := r.apply(effects[0], savepoint{calls: h.calls}); effects[0].Verb == sqltext.RollbackTo && target.name != "" {
+	} else if target := r.apply(effects[0], savepoint{calls: h.calls}); effects[0].Verb == rules.RollbackTo && target.name != "" {
 		for len(r.calls) > 0 && r.calls[len(r.calls)-1].number > target.calls {
 			r.calls = r.calls[:len(r.calls)-1]
 		}

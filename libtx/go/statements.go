@@ -6,30 +6,27 @@ import (
 	"reflect"
 	"strings"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
-	"assent/internal/sqltext"
 )
-
-// MariaDB and MySQL refuse COMMIT, ROLLBACK and statements that imply a commit with this error. The branch goes on.
-const numberRefusedInBranch = 1399
 
 // statements is the passage for a call that sends the program's SQL.
 type statements struct {
-	gate  *gate
-	texts []string
-	owner *nestedTx // or nil
+	turnstile *turnstile
+	texts     []string
+	owner     *nestedTx // or nil
 }
 
-func (g *gate) For(texts ...string) seam.Passage { return statements{gate: g, texts: texts} }
+func (g *turnstile) For(texts ...string) seam.Passage { return statements{turnstile: g, texts: texts} }
 
-func (g *gate) NoteRows(text string, n int64) {
-	g.hasWritten = g.hasWritten || n > 0 && sqltext.IsWrite(text, g.kind == seam.MySQL)
+func (g *turnstile) NoteRows(text string, n int64) {
+	g.hasWritten = g.hasWritten || n > 0 && rules.IsWrite(text, g.kind == seam.MySQL)
 }
 
-func (g *gate) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
+func (g *turnstile) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 
 // announce precedes each statement. libtx may need the session's counters from before it.
-func (g *gate) announce(ctx context.Context, texts []string) error {
+func (g *turnstile) announce(ctx context.Context, texts []string) error {
 	if g.kind != seam.MySQL {
 		return nil
 	}
@@ -47,9 +44,9 @@ func (g *gate) announce(ctx context.Context, texts []string) error {
 // exec runs an ExecContext of database/sql.
 func (s statements) exec(ctx context.Context, call func(context.Context) (sql.Result, error)) (sql.Result, error) {
 	var result sql.Result
-	g, text := s.gate, s.texts[0]
+	g, text := s.turnstile, s.texts[0]
 	err := s.Do(ctx, func(ctx context.Context) (err error) {
-		if result, err = call(ctx); err == nil && sqltext.IsWrite(text, g.kind == seam.MySQL) {
+		if result, err = call(ctx); err == nil && rules.IsWrite(text, g.kind == seam.MySQL) {
 			n, _ := result.RowsAffected()
 			g.hasWritten = g.hasWritten || n > 0
 		}
@@ -64,14 +61,14 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 }
 
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
-	return s.gate.Open(ctx, func(ctx context.Context) (func() error, error) { return s.run(ctx, call) })
+	return s.turnstile.Open(ctx, func(ctx context.Context) (func() error, error) { return s.run(ctx, call) })
 }
 
-// run is Open inside the gate.
+// run is Open inside the turnstile.
 func (s statements) run(ctx context.Context, call func(context.Context) (func() error, error)) (func() error, error) {
 	effects, err := s.scan(ctx)
 	if err == nil {
-		err = s.gate.announce(ctx, s.texts)
+		err = s.turnstile.announce(ctx, s.texts)
 	}
 	if err != nil {
 		return nil, err
@@ -85,14 +82,14 @@ func (s statements) run(ctx context.Context, call func(context.Context) (func() 
 }
 
 // noteStart returns what a savepoint of this call must remember.
-func (s statements) noteStart(effects []sqltext.Effect) savepoint {
-	t, text := s.gate.tx, s.texts[0]
-	isOwn := len(effects) > 0 && effects[0].Verb != sqltext.Release && t.isOwnGoroutine()
+func (s statements) noteStart(effects []rules.Effect) savepoint {
+	t, text := s.turnstile.tx, s.texts[0]
+	isOwn := len(effects) > 0 && effects[0].Verb != rules.Release && t.isOwnGoroutine()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r := t.history.of(s.gate.resource); len(r.open) > 0 {
+	if r := t.history.of(s.turnstile.resource); len(r.open) > 0 {
 		isControl := len(effects) == 1 && !strings.Contains(strings.TrimRight(text, "; \n"), ";")
-		if len(s.texts) > 1 || !isControl && !sqltext.IsLockFreeRead(text) {
+		if len(s.texts) > 1 || !isControl && !rules.IsLockFreeRead(text) {
 			r.noteWork(s.owner)
 		}
 	}
@@ -100,16 +97,16 @@ func (s statements) noteStart(effects []sqltext.Effect) savepoint {
 }
 
 // scan stops the transaction if a statement would end it.
-func (s statements) scan(ctx context.Context) (effects []sqltext.Effect, err error) {
+func (s statements) scan(ctx context.Context) (effects []rules.Effect, err error) {
 	for _, text := range s.texts {
-		effects = append(effects, s.gate.findEffects(ctx, s.gate.link.Resolve(text))...)
+		effects = append(effects, s.turnstile.findEffects(ctx, s.turnstile.link.Resolve(text))...)
 	}
 	for _, effect := range effects {
-		if effect.Verb == sqltext.End {
+		if effect.Verb == rules.End {
 			return nil, s.refuse(nil)
 		}
-		if effect.Verb == sqltext.RollbackTo {
-			s.gate.hasWritten = false
+		if effect.Verb == rules.RollbackTo {
+			s.turnstile.hasWritten = false
 		}
 	}
 	return effects, nil
@@ -117,12 +114,12 @@ func (s statements) scan(ctx context.Context) (effects []sqltext.Effect, err err
 
 // findEffects asks PostgreSQL how it reads a backslash, if the effects depend on that. A failed transaction gives no
 // answer, so both readings count then.
-func (g *gate) findEffects(ctx context.Context, text string) []sqltext.Effect {
-	effects := sqltext.Scan(text, g.kind == seam.MySQL)
+func (g *turnstile) findEffects(ctx context.Context, text string) []rules.Effect {
+	effects := rules.Scan(text, g.kind == seam.MySQL)
 	if g.kind == seam.MySQL || !strings.Contains(text, `\'`) {
 		return effects
 	}
-	escaped := sqltext.ScanWithEscapes(text)
+	escaped := rules.ScanWithEscapes(text)
 	if reflect.DeepEqual(effects, escaped) {
 		return effects
 	}
@@ -138,21 +135,21 @@ func (g *gate) findEffects(ctx context.Context, text string) []sqltext.Effect {
 const leaveTheEndToTransact = "return nil from the function of Do or Transact to commit, or an error to roll back"
 
 func (s statements) refuse(cause error) error {
-	return s.gate.tx.stop(&Error{Code: ErrRolledBack, Resource: s.gate.resource, Err: cause,
-		Message: "rolled back, because the program tried to end the transaction on " + s.gate.resource + "; " +
+	return s.turnstile.tx.stop(&Error{Code: ErrRolledBack, Resource: s.turnstile.resource, Err: cause,
+		Message: "rolled back, because the program tried to end the transaction on " + s.turnstile.resource + "; " +
 			leaveTheEndToTransact})
 }
 
 // noteResult also looks for an end that the text has hidden, as a procedure or a pgx.QueryRewriter can.
-func (s statements) noteResult(effects []sqltext.Effect, start savepoint, err error) error {
-	t, resource := s.gate.tx, s.gate.resource
-	found, isServers := findServerError(err)
-	if found.number == numberRefusedInBranch && !sqltext.ImpliesCommit(s.texts[0]) && !t.confirmConflict(resource) {
+func (s statements) noteResult(effects []rules.Effect, start savepoint, err error) error {
+	t, resource := s.turnstile.tx, s.turnstile.resource
+	found, isServers := rules.FindServerError(err)
+	if found.Number == rules.NumberRefusedInBranch && !rules.ImpliesCommit(s.texts[0]) && !t.confirmConflict(resource) {
 		_ = s.refuse(err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if (err == nil || isServers) && s.gate.link.IsIdle() {
+	if (err == nil || isServers) && s.turnstile.link.IsIdle() {
 		t.halt = &Error{Code: ErrHazard, Resource: resource, Err: err, Message: "a statement has ended the " +
 			"transaction on " + resource + ", and may have committed it; " + leaveTheEndToTransact}
 		return t.halt
@@ -172,8 +169,8 @@ func (s statements) noteResult(effects []sqltext.Effect, start savepoint, err er
 func (t *Tx) confirmConflict(resource string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	found, ok := findServerError(t.history.of(resource).failure)
-	if !ok || !t.client.backend.IsTemporary("", found.number) {
+	found, ok := rules.FindServerError(t.history.of(resource).failure)
+	if !ok || !found.IsTemporary() {
 		return false
 	}
 	if t.veto.err == nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"assent/internal/rules"
 	"assent/internal/running"
 	"assent/internal/seam"
 )
@@ -34,18 +35,18 @@ func NoWait() TxOption {
 //
 // A statement that would end the transaction, such as COMMIT, fails with ErrRolledBack, and so does every later call.
 type Tx struct {
-	client    *Client
-	ctx       context.Context
-	name      string
-	waits     bool
-	isolation sql.IsolationLevel
-	txn       seam.Txn
-	gate      *gate
-	poolGate  *gate     // for taking connections; the end does not wait for it, because a login may ignore its context
-	branches  []*branch // changes only while the locks of both gates are held
-	deadline  time.Time
-	endOnce   sync.Once
-	ending    ending
+	client        *Client
+	ctx           context.Context
+	name          string
+	waits         bool
+	isolation     sql.IsolationLevel
+	txn           seam.Txn
+	turnstile     *turnstile
+	poolTurnstile *turnstile // for taking connections; the end does not wait for it, because a login may ignore its context
+	branches      []*branch  // changes only while the locks of both turnstiles are held
+	deadline      time.Time
+	endOnce       sync.Once
+	ending        ending
 
 	isInContext bool     // Client.Do or Client.Join runs it
 	join        *joining // nil unless Client.Join runs it
@@ -65,7 +66,7 @@ type failure struct {
 }
 
 type branch struct {
-	*gate
+	*turnstile
 	pool any
 }
 
@@ -85,7 +86,7 @@ func (c *Client) Transact(ctx context.Context, work func(t *Tx) error, options .
 
 func (c *Client) newTx(ctx context.Context, options []TxOption) *Tx {
 	t := &Tx{client: c, ctx: ctx, waits: true}
-	t.gate, t.poolGate = newGate(t, ""), newGate(t, "")
+	t.turnstile, t.poolTurnstile = newTurnstile(t, ""), newTurnstile(t, "")
 	for _, option := range options {
 		option.apply(t)
 	}
@@ -164,7 +165,7 @@ func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
 		return err
 	}
 	var own *Error
-	found, isServers := findServerError(err)
+	found, isServers := rules.FindServerError(err)
 	if errors.As(err, &own) {
 		t.forbidCommit(resource, err)
 		return err
@@ -173,19 +174,19 @@ func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
 	case deadlock != nil:
 		err = withCause(deadlock, err)
 	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
-		err = interrupted{err, ctx.Err()}
-	case !isServers && isLoss(err):
+		err = rules.Interrupted(err, ctx.Err())
+	case !isServers && rules.IsLoss(err):
 		err = &Error{Code: ErrIO, Message: resource + ": the connection is lost", Resource: resource,
 			Retryable: true, Err: err}
-	case found.number == numberRefusedInBranch, found.sqlstate == sqlstateInFailedTransaction:
+	case found.Number == rules.NumberRefusedInBranch, found.SQLState == rules.SQLStateInFailedTransaction:
 		return err
 	case isServers: // A savepoint can undo it. PostgreSQL keeps track of that itself.
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.refusal = (failure{resource, err}); t.client.backend.IsTemporary(found.sqlstate, found.number) {
+		if t.refusal = (failure{resource, err}); found.IsTemporary() {
 			t.conflict = t.refusal
 		}
-		if r := t.history.of(resource); found.sqlstate == "" && r.failure == nil {
+		if r := t.history.of(resource); found.SQLState == "" && r.failure == nil {
 			r.failure = err
 		}
 		return err
@@ -194,16 +195,20 @@ func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
 	return err
 }
 
-type openLink = func(context.Context, seam.Gate) (seam.Link, error)
+type openLink = func(context.Context, seam.Turnstile) (seam.Link, error)
 
 func init() {
 	seam.Enlist = func(ctx context.Context, t any, resource string, pool any, open openLink) (seam.Link, error) {
-		return t.(*Tx).enlist(ctx, resource, pool, open)
+		g, err := t.(*Tx).enlist(ctx, resource, pool, open)
+		if err != nil {
+			return nil, err
+		}
+		return g.link, nil
 	}
 }
 
-func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLink) (link seam.Link, err error) {
-	err = t.poolGate.Do(ctx, func(ctx context.Context) error {
+func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLink) (g *turnstile, err error) {
+	err = t.poolTurnstile.Do(ctx, func(ctx context.Context) error {
 		if reflect.ValueOf(pool).IsNil() {
 			return invalid("%s: the pool is nil", resource)
 		}
@@ -211,15 +216,16 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 			if b.resource == resource && b.pool != pool {
 				return invalid("%s: the transaction already has a connection from another pool", resource)
 			} else if b.resource == resource {
-				link = b.link
+				g = b.turnstile
 				return nil
 			}
 		}
-		g := newGate(t, resource)
-		if link, err = open(ctx, g); err != nil {
-			return explainConnect(ctx, t.client.backend, resource, err)
+		g = newTurnstile(t, resource)
+		link, err := open(ctx, g)
+		if err != nil {
+			return rules.ExplainConnect(ctx, resource, err)
 		}
-		err = t.gate.pass(ctx, func() (err error) {
+		err = t.turnstile.pass(ctx, func() (err error) {
 			g.link = link
 			if g.kind, err = t.txn.Enlist(ctx, resource, link); err == nil {
 				t.branches = append(t.branches, &branch{g, pool})
@@ -232,39 +238,21 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 		}
 		return err
 	})
-	return link, err
-}
-
-func explainConnect(ctx context.Context, backend seam.Backend, resource string, err error) error {
-	var own *Error
-	if errors.As(err, &own) {
-		return err
-	}
-	reason := ctx.Err()
-	if deadline, ok := ctx.Deadline(); ok && reason == nil && !time.Now().Before(deadline) {
-		reason = context.DeadlineExceeded // The socket's copy of the deadline can fire first.
-	}
-	if reason != nil && !errors.Is(err, reason) {
-		err = interrupted{err, reason}
-	}
-	found, isServers := findServerError(err)
-	return &Error{Code: ErrIO, Message: resource + ": cannot get a connection", Resource: resource, Err: err,
-		SQLState: found.sqlstate, Number: found.number,
-		Retryable: isServers && backend.IsTemporary(found.sqlstate, found.number) || !isServers && isLoss(err)}
+	return g, err
 }
 
 // ID returns the transaction's id, for txadmin and Client.Outcome. Call it before the commit if you may want to look
 // up the outcome: the coordinators otherwise keep no record of a transaction that writes to one resource only.
 func (t *Tx) ID() string {
-	t.gate.lock <- struct{}{}
-	defer func() { <-t.gate.lock }()
+	t.turnstile.lock <- struct{}{}
+	defer func() { <-t.turnstile.lock }()
 	return t.txn.ID()
 }
 
 // Lock holds a named lock until the transaction is finished. Call it before reading anything. The wait ends with
 // ErrLocked at the transaction's timeout.
 func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error {
-	return t.gate.Do(ctx, func(ctx context.Context) error {
+	return t.turnstile.Do(ctx, func(ctx context.Context) error {
 		err := t.txn.Lock(ctx, makeLockRequest(name, options))
 		if err != nil && !errors.Is(err, ErrLocked) && errors.Is(t.checkHalt(), errTooOld) {
 			return &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q is taken", name), Retryable: true, Err: errTooOld}
@@ -276,12 +264,12 @@ func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error
 // CommitLast makes the branch on resource commit after those in the other databases, so that its row locks protect
 // their data too. The transaction must already have a connection to the resource, or a remote call on it.
 func (t *Tx) CommitLast(resource string) error {
-	return t.gate.Do(t.ctx, func(context.Context) error { return t.txn.CommitLast(resource) })
+	return t.turnstile.Do(t.ctx, func(context.Context) error { return t.txn.CommitLast(resource) })
 }
 
 // RequireLock lets the transaction commit only if the lock has not been lost.
 func (t *Tx) RequireLock(ctx context.Context, lock *Lock) error {
-	return t.gate.Do(ctx, func(ctx context.Context) error {
+	return t.turnstile.Do(ctx, func(ctx context.Context) error {
 		if lock == nil || lock.client != t.client {
 			return invalid("the lock is nil, or belongs to another client")
 		}
@@ -292,7 +280,7 @@ func (t *Tx) RequireLock(ctx context.Context, lock *Lock) error {
 // Export returns the text to send with one request to a service that takes part as resource. Get a new one for
 // every request.
 func (t *Tx) Export(resource string) (text string, err error) {
-	err = t.gate.Do(t.ctx, func(context.Context) error {
+	err = t.turnstile.Do(t.ctx, func(context.Context) error {
 		if text, err = t.txn.Export(resource); err == nil {
 			t.noteRemote(resource, "")
 		}

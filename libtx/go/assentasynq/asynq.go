@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"assent"
-	"assent/internal/redisfront"
+	"assent/internal/integrations/redisfront"
 	"assent/internal/seam"
 )
 

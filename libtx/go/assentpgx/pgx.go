@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"assent"
-	"assent/internal/pgxlink"
+	"assent/internal/drivers/pgxlink"
 	"assent/internal/seam"
 )
 
@@ -34,30 +34,30 @@ func run(ctx context.Context, conn *pgx.Conn, text string) seam.Reply {
 
 // Exec executes a statement.
 func (c *Conn) Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error) {
-	return pgxlink.Do(ctx, c.branch.Gate.For(sql), func(ctx context.Context) (pgconn.CommandTag, error) {
+	return pgxlink.Do(ctx, c.branch.Turnstile.For(sql), func(ctx context.Context) (pgconn.CommandTag, error) {
 		tag, err := c.branch.Conn.Exec(ctx, sql, args...)
-		c.branch.Gate.NoteTag(tag.String())
+		c.branch.Turnstile.NoteTag(tag.String())
 		return tag, err
 	})
 }
 
 // Query executes a query. Read or close its rows before the next statement. Their method Conn returns nil.
 func (c *Conn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	return query(ctx, c.branch.Gate.For(sql), func(ctx context.Context) (pgx.Rows, error) {
+	return query(ctx, c.branch.Turnstile.For(sql), func(ctx context.Context) (pgx.Rows, error) {
 		return c.branch.Conn.Query(ctx, sql, args...)
 	})
 }
 
 // QueryRow executes a query whose row must be scanned. pgx.ErrNoRows does not forbid the commit.
 func (c *Conn) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
-	return pgxlink.QueryRow(ctx, c.branch.Gate.For(sql), pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
-		return pgxlink.CountedRow{Row: c.branch.Conn.QueryRow(ctx, sql, args...), Gate: c.branch.Gate, Text: sql}
+	return pgxlink.QueryRow(ctx, c.branch.Turnstile.For(sql), pgx.ErrNoRows, func(ctx context.Context) pgxlink.Scanner {
+		return pgxlink.CountedRow{Row: c.branch.Conn.QueryRow(ctx, sql, args...), Turnstile: c.branch.Turnstile, Text: sql}
 	})
 }
 
 // CopyFrom inserts rows with COPY.
 func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, source pgx.CopyFromSource) (int64, error) {
-	return pgxlink.Do(ctx, c.branch.Gate, func(ctx context.Context) (int64, error) {
+	return pgxlink.Do(ctx, c.branch.Turnstile, func(ctx context.Context) (int64, error) {
 		return c.branch.Conn.CopyFrom(ctx, table, columns, source)
 	})
 }
@@ -66,7 +66,7 @@ func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []str
 // a transaction of its own.
 func (c *Conn) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
 	b := &batchResults{ctx: ctx}
-	b.gate = pgxlink.SendBatch(ctx, c.branch.Gate.For(pgxlink.ListBatch(batch)...), func(ctx context.Context) func() error {
+	b.turnstile = pgxlink.SendBatch(ctx, c.branch.Turnstile.For(pgxlink.ListBatch(batch)...), func(ctx context.Context) func() error {
 		b.BatchResults = c.branch.Conn.SendBatch(ctx, batch)
 		return b.BatchResults.Close
 	})
@@ -77,8 +77,8 @@ func (c *Conn) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
 type (
 	batchResults struct {
 		pgx.BatchResults
-		ctx  context.Context
-		gate *pgxlink.Batch
+		ctx       context.Context
+		turnstile *pgxlink.Batch
 	}
 	rows struct {
 		*pgxlink.Rows[pgconn.CommandTag, pgconn.FieldDescription]
@@ -88,30 +88,30 @@ type (
 	rawRows  = pgxlink.RawRows[pgconn.CommandTag, pgconn.FieldDescription]
 )
 
-func query(ctx context.Context, gate seam.Passage, call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
+func query(ctx context.Context, turnstile seam.Passage, call func(context.Context) (pgx.Rows, error)) (pgx.Rows, error) {
 	r := &rows{}
-	r.Rows = pgxlink.Query(ctx, gate, func(ctx context.Context) (_ rawRows, err error) {
+	r.Rows = pgxlink.Query(ctx, turnstile, func(ctx context.Context) (_ rawRows, err error) {
 		r.fallback.Rows, err = call(ctx)
 		return r.fallback.Rows, err
 	})
 	return r, r.Err()
 }
 
-// Conn hides the connection, which would bypass the gate.
+// Conn hides the connection, which would bypass the turnstile.
 func (*rows) Conn() *pgx.Conn { return nil }
 
-func (b *batchResults) Close() error { return b.gate.Close() }
+func (b *batchResults) Close() error { return b.turnstile.Close() }
 
 func (b *batchResults) Exec() (pgconn.CommandTag, error) {
-	return pgxlink.Do(b.ctx, b.gate, func(context.Context) (pgconn.CommandTag, error) { return b.BatchResults.Exec() })
+	return pgxlink.Do(b.ctx, b.turnstile, func(context.Context) (pgconn.CommandTag, error) { return b.BatchResults.Exec() })
 }
 
 func (b *batchResults) Query() (pgx.Rows, error) {
-	return query(b.ctx, b.gate, func(context.Context) (pgx.Rows, error) { return b.BatchResults.Query() })
+	return query(b.ctx, b.turnstile, func(context.Context) (pgx.Rows, error) { return b.BatchResults.Query() })
 }
 
 func (b *batchResults) QueryRow() pgx.Row {
-	return pgxlink.QueryRow(b.ctx, b.gate, pgx.ErrNoRows, func(context.Context) pgxlink.Scanner {
+	return pgxlink.QueryRow(b.ctx, b.turnstile, pgx.ErrNoRows, func(context.Context) pgxlink.Scanner {
 		return b.BatchResults.QueryRow()
 	})
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/jackc/pgconn"
 	"github.com/jackc/pgx/v4"
 
-	"assent/internal/pgxlink"
+	"assent/internal/drivers/pgxlink"
 )
 
 // QueryFunc exists only in pgx 4.
 func (b *batchResults) QueryFunc(scans []any, f func(pgx.QueryFuncRow) error) (pgconn.CommandTag, error) {
-	return pgxlink.Do(b.ctx, b.gate, func(context.Context) (pgconn.CommandTag, error) {
+	return pgxlink.Do(b.ctx, b.turnstile, func(context.Context) (pgconn.CommandTag, error) {
 		return b.BatchResults.QueryFunc(scans, f)
 	})
 }

@@ -4,17 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"strconv"
-	"strings"
 	"sync"
 
 	"assent"
 	"assent/internal/seam"
 )
-
-// The codes of tx_is_temporary(), which is out of reach without cgo. A test compares the two.
-const temporaryCodes = " 08000 08001 08003 08006 25P03 40001 40P01 53300 55P03 57P01 57P02 57P03 57P05" +
-	" 1020 1040 1053 1152 1205 1213 1402 1613 1614 1927 2002 2003 2006 2013 2055 3058 3101 3169 3572 4031 "
 
 const idPrefix = "testing-"
 
@@ -50,13 +44,6 @@ func (backend) Outcome(id string) (int, error) {
 		return 0, newError(assent.ErrNotFound, "outcome of %q: assenttest has not issued this id", id)
 	}
 	return int(outcome.(assent.Outcome)), nil
-}
-
-func (backend) IsTemporary(sqlstate string, number int) bool {
-	if sqlstate == "" {
-		sqlstate = strconv.Itoa(number)
-	}
-	return strings.Contains(temporaryCodes, " "+sqlstate+" ")
 }
 
 func (backend) Close() {}

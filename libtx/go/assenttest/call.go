@@ -8,10 +8,9 @@ import (
 	"sync"
 
 	"assent"
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
-
-const maxCalls = 256
 
 // All clients of the process share the calls, as the clients of one group do.
 var (
@@ -33,10 +32,10 @@ type call struct {
 
 func (t *txn) Call(service string) (seam.Call, error) {
 	if !resourceName.MatchString(service) {
-		return nil, newError(assent.ErrInvalid, "service %q: write 1 to 63 of a-z A-Z 0-9 _ . -", service)
+		return nil, newError(assent.ErrInvalid, "service %q: write 1 to %d of a-z A-Z 0-9 _ . -", service, rules.MaxNameBytes)
 	}
-	if len(t.calls) == maxCalls {
-		return nil, newError(assent.ErrRefused, "a transaction has at most %d calls; make fewer requests", maxCalls)
+	if len(t.calls) == rules.MaxCalls {
+		return nil, newError(assent.ErrRefused, "a transaction has at most %d calls; make fewer requests", rules.MaxCalls)
 	}
 	c := &call{caller: t, service: service, context: fmt.Sprintf("%s/%d", t.id, len(t.calls)), refusals: map[string]error{}}
 	t.calls = append(t.calls, c)

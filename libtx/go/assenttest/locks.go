@@ -9,10 +9,9 @@ import (
 	"unicode/utf8"
 
 	"assent"
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
-
-const maxLockNameBytes = 127
 
 // All clients of the process share the names, as the clients of one group do.
 var (
@@ -56,9 +55,9 @@ func (o *owner) waitsFor(target *owner, seen map[*owner]bool) bool {
 
 func (o *owner) take(ctx context.Context, request seam.LockRequest) error {
 	name := request.Name
-	if name == "" || len(name) > maxLockNameBytes || !utf8.ValidString(name) || strings.IndexFunc(name, unicode.IsControl) >= 0 {
+	if name == "" || len(name) > rules.MaxLockNameBytes || !utf8.ValidString(name) || strings.IndexFunc(name, unicode.IsControl) >= 0 {
 		return newError(assent.ErrInvalid, "lock %q: write 1 to %d bytes of UTF-8 without control characters", name,
-			maxLockNameBytes)
+			rules.MaxLockNameBytes)
 	}
 	wait, cancel := ctx, func() {}
 	if request.WaitMs >= 0 {

@@ -11,14 +11,12 @@ import (
 	"sync/atomic"
 
 	"assent"
+	"assent/internal/rules"
 	"assent/internal/seam"
-	"assent/internal/sqltext"
 )
 
-const maxBranches = 64
-
 var (
-	resourceName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,63}$`)
+	resourceName = regexp.MustCompile(fmt.Sprintf(`^[a-zA-Z0-9_.-]{1,%d}$`, rules.MaxNameBytes))
 	commandName  = regexp.MustCompile(`^[a-zA-Z]+$`)
 )
 
@@ -62,10 +60,10 @@ func (t *txn) addResource(resource string, isRemote bool) error {
 	wasRemote, isKnown := t.isRemote[resource]
 	switch {
 	case !resourceName.MatchString(resource):
-		return newError(assent.ErrInvalid, "resource %q: write 1 to 63 of a-z A-Z 0-9 _ . -", resource)
+		return newError(assent.ErrInvalid, "resource %q: write 1 to %d of a-z A-Z 0-9 _ . -", resource, rules.MaxNameBytes)
 	case isKnown && !(wasRemote && isRemote):
 		return newError(assent.ErrInvalid, "%s has a branch in this transaction already", resource)
-	case !isKnown && len(t.isRemote) == maxBranches:
+	case !isKnown && len(t.isRemote) == rules.MaxBranches:
 		return errTooManyBranches()
 	}
 	t.isRemote[resource] = isRemote
@@ -73,7 +71,7 @@ func (t *txn) addResource(resource string, isRemote bool) error {
 }
 
 func errTooManyBranches() error {
-	return newError(assent.ErrRefused, "a transaction has at most %d branches; use fewer resources", maxBranches)
+	return newError(assent.ErrRefused, "a transaction has at most %d branches; use fewer resources", rules.MaxBranches)
 }
 
 func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
@@ -106,7 +104,7 @@ func (t *txn) CommitLast(resource string) error {
 }
 
 func (t *txn) Announce(link seam.Link, text string) string {
-	t.writers.LoadOrStore(link, sqltext.AnnouncesWrite(text))
+	t.writers.LoadOrStore(link, rules.AnnouncesWrite(text))
 	return ""
 }
 
@@ -207,7 +205,7 @@ func (t *txn) prepare() error {
 		}
 	}
 	t.closeCalls()
-	if len(t.branches) > maxBranches {
+	if len(t.branches) > rules.MaxBranches {
 		return errTooManyBranches()
 	}
 	return nil
@@ -251,7 +249,7 @@ func (t *txn) explain(failure Failure) error {
 func (t *txn) blame(code assent.Code, b *branch, what string, cause error) error {
 	sqlstate := findSQLState(cause)
 	return &assent.Error{Code: code, Message: b.resource + ": " + what, Resource: b.resource, SQLState: sqlstate,
-		Retryable: code != assent.ErrHazard && t.backend.IsTemporary(sqlstate, 0), TransactionID: t.ID(), Err: cause}
+		Retryable: code != assent.ErrHazard && rules.TemporarySQLstates[sqlstate], TransactionID: t.ID(), Err: cause}
 }
 
 func findSQLState(err error) string {

@@ -257,7 +257,7 @@ def addon_table() -> Iterator[str]:
         yield f'    {{"{option.camel_name}", {offset}, {json.dumps(option.is_text)}}},'
 
 
-@region("libtx/go/libtx_options.go")
+@region("libtx/go/internal/native/options.go")
 def go_assignments() -> Iterator[str]:
     for option in OPTIONS:
         name = f'"{option.go_name}", ' if option.is_time else ""
@@ -271,6 +271,15 @@ def go_struct() -> Iterator[str]:
     for option in sorted(OPTIONS, key=lambda option: option.is_time):
         yield from wrap(option.describe("go"), "\t// ", "\t// ")
         yield f"\t{option.go_name} {TYPES[option.type].go}"
+    yield from ("}", "")
+
+
+@region("libtx/go/internal/native/native.go")
+def go_fields() -> Iterator[str]:
+    width = max(len(option.go_name) for option in OPTIONS)
+    yield from ("", "// Options has the fields of assent.Options.", "type Options = struct {")
+    for option in sorted(OPTIONS, key=lambda option: option.is_time):
+        yield f"\t{option.go_name:{width}} {TYPES[option.type].go}"
     yield from ("}", "")
 
 

@@ -18,7 +18,7 @@ import (
 	"github.com/hibiken/asynq"
 	"github.com/redis/go-redis/v9"
 
-	"assent/internal/redisfront"
+	"assent/internal/integrations/redisfront"
 )
 
 // captureSource returns the script with which asynq enqueues a task that has these options.

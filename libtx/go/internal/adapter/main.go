@@ -86,9 +86,9 @@ func (l strayLink) Run(ctx context.Context, text string, isScript bool) seam.Rep
 func addStrayLinks() {
 	enlist := seam.Enlist
 	seam.Enlist = func(ctx context.Context, t any, resource string, pool any,
-		open func(context.Context, seam.Gate) (seam.Link, error)) (seam.Link, error) {
-		link, err := enlist(ctx, t, resource, pool, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
-			link, err := open(ctx, gate)
+		open func(context.Context, seam.Turnstile) (seam.Link, error)) (seam.Link, error) {
+		link, err := enlist(ctx, t, resource, pool, func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
+			link, err := open(ctx, turnstile)
 			return strayLink{link, resource}, err
 		})
 		if err != nil {

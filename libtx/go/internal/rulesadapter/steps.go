@@ -4,13 +4,18 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"assent"
 )
 
-var errProgram = errors.New("the program fails")
+var (
+	errProgram    = errors.New("the program fails")
+	lastSavepoint atomic.Int64
+)
 
 type program struct {
 	client  *assent.Client
@@ -47,6 +52,9 @@ func (t task) runStep(ctx context.Context, step []any) error {
 	runInner := func(ctx context.Context) error { return t.run(ctx, last) }
 	switch step[0] {
 	case "transaction":
+		if assent.FromContext(ctx) != nil {
+			ctx, t.nested = assent.Outside(ctx), nil
+		}
 		return t.client.Do(ctx, runInner)
 	case "retry":
 		return assent.Retry(ctx, func(ctx context.Context) error {
@@ -92,7 +100,9 @@ func (t task) runStep(ctx context.Context, step []any) error {
 	case "call":
 		return assent.FromContext(ctx).Call("service", func(callContext string) (vote string, _ error) {
 			_ = asStranger(func(ctx context.Context) (err error) { // The vote reports the error.
-				vote, err = t.client.Join(ctx, callContext, func(ctx context.Context) error { return t.fork().run(ctx, last) })
+				vote, err = t.client.Join(ctx, callContext, func(ctx context.Context) error {
+					return task{program: t.program, value: t.fork().value}.run(ctx, last)
+				})
 				return err
 			})
 			return vote, nil
@@ -124,6 +134,9 @@ func (t task) on(resource any) executor {
 }
 
 func (t task) runNested(ctx context.Context, resource string, steps any) error {
+	if outer := t.nested[resource]; outer != nil {
+		return t.runInSavepoint(ctx, outer, steps)
+	}
 	tx, err := t.handles[resource].BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -139,6 +152,19 @@ func (t task) runNested(ctx context.Context, resource string, steps any) error {
 		return err
 	}
 	return tx.Commit()
+}
+
+func (t task) runInSavepoint(ctx context.Context, tx *sql.Tx, steps any) error {
+	name := fmt.Sprint("inner_", lastSavepoint.Add(1))
+	if _, err := tx.ExecContext(ctx, "SAVEPOINT "+name); err != nil {
+		return err
+	}
+	if err := t.run(ctx, steps); err != nil {
+		_, _ = tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+name)
+		return err
+	}
+	_, err := tx.ExecContext(ctx, "RELEASE SAVEPOINT "+name)
+	return err
 }
 
 func (t task) runTogether(ctx context.Context, lists []any) (first error) {

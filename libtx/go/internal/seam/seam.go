@@ -5,6 +5,7 @@ package seam
 import (
 	"context"
 	"database/sql"
+	"math"
 	"net"
 	"time"
 )
@@ -16,6 +17,15 @@ const TransactionTimeout = 60000 * time.Millisecond
 
 // end
 
+// RollbackGrace is how long a rollback waits for a connection after the context has ended or the time is up. Closing
+// the connection rolls back too.
+const RollbackGrace = 2 * time.Second
+
+// ToMilliseconds rounds up, because 0 has a meaning of its own.
+func ToMilliseconds(d time.Duration) int {
+	return int(math.Max(0, math.Min(math.Ceil(float64(d)/float64(time.Millisecond)), math.MaxInt32)))
+}
+
 // The package assent sets these when it is initialized.
 var (
 	// NewClient returns an *assent.Client that uses the backend in place of libtx.
@@ -23,9 +33,9 @@ var (
 
 	// Enlist begins the branch of an *assent.Tx on a resource, and returns the link that open has returned. A
 	// second call with the same resource and pool returns the first link. open must take the connection from
-	// the pool itself, and pass all of the application's calls through the gate. pool is a pointer.
+	// the pool itself, and pass all of the application's calls through the turnstile. pool is a pointer.
 	Enlist func(ctx context.Context, tx any, resource string, pool any,
-		open func(context.Context, Gate) (Link, error)) (Link, error)
+		open func(context.Context, Turnstile) (Link, error)) (Link, error)
 
 	// AskServer runs a call on the program's own client of a remote resource, under the rules for every call of an
 	// *assent.Tx. It skips the call if the backend is a Recorder.
@@ -61,15 +71,15 @@ const (
 
 // Drivers
 
-// A Gate lets the application use a connection with one goroutine at a time, and only until the transaction ends.
+// A Turnstile lets the application use a connection with one goroutine at a time, and only until the transaction ends.
 // It notes every error, and returns the one that the application should get.
-type Gate interface {
+type Turnstile interface {
 	Passage
 
 	// For returns the passage for a call that executes these texts. It refuses those that would end the transaction.
 	For(texts ...string) Passage
 
-	// NoteRows says that a statement has changed or returned n rows. Call it inside the gate. A known write saves a
+	// NoteRows says that a statement has changed or returned n rows. Call it inside the turnstile. A known write saves a
 	// request at the commit.
 	NoteRows(text string, n int64)
 
@@ -77,12 +87,12 @@ type Gate interface {
 	NoteTag(tag string)
 }
 
-// A Passage leads calls through a gate.
+// A Passage leads calls through a turnstile.
 type Passage interface {
 	// Do runs a call that leaves the connection idle. The call must use the context that it gets.
 	Do(ctx context.Context, call func(context.Context) error) error
 
-	// Open runs a call that leaves the connection busy, such as a query. The gate calls finish exactly once: when
+	// Open runs a call that leaves the connection busy, such as a query. The turnstile calls finish exactly once: when
 	// the stream is closed, or else before the transaction ends. finish must read the remaining results.
 	Open(ctx context.Context, call func(context.Context) (finish func() error, err error)) (Stream, error)
 }
@@ -150,6 +160,15 @@ type Link interface {
 	Release(mustClose bool)
 }
 
+// A Killable is a Link to MariaDB or MySQL, whose session can outlive its socket.
+type Killable interface {
+	// TagSession returns a name by which KillSession finds the session, or "" if the server refuses.
+	TagSession(ctx context.Context) string
+
+	// KillSession may be called after Release.
+	KillSession(tag string)
+}
+
 // Backends
 
 // A Backend is libtx, or its stand-in for tests. Its errors are of the type *assent.Error.
@@ -165,9 +184,6 @@ type Backend interface {
 
 	// Outcome returns an assent.Outcome.
 	Outcome(id string) (int, error)
-
-	// IsTemporary is tx_is_temporary(). It may be called after Close.
-	IsTemporary(sqlstate string, number int) bool
 
 	// Close is called once, after every transaction has ended and every lock is released.
 	Close()

@@ -104,32 +104,6 @@ type stateError struct{ code string }
 func (e stateError) Error() string    { return e.code }
 func (e stateError) SQLState() string { return e.code }
 
-// The binding knows the error of go-sql-driver by this name.
-type MySQLError struct{ Number uint16 }
-
-func (e MySQLError) Error() string { return fmt.Sprint(e.Number) }
-
-func TestFakeKnowsTheTemporaryErrors(t *testing.T) {
-	var causes []error
-	for number := uint16(1000); number < 4200; number++ {
-		causes = append(causes, MySQLError{number})
-	}
-	for _, class := range []string{"08", "23", "25", "40", "53", "55", "57", "58"} {
-		for _, group := range []string{"00", "P0", "10", "20", "30", "40"} {
-			for digit := 0; digit < 10; digit++ {
-				causes = append(causes, stateError{fmt.Sprint(class, group, digit)})
-			}
-		}
-	}
-	real, fake := newClient(t, assent.Options{}), assenttest.New(t).Client
-	for _, cause := range causes {
-		work := func(*assent.Tx) error { return cause }
-		if got, want := fake.Transact(ctx, work), real.Transact(ctx, work); (got == cause) != (want == cause) {
-			t.Errorf("got %v, want %v", got, want)
-		}
-	}
-}
-
 func TestFakeRefusesRemoteSQL(t *testing.T) {
 	is(t, assenttest.New(t).Client.Transact(ctx, func(tx *assent.Tx) error {
 		return second(tx.Exec(ctx, "bank_a", debit))

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"assent"
-	"assent/internal/sqltext"
+	"assent/internal/rules"
 )
 
 // withClients runs a test with each driver, under the real client and under that of assenttest.
@@ -39,8 +39,8 @@ func TestSharedStatements(t *testing.T) {
 				continue
 			}
 			is(t, json.Unmarshal([]byte(columns[2]), &text), nil)
-			for _, effect := range sqltext.Scan(text, kind == "mariadb") {
-				if effect.Verb == sqltext.End || effect.Verb == sqltext.Begin {
+			for _, effect := range rules.Scan(text, kind == "mariadb") {
+				if effect.Verb == rules.End || effect.Verb == rules.Begin {
 					verdict = "ends"
 				}
 			}
@@ -48,7 +48,7 @@ func TestSharedStatements(t *testing.T) {
 				t.Errorf("%s: %q %s", kind, text, verdict)
 			}
 			for i := range text { // A text that is cut short must not cause a panic.
-				sqltext.Scan(text[:i], kind == "mariadb")
+				rules.Scan(text[:i], kind == "mariadb")
 			}
 		}
 	}
@@ -60,7 +60,7 @@ func TestSharedReads(t *testing.T) {
 	for _, row := range rows {
 		verdict, text, _ := strings.Cut(row, "\t")
 		is(t, json.Unmarshal([]byte(text), &text), nil)
-		if sqltext.IsRead(text) != (verdict == "reads") {
+		if rules.IsRead(text) != (verdict == "reads") {
 			t.Errorf("%q: want %s", text, verdict)
 		}
 	}

@@ -185,7 +185,7 @@ func TestPgxContextEndsAStatement(t *testing.T) {
 
 func TestPgxIsNoDependencyOfTheCore(t *testing.T) {
 	dependencies := runGo(t, "list", "-deps", "assent", "assent/assenttest")
-	equal(t, strings.Contains(dependencies, "assent/internal/pgxlink"), true)
+	equal(t, strings.Contains(dependencies, "assent/internal/drivers/pgxlink"), true)
 	equal(t, strings.Contains(dependencies, "github.com"), false)
 }
 

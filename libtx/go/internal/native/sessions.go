@@ -1,6 +1,6 @@
 //go:build cgo && linux
 
-package assent
+package native
 
 // #include <libtx_step.h>
 import "C"
@@ -23,7 +23,7 @@ type session struct {
 	handle *C.tx_conn
 	kind   seam.Kind
 	socket net.Conn // closing it ends a request at once; may be nil
-	tag    string   // see kill.go; "" if it has none
+	tag    string   // see seam.Killable; "" if it has none
 }
 
 // sessionCache holds the sessions that are in no transaction.

@@ -1,11 +1,16 @@
 //go:build cgo && linux
 
-package assent
+package native
 
-// #include "libtx_owner.h"
+// #include "owner.h"
 import "C"
 
-import "time"
+import (
+	"time"
+
+	"assent/internal/fault"
+	"assent/internal/seam"
+)
 
 // convertOptions returns the options for libtx. An invalid one sets a.err.
 func (a *arena) convertOptions(o Options) (c C.struct_tx_client_options) {
@@ -33,9 +38,9 @@ func (a *arena) textOption(text string) *C.char {
 
 func (a *arena) timeoutOption(name string, d time.Duration) C.uint {
 	if d < 0 {
-		a.err = invalid("%s is %v; pass a positive time, or 0 for the default", name, d)
+		a.err = fault.Newf(fault.Invalid, "%s is %v; pass a positive time, or 0 for the default", name, d)
 	}
-	return C.uint(toMilliseconds(d))
+	return C.uint(seam.ToMilliseconds(d))
 }
 
 func (*arena) flagOption(isOn bool) C.int {

@@ -1,6 +1,6 @@
 //go:build cgo && linux
 
-package assent
+package native
 
 // #include <libtx_step.h>
 import "C"
@@ -10,11 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"assent/internal/fault"
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
 // The steps run this often while nothing watches the transaction's descriptor: its goroutine is executing a request, or
-// the kernel has refused to watch it. They also run this often while an interrupted rollback waits for rollbackGrace.
+// the kernel has refused to watch it. They also run this often while an interrupted rollback waits for seam.RollbackGrace.
 const blindInterval = 10 * time.Millisecond
 
 // A peer is an enlisted connection. During an operation its fields need the transaction's mu.
@@ -65,7 +67,7 @@ func (p *peer) execute() seam.Reply {
 }
 
 // run starts an operation, and runs its steps to the end. It then frees the arguments, which may be nil.
-func (t *libtxTxn) run(ctx context.Context, arguments *arena, start func(*C.struct_tx_error) C.int) error {
+func (t *txn) run(ctx context.Context, arguments *arena, start func(*C.struct_tx_error) C.int) error {
 	if arguments != nil {
 		defer arguments.free()
 		if arguments.err != nil {
@@ -75,7 +77,7 @@ func (t *libtxTxn) run(ctx context.Context, arguments *arena, start func(*C.stru
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if start(&t.request.result) != 0 {
-		return t.explain(&t.request.result)
+		return fault.New(t.explain(&t.request.result))
 	}
 	for _, p := range t.peers {
 		p.err = nil
@@ -94,7 +96,7 @@ func (t *libtxTxn) run(ctx context.Context, arguments *arena, start func(*C.stru
 
 // step runs the steps until libtx waits or is done. It may return one peer, whose request the transaction's goroutine
 // must execute. That peer has a socket, so giving it up always frees the goroutine.
-func (t *libtxTxn) step() (kept *peer) {
+func (t *txn) step() (kept *peer) {
 	for {
 		switch C.txn_step(t.handle, &t.request) {
 		case C.TX_QUERY, C.TX_SCRIPT:
@@ -126,7 +128,7 @@ func (t *libtxTxn) step() (kept *peer) {
 	}
 }
 
-func (t *libtxTxn) findPeer() *peer {
+func (t *txn) findPeer() *peer {
 	for _, p := range t.peers {
 		if p.session.handle == t.request.conn {
 			return p
@@ -137,7 +139,7 @@ func (t *libtxTxn) findPeer() *peer {
 
 // executeHere saves two hand-overs between goroutines. It releases mu. Meanwhile executeAside and tick run the steps,
 // so that a silent server holds up neither the other branches nor a timeout.
-func (t *libtxTxn) executeHere(p *peer) seam.Reply {
+func (t *txn) executeHere(p *peer) seam.Reply {
 	t.tickWithin(blindInterval)
 	t.isExecuting = true
 	t.mu.Unlock()
@@ -148,7 +150,7 @@ func (t *libtxTxn) executeHere(p *peer) seam.Reply {
 	return p.execute()
 }
 
-func (t *libtxTxn) executeAside(p *peer) {
+func (t *txn) executeAside(p *peer) {
 	reply := p.execute()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +165,7 @@ func (t *libtxTxn) executeAside(p *peer) {
 }
 
 // tickWithin keeps an earlier tick. An early step is harmless, and setting a timer can wake another thread.
-func (t *libtxTxn) tickWithin(limit time.Duration) {
+func (t *txn) tickWithin(limit time.Duration) {
 	switch at := time.Now().Add(limit); {
 	case t.timer == nil:
 		t.nextTick, t.timer = at, time.AfterFunc(limit, t.tick)
@@ -173,7 +175,7 @@ func (t *libtxTxn) tickWithin(limit time.Duration) {
 	}
 }
 
-func (t *libtxTxn) tick() {
+func (t *txn) tick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.nextTick = time.Time{}
@@ -187,7 +189,7 @@ func (t *libtxTxn) tick() {
 }
 
 // wait returns when another step is due. It releases mu meanwhile.
-func (t *libtxTxn) wait() {
+func (t *txn) wait() {
 	limit := time.Duration(t.request.wait_ms) * time.Millisecond
 	if !t.isWatched {
 		t.isWatched = t.client.poller.watch(int(C.txn_fd(t.handle)), t.wakeup) == nil
@@ -207,13 +209,13 @@ func (t *libtxTxn) wait() {
 }
 
 // checkLimits interrupts the operation if its context has ended. An interrupted rollback may go on for
-// rollbackGrace. After that, checkLimits closes the connections that have not answered.
-func (t *libtxTxn) checkLimits() {
+// seam.RollbackGrace. After that, checkLimits closes the connections that have not answered.
+func (t *txn) checkLimits() {
 	if t.ctx.Err() != nil {
 		t.ctx = context.Background()
 		C.txn_interrupt(t.handle)
 		if t.isRollingBack {
-			t.graceEnd = time.Now().Add(rollbackGrace)
+			t.graceEnd = time.Now().Add(seam.RollbackGrace)
 		}
 	}
 	if t.graceEnd.IsZero() || time.Now().Before(t.graceEnd) {
@@ -228,7 +230,7 @@ func (t *libtxTxn) checkLimits() {
 	}
 }
 
-func (t *libtxTxn) reply(p *peer, answer seam.Reply) {
+func (t *txn) reply(p *peer, answer seam.Reply) {
 	var texts arena
 	defer texts.free()
 	reply := C.struct_tx_reply{kind: C.TX_REPLY_LOST}
@@ -237,13 +239,13 @@ func (t *libtxTxn) reply(p *peer, answer seam.Reply) {
 		if answer.Value.Valid {
 			reply.text = texts.bytes(answer.Value.String)
 		}
-	} else if found, ok := findServerError(answer.Err); ok {
-		reply = C.struct_tx_reply{kind: C.TX_REPLY_ERROR, text: texts.bytes(found.message),
-			sqlstate: texts.textOption(found.sqlstate), number: C.uint(found.number)}
+	} else if found, ok := rules.FindServerError(answer.Err); ok {
+		reply = C.struct_tx_reply{kind: C.TX_REPLY_ERROR, text: texts.bytes(found.Message),
+			sqlstate: texts.textOption(found.SQLState), number: C.uint(found.Number)}
 	} else {
 		reply.text = texts.bytes(answer.Err.Error())
 	}
-	if isReadOnly(answer.Err) {
+	if rules.IsReadOnly(answer.Err) {
 		p.link.Discard()
 	}
 	if p.isBusy = false; p.err == nil {
@@ -252,7 +254,7 @@ func (t *libtxTxn) reply(p *peer, answer seam.Reply) {
 	C.txn_reply(t.handle, p.request, &reply, nil) // If it fails, the operation's result says so.
 }
 
-func (t *libtxTxn) takeResult(ctx context.Context) error {
+func (t *txn) takeResult(ctx context.Context) error {
 	if t.request.result.code == 0 {
 		return nil
 	}
@@ -262,8 +264,8 @@ func (t *libtxTxn) takeResult(ctx context.Context) error {
 			err.Err = p.err
 		}
 	}
-	if ctx.Err() != nil && err.Code != ErrLocked {
+	if ctx.Err() != nil && err.Code != fault.Locked {
 		err.Err, err.Retryable = ctx.Err(), false
 	}
-	return err
+	return fault.New(err)
 }

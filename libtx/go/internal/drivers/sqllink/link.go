@@ -1,4 +1,5 @@
-package assent
+// Package sqllink runs a branch on a connection of database/sql.
+package sqllink
 
 import (
 	"context"
@@ -9,33 +10,34 @@ import (
 	"strings"
 	"sync"
 
-	"assent/internal/pgxlink"
+	"assent/internal/drivers/pgxlink"
 	"assent/internal/seam"
 )
 
-// sqlLink implements seam.Link for database/sql. An sql.Conn never repeats a call on another connection.
-type sqlLink struct {
-	db       *sql.DB
-	conn     *sql.Conn
-	gate     *gate
-	key      any
-	pgxConn  any            // nil unless the driver is pgx
-	pgConn   pgxlink.PgConn // likewise
-	isPQ     bool
-	isMySQL  bool   // the driver is go-sql-driver
-	isSoiled bool   // it must not return to the pool
-	ownLevel string // the session's isolation level, while it has another; it must not return then either
+// A Link implements seam.Link for database/sql. An sql.Conn never repeats a call on another connection.
+type Link struct {
+	db          *sql.DB
+	Conn        *sql.Conn
+	key         any
+	pgxConn     any            // nil unless the driver is pgx
+	pgConn      pgxlink.PgConn // likewise
+	isPQ        bool
+	isMySQL     bool // the driver is go-sql-driver
+	hasPanicked bool
+	isSoiled    bool   // it must not return to the pool
+	ownLevel    string // the session's isolation level, while it has another; it must not return then either
 
 	mu         sync.Mutex
 	statements map[*sql.Stmt]bool // true: the program has closed it
 }
 
-func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
+// Open takes a connection from the pool.
+func Open(ctx context.Context, db *sql.DB) (*Link, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l := &sqlLink{db: db, conn: conn}
+	l := &Link{db: db, Conn: conn}
 	return l, conn.Raw(func(raw any) error {
 		if wrapper, ok := raw.(interface{ Raw() driver.Conn }); ok { // otelsql
 			raw = wrapper.Raw()
@@ -51,16 +53,16 @@ func openSQLLink(ctx context.Context, db *sql.DB) (*sqlLink, error) {
 	})
 }
 
-func (l *sqlLink) Key() any                   { return l.key }
-func (l *sqlLink) Resolve(text string) string { return pgxlink.Resolve(l.pgxConn, text) }
-func (l *sqlLink) IsIdle() bool               { return l.pgConn != nil && pgxlink.IsIdle(l.pgConn) }
-func (l *sqlLink) Discard()                   { l.isSoiled = true }
+func (l *Link) Key() any                   { return l.key }
+func (l *Link) Resolve(text string) string { return pgxlink.Resolve(l.pgxConn, text) }
+func (l *Link) IsIdle() bool               { return l.pgConn != nil && pgxlink.IsIdle(l.pgConn) }
+func (l *Link) Discard()                   { l.isSoiled = true }
 
-func (l *sqlLink) WasIdle() bool { return l.IsIdle() || l.isPQ && l.readPQ("txnStatus") == 'I' }
+func (l *Link) WasIdle() bool { return l.IsIdle() || l.isPQ && l.readPQ("txnStatus") == 'I' }
 
 // readPQ returns a number that lib/pq keeps private, or 0 if this version has none of the fields. libtx then asks the
 // server. The connection must be unused, because another goroutine writes the fields during a COPY.
-func (l *sqlLink) readPQ(names ...string) uint32 {
+func (l *Link) readPQ(names ...string) uint32 {
 	for _, name := range names {
 		if field := reflect.ValueOf(l.key).Elem().FieldByName(name); field.CanInt() {
 			return uint32(field.Int())
@@ -72,7 +74,7 @@ func (l *sqlLink) readPQ(names ...string) uint32 {
 }
 
 // readMySQLConn returns the connection that go-sql-driver keeps private, or nil if this version has no such field.
-func (l *sqlLink) readMySQLConn() net.Conn {
+func (l *Link) readMySQLConn() net.Conn {
 	field := reflect.ValueOf(l.key).Elem().FieldByName("netConn")
 	if !field.IsValid() {
 		return nil
@@ -81,7 +83,7 @@ func (l *sqlLink) readMySQLConn() net.Conn {
 	return conn
 }
 
-func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
+func (l *Link) Describe(ctx context.Context) (seam.Session, error) {
 	if l.pgConn != nil {
 		return pgxlink.Describe(l.pgConn), nil
 	}
@@ -100,23 +102,23 @@ func (l *sqlLink) Describe(ctx context.Context) (seam.Session, error) {
 
 // Run passes no arguments, so every driver uses the text protocol for a script. libtx's scripts for MariaDB and MySQL
 // are single statements, and need no multiStatements.
-func (l *sqlLink) Run(ctx context.Context, text string, isScript bool) (reply seam.Reply) {
+func (l *Link) Run(ctx context.Context, text string, isScript bool) (reply seam.Reply) {
 	switch {
 	case l.pgConn != nil:
-		reply.Err = l.conn.Raw(func(any) error {
+		reply.Err = l.Conn.Raw(func(any) error {
 			reply = pgxlink.Run(ctx, l.pgConn, text)
 			return reply.Err
 		})
 	case isScript && !l.isPQ:
-		_, reply.Err = l.conn.ExecContext(ctx, text)
+		_, reply.Err = l.Conn.ExecContext(ctx, text)
 	default:
 		reply.Value, reply.Err = l.queryValue(ctx, text)
 	}
 	return reply
 }
 
-func (l *sqlLink) queryValue(ctx context.Context, text string) (value sql.NullString, err error) {
-	rows, err := l.conn.QueryContext(ctx, text)
+func (l *Link) queryValue(ctx context.Context, text string) (value sql.NullString, err error) {
+	rows, err := l.Conn.QueryContext(ctx, text)
 	if err != nil {
 		return value, err
 	}
@@ -128,7 +130,7 @@ func (l *sqlLink) queryValue(ctx context.Context, text string) (value sql.NullSt
 			}
 		}
 	}
-	if closeErr := closeRows(rows); closeErr != nil {
+	if closeErr := CloseRows(rows); closeErr != nil {
 		return value, closeErr
 	}
 	return value, err
@@ -147,11 +149,12 @@ func scanFirstColumn(rows *sql.Rows) (value sql.NullString, err error) {
 	return value, err
 }
 
-func (l *sqlLink) prepare(ctx context.Context, query string) (*sql.Stmt, error) {
+// Prepare returns a statement that the link closes: after Retire, or else in Tidy.
+func (l *Link) Prepare(ctx context.Context, query string) (*sql.Stmt, error) {
 	if err := l.closeStatements(false); err != nil {
 		return nil, err
 	}
-	stmt, err := l.conn.PrepareContext(ctx, query)
+	stmt, err := l.Conn.PrepareContext(ctx, query)
 	if err == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -163,7 +166,8 @@ func (l *sqlLink) prepare(ctx context.Context, query string) (*sql.Stmt, error) 
 	return stmt, err
 }
 
-func (l *sqlLink) retire(stmt *sql.Stmt) {
+// Retire may be called at any time.
+func (l *Link) Retire(stmt *sql.Stmt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, isOpen := l.statements[stmt]; isOpen {
@@ -171,7 +175,7 @@ func (l *sqlLink) retire(stmt *sql.Stmt) {
 	}
 }
 
-func (l *sqlLink) takeStatements(all bool) (taken []*sql.Stmt) {
+func (l *Link) takeStatements(all bool) (taken []*sql.Stmt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for stmt, isRetired := range l.statements {
@@ -183,10 +187,10 @@ func (l *sqlLink) takeStatements(all bool) (taken []*sql.Stmt) {
 	return taken
 }
 
-func (l *sqlLink) closeStatements(all bool) (first error) {
+func (l *Link) closeStatements(all bool) (first error) {
 	for _, stmt := range l.takeStatements(all) {
 		// After an error database/sql may have closed the connection, whose statements must not be used then.
-		if l.conn.Raw(func(any) error { return nil }) != nil {
+		if l.Conn.Raw(func(any) error { return nil }) != nil {
 			continue
 		}
 		if err := stmt.Close(); err != nil && first == nil {
@@ -196,20 +200,26 @@ func (l *sqlLink) closeStatements(all bool) (first error) {
 	return first
 }
 
-// Tidy must precede the commit: closing a statement of lib/pq ends its COPY.
-func (l *sqlLink) Tidy() error { return l.closeStatements(true) }
+// NotePanic reports that a call on the connection has panicked.
+func (l *Link) NotePanic() { l.hasPanicked = true }
 
-func (l *sqlLink) Release(mustClose bool) {
-	if l.gate.hasPanicked { // A panic in a driver.Valuer can leave the sql.Conn locked, and its Close never returns.
+// IsTidy reports whether Tidy has nothing to do.
+func (l *Link) IsTidy() bool { return l.statements == nil }
+
+// Tidy must precede the commit: closing a statement of lib/pq ends its COPY.
+func (l *Link) Tidy() error { return l.closeStatements(true) }
+
+func (l *Link) Release(mustClose bool) {
+	if l.hasPanicked { // A panic in a driver.Valuer can leave the sql.Conn locked, and its Close never returns.
 		go func() {
-			_ = l.conn.Raw(func(raw any) error { _ = raw.(driver.Conn).Close(); return driver.ErrBadConn })
+			_ = l.Conn.Raw(func(raw any) error { _ = raw.(driver.Conn).Close(); return driver.ErrBadConn })
 		}()
 		return
 	}
 	if mustClose || l.isSoiled || l.ownLevel != "" {
-		_ = l.conn.Raw(func(any) error { return driver.ErrBadConn })
+		_ = l.Conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
-	_ = l.conn.Close()
+	_ = l.Conn.Close()
 }
 
 var connMethod, pgConnMethod = &pgxlink.Method{Name: "Conn"}, &pgxlink.Method{Name: "PgConn"}
@@ -224,4 +234,12 @@ func findPgConn(raw any) (any, pgxlink.PgConn) {
 	}
 	conn := connMethod.Call(value)[0]
 	return conn.Interface(), pgConnMethod.Call(conn)[0].Interface().(pgxlink.PgConn)
+}
+
+// CloseRows also returns the error that has ended the rows.
+func CloseRows(rows *sql.Rows) error {
+	if err := rows.Close(); err != nil {
+		return err
+	}
+	return rows.Err()
 }

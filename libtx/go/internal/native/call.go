@@ -1,20 +1,21 @@
 //go:build cgo && linux
 
-package assent
+package native
 
-// #include "libtx_owner.h"
+// #include "owner.h"
 import "C"
 
 import (
 	"context"
 	"strings"
 
+	"assent/internal/fault"
 	"assent/internal/seam"
 )
 
-// libtxCall implements seam.Call. Its handle is valid as long as that of its transaction.
-type libtxCall struct {
-	txn     *libtxTxn
+// call implements seam.Call. Its handle is valid as long as that of its transaction.
+type call struct {
+	txn     *txn
 	handle  *C.tx_call
 	context string
 }
@@ -22,8 +23,8 @@ type libtxCall struct {
 // lendWhole is like lend, but keeps a zero byte from cutting the text short.
 func lendWhole(text string) *C.char { return lend(strings.ReplaceAll(text, "\x00", "?")) }
 
-func (t *libtxTxn) Call(service string) (seam.Call, error) {
-	c := &libtxCall{txn: t}
+func (t *txn) Call(service string) (seam.Call, error) {
+	c := &call{txn: t}
 	return c, t.call(service, func(name *C.char, e *C.struct_tx_error) C.int {
 		var handle *C.tx_call
 		code := C.txn_call(t.handle, name, &handle, e)
@@ -34,14 +35,14 @@ func (t *libtxTxn) Call(service string) (seam.Call, error) {
 	})
 }
 
-func (c *libtxCall) Context() string { return c.context }
+func (c *call) Context() string { return c.context }
 
-func (c *libtxCall) Accept(vote string) error {
+func (c *call) Accept(vote string) error {
 	t := c.txn
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.handle == nil {
-		return errOver()
+		return fault.Over()
 	}
 	var e C.struct_tx_error
 	if C.txn_accept(c.handle, lendWhole(vote), &e) == 0 {
@@ -49,10 +50,10 @@ func (c *libtxCall) Accept(vote string) error {
 	}
 	var cause C.struct_tx_cause
 	C.tx_call_cause(c.handle, &cause, C.sizeof_struct_tx_cause)
-	return t.explainCause(&e, &cause)
+	return fault.New(t.explainCause(&e, &cause))
 }
 
-func (c *libtxCall) NoteLost(why string) {
+func (c *call) NoteLost(why string) {
 	c.txn.mu.Lock()
 	defer c.txn.mu.Unlock()
 	if c.txn.handle != nil {
@@ -60,7 +61,7 @@ func (c *libtxCall) NoteLost(why string) {
 	}
 }
 
-func (c *libtxClient) Join(ctx context.Context, name, callContext string, callers []string) (seam.Txn, string, error) {
+func (c *client) Join(ctx context.Context, name, callContext string, callers []string) (seam.Txn, string, error) {
 	var list *C.char
 	if callers != nil {
 		list = lendWhole(strings.Join(callers, ","))
@@ -72,12 +73,12 @@ func (c *libtxClient) Join(ctx context.Context, name, callContext string, caller
 	return joined, t.vote, err
 }
 
-func (t *libtxTxn) Vote() error {
+func (t *txn) Vote() error {
 	return t.end(context.Background(), func(e *C.struct_tx_error) C.int { return C.txn_start_vote(t.handle, e) })
 }
 
-func (t *libtxTxn) Refuse(reason error) {
-	e := reason.(*Error)
+func (t *txn) Refuse(reason error) {
+	e, _ := fault.Find(reason)
 	cause := C.struct_tx_cause{number: C.uint(e.Number)}
 	copyText(cause.resource[:], e.Resource)
 	copyText(cause.sqlstate[:], e.SQLState)
@@ -96,4 +97,4 @@ func copyText(field []C.char, text string) {
 	}
 }
 
-func (t *libtxTxn) VoteText() string { return t.vote }
+func (t *txn) VoteText() string { return t.vote }

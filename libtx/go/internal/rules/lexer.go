@@ -1,4 +1,4 @@
-package sqltext
+package rules
 
 import "strings"
 

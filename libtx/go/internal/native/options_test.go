@@ -1,6 +1,6 @@
 //go:build cgo && linux
 
-package assent
+package native
 
 import (
 	"fmt"

@@ -18,15 +18,15 @@ func field(pointer reflect.Value, names ...string) (found reflect.Value) {
 // Resolve implements seam.Link.Resolve for a *pgx.Conn.
 func Resolve(conn any, text string) string {
 	if prepared := field(reflect.ValueOf(conn), "preparedStatements"); prepared.Kind() == reflect.Map {
-		if sql := field(prepared.MapIndex(reflect.ValueOf(text)), "SQL"); sql.Kind() == reflect.String {
-			return sql.String()
+		if found := field(prepared.MapIndex(reflect.ValueOf(text)), "SQL"); found.Kind() == reflect.String {
+			return found.String()
 		}
 	}
 	return text
 }
 
 // ListBatch returns the statements of a *pgx.Batch. BeginTx counts as a COMMIT, because its pgx.Tx would send one
-// past the gate.
+// past the turnstile.
 func ListBatch(batch any) (texts []string) {
 	if options := field(reflect.ValueOf(batch), "txOptions"); options.IsValid() && !options.IsZero() {
 		return []string{"COMMIT"}

@@ -1,8 +1,8 @@
 //go:build cgo && linux
 
-package assent
+package native
 
-// #include "libtx_owner.h"
+// #include "owner.h"
 import "C"
 
 import (
@@ -13,7 +13,7 @@ import (
 
 func init() { seam.Version = C.TX_VERSION }
 
-func (t *libtxTxn) KeepTrace() *seam.Trace {
+func (t *txn) KeepTrace() *seam.Trace {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.trace == nil {
@@ -23,7 +23,7 @@ func (t *libtxTxn) KeepTrace() *seam.Trace {
 }
 
 // readTrace runs before txn_free(). The caller holds mu.
-func (t *libtxTxn) readTrace() {
+func (t *txn) readTrace() {
 	if t.trace == nil {
 		return
 	}

@@ -1,5 +1,6 @@
-// Package sqltext reads enough of a program's SQL to know what it does to the transaction.
-package sqltext
+package rules
+
+// This file reads enough of a program's SQL to know what it does to the transaction.
 
 import (
 	"strconv"
@@ -133,13 +134,6 @@ func AnnouncesWrite(text string) bool {
 	return l.accept("INSERT", "UPDATE", "DELETE", "REPLACE")
 }
 
-// harmless has the functions, keywords and signs that may precede a parenthesis in a read.
-var harmless = strings.Fields(`count sum min max avg coalesce select distinct from join on using where having by
-	and or not in exists any all between like case when then else union ( , = < > + - * / % |
-	as over filter values row array cast extract numeric decimal char varchar nullif greatest least abs
-	round floor ceil now date date_trunc to_char lower upper length trim substring concat string_agg
-	array_agg json_agg row_number rank`)
-
 // IsRead reports whether the text is one query that writes nothing, by the rules of every database.
 func IsRead(text string) bool {
 	return lexer{rest: text}.isRead() && lexer{rest: text, isMySQL: true}.isRead()
@@ -168,7 +162,7 @@ func (l lexer) isRead() bool {
 		if previous == ";" || isOneOf(token, "INTO") || hasWith && isOneOf(token, "UPDATE", "DELETE") || token == "(" && !mayOpen {
 			return false
 		}
-		mayOpen = previous != "." && isOneOf(token, harmless...)
+		mayOpen = previous != "." && Harmless[strings.ToLower(token)]
 	}
 	return true
 }

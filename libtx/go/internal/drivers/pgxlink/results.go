@@ -1,7 +1,7 @@
 package pgxlink
 
 // pgx's own results would read from the connection after it has gone to another transaction. These pass every call
-// through the gate. Tag stands for pgconn.CommandTag, and Field for the description of a column.
+// through the turnstile. Tag stands for pgconn.CommandTag, and Field for the description of a column.
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 )
 
 // Do runs a call that leaves the connection idle.
-func Do[T any](ctx context.Context, gate seam.Passage, call func(context.Context) (T, error)) (value T, err error) {
-	err = gate.Do(ctx, func(ctx context.Context) (err error) {
+func Do[T any](ctx context.Context, turnstile seam.Passage, call func(context.Context) (T, error)) (value T, err error) {
+	err = turnstile.Do(ctx, func(ctx context.Context) (err error) {
 		value, err = call(ctx)
 		return err
 	})
@@ -26,8 +26,8 @@ type reader struct {
 	isClosed bool
 }
 
-func open(ctx context.Context, gate seam.Passage, call func(context.Context) (func() error, error)) reader {
-	stream, err := gate.Open(ctx, call)
+func open(ctx context.Context, turnstile seam.Passage, call func(context.Context) (func() error, error)) reader {
+	stream, err := turnstile.Open(ctx, call)
 	return reader{stream, err, err != nil}
 }
 
@@ -71,10 +71,10 @@ type Rows[Tag, Field any] struct {
 }
 
 // Query returns rows even if the query fails, as pgx does.
-func Query[Tag, Field any](ctx context.Context, gate seam.Passage,
+func Query[Tag, Field any](ctx context.Context, turnstile seam.Passage,
 	query func(context.Context) (RawRows[Tag, Field], error)) *Rows[Tag, Field] {
 	r := &Rows[Tag, Field]{}
-	r.reader = open(ctx, gate, func(ctx context.Context) (_ func() error, err error) {
+	r.reader = open(ctx, turnstile, func(ctx context.Context) (_ func() error, err error) {
 		if r.raw, err = query(ctx); err != nil {
 			return nil, err
 		}
@@ -132,17 +132,17 @@ func (r *Rows[Tag, Field]) RawValues() (values [][]byte) {
 // Scanner is pgx.Row.
 type Scanner interface{ Scan(targets ...any) error }
 
-// A CountedRow reports to the gate that its statement has returned a row.
+// A CountedRow reports to the turnstile that its statement has returned a row.
 type CountedRow struct {
-	Row  Scanner
-	Gate seam.Gate
-	Text string
+	Row       Scanner
+	Turnstile seam.Turnstile
+	Text      string
 }
 
 func (c CountedRow) Scan(targets ...any) error {
 	err := c.Row.Scan(targets...)
 	if err == nil {
-		c.Gate.NoteRows(c.Text, 1)
+		c.Turnstile.NoteRows(c.Text, 1)
 	}
 	return err
 }
@@ -157,9 +157,9 @@ type row struct {
 var errNotScanned = errors.New("nobody has seen the result of QueryRow; call its Scan")
 
 // QueryRow gets pgx.ErrNoRows, which is an answer and must not forbid the commit.
-func QueryRow(ctx context.Context, gate seam.Passage, noRows error, query func(context.Context) Scanner) Scanner {
+func QueryRow(ctx context.Context, turnstile seam.Passage, noRows error, query func(context.Context) Scanner) Scanner {
 	r := &row{noRows: noRows}
-	r.reader = open(ctx, gate, func(ctx context.Context) (func() error, error) {
+	r.reader = open(ctx, turnstile, func(ctx context.Context) (func() error, error) {
 		r.raw = query(ctx)
 		return func() error {
 			if r.isScanned {
@@ -186,16 +186,16 @@ func (r *row) Scan(targets ...any) (answer error) {
 	return answer
 }
 
-// A Batch is the gate for the results of a batch, so Do, Query and QueryRow work for them too.
+// A Batch is the turnstile for the results of a batch, so Do, Query and QueryRow work for them too.
 type Batch struct {
 	reader
-	finishPart func() error // finishes the result that is being read; the gate's lock guards it
+	finishPart func() error // finishes the result that is being read; the turnstile's lock guards it
 }
 
 // SendBatch needs the Close of pgx.BatchResults from send.
-func SendBatch(ctx context.Context, gate seam.Passage, send func(context.Context) (close func() error)) *Batch {
+func SendBatch(ctx context.Context, turnstile seam.Passage, send func(context.Context) (close func() error)) *Batch {
 	b := &Batch{}
-	b.reader = open(ctx, gate, func(ctx context.Context) (func() error, error) {
+	b.reader = open(ctx, turnstile, func(ctx context.Context) (func() error, error) {
 		closeResults := send(ctx)
 		return func() error {
 			partErr := b.closePart()

@@ -1,25 +1,26 @@
 //go:build cgo && linux
 
-package assent
+package native
 
-// #include "libtx_owner.h"
+// #include "owner.h"
 import "C"
 
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"strings"
 	"sync"
 	"time"
 	"unsafe"
 
+	"assent/internal/fault"
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
-// libtxTxn implements seam.Txn.
-type libtxTxn struct {
-	client *libtxClient
+// txn implements seam.Txn.
+type txn struct {
+	client *client
 	owner  C.uint64_t
 	peers  []*peer
 	id     string // after the end
@@ -41,18 +42,18 @@ type libtxTxn struct {
 	isRollingBack bool
 }
 
-func (c *libtxClient) Begin(ctx context.Context, name string) (seam.Txn, error) {
+func (c *client) Begin(ctx context.Context, name string) (seam.Txn, error) {
 	return c.newTxn().open(ctx, name, func(owner C.uint64_t, out **C.txn, e *C.struct_tx_error) C.int {
 		return C.start_as(owner, c.handle, out, e)
 	})
 }
 
-func (c *libtxClient) newTxn() *libtxTxn {
-	return &libtxTxn{client: c, owner: C.uint64_t(lastOwner.Add(1)), wakeup: make(chan struct{}, 1)}
+func (c *client) newTxn() *txn {
+	return &txn{client: c, owner: C.uint64_t(lastOwner.Add(1)), wakeup: make(chan struct{}, 1)}
 }
 
 // open runs a begin or a join.
-func (t *libtxTxn) open(ctx context.Context, name string,
+func (t *txn) open(ctx context.Context, name string,
 	start func(C.uint64_t, **C.txn, *C.struct_tx_error) C.int) (seam.Txn, error) {
 	var handle *C.txn
 	var e C.struct_tx_error
@@ -73,16 +74,16 @@ func (t *libtxTxn) open(ctx context.Context, name string,
 }
 
 // explain describes the error that libtx has just returned. The caller holds mu.
-func (t *libtxTxn) explain(e *C.struct_tx_error) *Error {
+func (t *txn) explain(e *C.struct_tx_error) fault.Fields {
 	var cause C.struct_tx_cause
 	C.txn_cause(t.handle, &cause, C.sizeof_struct_tx_cause)
 	return t.explainCause(e, &cause)
 }
 
-func (t *libtxTxn) explainCause(e *C.struct_tx_error, cause *C.struct_tx_cause) *Error {
-	err := &Error{Code: Code(e.code), Message: reword(e), Resource: C.GoString(&cause.resource[0]),
+func (t *txn) explainCause(e *C.struct_tx_error, cause *C.struct_tx_cause) fault.Fields {
+	err := fault.Fields{Code: int(e.code), Message: reword(e), Resource: C.GoString(&cause.resource[0]),
 		SQLState: C.GoString(&cause.sqlstate[0]), Number: int(cause.number), Retryable: cause.is_temporary != 0}
-	if err.Code != ErrLocked { // The transaction may go on, and reading its id would change how it commits.
+	if err.Code != fault.Locked { // The transaction may go on, and reading its id would change how it commits.
 		err.TransactionID = C.GoString(C.txn_id(t.handle))
 	}
 	return err
@@ -109,19 +110,19 @@ func describe(ctx context.Context, link seam.Link) (seam.Session, error) {
 	}
 }
 
-func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
+func (t *txn) Enlist(ctx context.Context, resource string, link seam.Link) (seam.Kind, error) {
 	s, isKnown := t.client.sessions.take(link.Key())
 	if !isKnown {
 		facts, err := describe(ctx, link)
 		if err != nil {
-			return 0, explainConnect(ctx, t.client, resource, err)
+			return 0, rules.ExplainConnect(ctx, resource, err)
 		}
 		if s, err = newSession(link.Key(), facts); err != nil {
 			link.Release(false)
 			return 0, err
 		}
-		if l, ok := link.(*sqlLink); ok && facts.Kind == seam.MySQL && s.key != nil {
-			s.tag = l.tagSession(ctx)
+		if l, ok := link.(seam.Killable); ok && facts.Kind == seam.MySQL && s.key != nil {
+			s.tag = l.TagSession(ctx)
 		}
 	}
 	p := newPeer(resource, s, link)
@@ -135,13 +136,13 @@ func (t *libtxTxn) Enlist(ctx context.Context, resource string, link seam.Link) 
 	var a arena
 	name := a.text(resource)
 	err := t.run(ctx, &a, func(e *C.struct_tx_error) C.int { return C.txn_enlist(t.handle, name, s.handle, flags, e) })
-	if errors.Is(err, ErrStatement) && !p.isClosed { // It would fail again, for example if it was left in a transaction.
+	if fault.Is(err, fault.Statement) && !p.isClosed { // It would fail again, for example if it was left in a transaction.
 		link.Discard()
 	}
 	return s.kind, err
 }
 
-func (t *libtxTxn) Exec(ctx context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
+func (t *txn) Exec(ctx context.Context, resource, text string, values []seam.Value) (seam.Result, error) {
 	var a, output arena
 	defer output.free()
 	rows := allocate[*C.txn_rows](&output, 1)
@@ -180,7 +181,7 @@ func readRows(rows *C.txn_rows) seam.Result {
 	return result
 }
 
-func (t *libtxTxn) Lock(ctx context.Context, request seam.LockRequest) error {
+func (t *txn) Lock(ctx context.Context, request seam.LockRequest) error {
 	var a arena
 	name := a.text(request.Name)
 	return t.run(ctx, &a, func(e *C.struct_tx_error) C.int {
@@ -188,36 +189,36 @@ func (t *libtxTxn) Lock(ctx context.Context, request seam.LockRequest) error {
 	})
 }
 
-func (t *libtxTxn) RequireLock(ctx context.Context, holder seam.Holder) error {
-	lock := holder.(libtxHolder).handle
+func (t *txn) RequireLock(ctx context.Context, h seam.Holder) error {
+	lock := h.(holder).handle
 	return t.run(ctx, nil, func(e *C.struct_tx_error) C.int { return C.require_as(t.owner, t.handle, lock, e) })
 }
 
 // call runs a function of libtx that takes a resource and has no steps.
-func (t *libtxTxn) call(resource string, function func(*C.char, *C.struct_tx_error) C.int) error {
+func (t *txn) call(resource string, function func(*C.char, *C.struct_tx_error) C.int) error {
 	var a arena
 	defer a.free()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var e C.struct_tx_error
 	if name := a.text(resource); a.err == nil && function(name, &e) != 0 {
-		return t.explain(&e)
+		return fault.New(t.explain(&e))
 	}
 	return a.err
 }
 
-func (t *libtxTxn) Export(resource string) (string, error) {
+func (t *txn) Export(resource string) (string, error) {
 	var text [C.TXN_CONTEXT_SIZE]C.char
 	err := t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_export(t.handle, name, &text[0], e) })
 	return C.GoString(&text[0]), err
 }
 
-func (t *libtxTxn) CommitLast(resource string) error {
+func (t *txn) CommitLast(resource string) error {
 	return t.call(resource, func(name *C.char, e *C.struct_tx_error) C.int { return C.txn_commit_last(t.handle, name, e) })
 }
 
 // withPeer does nothing if the link is given up, or the transaction is over.
-func (t *libtxTxn) withPeer(link seam.Link, use func(*peer)) {
+func (t *txn) withPeer(link seam.Link, use func(*peer)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.peers {
@@ -227,24 +228,24 @@ func (t *libtxTxn) withPeer(link seam.Link, use func(*peer)) {
 	}
 }
 
-func (t *libtxTxn) NoteWrite(link seam.Link) {
+func (t *txn) NoteWrite(link seam.Link) {
 	t.withPeer(link, func(p *peer) { C.tx_conn_note_write(p.session.handle) })
 }
 
-func (t *libtxTxn) NoteTag(link seam.Link, tag string) {
+func (t *txn) NoteTag(link seam.Link, tag string) {
 	t.withPeer(link, func(p *peer) { C.tx_conn_note_result(p.session.handle, lend(tag), 0) })
 }
 
-func (t *libtxTxn) Announce(link seam.Link, text string) (first string) {
+func (t *txn) Announce(link seam.Link, text string) (first string) {
 	t.withPeer(link, func(p *peer) { first = C.GoString(C.tx_conn_announce(p.session.handle, lend(text))) })
 	return first
 }
 
-func (t *libtxTxn) Abandon(link seam.Link) {
+func (t *txn) Abandon(link seam.Link) {
 	t.withPeer(link, func(p *peer) { p.isClosed = true })
 }
 
-func (t *libtxTxn) ID() string {
+func (t *txn) ID() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.handle == nil {
@@ -253,7 +254,7 @@ func (t *libtxTxn) ID() string {
 	return C.GoString(C.txn_id(t.handle))
 }
 
-func (t *libtxTxn) Check() error {
+func (t *txn) Check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var e C.struct_tx_error
@@ -263,31 +264,31 @@ func (t *libtxTxn) Check() error {
 	return nil
 }
 
-func (t *libtxTxn) Commit(wait bool) error {
+func (t *txn) Commit(wait bool) error {
 	var when C.enum_txn_return = C.TXN_DECISION_LOGGED
 	if wait {
 		when = C.TXN_COMPLETED
 	}
 	err := t.end(context.Background(), func(e *C.struct_tx_error) C.int { return C.txn_start_commit(t.handle, when, e) })
-	if err != nil && C.tx_result_of(C.int(err.(*Error).Code)) == C.TX_RESULT_COMMITTED {
+	if e, ok := fault.Find(err); ok && C.tx_result_of(C.int(e.Code)) == C.TX_RESULT_COMMITTED {
 		return nil // An error would invite a second run.
 	}
 	return err
 }
 
-func (t *libtxTxn) Rollback(ctx context.Context) error {
+func (t *txn) Rollback(ctx context.Context) error {
 	t.isRollingBack = true
 	err := t.end(ctx, func(e *C.struct_tx_error) C.int { return C.txn_start_rollback(t.handle, e) })
 	for _, p := range t.peers {
 		if p.isClosed && p.session.tag != "" { // Without a commit, no branch is prepared.
-			go p.link.(*sqlLink).killSession(p.session.tag)
+			go p.link.(seam.Killable).KillSession(p.session.tag)
 		}
 	}
 	return err
 }
 
 // end runs a commit, vote or rollback, and frees the transaction.
-func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int) error {
+func (t *txn) end(ctx context.Context, start func(*C.struct_tx_error) C.int) error {
 	hasStarted := false
 	defer func() { t.free(hasStarted && t.isDone) }()
 	err := t.run(ctx, nil, func(e *C.struct_tx_error) C.int {
@@ -295,7 +296,7 @@ func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int
 		hasStarted = code == 0
 		return code
 	})
-	if e, ok := err.(*Error); ok && e.SQLState == "" && e.Number == 0 { // The fault may be the server's identity or role.
+	if e, ok := fault.Find(err); ok && e.SQLState == "" && e.Number == 0 { // The fault may be the server's identity or role.
 		for _, p := range t.peers {
 			if p.resource == e.Resource && !p.isClosed {
 				p.link.Discard()
@@ -306,7 +307,7 @@ func (t *libtxTxn) end(ctx context.Context, start func(*C.struct_tx_error) C.int
 }
 
 // free releases the connections. Unless libtx has ended their branches, they must not return to a pool.
-func (t *libtxTxn) free(isOver bool) {
+func (t *txn) free(isOver bool) {
 	t.id = t.ID()
 	if t.isWatched {
 		t.client.poller.forget(int(C.txn_fd(t.handle)))

@@ -104,10 +104,10 @@ type Pooled[C any] interface {
 	Release()
 }
 
-// A Branch is an enlisted *pgx.Conn, which may be used only through the gate.
+// A Branch is an enlisted *pgx.Conn, which may be used only through the turnstile.
 type Branch[C any] struct {
-	Conn C
-	Gate seam.Gate
+	Conn      C
+	Turnstile seam.Turnstile
 }
 
 type link[C any] struct {
@@ -124,12 +124,12 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 	pool interface {
 		Acquire(context.Context) (P, error)
 	}, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
-	l, err := seam.Enlist(ctx, tx, resource, pool, func(ctx context.Context, gate seam.Gate) (seam.Link, error) {
+	l, err := seam.Enlist(ctx, tx, resource, pool, func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
 		pooled, err := pool.Acquire(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return &link[C]{Branch[C]{pooled.Conn(), gate}, pooled.Conn().PgConn(), run, pooled.Release, false}, nil
+		return &link[C]{Branch[C]{pooled.Conn(), turnstile}, pooled.Conn().PgConn(), run, pooled.Release, false}, nil
 	})
 	if err != nil {
 		return Branch[C]{}, err

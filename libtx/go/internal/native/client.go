@@ -1,9 +1,9 @@
 //go:build cgo && linux
 
-package assent
+package native
 
 // #cgo pkg-config: libtx-core
-// #include "libtx_owner.h"
+// #include "owner.h"
 import "C"
 
 import (
@@ -13,6 +13,7 @@ import (
 	"time"
 	"unsafe"
 
+	"assent/internal/fault"
 	"assent/internal/seam"
 )
 
@@ -21,8 +22,8 @@ const interruptInterval = 10 * time.Millisecond
 // Go has no identity for a goroutine, so each transaction and each Lock is an owner of its own.
 var lastOwner atomic.Uint64
 
-// libtxClient implements seam.Backend.
-type libtxClient struct {
+// client implements seam.Backend.
+type client struct {
 	handle   *C.tx_client
 	poller   *poller
 	sessions sessionCache
@@ -60,7 +61,7 @@ func (a *arena) bytes(data string) *C.char {
 
 func (a *arena) text(text string) *C.char {
 	if strings.ContainsRune(text, 0) {
-		a.err = invalid("%.64q contains a zero byte", text)
+		a.err = fault.Newf(fault.Invalid, "%.64q contains a zero byte", text)
 	}
 	return a.bytes(text)
 }
@@ -78,26 +79,29 @@ var goNames = strings.NewReplacer("the transaction timeout", "Options.Transactio
 // reword names Go's options and calls. A database's message may quote the program's data, so it stays as it is.
 func reword(e *C.struct_tx_error) string {
 	text := C.GoString(&e.msg[0])
-	switch Code(e.code) {
-	case ErrStatement:
+	switch e.code {
+	case fault.Statement:
 		return text
-	case ErrInDoubt:
+	case fault.InDoubt:
 		text += "; pass the error's TransactionID to Client.Outcome before you run it again"
 	}
 	return goNames.Replace(text)
 }
 
-// convertError is for errors outside of a transaction, which have no txn_cause().
-func convertError(e *C.struct_tx_error) *Error {
-	err := &Error{Code: Code(e.code), Message: reword(e)}
+// explainAlone is for errors outside of a transaction, which have no txn_cause().
+func explainAlone(e *C.struct_tx_error) fault.Fields {
+	found := fault.Fields{Code: int(e.code), Message: reword(e)}
 	switch e.code {
 	case C.TX_EDEADLOCK, C.TX_EBUSY, C.TX_ETIMEOUT, C.TX_EUNREACHABLE, C.TX_ELOCKED, C.TX_ENOTLEADER, C.TX_ESESSION:
-		err.Retryable = true
+		found.Retryable = true
 	}
-	return err
+	return found
 }
 
-func newLibtxClient(o Options) (seam.Backend, error) {
+func convertError(e *C.struct_tx_error) error { return fault.New(explainAlone(e)) }
+
+// NewClient checks the options and reads the keys.
+func NewClient(o Options) (seam.Backend, error) {
 	var a arena
 	defer a.free()
 	options := a.convertOptions(o)
@@ -112,24 +116,18 @@ func newLibtxClient(o Options) (seam.Backend, error) {
 	poller, err := newPoller()
 	if err != nil {
 		C.tx_client_close(handle)
-		return nil, &Error{Code: ErrIO, Message: "cannot create an epoll descriptor", Err: err}
+		return nil, fault.New(fault.Fields{Code: fault.IO, Message: "cannot create an epoll descriptor", Err: err})
 	}
-	return &libtxClient{handle: handle, poller: poller, sessions: sessionCache{byKey: map[any]session{}}}, nil
+	return &client{handle: handle, poller: poller, sessions: sessionCache{byKey: map[any]session{}}}, nil
 }
 
-func (c *libtxClient) Close() {
+func (c *client) Close() {
 	c.sessions.trim(0)
 	c.poller.close()
 	C.tx_client_close(c.handle)
 }
 
-func (c *libtxClient) IsTemporary(sqlstate string, number int) bool {
-	var a arena
-	defer a.free()
-	return C.tx_is_temporary(a.textOption(sqlstate), C.uint(number)) != 0
-}
-
-func (c *libtxClient) Outcome(id string) (int, error) {
+func (c *client) Outcome(id string) (int, error) {
 	var a arena
 	defer a.free()
 	var outcome C.enum_tx_outcome
@@ -138,11 +136,11 @@ func (c *libtxClient) Outcome(id string) (int, error) {
 		return 0, a.err
 	} else if C.tx_client_outcome(c.handle, text, &outcome, &e) != 0 {
 		if e.code == C.TX_EINVAL {
-			return 0, invalid("%.100q is not a transaction id; pass the result of Tx.ID, or an error's TransactionID", id)
+			return 0, fault.Newf(fault.Invalid, "%.100q is not a transaction id; pass the result of Tx.ID, or an error's TransactionID", id)
 		}
 		return 0, convertError(&e)
 	}
-	return int(Committed) + int(outcome), nil
+	return 1 + int(outcome), nil // An assent.Outcome counts from 1.
 }
 
 func lockMode(request seam.LockRequest) C.enum_tx_lock_mode {
@@ -152,7 +150,7 @@ func lockMode(request seam.LockRequest) C.enum_tx_lock_mode {
 	return C.TX_LOCK_EXCLUSIVE
 }
 
-func (c *libtxClient) Lock(ctx context.Context, request seam.LockRequest) (seam.Holder, error) {
+func (c *client) Lock(ctx context.Context, request seam.LockRequest) (seam.Holder, error) {
 	var a arena
 	defer a.free()
 	name, owner := a.text(request.Name), C.uint64_t(lastOwner.Add(1))
@@ -172,7 +170,7 @@ func (c *libtxClient) Lock(ctx context.Context, request seam.LockRequest) (seam.
 			if code != 0 {
 				return nil, convertError(&e)
 			}
-			return libtxHolder{handle}, nil
+			return holder{handle}, nil
 		case <-cancelled:
 		case <-again: // An interrupt has no effect before the wait begins.
 		}
@@ -180,11 +178,11 @@ func (c *libtxClient) Lock(ctx context.Context, request seam.LockRequest) (seam.
 	}
 }
 
-type libtxHolder struct{ handle *C.tx_lock }
+type holder struct{ handle *C.tx_lock }
 
-func (h libtxHolder) Token() uint64 { return uint64(C.tx_lock_token(h.handle)) }
+func (h holder) Token() uint64 { return uint64(C.tx_lock_token(h.handle)) }
 
-func (h libtxHolder) Check() error {
+func (h holder) Check() error {
 	var e C.struct_tx_error
 	if C.tx_lock_watch(h.handle, 0, &e) != 0 {
 		return convertError(&e)
@@ -192,12 +190,12 @@ func (h libtxHolder) Check() error {
 	return nil
 }
 
-func (h libtxHolder) Release() error {
+func (h holder) Release() error {
 	var e C.struct_tx_error
 	if C.tx_lock_release(h.handle, &e) != 0 {
-		err := convertError(&e)
-		err.Retryable = false // The work under the lock may be committed.
-		return err
+		found := explainAlone(&e)
+		found.Retryable = false // The work under the lock may be committed.
+		return fault.New(found)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package assent
+package sqllink
 
 import (
 	"context"
@@ -17,8 +17,8 @@ const killTimeout = 10 * time.Second
 
 var tagPattern = regexp.MustCompile(`^assent\.[0-9a-f]{32}$`)
 
-// tagSession returns "" if the server refuses. A session that has a tag keeps it, so that locks do not pile up.
-func (l *sqlLink) tagSession(ctx context.Context) string {
+// TagSession returns "" if the server refuses. A session that has a tag keeps it, so that locks do not pile up.
+func (l *Link) TagSession(ctx context.Context) string {
 	var random [16]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		return ""
@@ -28,9 +28,9 @@ func (l *sqlLink) tagSession(ctx context.Context) string {
 	return tagPattern.FindString(reply.Value.String)
 }
 
-// killSession ends the session with the tag, if the pool leads to its server. After a failure the session ends with
+// KillSession ends the session with the tag, if the pool leads to its server. After a failure the session ends with
 // its statement.
-func (l *sqlLink) killSession(tag string) {
+func (l *Link) KillSession(tag string) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	conn, err := l.db.Conn(ctx)

@@ -5,21 +5,22 @@ import (
 	"errors"
 	"sync"
 
+	"assent/internal/fault"
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
-// A gate implements seam.Gate for a connection, or for the transaction's own calls.
-type gate struct {
-	tx          *Tx
-	resource    string
-	link        seam.Link // nil for the transaction's own gate
-	kind        seam.Kind
-	front       *Conn         // nil unless the link is of database/sql
-	lock        chan struct{} // a mutex whose wait a context can end: full while held. It guards the next four fields
-	stream      *stream       // the open result
-	buffer      func() error  // reads the rest of that result into memory; nil if it cannot
-	hasWritten  bool          // a statement's result has shown a write
-	hasPanicked bool          // a call has panicked
+// A turnstile lets one call at a time use a connection, or the transaction itself. It implements seam.Turnstile.
+type turnstile struct {
+	tx         *Tx
+	resource   string
+	link       seam.Link // nil for the transaction's own turnstile
+	kind       seam.Kind
+	front      *Conn         // nil unless the link is of database/sql
+	lock       chan struct{} // a mutex whose wait a context can end: full while held. It guards the next three fields
+	stream     *stream       // the open result
+	buffer     func() error  // reads the rest of that result into memory; nil if it cannot
+	hasWritten bool          // a statement's result has shown a write
 
 	mu       sync.Mutex
 	calls    int                // how many hold the lock or wait for it
@@ -28,31 +29,27 @@ type gate struct {
 }
 
 type stream struct {
-	gate   *gate
-	ctx    context.Context // the application's
-	cancel context.CancelFunc
-	finish func() error
+	turnstile *turnstile
+	ctx       context.Context // the application's
+	cancel    context.CancelFunc
+	finish    func() error
 
-	isBuffered bool // it has left the connection, and can still be read; needs the gate's lock
+	isBuffered bool // it has left the connection, and can still be read; needs the turnstile's lock
 }
 
-func newGate(t *Tx, resource string) *gate {
-	return &gate{tx: t, resource: resource, lock: make(chan struct{}, 1)}
+func newTurnstile(t *Tx, resource string) *turnstile {
+	return &turnstile{tx: t, resource: resource, lock: make(chan struct{}, 1)}
 }
 
-func errOver() error {
-	return invalid("the transaction is over; use it and its connections only inside the function of Do or Transact")
-}
-
-func (g *gate) explainSeal() error {
+func (g *turnstile) explainSeal() error {
 	if err := g.tx.checkHalt(); err != nil {
 		return err
 	}
-	return errOver()
+	return fault.Over()
 }
 
-// count adds n to the calls, and reports whether the gate is still open.
-func (g *gate) count(n int) bool {
+// count adds n to the calls, and reports whether the turnstile is still open.
+func (g *turnstile) count(n int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.calls += n
@@ -62,7 +59,7 @@ func (g *gate) count(n int) bool {
 var errPanicked = errors.New("a call on the transaction has panicked")
 
 // pass runs call while it holds the lock.
-func (g *gate) pass(ctx context.Context, call func() error) error {
+func (g *turnstile) pass(ctx context.Context, call func() error) error {
 	defer g.count(-1)
 	if !g.count(1) {
 		return g.explainSeal()
@@ -80,7 +77,9 @@ func (g *gate) pass(ctx context.Context, call func() error) error {
 	hasReturned := false
 	defer func() {
 		if !hasReturned {
-			g.hasPanicked = true
+			if g.front != nil {
+				g.front.link.NotePanic()
+			}
 			g.tx.forbidCommit(g.resource, errPanicked)
 		}
 	}()
@@ -90,28 +89,28 @@ func (g *gate) pass(ctx context.Context, call func() error) error {
 }
 
 // noteError is Tx.noteError for a call that holds the lock. If an abort has cancelled the call, it names the abort's reason.
-func (g *gate) noteError(ctx context.Context, err error) error {
+func (g *turnstile) noteError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if g.link != nil && isReadOnly(err) {
+	if g.link != nil && rules.IsReadOnly(err) {
 		g.link.Discard()
 	}
 	switch halt := g.tx.checkHalt(); {
-	case halt == nil, g.count(0), errors.Is(err, halt), errors.Is(err, ErrLocked), mayBeCommitted(err):
+	case halt == nil, g.count(0), errors.Is(err, halt), errors.Is(err, ErrLocked), rules.MayBeCommitted(err):
 		return g.tx.noteError(ctx, g.resource, err)
 	default:
 		return halt
 	}
 }
 
-func (g *gate) Do(ctx context.Context, call func(context.Context) error) error {
+func (g *turnstile) Do(ctx context.Context, call func(context.Context) error) error {
 	_, err := g.Open(ctx, func(ctx context.Context) (func() error, error) { return nil, call(ctx) })
 	return err
 }
 
-func (g *gate) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
-	s := &stream{gate: g, ctx: ctx}
+func (g *turnstile) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
+	s := &stream{turnstile: g, ctx: ctx}
 	return s, g.pass(ctx, func() (err error) {
 		if err := g.makeWay(); err != nil {
 			return err
@@ -143,7 +142,7 @@ func (g *gate) Open(ctx context.Context, call func(context.Context) (func() erro
 
 // makeWay frees the connection from an open result. An error in that result forbids the commit, because its reader may
 // never get that far.
-func (g *gate) makeWay() error {
+func (g *turnstile) makeWay() error {
 	s := g.stream
 	if s == nil {
 		return nil
@@ -164,41 +163,41 @@ func (g *gate) makeWay() error {
 
 func (s *stream) Do(call func() error) error {
 	isClosed := false
-	err := s.gate.pass(s.ctx, func() error {
-		if isClosed = s.gate.stream != s && !s.isBuffered; isClosed {
+	err := s.turnstile.pass(s.ctx, func() error {
+		if isClosed = s.turnstile.stream != s && !s.isBuffered; isClosed {
 			return nil
 		}
 		return call()
 	})
 	if isClosed {
-		return invalid("%s: the rows are closed", s.gate.resource)
+		return invalid("%s: the rows are closed", s.turnstile.resource)
 	}
 	return err
 }
 
 func (s *stream) Close() error {
-	s.gate.lock <- struct{}{}
-	defer func() { <-s.gate.lock }()
-	if !s.gate.count(0) && s.gate.stream != s {
-		return s.gate.tx.checkHalt()
+	s.turnstile.lock <- struct{}{}
+	defer func() { <-s.turnstile.lock }()
+	if !s.turnstile.count(0) && s.turnstile.stream != s {
+		return s.turnstile.tx.checkHalt()
 	}
 	return s.closeLocked()
 }
 
 func (s *stream) closeLocked() error {
-	if s == nil || s.gate.stream != s {
+	if s == nil || s.turnstile.stream != s {
 		return nil
 	}
 	defer s.cancel()
-	s.gate.stream, s.gate.buffer = nil, nil
-	return s.gate.noteError(s.ctx, s.finish())
+	s.turnstile.stream, s.turnstile.buffer = nil, nil
+	return s.turnstile.noteError(s.ctx, s.finish())
 }
 
 var errStillRunning = errors.New("another goroutine was still using the transaction; wait for it before returning")
 
 // seal refuses further calls, and cancels the one that is running. The program has not seen that call's result, so
 // the transaction must not commit. An abort also cancels open rows, instead of reading them.
-func (g *gate) seal(isAbort bool) {
+func (g *turnstile) seal(isAbort bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isSealed = true
@@ -210,19 +209,19 @@ func (g *gate) seal(isAbort bool) {
 	}
 }
 
-// isTidy reports whether a sealed gate's connection has no running call, open rows or statements.
-func (g *gate) isTidy() bool {
+// isTidy reports whether a sealed turnstile's connection has no running call, open rows or statements.
+func (g *turnstile) isTidy() bool {
 	select {
 	case g.lock <- struct{}{}:
 		defer func() { <-g.lock }()
-		return g.stream == nil && (g.front == nil || g.front.link.statements == nil)
+		return g.stream == nil && (g.front == nil || g.front.link.IsTidy())
 	default:
 		return false
 	}
 }
 
-// drain waits until a sealed gate's connection is idle.
-func (g *gate) drain() {
+// drain waits until a sealed turnstile's connection is idle.
+func (g *turnstile) drain() {
 	g.lock <- struct{}{}
 	defer func() { <-g.lock }()
 	_ = g.stream.closeLocked() // It has noted the error.

@@ -1,0 +1,22 @@
+// Package native is the backend that calls libtx.
+package native
+
+import "time"
+
+// make manual: go_fields, from libtx/client/options.toml
+
+// Options has the fields of assent.Options.
+type Options = struct {
+	Coordinators       string
+	ApplicationName    string
+	Identity           string
+	Keys               string
+	Insecure           bool
+	ParallelCommit     *bool
+	ConnectTimeout     time.Duration
+	SessionTimeout     time.Duration
+	TransactionTimeout time.Duration
+	CommitTimeout      time.Duration
+}
+
+// end
