@@ -36,8 +36,10 @@ struct rm {
     uv_timer_t timer;
     bool up;
     struct rm_answer answers[ANSWERS]; /* look() returns these in order, then repeats the last */
-    unsigned n_looks;
+    unsigned n_looks, n_lists;
     char backend[64], committed_by[64]; /* `committed_by` is the evidence passed to the commit */
+    /* The branch that scans find, or "". The agent forgets a prepared branch that a scan does not list. */
+    char prepared[GID_SIZE];
     bool by_application;
     rm_answer_cb done;
     rm_list_cb listed;
@@ -52,7 +54,8 @@ static void fake_turn(uv_timer_t *timer)
 {
     rm_answer_cb done = rm.done;
     rm_list_cb listed = rm.listed;
-    const struct rm_list none = {0};
+    const struct rm_found found = {.gid = rm.prepared};
+    const int n = *rm.prepared != '\0';
 
     (void)timer;
     rm.done = NULL;
@@ -63,7 +66,7 @@ static void fake_turn(uv_timer_t *timer)
     if (done != NULL)
         done(rm.arg, &rm.answer);
     if (listed != NULL)
-        listed(rm.list_arg, &none);
+        listed(rm.list_arg, &(struct rm_list){.found = &found, .n = n, .total = (uint32_t)n});
 }
 
 static void fake_answer(struct rm_answer a, rm_answer_cb done, void *arg)
@@ -106,6 +109,7 @@ static void fake_look(struct rm *r, const struct rm_find_request *l, rm_answer_c
     assert_non_null(l->backend);
     snprintf(r->backend, sizeof r->backend, "%s", l->backend);
     r->n_looks++;
+    snprintf(r->prepared, sizeof r->prepared, "%s", r->answers[n].outcome == RM_DONE ? l->gid : "");
     fake_answer(r->answers[n], done, arg);
 }
 
@@ -113,6 +117,7 @@ static void fake_commit(struct rm *r, const struct rm_prepared *f, rm_answer_cb 
 {
     snprintf(r->committed_by, sizeof r->committed_by, "%s", f->evidence == NULL ? "nothing" : f->evidence);
     r->by_application = f->by_application;
+    r->prepared[0] = '\0';
     fake_answer((struct rm_answer){RM_DONE, NULL, NULL, {0}}, done, arg);
 }
 
@@ -122,6 +127,7 @@ static void fake_list(struct rm *r, const char *prefix, const char *after, unsig
     (void)prefix;
     (void)after;
     (void)limit;
+    r->n_lists++;
     r->listed = done;
     r->list_arg = arg;
 }
@@ -202,6 +208,15 @@ static struct reported report(size_t n)
     return t;
 }
 
+/* Runs the loop until a new scan has begun and ended. */
+static void await_scan(void)
+{
+    uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
+
+    for (unsigned before = rm.n_lists; rm.n_lists == before || rm.listed != NULL; uv_run(&x.loop, UV_RUN_ONCE))
+        assert_true(uv_hrtime() / 1000000 < end);
+}
+
 /* tests */
 
 static void answers(struct rm_answer first, struct rm_answer then)
@@ -242,6 +257,7 @@ TEST(votes_yes_for_what_is_prepared)
     assert_int_equal(t.kind, REPORT_PREPARED);
     assert_string_equal(t.evidence, "xid=5");
     assert_string_equal(rm.backend, BACKEND);
+    await_scan();
     send_work(TASK_RESOLVE_STAGED, BACKEND); /* the vote was lost */
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 1);
