@@ -58,7 +58,7 @@ enum {
     RM_MARIADB_PRUNE_BATCH = 500,
     RM_MARIADB_COUNTERS = 6, /* number of rows of RM_MARIADB_COUNTERS_SQL */
     RM_MARIADB_TRACES = 5,   /* number of statements in rm_mariadb_traces_build() */
-    RM_MARIADB_TRACES_SQL_SIZE = 768,
+    RM_MARIADB_TRACES_SQL_SIZE = 1024,
     RM_MARIADB_SERVER_SIZE = 17, /* the part of a server's identity that fits into evidence */
 };
 

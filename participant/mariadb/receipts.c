@@ -32,13 +32,14 @@ void rm_mariadb_traces_build(const struct rm_mariadb_conn *c, struct rm_mariadb_
 {
     bool detaches = c->rm->dialect->shared->detaches;
 
-    /* Reading INNODB_TRX delays its refresh, so the query does that only if the number is in use. */
+    /* Reading INNODB_TRX delays its refresh, so the query does that only if the number is in use. It asks for a
+     * range, because with `=` MariaDB reads the row first and ends the query's own transaction. */
     snprintf(q->receipt, sizeof q->receipt,
              "%s r.thread, UNIX_TIMESTAMP(r.at), %s FROM assent.receipt r"
-             " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = r.thread WHERE r.gid = %s",
+             " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = r.thread WHERE r.gid >= %s AND r.gid <= %s",
              detaches ? RM_MARIADB_NO_WAIT("SELECT")
                       : "SET STATEMENT time_zone = 'SYSTEM', lock_wait_timeout = 1 FOR SELECT",
-             detaches ? "p.USER" : "IF(p.ID IS NULL OR " TRACES_IS_OTHER_SESSION ", NULL, p.USER)", key);
+             detaches ? "p.USER" : "IF(p.ID IS NULL OR " TRACES_IS_OTHER_SESSION ", NULL, p.USER)", key, key);
     snprintf(q->committed, sizeof q->committed,
              RM_MARIADB_NO_WAIT("SELECT") "1 FROM assent.receipt WHERE gid = %s", key);
     q->sql[AT_RECOVER] = "XA RECOVER";

@@ -144,6 +144,33 @@ TEST(test_number_in_a_receipt_is_reused)
     world_accounts(bank, 10, 100);
 }
 
+/* After a quick restart, the recovered transaction begins in its receipt's second. On an idle server, only the
+ * agent's own query can then show that the list of transactions is newer than the receipt. */
+TEST(test_number_is_reused_on_an_idle_server)
+{
+    MYSQL *other = session_new("app"), *holder = session_new("app");
+    char gid[GID_SIZE], held[GID_SIZE];
+    enum rm_outcome outcome;
+
+    session_prepare(holder, held, 2, true);
+    prepare_under_number_of(other, gid, 1);
+    /* The server refreshes that list only after 0.1 s without a reader. */
+    for (int i = 0; (outcome = finish(gid, true)) == RM_UNKNOWN && i < 50; i++)
+        world_sleep_ms(150);
+    assert_int_equal(outcome, RM_DONE);
+    assert_int_equal(balance(1), 101);
+    assert_int_equal(mysql_ping(other), 0);
+    if (!world_dialect()->detaches) {
+        world_sleep_ms(150);
+        assert_int_equal(finish(held, true), RM_UNKNOWN);
+        assert_non_null(strstr(seen.text, "is still connected"));
+    }
+    mysql_close(other);
+    mysql_close(holder);
+    assert_int_equal(finish_in_the_end(held, false), RM_DONE);
+    world_accounts(bank, 10, 100);
+}
+
 /* If the reason changes while the resource stays down, the new reason is reported. */
 TEST(test_another_reason)
 {
