@@ -60,15 +60,6 @@ static jint client_outcome(JAVA_STATIC, jlong client, jbyteArray id)
     return (jint)outcome;
 }
 
-static jboolean is_temporary(JAVA_STATIC, jbyteArray sqlstate, jint number)
-{
-    struct arena arena = {0};
-    int result = tx_is_temporary(arena_copy(env, &arena, sqlstate), (unsigned)number);
-
-    arena_release(&arena);
-    return result != 0;
-}
-
 /* Locks */
 
 static jlong lock_acquire(JAVA_STATIC, jlong client, jlong owner, jbyteArray name, jboolean is_shared,
@@ -163,7 +154,6 @@ const JNINativeMethod client_methods[] = {
     JAVA_METHOD("clientClose", "(J)V", client_close),
     JAVA_METHOD("clientStats", "(J)[J", client_stats),
     JAVA_METHOD("clientOutcome", "(J[B)I", client_outcome),
-    JAVA_METHOD("isTemporary", "([BI)Z", is_temporary),
     JAVA_METHOD("lockAcquire", "(JJ[BZI)J", lock_acquire),
     JAVA_METHOD("lockInterrupt", "(JJ)V", lock_interrupt),
     JAVA_METHOD("lockToken", "(J)J", lock_token),

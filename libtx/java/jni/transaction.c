@@ -191,7 +191,7 @@ static jobjectArray take_rows(JAVA_STATIC, jlong handle, jlongArray out)
 {
     struct transaction *t = to_pointer(handle);
     int width = txn_rows_columns(t->rows), height = txn_rows_count(t->rows);
-    const jlong counts[] = {width, height, txn_rows_affected(t->rows)};
+    const jlong counts[] = {width, height, txn_rows_affected(t->rows), txn_rows_wrote(t->rows)};
     jsize n = width * (height + 1);
     jobjectArray cells;
     jclass type;
@@ -210,6 +210,11 @@ static jobjectArray take_rows(JAVA_STATIC, jlong handle, jlongArray out)
     txn_rows_free(t->rows);
     t->rows = NULL;
     return cells;
+}
+
+static void watch_writes(JAVA_STATIC, jlong handle, jboolean is_on)
+{
+    txn_watch_writes(to_txn(handle), is_on);
 }
 
 static void set_timeout(JAVA_STATIC, jlong handle, jint timeout_ms)
@@ -379,6 +384,7 @@ const JNINativeMethod transaction_methods[] = {
     JAVA_METHOD("fd", "(J)I", get_fd),
     JAVA_METHOD("interrupt", "(J)V", interrupt),
     JAVA_METHOD("takeRows", "(J[J)[[B", take_rows),
+    JAVA_METHOD("watchWrites", "(JZ)V", watch_writes),
     JAVA_METHOD("setTimeout", "(JI)V", set_timeout),
     JAVA_METHOD("setName", "(J[B)V", set_name),
     JAVA_METHOD("id", "(J)" JAVA_STRING, get_id),

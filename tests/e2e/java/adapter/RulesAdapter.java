@@ -8,7 +8,8 @@ import assent.NamedLock;
 import assent.Vote;
 import assent.testing.TestingAssent;
 import com.zaxxer.hikari.HikariDataSource;
-import jakarta.transaction.NotSupportedException;
+import jakarta.transaction.Transaction;
+import jakarta.transaction.TransactionManager;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
@@ -95,7 +96,7 @@ public final class RulesAdapter {
 
     private static String classify(Exception failure) {
         for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
-            if (cause instanceof AssentException || cause instanceof NotSupportedException) {
+            if (cause instanceof AssentException) {
                 return "assent";
             }
         }
@@ -140,14 +141,19 @@ public final class RulesAdapter {
     }
 
     private void runTransaction(JsonNode steps) throws Exception {
-        assent.userTransaction().begin();
+        TransactionManager manager = assent.transactionManager();
+        Transaction outer = manager.suspend();
         try {
-            runAll(steps);
-        } catch (Exception e) {
-            assent.userTransaction().rollback();
-            throw e;
+            manager.begin();
+            Exception failure = attempt(steps);
+            if (failure != null) {
+                manager.rollback();
+                throw failure;
+            }
+            manager.commit();
+        } finally {
+            manager.resume(outer);
         }
-        assent.userTransaction().commit();
     }
 
     /** Returns the error of the steps, or null. */

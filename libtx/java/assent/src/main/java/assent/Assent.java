@@ -5,6 +5,7 @@ import assent.internal.core.Client;
 import assent.internal.core.Tracing;
 import assent.internal.integrations.tracing.OpenTelemetryTracing;
 import assent.internal.libtx.LibtxBackend;
+import assent.internal.rules.Facts;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
@@ -57,7 +58,7 @@ public interface Assent extends AutoCloseable {
 
     /** Like {@link #retry(int, Work)}, with 5 attempts. */
     default <T, E extends Exception> T retry(Work<T, E> work) throws E {
-        return retry(5, work);
+        return retry(Facts.DEFAULT_ATTEMPTS, work);
     }
 
     /** Like {@link #retry(Work)}, for work without a result. */
@@ -72,9 +73,9 @@ public interface Assent extends AutoCloseable {
 
     /**
      * Runs work, and runs it again after a short random pause if its transaction has met a temporary error. It never
-     * repeats a run in which this thread may have committed a transaction, or written to a wrapped pool outside of one.
-     * It knows nothing of other effects. In a {@linkplain #join joined} transaction it runs the work once, because only
-     * the caller can retry.
+     * repeats a run in which this thread may have committed a transaction, or a write on a wrapped pool outside of
+     * one. It knows nothing of other effects. In a {@linkplain #join joined} transaction it runs the work once, because
+     * only the caller can retry.
      *
      * @throws IllegalStateException if this thread is in a transaction, which a retry could not begin anew
      */

@@ -5,6 +5,7 @@ import assent.AssentException.Code;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Errors;
 import assent.internal.backend.Link;
+import assent.internal.rules.ServerErrors;
 import java.util.Optional;
 import java.util.UUID;
 
@@ -112,7 +113,7 @@ abstract class LocalBranch {
             return done.value();
         }
         if (reply instanceof Link.Failed failed) {
-            boolean isTemporary = Rules.isTemporary(failed.sqlState(), failed.number());
+            boolean isTemporary = ServerErrors.isTemporary(failed.sqlState(), failed.number());
             throw new AssentException(Code.STATEMENT, resource + ": " + failed.message(),
                     new Blame(resource, failed.sqlState(), failed.number(), isTemporary), "", failed.cause());
         }

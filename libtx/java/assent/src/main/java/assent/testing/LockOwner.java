@@ -75,7 +75,7 @@ final class LockOwner implements NamedLock {
 
     /** Returns false after an interrupt. A negative wait has no limit. */
     boolean take(String name, LockMode mode, int waitMs) {
-        Rules.checkLockName(name);
+        Names.checkLockName(name);
         Request request = new Request(this, name, mode);
         MUTEX.lock();
         try {

@@ -26,13 +26,13 @@ final class StandInBackend implements Backend {
     private static final String ID_PREFIX = "testing-";
     private static final Map<String, Outcome> OUTCOMES = new ConcurrentHashMap<>(); // by id, of all clients
 
-    private record Executed(String transactionId, RemoteStatement statement) {}
+    private record Recorded(String transactionId, RemoteStatement statement) {}
 
     private final Duration transactionTimeout;
     private final Optional<String> keyName;
     private final Counters counters = new Counters();
     private final Queue<Failure> failures = new ConcurrentLinkedQueue<>();
-    private final Queue<Executed> statements = new ConcurrentLinkedQueue<>();
+    private final Queue<Recorded> statements = new ConcurrentLinkedQueue<>();
 
     private StandInBackend(Options options) {
         this.transactionTimeout = options.transactionTimeout();
@@ -87,11 +87,6 @@ final class StandInBackend implements Backend {
     public void ping() {}
 
     @Override
-    public boolean isTemporary(String sqlState, int number) {
-        return Rules.isTemporary(sqlState, number);
-    }
-
-    @Override
     public void close() {}
 
     static void noteOutcome(String id, Outcome outcome) {
@@ -111,14 +106,14 @@ final class StandInBackend implements Backend {
     }
 
     void noteStatement(String transactionId, RemoteStatement statement) {
-        statements.add(new Executed(transactionId, statement));
+        statements.add(new Recorded(transactionId, statement));
     }
 
     /** Returns the committed statements, and those of one open transaction. {@code openId} may be null. */
     List<RemoteStatement> listStatements(String openId) {
         return statements.stream()
                 .filter(s -> s.transactionId().equals(openId) || OUTCOMES.get(s.transactionId()) == Outcome.COMMITTED)
-                .map(Executed::statement)
+                .map(Recorded::statement)
                 .toList();
     }
 

@@ -6,12 +6,13 @@ import assent.Call;
 import assent.LockMode;
 import assent.NamedLock;
 import assent.Outcome;
-import assent.Rows;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Errors;
+import assent.internal.backend.Executed;
 import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.backend.Value;
+import assent.internal.rules.Facts;
 import assent.testing.TestingAssent.Failure;
 import assent.testing.TestingAssent.RemoteStatement;
 import java.nio.charset.StandardCharsets;
@@ -68,13 +69,13 @@ final class StandInTxn implements Txn {
     }
 
     @Override
-    public Rows execute(String resource, String statement, List<Value> values) {
+    public Executed execute(String resource, String statement, List<Value> values, boolean watchesWrites) {
         addRemoteResource(resource);
         List<String> texts = values.stream()
                 .map(value -> value.data() == null ? null : new String(value.data(), StandardCharsets.UTF_8))
                 .toList();
         backend.noteStatement(id, new RemoteStatement(resource, statement, texts));
-        return new UnknownRows(resource);
+        return new Executed(new UnknownRows(resource), Optional.empty());
     }
 
     @Override
@@ -102,13 +103,13 @@ final class StandInTxn implements Txn {
     }
 
     private void checkNewResource(String resource) {
-        Rules.checkName("resource", resource);
+        Names.checkName("resource", resource);
         if (ownBranches.containsKey(resource) || remoteResources.contains(resource)) {
             throw Errors.of(Code.INVALID, resource + " has a branch in this transaction already; "
                     + "use either a connection or execute() for it");
         }
         checkBranchCount(ownBranches.size() + remoteResources.size() + 1,
-                joinedCall == null ? Rules.MAX_BRANCHES : Rules.MAX_JOINED_BRANCHES);
+                joinedCall == null ? Facts.MAX_BRANCHES : Facts.MAX_JOINED_BRANCHES);
     }
 
     private static void checkBranchCount(int count, int limit) {
@@ -165,13 +166,13 @@ final class StandInTxn implements Txn {
 
     @Override
     public synchronized Call call(String service) {
-        Rules.checkName("service", service);
+        Names.checkName("service", service);
         if (!takesCalls) {
             throw StandInCall.explainClosed();
         }
-        if (calls.size() == Rules.MAX_CALLS) {
+        if (calls.size() == Facts.MAX_CALLS) {
             throw Errors.of(Code.REFUSED,
-                    "a transaction has at most " + Rules.MAX_CALLS + " calls; do more work in each");
+                    "a transaction has at most " + Facts.MAX_CALLS + " calls; do more work in each");
         }
         StandInCall call = StandInCall.open(id, backend.keyName(), service);
         calls.add(call);
@@ -232,7 +233,7 @@ final class StandInTxn implements Txn {
     private void collectVotes() {
         closeCalls();
         calls.stream().min(Comparator.comparing(StandInCall::state)).ifPresent(StandInCall::checkAccepted);
-        checkBranchCount(allBranches.size() + remoteResources.size(), Rules.MAX_BRANCHES);
+        checkBranchCount(allBranches.size() + remoteResources.size(), Facts.MAX_BRANCHES);
         ownBranches.values().forEach(LocalBranch::vote);
     }
 

@@ -34,9 +34,6 @@ public interface Backend {
     /** Waits for a coordinator's answer. */
     void ping();
 
-    /** See {@code tx_is_temporary()}; pass "" or 0 for the other database's code. It also works after the close. */
-    boolean isTemporary(String sqlState, int number);
-
     /** Is called once, after every transaction has ended, every lock is closed, and every other call has returned. */
     void close();
 }

@@ -4,7 +4,6 @@ import assent.AssentException;
 import assent.Call;
 import assent.LockMode;
 import assent.NamedLock;
-import assent.Rows;
 import java.util.List;
 import java.util.Optional;
 
@@ -18,8 +17,8 @@ public interface Txn {
     /** Begins the branch. It takes over the link even if it fails: the transaction's end releases it. */
     void enlist(String resource, Link link);
 
-    /** See {@code txn_exec_typed()}. */
-    Rows execute(String resource, String statement, List<Value> values);
+    /** See {@code txn_exec_typed()} and {@code txn_watch_writes()}. */
+    Executed execute(String resource, String statement, List<Value> values, boolean watchesWrites);
 
     /** See {@code txn_lock()}. A negative wait has no limit. */
     void lock(String name, LockMode mode, int waitMs);

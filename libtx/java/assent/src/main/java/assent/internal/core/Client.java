@@ -102,8 +102,7 @@ public class Client implements Assent {
             AssentException refusal = Errors.of(Code.REFUSED, "Assent.lock() inside a transaction would release \""
                     + name + "\" before the commit; use transaction().lock(), or take the lock before the "
                     + "transaction begins. In a service, lock a row instead, or take the lock in the caller");
-            owner.forbid(refusal);
-            throw refusal;
+            throw owner.gate().reject(refusal);
         });
         return HeldLock.take(backend, name, mode, wait);
     }

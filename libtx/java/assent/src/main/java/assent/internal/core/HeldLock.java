@@ -6,6 +6,7 @@ import assent.LockMode;
 import assent.NamedLock;
 import assent.internal.backend.Backend;
 import assent.internal.backend.Errors;
+import assent.internal.rules.Runs;
 import java.time.Duration;
 import java.util.Objects;
 import java.util.concurrent.locks.ReadWriteLock;
@@ -38,7 +39,7 @@ public final class HeldLock implements NamedLock {
             lock = new HeldLock(shared, backend.lock(name, mode, waitMs));
             return lock;
         } catch (AssentException e) {
-            Retry.currentRun().noteError(e);
+            Runs.current().noteError(e);
             throw e;
         } finally {
             if (lock == null) {

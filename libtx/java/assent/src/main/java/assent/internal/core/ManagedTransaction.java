@@ -8,7 +8,9 @@ import assent.LockMode;
 import assent.NamedLock;
 import assent.Rows;
 import assent.internal.backend.Errors;
+import assent.internal.backend.Executed;
 import assent.internal.backend.Txn;
+import assent.internal.rules.Gate;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.Status;
@@ -131,7 +133,7 @@ final class ManagedTransaction implements AssentTransaction {
     @Override
     public void setRollbackOnly() {
         if (isActive()) {
-            participants.markRollbackOnly();
+            participants.gate().markRollbackOnly();
         } else if (status != Status.STATUS_ROLLEDBACK && status != Status.STATUS_ROLLING_BACK) {
             throw new IllegalStateException("it is too late to mark the transaction: its commit has begun");
         }
@@ -153,10 +155,10 @@ final class ManagedTransaction implements AssentTransaction {
 
     @Override
     public boolean enlistResource(XAResource resource) throws SystemException {
-        throw Exceptions.system(participants.reject(Errors.of(Code.REFUSED, "Assent cannot enlist the XAResource "
-                + resource.getClass().getName() + ", because its agents could not recover it after a crash. It takes "
-                + "PostgreSQL, MySQL and MariaDB through Assent.dataSource(), and Redis. For JMS or another "
-                + "resource, write an outbox row in the transaction")));
+        throw Exceptions.system(participants.gate().reject(Errors.of(Code.REFUSED, "Assent cannot enlist the "
+                + "XAResource " + resource.getClass().getName() + ", because its agents could not recover it after a "
+                + "crash. It takes PostgreSQL, MySQL and MariaDB through Assent.dataSource(), and Redis. For JMS or "
+                + "another resource, write an outbox row in the transaction")));
     }
 
     @Override
@@ -207,9 +209,10 @@ final class ManagedTransaction implements AssentTransaction {
         Objects.requireNonNull(statement, "statement");
         return participants.operate(txn -> {
             participants.noteRemoteWork();
-            Rows rows = txn.execute(resource, statement, Values.encode(resource, values));
-            participants.history().noteRemote(resource, statement);
-            return rows;
+            Gate gate = participants.gate();
+            Executed result = txn.execute(resource, statement, Values.encode(resource, values), gate.watchesWrites());
+            gate.noteRemote(resource, statement, result.hasWritten());
+            return result.rows();
         });
     }
 
@@ -236,7 +239,7 @@ final class ManagedTransaction implements AssentTransaction {
         return participants.operate(txn -> {
             participants.noteRemoteWork();
             String context = txn.export(resource);
-            participants.history().noteExport(resource);
+            participants.gate().noteExport(resource);
             return context;
         });
     }

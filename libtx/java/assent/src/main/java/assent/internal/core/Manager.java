@@ -9,6 +9,7 @@ import assent.internal.backend.JoinFailure;
 import assent.internal.backend.Txn;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Owners;
+import assent.internal.rules.Runs;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.NotSupportedException;
@@ -56,7 +57,7 @@ public final class Manager implements TransactionManager, Owners {
         try {
             current.set(open(false, timeouts.get(), Backend::begin));
         } catch (AssentException e) {
-            Retry.currentRun().noteError(e);
+            Runs.current().noteError(e);
             throw Exceptions.system(e);
         }
     }
@@ -174,11 +175,6 @@ public final class Manager implements TransactionManager, Owners {
     @Override
     public Optional<? extends Owner> findOwner() {
         return Optional.ofNullable(current.get()).map(ManagedTransaction::participants);
-    }
-
-    @Override
-    public void noteOutside(String sql) {
-        Retry.currentRun().noteOutside(sql);
     }
 
     ManagedTransaction require() {

@@ -7,8 +7,8 @@ import assent.internal.backend.Errors;
 import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.drivers.Branch;
-import assent.internal.drivers.History;
 import assent.internal.drivers.Owner;
+import assent.internal.rules.Gate;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -32,9 +32,7 @@ final class Participants implements Owner {
     private final boolean isJoined;
     private final Duration timeout;
     private final long deadlineNs;
-    private final Retry.Run run = Retry.currentRun();
-    private final Failures failures = new Failures();
-    private final History history = new History();
+    private final Gate gate = new Gate();
     private final Map<String, Branch> branches = new ConcurrentHashMap<>();
 
     // The end does not wait for `borrowing`, because a pool may block for longer than the timeout.
@@ -62,7 +60,6 @@ final class Participants implements Owner {
     /** Takes over one use of the backend. */
     static Participants open(SharedBackend backend, Txn txn, boolean isJoined, Duration timeout) {
         Participants participants = new Participants(backend, txn, isJoined, timeout);
-        participants.run.noteBegin();
         backend.timeouts().watch(participants);
         return participants;
     }
@@ -71,16 +68,19 @@ final class Participants implements Owner {
 
     @Override
     public Connection connect(String resource, DataSource pool) throws SQLException {
+        Branch known = branches.get(resource);
         try {
             checkOpen();
-            Branch known = branches.get(resource);
             Branch branch = known != null ? known : openBranch(resource, pool);
             if (branch.pool() != pool) {
-                throw reject(Errors.on(resource, Code.INVALID, resource + ": the transaction already has a "
+                throw gate.reject(Errors.on(resource, Code.INVALID, resource + ": the transaction already has a "
                         + "connection from another pool; give each pool a resource of its own"));
             }
             return branch.newHandle();
         } catch (AssentException e) {
+            if (known != null && known.pool() == pool) {
+                known.discard();
+            }
             throw new SQLException(e.getMessage(), "25000", e);
         }
     }
@@ -135,30 +135,16 @@ final class Participants implements Owner {
             try {
                 return operation.apply(txn);
             } catch (AssentException e) {
-                AssentException error = reject(e);
-                throw e.code() == Code.ROLLED_BACK ? failures.findHalt().orElse(error) : error;
+                AssentException error = gate.reject(e);
+                throw e.code() == Code.ROLLED_BACK ? gate.findHalt().orElse(error) : error;
             }
         } finally {
             operating.unlock();
         }
     }
 
-    /** Notes an error that the program is about to get, and returns it. */
-    AssentException reject(AssentException error) {
-        if (error.code() == Code.LOCKED) {
-            run.noteError(error);
-        } else {
-            forbid(error);
-        }
-        return error;
-    }
-
     void noteRemoteWork() {
         hasRemoteWork = true;
-    }
-
-    void noteLostCall() {
-        run.noteLostCall();
     }
 
     void setIsolation(int level) {
@@ -188,17 +174,14 @@ final class Participants implements Owner {
     }
 
     boolean forbidsCommit() {
-        return failures.forbidsCommit() || isOverdue();
-    }
-
-    void markRollbackOnly() {
-        failures.markRollbackOnly();
+        return gate.isDoomed() || isOverdue();
     }
 
     /** Rolls back because the time is up, unless the end has begun. */
     void expire() {
         if (!isEnding.getAndSet(true)) {
-            halt(explainTimeout());
+            gate.halt(explainTimeout());
+            branches.values().forEach(Branch::discard); // The program's clean-up will come too late.
             txn.keepTrace(); // The program may still try to commit, and that has a span.
             settle(false, null);
         }
@@ -234,12 +217,7 @@ final class Participants implements Owner {
                     Code.IN_DOUBT, "the outcome is unknown after " + e, Blame.NONE, txn.id(), e);
         }
         boolean hasNoEffect = error == null ? isReadOnly && !hasRemoteWork : !error.mayBeCommitted();
-        if (hasNoEffect && !failures.forbidsRetry()) {
-            run.noteRepeatable();
-        }
-        if (error != null && (wantsCommit || thrown != null)) {
-            run.noteError(error);
-        }
+        gate.noteOutcome(hasNoEffect, wantsCommit || thrown != null ? error : null);
         try {
             backend.release();
         } finally {
@@ -252,7 +230,7 @@ final class Participants implements Owner {
         boolean isAbort = isOverdue();
         branches.values().forEach(branch -> branch.seal(isAbort));
         if (!operating.tryLock()) {
-            forbid(Errors.of(Code.INVALID, "another thread was still working in the transaction; "
+            gate.forbidCommit(Errors.of(Code.INVALID, "another thread was still working in the transaction; "
                     + "wait for it before the commit"));
             interruptOperation();
         }
@@ -283,12 +261,15 @@ final class Participants implements Owner {
     }
 
     private AssentException decide(boolean wantsCommit, Throwable thrown) {
-        AssentException found = txn.check().orElse(null);
-        AssentException ignored = history.findVeto().orElse(null);
-        if (wantsCommit && found == null && ignored == null && !failures.forbidsCommit()) {
-            return commit();
+        if (wantsCommit && !gate.isDoomed()) {
+            branches.values().forEach(branch -> branch.checkProbe(deadlineNs - System.nanoTime()));
         }
-        AssentException reason = failures.explain(thrown, found, ignored);
+        return gate.checkCommit(wantsCommit, thrown, txn.check().orElse(null))
+                .map(this::rollBack)
+                .orElseGet(this::commit);
+    }
+
+    private AssentException rollBack(AssentException reason) {
         try {
             txn.rollback(reason);
         } catch (AssentException e) {
@@ -314,7 +295,7 @@ final class Participants implements Owner {
             if (e.code() != Code.ROLLED_BACK && e.code() != Code.DEADLOCK && !e.mayBeCommitted()) {
                 throw e;
             }
-            return failures.explainCommit(e);
+            return gate.explainCommit(e);
         }
     }
 
@@ -331,8 +312,8 @@ final class Participants implements Owner {
     }
 
     @Override
-    public History history() {
-        return history;
+    public Gate gate() {
+        return gate;
     }
 
     @Override
@@ -347,38 +328,11 @@ final class Participants implements Owner {
 
     @Override
     public void checkOpen() {
-        Optional<AssentException> halt = failures.findHalt();
-        if (halt.isPresent()) {
-            AssentException reason = halt.get();
-            throw new AssentException(reason.code(), reason.getMessage(), Blame.of(reason), "", reason);
-        }
+        gate.checkOpen();
         if (isEnding.get()) {
             throw isOverdue() && !result.isDone()
                     ? explainTimeout()
                     : Errors.of(Code.INVALID, "the transaction is over");
         }
-    }
-
-    @Override
-    public void halt(AssentException reason) {
-        failures.halt(reason);
-        run.noteError(reason);
-    }
-
-    @Override
-    public void forbid(AssentException reason) {
-        failures.forbid(reason);
-        run.noteError(reason);
-    }
-
-    @Override
-    public void noteError(AssentException error) {
-        failures.noteError(error);
-        run.noteError(error);
-    }
-
-    @Override
-    public boolean isTemporary(String sqlState, int number) {
-        return backend.isTemporary(sqlState, number);
     }
 }

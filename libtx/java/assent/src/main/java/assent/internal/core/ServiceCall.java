@@ -3,7 +3,6 @@ package assent.internal.core;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.Call;
-import assent.internal.backend.Blame;
 
 /** Reports a call's errors to its transaction. */
 final class ServiceCall implements Call {
@@ -21,10 +20,10 @@ final class ServiceCall implements Call {
         participants.noteRemoteWork();
         try {
             Call call = participants.txn().call(service);
-            participants.history().noteServiceCall(service);
+            participants.gate().noteCall(service);
             return new ServiceCall(participants, call);
         } catch (AssentException e) {
-            throw participants.reject(e);
+            throw participants.gate().reject(e);
         }
     }
 
@@ -39,20 +38,17 @@ final class ServiceCall implements Call {
             call.accept(vote);
         } catch (AssentException e) {
             if (e.code() == Code.PROTOCOL) { // The service may have committed alone, so no error may cause a retry.
-                participants.halt(e);
+                participants.gate().halt(e);
             } else if (e.code() == Code.INVALID) { // The timeout may have ended the transaction meanwhile.
                 participants.checkOpen();
             }
-            throw participants.reject(e);
+            throw participants.gate().reject(e);
         }
     }
 
     @Override
     public void noteLost(String why) {
         call.noteLost(String.valueOf(why));
-        participants.noteLostCall();
-        // A service's refusal then tells its own caller that a retry can help.
-        participants.noteError(
-                new AssentException(Code.IO, "a lost call: " + why, new Blame("", "", 0, true), "", null));
+        participants.gate().noteLostCall(why);
     }
 }

@@ -71,10 +71,6 @@ public final class SharedBackend {
         return timeouts;
     }
 
-    boolean isTemporary(String sqlState, int number) {
-        return backend.isTemporary(sqlState, number);
-    }
-
     private boolean tryAcquire() {
         return users.getAndUpdate(n -> n == 0 ? 0 : n + 1) != 0;
     }

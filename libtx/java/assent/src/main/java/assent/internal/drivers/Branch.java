@@ -9,7 +9,6 @@ import assent.internal.rules.sql.Effect;
 import assent.internal.rules.sql.Script;
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -19,7 +18,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
 
-/** A transaction's connection to one resource. Each of the program's calls passes its gate, until the end seals it. */
+/** A transaction's connection to one resource. The program's calls take turns on it, until the end seals it. */
 public final class Branch {
     /** How long the end waits for a running call, before it gives the connection up. */
     private static final long GRACE_MS = 2000;
@@ -35,7 +34,8 @@ public final class Branch {
     private final DataSource pool;
     private final PooledLink link;
     private final Faults faults;
-    private final ReentrantLock gate = new ReentrantLock();
+    private final Probe probe;
+    private final ReentrantLock lock = new ReentrantLock();
     private final AtomicBoolean isSealed = new AtomicBoolean();
     // What the end must close, each with the handle whose close() does that too, or with this branch.
     private final Map<Leftover, Object> leftovers = new ConcurrentHashMap<>();
@@ -43,7 +43,7 @@ public final class Branch {
 
     /** A statement, stream or COPY that the program may leave open. */
     interface Leftover {
-        /** Is called inside the gate. */
+        /** Is called inside the lock. */
         void closeTarget() throws SQLException;
     }
 
@@ -53,6 +53,7 @@ public final class Branch {
         this.pool = pool;
         this.link = link;
         this.faults = new Faults(owner, resource, link);
+        this.probe = new Probe(owner.gate(), resource, link);
     }
 
     /** Borrows a connection, and begins the branch on it. A failure forbids the commit. */
@@ -62,7 +63,7 @@ public final class Branch {
         try {
             link = borrow(resource, pool, isolation, owner.isReadOnly());
         } catch (SQLException | RuntimeException e) {
-            owner.forbid(Faults.explainOpen(resource, "get a connection", e));
+            owner.gate().forbidCommit(Faults.explainOpen(resource, "get a connection", e));
             throw e;
         }
         try {
@@ -74,7 +75,7 @@ public final class Branch {
         } catch (AssentException e) {
             throw Refusals.of(e);
         } catch (SQLException | RuntimeException e) {
-            owner.halt(Faults.explainOpen(resource, "set the isolation level or read-only mode", e));
+            owner.gate().halt(Faults.explainOpen(resource, "set the isolation level or read-only mode", e));
             link.abort();
             throw e;
         }
@@ -111,6 +112,11 @@ public final class Branch {
         return new ConnectionHandle(this).connection();
     }
 
+    /** Keeps the connection from returning to its pool, because the program could not clean up its session. */
+    public void discard() {
+        link.discard();
+    }
+
     /**
      * Refuses all further calls. Never waits, and may be called again, also during {@link #finish}.
      *
@@ -118,7 +124,7 @@ public final class Branch {
      */
     public void seal(boolean isAbort) {
         boolean isFirst = !isSealed.getAndSet(true);
-        boolean isInUse = gate.isLocked() || gate.hasQueuedThreads();
+        boolean isInUse = lock.isLocked() || lock.hasQueuedThreads();
         if (isAbort && (isInUse || !leftovers.isEmpty())) {
             link.abort(true);
         } else if (isFirst && isInUse) {
@@ -131,7 +137,7 @@ public final class Branch {
         if (link.isAborted()) {
             return;
         }
-        if (!awaitGate()) {
+        if (!awaitLock()) {
             forbidWhileInUse();
             link.abort(true);
             return;
@@ -139,19 +145,25 @@ public final class Branch {
         try {
             closeLeftovers(null);
         } catch (SQLException | RuntimeException e) {
-            owner.forbid(Faults.explainOpen(resource, "close a statement or stream that was left open", e));
+            owner.gate().forbidCommit(
+                    Faults.explainOpen(resource, "close a statement or stream that was left open", e));
             link.abort(true);
         } finally {
-            gate.unlock();
+            lock.unlock();
         }
         if (hasWritten) {
             owner.txn().noteWrite(link);
         }
     }
 
-    private boolean awaitGate() {
+    /** Reports to the gate what a finished branch's last texts have hidden. It waits for at most this long. */
+    public void checkProbe(long limitNs) {
+        probe.finish(limitNs);
+    }
+
+    private boolean awaitLock() {
         try {
-            return !gate.isHeldByCurrentThread() && (gate.tryLock() || gate.tryLock(GRACE_MS, TimeUnit.MILLISECONDS));
+            return !lock.isHeldByCurrentThread() && (lock.tryLock() || lock.tryLock(GRACE_MS, TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return false;
@@ -160,7 +172,7 @@ public final class Branch {
 
     /** The program has not seen the result of the running call. */
     private void forbidWhileInUse() {
-        owner.forbid(Errors.on(resource, Code.INVALID,
+        owner.gate().forbidCommit(Errors.on(resource, Code.INVALID,
                 resource + ": another thread was still using the connection; wait for it before the commit"));
     }
 
@@ -187,11 +199,12 @@ public final class Branch {
         return isSealed.get() || link.isAborted();
     }
 
-    /** Throws unless the transaction takes more work. */
+    /** Throws unless the transaction takes more work. The refused call may have been part of a clean-up. */
     void checkOpen() throws SQLException {
         try {
             owner.checkOpen();
         } catch (AssentException e) {
+            discard();
             throw Refusals.of(e);
         }
         if (isOver()) {
@@ -207,7 +220,7 @@ public final class Branch {
         } catch (SQLException e) {
             throw faults.judge(e, risk, List.of());
         } finally {
-            gate.unlock();
+            lock.unlock();
         }
     }
 
@@ -216,13 +229,13 @@ public final class Branch {
         if (isOver()) {
             return null;
         }
-        gate.lock();
+        lock.lock();
         try {
             return isOver() ? null : call.run();
         } catch (SQLException e) {
             throw faults.judge(e, Risk.FETCHES, List.of());
         } finally {
-            gate.unlock();
+            lock.unlock();
         }
     }
 
@@ -230,8 +243,13 @@ public final class Branch {
     Script scan(String sql) throws SQLException {
         checkOpen();
         Script script = link.wire().scan(sql == null ? "" : sql);
-        if (script.endsTransaction()) {
-            throw faults.refuseEnd("a statement", null);
+        try {
+            owner.gate().checkStatement(resource, script);
+        } catch (AssentException e) {
+            if (script.onlyVerb().isEmpty()) { // The other statements may have been a clean-up.
+                discard();
+            }
+            throw Refusals.of(Refusals.INVALID_TERMINATION, e);
         }
         return script;
     }
@@ -240,27 +258,26 @@ public final class Branch {
     <T> T execute(List<Script> scripts, SqlCall<T> call) throws SQLException {
         enter();
         try {
-            List<Effect> effects = new ArrayList<>(0);
-            scripts.forEach(script -> effects.addAll(script.effects()));
-            int lastCall = effects.isEmpty() ? 0 : owner.history().lastCall();
+            int mark = owner.gate().mark();
             T result;
             try {
-                announce(scripts);
+                precede(scripts);
                 result = call.run();
             } catch (SQLException e) {
-                noteEffects(effects, lastCall, true);
+                noteResult(scripts, mark, true);
+                probe.noteFailure(e);
                 throw faults.judge(e, Risk.EXECUTES, scripts);
             } catch (RuntimeException | Error e) {
                 faults.noteCrash(e);
                 throw e;
             }
-            noteEffects(effects, lastCall, false);
+            noteResult(scripts, mark, false);
             if (!link.isAborted() && link.isIdle()) {
                 throw faults.reportEnd(null);
             }
             return result;
         } finally {
-            gate.unlock();
+            lock.unlock();
         }
     }
 
@@ -277,7 +294,7 @@ public final class Branch {
         leftovers.remove(leftover);
     }
 
-    /** Closes what one handle has left open, or everything for null. Is called inside the gate. */
+    /** Closes what one handle has left open, or everything for null. Is called inside the lock. */
     void closeLeftovers(Object holder) throws SQLException {
         for (Map.Entry<Leftover, Object> entry : leftovers.entrySet()) {
             if (holder == null || entry.getValue() == holder) {
@@ -292,20 +309,25 @@ public final class Branch {
         if (isOver()) {
             checkOpen();
         }
-        gate.lock();
+        lock.lock();
         try {
             checkOpen();
         } catch (SQLException | RuntimeException e) {
-            gate.unlock();
+            lock.unlock();
             throw e;
+        }
+    }
+
+    /** Sends what must precede the program's texts on MariaDB and MySQL. */
+    private void precede(List<Script> scripts) throws SQLException {
+        if (isMySql()) {
+            probe.prepareFor(scripts);
+            announce(scripts);
         }
     }
 
     /** libtx may need the session's counters from before a statement. */
     private void announce(List<Script> scripts) throws SQLException {
-        if (link.session().kind() != Link.Kind.MYSQL) {
-            return;
-        }
         for (Script script : scripts) {
             // libtx does not know the escapes of JDBC, behind which a CALL usually stands.
             String text = script.text().stripLeading().startsWith("{") ? null : script.text();
@@ -314,17 +336,23 @@ public final class Branch {
                 try {
                     link.wire().execute(first.get());
                 } catch (SQLException e) {
-                    owner.forbid(Faults.explainOpen(resource, "read the session's counters", e));
+                    owner.gate().forbidCommit(Faults.explainOpen(resource, "read the session's counters", e));
                     throw e;
                 }
             }
         }
     }
 
-    private void noteEffects(List<Effect> effects, int lastCall, boolean hasFailed) {
-        if (!effects.isEmpty()) {
-            owner.history().noteEffects(resource, effects, lastCall, hasFailed);
-            hasWritten &= effects.stream().noneMatch(effect -> effect.verb() == Effect.Verb.ROLLBACK_TO);
+    private void noteResult(List<Script> scripts, int mark, boolean hasFailed) {
+        owner.gate().noteResult(resource, isMySql(), scripts, mark, hasFailed);
+        for (Script script : scripts) {
+            if (script.effects().stream().anyMatch(effect -> effect.verb() == Effect.Verb.ROLLBACK_TO)) {
+                hasWritten = false;
+            }
         }
+    }
+
+    private boolean isMySql() {
+        return link.session().kind() == Link.Kind.MYSQL;
     }
 }

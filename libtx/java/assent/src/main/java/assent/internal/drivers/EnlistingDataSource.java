@@ -71,7 +71,7 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
         }
         SQLException refusal = Refusals.unsupported(resource, "getConnection(user, password) cannot take part in a "
                 + "transaction; give the pool its credentials, and call getConnection()");
-        owner.get().forbid((AssentException) refusal.getCause());
+        owner.get().gate().forbidCommit((AssentException) refusal.getCause());
         throw refusal;
     }
 

@@ -12,10 +12,22 @@ final class Eviction {
     private Eviction() {}
 
     static void evict(DataSource pool, Connection pooled) {
-        if (Libraries.HAS_HIKARI && Hikari.evict(pool, pooled)) {
-            return;
+        if (!Libraries.HAS_HIKARI || !Hikari.evict(pool, pooled)) {
+            reportLoss(pooled);
         }
-        // JDBC has no call for this, but a pool discards a connection that reports its loss.
+    }
+
+    /** Ends the session of a connection that is not in use, and then has its pool discard it. */
+    static void abort(Connection pooled) throws SQLException {
+        try {
+            pooled.abort(Runnable::run);
+        } finally {
+            reportLoss(pooled);
+        }
+    }
+
+    /** JDBC has no call for an eviction, but a pool discards a connection that reports its loss. */
+    private static void reportLoss(Connection pooled) {
         try (pooled) {
             pooled.prepareStatement("SELECT 1").close();
         } catch (SQLException expected) {

@@ -4,7 +4,8 @@ import assent.AssentException;
 import assent.AssentException.Code;
 import assent.internal.backend.Blame;
 import assent.internal.backend.Link;
-import assent.internal.backend.ServerErrors;
+import assent.internal.rules.Gate;
+import assent.internal.rules.ServerErrors;
 import assent.internal.rules.sql.Script;
 import java.sql.SQLException;
 import java.sql.SQLTransientConnectionException;
@@ -14,8 +15,6 @@ import java.util.Set;
 
 /** Decides what an error on a branch means for its transaction. The methods return the exception for the program. */
 final class Faults {
-    private static final String LEAVE_THE_END = "leave the commit and the rollback to the transaction manager";
-
     private static final String PG_IN_FAILED_TRANSACTION = "25P02";
     private static final String PG_SHUTDOWN_CLASS = "57P";
     private static final int MYSQL_DEADLOCK = 1213;
@@ -33,11 +32,13 @@ final class Faults {
     }
 
     private final Owner owner;
+    private final Gate gate;
     private final String resource;
     private final PooledLink link;
 
     Faults(Owner owner, String resource, PooledLink link) {
         this.owner = owner;
+        this.gate = owner.gate();
         this.resource = resource;
         this.link = link;
     }
@@ -59,24 +60,17 @@ final class Faults {
 
     /** Stops the transaction, because the program has tried to end it. {@code cause} may be null. */
     SQLException refuseEnd(String means, SQLException cause) {
-        AssentException error = new AssentException(Code.ROLLED_BACK, "rolled back, because the program tried to end "
-                + "the transaction on " + resource + " with " + means + "; " + LEAVE_THE_END, Blame.on(resource), "",
-                cause);
-        owner.halt(error);
-        return Refusals.of(Refusals.INVALID_TERMINATION, error);
+        return Refusals.of(Refusals.INVALID_TERMINATION, gate.refuseEnd(resource, means, cause));
     }
 
     /** Reports an end that the text of a statement has hidden. {@code cause} may be null. */
     SQLException reportEnd(SQLException cause) {
-        AssentException error = new AssentException(Code.HAZARD, "a statement has ended the transaction on " + resource
-                + ", and may have committed it; " + LEAVE_THE_END, Blame.on(resource), "", cause);
-        owner.halt(error);
-        return Refusals.of(Refusals.INVALID_TERMINATION, error);
+        return Refusals.of(Refusals.INVALID_TERMINATION, gate.noteEnd(resource, cause));
     }
 
     /** Gives the connection up, because a driver or the program's callback has left it in an unknown state. */
     void noteCrash(Throwable error) {
-        owner.halt(new AssentException(
+        gate.halt(new AssentException(
                 Code.STATEMENT, resource + ": a statement has failed with " + error, Blame.on(resource), "", error));
         link.abort(true);
     }
@@ -108,11 +102,11 @@ final class Faults {
             AssentException victim = deadlock.get();
             AssentException reason =
                     new AssentException(victim.code(), victim.getMessage(), Blame.of(victim), "", error);
-            owner.halt(reason);
+            gate.halt(reason);
             return Refusals.of(reason);
         }
         if (isLost) {
-            owner.halt(new AssentException(Code.IO, resource + ": the connection is lost: " + error.getMessage(),
+            gate.halt(new AssentException(Code.IO, resource + ": the connection is lost: " + error.getMessage(),
                     new Blame(resource, "", 0, true), "", error));
             return error;
         }
@@ -122,12 +116,12 @@ final class Faults {
     private SQLException judgeRefusal(SQLException error, Link.Failed answer, Risk risk, List<Script> scripts) {
         String sqlState = answer == null ? "" : answer.sqlState();
         int number = answer == null ? 0 : answer.number();
-        Blame blame = new Blame(resource, sqlState, number, answer != null && owner.isTemporary(sqlState, number));
+        Blame blame = new Blame(resource, sqlState, number, ServerErrors.isTemporary(sqlState, number));
         AssentException refusal =
                 new AssentException(Code.STATEMENT, resource + ": " + error.getMessage(), blame, "", error);
         if (isEvicted()) {
             link.abort();
-            owner.halt(refusal);
+            gate.halt(refusal);
             return error;
         }
         if (ServerErrors.isReadOnly(sqlState, number)) {
@@ -136,17 +130,22 @@ final class Faults {
         if (number != 0 && risk == Risk.DESCRIBES) {
             return error;
         }
-        AssentException first = owner.history().noteFailure(resource, refusal);
+        AssentException first = gate.noteFailure(resource, refusal);
         if (number == MYSQL_DEADLOCK) { // The server has rolled the whole branch back.
-            owner.halt(refusal);
+            gate.halt(refusal);
         } else if (number == MYSQL_REFUSED_IN_BRANCH && first.isRetryable()) { // So it may have after a lock's timeout.
-            owner.halt(first);
-        } else if (number == MYSQL_REFUSED_IN_BRANCH && scripts.stream().noneMatch(Script::impliesCommit)) {
+            gate.halt(first);
+        } else if (number == MYSQL_REFUSED_IN_BRANCH && !isImplicitCommit(scripts)) {
             return refuseEnd("a statement", error);
         } else if (!sqlState.equals(PG_IN_FAILED_TRANSACTION)) {
-            owner.noteError(refusal);
+            gate.noteError(refusal);
         }
         return error;
+    }
+
+    /** A savepoint can undo a refused implicit commit, but not a refused ROLLBACK. */
+    private static boolean isImplicitCommit(List<Script> scripts) {
+        return scripts.stream().anyMatch(Script::impliesCommit) && scripts.stream().noneMatch(Script::hidesRollback);
     }
 
     /** A text with a backslash may have changed its meaning since it was prepared or added to a batch. */

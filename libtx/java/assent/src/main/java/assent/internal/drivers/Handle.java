@@ -25,7 +25,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Stands between the program and one of a driver's objects. Each call passes the branch's gate, and each result that
+ * Stands between the program and one of a driver's objects. Each call passes through the branch, and each result that
  * leads to the connection gets a handle too. So the program never holds an object that could end the branch, or reach
  * the connection after the end.
  */
@@ -109,7 +109,7 @@ class Handle implements InvocationHandler {
         return Proxies.call(target, method, arguments);
     }
 
-    /** Returns what the program gets in place of a driver's result. Is called inside the gate. */
+    /** Returns what the program gets in place of a driver's result. Needs the branch's lock. */
     Object guard(Object result) {
         Class<?> guarded = result == null ? null : GUARDED_TYPES.get(result.getClass());
         if (guarded == null) {

@@ -1,6 +1,7 @@
 package assent.internal.drivers;
 
 import assent.AssentException;
+import assent.internal.rules.Runs;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -17,21 +18,35 @@ import java.util.Optional;
 final class Outsider implements InvocationHandler {
     private final Object target;
     private final Outsider parent; // null for the connection
-    private final String resource;
-    private final Owners owners;
+    private final Loan loan;
     private final String sql; // of a prepared statement, else null
     private Object proxy;
 
-    private Outsider(Object target, Outsider parent, String resource, Owners owners, String sql) {
+    /** What a connection shares with its statements and results. */
+    private static final class Loan {
+        final Connection pooled;
+        final String resource;
+        final Owners owners;
+        final Runs.Session session = new Runs.Session();
+        volatile boolean hasRefused; // The refused statement may have been a clean-up of the session.
+
+        Loan(Connection pooled, String resource, Owners owners) {
+            this.pooled = pooled;
+            this.resource = resource;
+            this.owners = owners;
+        }
+    }
+
+    private Outsider(Object target, Outsider parent, Loan loan, String sql) {
         this.target = target;
         this.parent = parent;
-        this.resource = resource;
-        this.owners = owners;
+        this.loan = loan;
         this.sql = sql;
     }
 
     static Connection wrap(Connection pooled, String resource, Owners owners) {
-        return (Connection) new Outsider(pooled, null, resource, owners, null).createProxy(Connection.class);
+        Outsider connection = new Outsider(pooled, null, new Loan(pooled, resource, owners), null);
+        return (Connection) connection.createProxy(Connection.class);
     }
 
     private Object createProxy(Class<?> type) {
@@ -47,12 +62,27 @@ final class Outsider implements InvocationHandler {
         String text = arguments != null && arguments.length > 0 && arguments[0] instanceof String first ? first : sql;
         if (mayWrite(method.getName())) {
             checkNoTransaction();
-            owners.noteOutside(text);
+            boolean isAutoCommit = !Runs.isInRun() || loan.pooled.isClosed() || loan.pooled.getAutoCommit();
+            loan.session.noteOutside(method.getName().equals("unwrap") ? null : text, isAutoCommit);
         }
-        Object result = Proxies.call(target, method, arguments);
+        Object result = parent == null ? callConnection(method, arguments) : Proxies.call(target, method, arguments);
         Class<?> type = method.getReturnType();
         String prepared = method.getName().startsWith("prepare") ? text : null;
         return result != null && isGuarded(type) ? guard(type, result, prepared) : result;
+    }
+
+    private Object callConnection(Method method, Object[] arguments) throws SQLException {
+        String name = method.getName();
+        if (name.equals("commit") || name.equals("setAutoCommit") && (Boolean) arguments[0]) {
+            loan.session.noteCommit();
+        } else if (name.equals("close") && loan.hasRefused && !loan.pooled.isClosed()) {
+            Eviction.abort(loan.pooled);
+        }
+        Object result = Proxies.call(target, method, arguments);
+        if (name.equals("rollback") && arguments == null) {
+            loan.session.noteRollback();
+        }
+        return result;
     }
 
     /** The driver's own objects have no guard, so unwrapping counts too. */
@@ -74,15 +104,17 @@ final class Outsider implements InvocationHandler {
                 return ancestor.proxy;
             }
         }
-        return new Outsider(result, this, resource, owners, prepared).createProxy(type);
+        return new Outsider(result, this, loan, prepared).createProxy(type);
     }
 
     private void checkNoTransaction() throws SQLException {
-        Optional<? extends Owner> owner = owners.findOwner();
+        Optional<? extends Owner> owner = loan.owners.findOwner();
         if (owner.isPresent()) {
-            SQLException refusal = Refusals.of(Refusals.INVALID_STATE, resource, "this connection was borrowed outside "
-                    + "of the transaction, so its work would commit alone; call getConnection() after the begin");
-            owner.get().forbid((AssentException) refusal.getCause());
+            SQLException refusal = Refusals.of(Refusals.INVALID_STATE, loan.resource, "this connection was borrowed "
+                    + "outside of the transaction, so its work would commit alone; call getConnection() after the "
+                    + "begin");
+            owner.get().gate().forbidCommit((AssentException) refusal.getCause());
+            loan.hasRefused = true;
             throw refusal;
         }
     }

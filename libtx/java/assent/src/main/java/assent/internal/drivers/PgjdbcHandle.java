@@ -21,7 +21,7 @@ import org.postgresql.largeobject.LargeObjectManager;
 
 /**
  * pgjdbc's own interface of a connection. The classes for COPY and large objects are built on this handle, so their
- * calls pass the gate too.
+ * calls pass through the branch too.
  */
 final class PgjdbcHandle extends Handle {
     private PgjdbcHandle(Handle connection, BaseConnection target) {
@@ -56,7 +56,7 @@ final class PgjdbcHandle extends Handle {
             case "getLogger" -> connection.getLogger();
             case "execSQLQuery", "execSQLUpdate" ->
                     branch.execute(List.of(branch.scan((String) arguments[0])), () -> guard(call(method, arguments)));
-            case "cancelQuery" -> branch.isOver() ? null : call(method, arguments); // The running call holds the gate.
+            case "cancelQuery" -> branch.isOver() ? null : call(method, arguments); // The running call holds the lock.
             case "setAutosave", "getReplicationAPI", "getReplicationProtocol", "getTypeInfo" ->
                     throw refuse(this, method);
             default -> super.dispatch(method, arguments);

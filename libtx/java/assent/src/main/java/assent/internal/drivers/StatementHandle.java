@@ -15,7 +15,7 @@ final class StatementHandle extends Handle implements Branch.Leftover {
     private final Statement statement;
     private final Script prepared; // null for a plain statement
 
-    // These need the gate.
+    // These need the branch's lock.
     private final List<Script> batch = new ArrayList<>(0);
     private Object rows; // the driver's latest result
     private Object guardedRows;
@@ -49,7 +49,7 @@ final class StatementHandle extends Handle implements Branch.Leftover {
                 batch.clear();
                 return call(method, arguments);
             });
-            case "cancel" -> branch.isOver() ? null : call(method, arguments); // The running call holds the gate.
+            case "cancel" -> branch.isOver() ? null : call(method, arguments); // The running call holds the lock.
             case "close" -> branch.tidy(() -> {
                 branch.forget(this);
                 return call(method, arguments);

@@ -9,7 +9,7 @@ import java.io.Reader;
 import java.io.Writer;
 import java.sql.SQLException;
 
-/** Makes the calls on a large object's stream pass the branch's gate, because they use the connection. */
+/** Makes the calls on a large object's stream pass through the branch, because they use the connection. */
 final class Streams implements Branch.Leftover {
     private final Branch branch;
     private final Closeable stream;

@@ -41,8 +41,6 @@ final class Libtx {
     /** Waits. */
     static native int clientOutcome(long client, byte[] id) throws Failure;
 
-    static native boolean isTemporary(byte[] sqlState, int number);
-
     // Locks that outlive transactions
 
     /** Waits. */
@@ -105,9 +103,11 @@ final class Libtx {
 
     /**
      * Returns the names of the columns and then the values, row by row, and frees them. {@code counts} gets the numbers
-     * of columns, rows and affected rows.
+     * of columns, rows and affected rows, and then {@code txn_rows_wrote()}.
      */
     static native byte[][] takeRows(long txn, long[] counts);
+
+    static native void watchWrites(long txn, boolean isOn);
 
     static native void setTimeout(long txn, int timeoutMs) throws Failure;
 

@@ -168,11 +168,6 @@ public final class LibtxBackend implements Backend {
     }
 
     @Override
-    public boolean isTemporary(String sqlState, int number) {
-        return Libtx.isTemporary(sqlState == null || sqlState.isEmpty() ? null : Utf8.encodeLossy(sqlState), number);
-    }
-
-    @Override
     public void close() {
         if (isClosed.compareAndSet(false, true)) {
             release();

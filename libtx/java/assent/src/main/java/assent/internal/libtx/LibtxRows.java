@@ -1,12 +1,18 @@
 package assent.internal.libtx;
 
 import assent.Rows;
+import assent.internal.backend.Executed;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 
 /** A copy of a {@code txn_rows}. */
 final class LibtxRows implements Rows {
+    // enum txn_wrote
+    private static final int WROTE_UNKNOWN = 0;
+    private static final int WROTE_NOTHING = 1;
+
     private final byte[][] cells; // The first row has the names of the columns.
     private final List<String> columns;
     private final int size;
@@ -20,10 +26,11 @@ final class LibtxRows implements Rows {
     }
 
     /** Takes the result of the transaction's latest statement. */
-    static Rows take(long txn) {
-        long[] counts = new long[3];
+    static Executed take(long txn) {
+        long[] counts = new long[4];
         byte[][] cells = Libtx.takeRows(txn, counts);
-        return new LibtxRows(cells, (int) counts[0], (int) counts[1], counts[2]);
+        return new Executed(new LibtxRows(cells, (int) counts[0], (int) counts[1], counts[2]),
+                counts[3] == WROTE_UNKNOWN ? Optional.empty() : Optional.of(counts[3] != WROTE_NOTHING));
     }
 
     @Override

@@ -5,8 +5,8 @@ import assent.AssentException.Code;
 import assent.Call;
 import assent.LockMode;
 import assent.NamedLock;
-import assent.Rows;
 import assent.internal.backend.Blame;
+import assent.internal.backend.Executed;
 import assent.internal.backend.Link;
 import assent.internal.backend.Trace;
 import assent.internal.backend.Txn;
@@ -97,13 +97,14 @@ final class LibtxTxn implements Txn {
     }
 
     @Override
-    public Rows execute(String resource, String statement, List<Value> values) {
+    public Executed execute(String resource, String statement, List<Value> values, boolean watchesWrites) {
         byte[] name = Utf8.encode("the resource's name", resource);
         byte[] text = Utf8.encode("the statement", statement);
         int[] types = values.stream().mapToInt(value -> value.type().ordinal()).toArray();
         byte[][] data = values.stream().map(Value::data).toArray(byte[][]::new);
         return query(() -> {
             steps.checkIdle();
+            Libtx.watchWrites(handle, watchesWrites);
             Libtx.startExec(handle, Threads.owner(), name, text, types, data);
             steps.run(true);
             return LibtxRows.take(handle);

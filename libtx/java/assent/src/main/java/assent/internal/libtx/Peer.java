@@ -1,7 +1,7 @@
 package assent.internal.libtx;
 
 import assent.internal.backend.Link;
-import assent.internal.backend.ServerErrors;
+import assent.internal.rules.ServerErrors;
 import java.lang.ref.Reference;
 
 /** An enlisted connection, and its open request. Except for {@link #execute}, it needs its transaction's lock. */

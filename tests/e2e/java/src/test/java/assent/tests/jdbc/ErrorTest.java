@@ -142,6 +142,30 @@ class ErrorTest {
     }
 
     @ParameterizedTest
+    @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
+    void aProceduresReturnToASavepointCountsOnlyIfItRuns(Driver driver) throws Exception {
+        driver.bank().execute("DROP PROCEDURE IF EXISTS jdbc_returns", "CREATE PROCEDURE jdbc_returns(must bool) "
+                + "BEGIN IF must THEN ROLLBACK TO s; END IF; SELECT 7; END");
+        try (Rig rig = new Rig(driver)) {
+            rig.pool.setJdbcUrl(rig.bank.adminUrl());
+            for (boolean returns : new boolean[] {true, false}) {
+                Connection connection = rig.beginTransfer();
+                connection.setSavepoint("s");
+                rig.assent.transaction().execute(Stage.A.resource(), "UPDATE accounts SET balance = balance");
+                PreparedStatement call = connection.prepareCall("{call jdbc_returns(?)}");
+                call.setBoolean(1, returns);
+                assertThat(call.executeQuery().next()).isTrue();
+                if (returns) {
+                    assertThat(rig.assertCannotCommit()).hasMessageContaining("cannot undo a remote call on bank_a");
+                } else {
+                    rig.manager.commit();
+                }
+            }
+            rig.assertMoved(1);
+        }
+    }
+
+    @ParameterizedTest
     @EnumSource(Driver.class)
     void aLostConnectionStopsAllWorkAndMayBeRetried(Driver driver) throws Exception {
         try (Rig rig = new Rig(driver)) {

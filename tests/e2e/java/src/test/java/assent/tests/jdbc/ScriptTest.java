@@ -12,6 +12,8 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** The reading of SQL, against the tables that all bindings share. */
 class ScriptTest {
@@ -55,6 +57,27 @@ class ScriptTest {
                         new Effect(Verb.RELEASE, "savepoint"));
         assertThat(Script.scan("SAVEPOINT `B`", Syntax.MYSQL).effects())
                 .containsExactly(new Effect(Verb.SAVEPOINT, "b"));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {
+        "CALL p()", "{call p(?)}", "EXECUTE IMMEDIATE 'ROLLBACK TO s'", "SET STATEMENT a = f(1 FOR 2) FOR CALL p()",
+        "BEGIN NOT ATOMIC DO 1; ROLLBACK; END", "IF 1 THEN DO 1; ROLLBACK TO SAVEPOINT s; END IF",
+        "CASE 1 WHEN 1 THEN CALL p(); END CASE", "WHILE 0 DO DO 1; EXECUTE s; END WHILE", "LOOP ROLLBACK; END LOOP",
+        "REPEAT DO 1; ROLLBACK; UNTIL 1 END REPEAT", "FOR i IN 1..2 DO DO 1; ROLLBACK; END FOR",
+        "commit: BEGIN DO 1; ROLLBACK; END commit", "IF 1 THEN SELECT end FROM t; ROLLBACK; COMMIT; END IF"})
+    void takesNoHiddenStatementForCertain(String text) {
+        assertThat(Script.scan(text, Syntax.MYSQL).effects()).containsExactly(new Effect(Verb.MAY_RETURN, ""));
+    }
+
+    @Test
+    void readsTheStatementsAroundACompoundOne() {
+        String script = "SAVEPOINT a; IF 0 THEN SAVEPOINT b; RELEASE SAVEPOINT b; DO 'CALL'; END IF; "
+                + "SET STATEMENT x = 1 FOR ROLLBACK TO a; COMMIT";
+        assertThat(Script.scan(script, Syntax.MYSQL).effects())
+                .containsExactly(new Effect(Verb.SAVEPOINT, "a"), new Effect(Verb.MAY_SET, "b"),
+                        new Effect(Verb.ROLLBACK_TO, "a"), new Effect(Verb.END, ""));
+        assertThat(Script.scan("CALL p(); EXECUTE q", Syntax.POSTGRESQL).effects()).isEmpty();
     }
 
     @Test

@@ -7,6 +7,7 @@ import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import assent.tests.Driver;
+import jakarta.transaction.Transaction;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
@@ -170,6 +171,56 @@ class RetryTest {
                 t.transact(() -> run(t.from, CONFLICT));
             })).isInstanceOf(SQLException.class);
             assertThat(runs).hasValue(3);
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"rollback, 3, 0", "commit, 1, 1", "COMMIT, 1, 1", "autocommit, 1, 1"})
+    void judgesAPlainTransactionByItsEnd(String end, int expectedRuns, int gain) throws Exception {
+        try (Transfers t = new Transfers()) {
+            assertThatThrownBy(() -> retry(t, 3, () -> {
+                try (Connection connection = t.from.getConnection()) {
+                    connection.setAutoCommit(false);
+                    connection.createStatement().execute("UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+                    switch (end) {
+                        case "commit" -> connection.commit();
+                        case "COMMIT" -> connection.createStatement().execute(end);
+                        case "autocommit" -> connection.setAutoCommit(true);
+                        default -> { }
+                    }
+                    connection.setAutoCommit(false);
+                    connection.rollback();
+                }
+                t.transact(() -> run(t.from, CONFLICT));
+            })).isInstanceOf(SQLException.class);
+            assertThat(runs).hasValue(expectedRuns);
+            assertThat(t.bank.settledBalance(1)).isEqualTo(1000 + gain);
+        }
+    }
+
+    @Test
+    void doesNotRepeatAWriteInASuspendedTransaction() throws Exception {
+        try (Transfers t = new Transfers()) {
+            t.manager.begin();
+            Connection connection = t.from.getConnection();
+            Transaction outer = t.manager.suspend();
+            assertThatThrownBy(() -> retry(t, 3, () -> {
+                connection.createStatement().execute("UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+                t.transact(() -> run(t.to, CONFLICT));
+            })).isInstanceOf(SQLException.class);
+            outer.commit();
+            assertThat(t.bank.settledBalance(1)).isEqualTo(1001);
+        }
+    }
+
+    @Test
+    void doesNotRepeatAWriteInAnotherClientsTransaction() throws Exception {
+        try (Transfers t = new Transfers(); Transfers other = new Transfers()) {
+            other.transact(() -> assertThatThrownBy(() -> retry(t, 3, () -> {
+                other.move(1);
+                t.transact(() -> run(t.to, CONFLICT));
+            })).isInstanceOf(SQLException.class));
+            t.assertMoved(1, 1);
         }
     }
 

@@ -3,7 +3,7 @@ package assent.internal.rules.sql;
 /**
  * A statement that controls the transaction.
  *
- * @param name the savepoint, without quotes and in the case in which the server compares it; "" for an end
+ * @param name the savepoint, without quotes and in the case in which the server compares it; "" if there is none
  */
 public record Effect(Verb verb, String name) {
     /** The kinds of statement. */
@@ -12,6 +12,10 @@ public record Effect(Verb verb, String name) {
         END,
         SAVEPOINT,
         ROLLBACK_TO,
-        RELEASE
+        RELEASE,
+        /** A compound statement of MariaDB mentions this savepoint, and may set it. */
+        MAY_SET,
+        /** A procedure, a prepared statement or a compound one may set savepoints, and return to any. */
+        MAY_RETURN
     }
 }

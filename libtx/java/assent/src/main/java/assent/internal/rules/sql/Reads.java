@@ -2,19 +2,11 @@ package assent.internal.rules.sql;
 
 import static assent.internal.rules.sql.Lexer.isOneOf;
 
+import assent.internal.rules.Facts;
 import java.util.Locale;
-import java.util.Set;
 
 /** Recognizes the queries that certainly write nothing. */
 public final class Reads {
-    /** The functions, keywords and signs that may precede a parenthesis in a read. */
-    private static final Set<String> HARMLESS = Set.of("""
-            count sum min max avg coalesce select distinct from join on using where having by
-            and or not in exists any all between like case when then else union ( , = < > + - * / % |
-            as over filter values row array cast extract numeric decimal char varchar nullif greatest least abs
-            round floor ceil now date date_trunc to_char lower upper length trim substring concat string_agg
-            array_agg json_agg row_number rank""".split("\\s+"));
-
     private Reads() {}
 
     /** Returns whether the text is one query that writes nothing, by the rules of every database. */
@@ -34,7 +26,7 @@ public final class Reads {
             if (writes || previous.equals(";") || token.equals("(") && !mayOpen) {
                 return false;
             }
-            mayOpen = !previous.equals(".") && HARMLESS.contains(token.toLowerCase(Locale.ROOT));
+            mayOpen = !previous.equals(".") && Facts.HARMLESS.contains(token.toLowerCase(Locale.ROOT));
             previous = token;
         }
         return true;

@@ -11,10 +11,11 @@ import java.util.Locale;
  * A string of the program's statements, and what it does to the transaction.
  *
  * @param effects in the order of their statements
- * @param onlyVerb the first word if there is exactly one statement, or ""
+ * @param onlyVerb the first word if there is exactly one simple statement, or ""
  */
 public record Script(String text, List<Effect> effects, String onlyVerb) {
     private static final Effect END = new Effect(Verb.END, "");
+    private static final Effect HIDDEN = new Effect(Verb.MAY_RETURN, "");
 
     /** Reads a text that may have JDBC's escapes. */
     public static Script scan(String text, Syntax syntax) {
@@ -22,16 +23,32 @@ public record Script(String text, List<Effect> effects, String onlyVerb) {
         List<Effect> effects = new ArrayList<>(0);
         String onlyVerb = null;
         for (String first = lexer.next(); !first.isEmpty(); first = lexer.next()) {
-            if (!precedesStatement(first, lexer)) {
+            if (precedesStatement(first, lexer)) {
+                continue;
+            }
+            if (lexer.isMySql() && beginsCompound(first, lexer.copy())) {
+                scanCompound(lexer, effects);
+                onlyVerb = "";
+            } else {
                 Effect effect = classify(first, lexer.copy());
                 if (effect != null) {
                     effects.add(effect);
                 }
                 onlyVerb = onlyVerb == null ? first : "";
-                skipStatement(first, lexer);
             }
+            skipStatement(first, lexer);
         }
         return new Script(text, effects, onlyVerb == null ? "" : onlyVerb);
+    }
+
+    /** Returns whether this is exactly one SAVEPOINT, RELEASE or ROLLBACK TO. */
+    public boolean isSavepointStatement() {
+        return isOneOf(onlyVerb, "SAVEPOINT", "RELEASE", "ROLLBACK") && !endsTransaction();
+    }
+
+    /** Returns whether only the server can know if a statement rolls back. */
+    public boolean hidesRollback() {
+        return effects.contains(HIDDEN);
     }
 
     /** Returns whether a statement would commit, prepare or roll back the transaction. */
@@ -55,8 +72,53 @@ public record Script(String text, List<Effect> effects, String onlyVerb) {
         if (token.equals("{")) {
             lexer.accept("oj", "fn");
         }
-        return isOneOf(token, ";", "{", "}")
-                || lexer.isMySql() && isOneOf(token, "BEGIN") && lexer.accept("NOT") && lexer.accept("ATOMIC");
+        if (lexer.isMySql() && isOneOf(token, "SET") && lexer.accept("STATEMENT")) {
+            return skipSettings(lexer);
+        }
+        return isOneOf(token, ";", "{", "}");
+    }
+
+    /** Skips the settings of MariaDB's SET STATEMENT ... FOR. Returns false if no statement follows them. */
+    private static boolean skipSettings(Lexer lexer) {
+        int depth = 0;
+        while (!lexer.copy().accept("", ";")) {
+            String token = lexer.next();
+            depth += token.equals("(") ? 1 : token.equals(")") ? -1 : 0;
+            if (depth == 0 && isOneOf(token, "FOR")) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /** MariaDB manual, "Using Compound Statements Outside of Stored Programs". DECLARE and "<" are Oracle's forms. */
+    private static boolean beginsCompound(String first, Lexer rest) {
+        return isOneOf(first, "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR", "DECLARE", "<") || rest.accept(":")
+                || isOneOf(first, "BEGIN") && !rest.accept("", ";", "WORK", "}");
+    }
+
+    /**
+     * Reads on to the text's last END, because END is no reserved word, and so an earlier one may be a name. Nothing
+     * up to there is certain to run.
+     */
+    private static void scanCompound(Lexer lexer, List<Effect> effects) {
+        int length = 0;
+        Lexer ahead = lexer.copy();
+        int count = 0;
+        for (String token = ahead.next(); !token.isEmpty(); token = ahead.next()) {
+            count++;
+            length = isOneOf(token, "END") ? count : length;
+        }
+        String previous = "";
+        for (int i = 0; i < length; i++) {
+            String token = lexer.next();
+            if (isOneOf(token, "ROLLBACK", "CALL", "EXECUTE")) {
+                effects.add(HIDDEN);
+            } else if (isOneOf(token, "SAVEPOINT") && !isOneOf(previous, "TO", "RELEASE")) {
+                effects.add(new Effect(Verb.MAY_SET, readName(lexer.copy())));
+            }
+            previous = token;
+        }
     }
 
     /** Returns null for an ordinary statement. */
@@ -68,7 +130,8 @@ public record Script(String text, List<Effect> effects, String onlyVerb) {
                 rest.accept("WORK", "TRANSACTION");
                 yield rest.accept("TO") ? new Effect(Verb.ROLLBACK_TO, readName(rest)) : END;
             }
-            case "BEGIN" -> endIf(rest.isMySql() && rest.accept("", ";", "WORK"));
+            case "CALL", "EXECUTE" -> rest.isMySql() ? HIDDEN : null;
+            case "BEGIN" -> endIf(rest.isMySql());
             case "START" -> endIf(rest.isMySql() && rest.accept("TRANSACTION"));
             case "XA" -> endIf(rest.isMySql() && !rest.accept("RECOVER"));
             case "END", "ABORT" -> endIf(!rest.isMySql());

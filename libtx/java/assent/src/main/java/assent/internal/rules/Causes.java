@@ -1,4 +1,4 @@
-package assent.internal.core;
+package assent.internal.rules;
 
 import java.sql.SQLException;
 import java.util.ArrayList;

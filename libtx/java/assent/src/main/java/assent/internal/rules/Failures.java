@@ -1,4 +1,4 @@
-package assent.internal.core;
+package assent.internal.rules;
 
 import assent.AssentException;
 import assent.AssentException.Code;
@@ -19,7 +19,6 @@ final class Failures {
     private volatile boolean isMarked;
     private boolean forbidsRetry;
 
-    /** See {@link assent.internal.drivers.Owner#halt}. */
     synchronized void halt(AssentException reason) {
         if (halt == null || rank(reason) > rank(halt)) {
             halt = reason;

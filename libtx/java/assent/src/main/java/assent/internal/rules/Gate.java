@@ -1,0 +1,214 @@
+package assent.internal.rules;
+
+import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Blame;
+import assent.internal.rules.sql.Effect;
+import assent.internal.rules.sql.Reads;
+import assent.internal.rules.sql.Script;
+import assent.internal.rules.sql.Syntax;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Applies the rules to one transaction. It receives what has happened, and decides whether the program may go on, and
+ * whether the transaction may commit or be repeated. Any thread may use it.
+ */
+public final class Gate {
+    private static final String LEAVE_THE_END = "leave the commit and the rollback to the transaction manager";
+
+    private final Runs.Run run = Runs.current();
+    private final Failures failures = new Failures();
+    private final Savepoints savepoints = new Savepoints();
+
+    /** Opens the gate of a transaction that this thread has begun. */
+    public Gate() {
+        run.noteWork();
+    }
+
+    // Statements on a connection
+
+    /** Throws if the transaction is halted. */
+    public void checkOpen() {
+        Optional<AssentException> halt = findHalt();
+        if (halt.isPresent()) {
+            AssentException reason = halt.get();
+            throw new AssentException(reason.code(), reason.getMessage(), Blame.of(reason), "", reason);
+        }
+    }
+
+    /** Throws, and halts the transaction, if the text would end it. */
+    public void checkStatement(String resource, Script script) {
+        if (script.endsTransaction()) {
+            throw refuseEnd(resource, "a statement", null);
+        }
+    }
+
+    /** Returns the value that {@link #noteResult} needs from before a statement. */
+    public int mark() {
+        return savepoints.mark();
+    }
+
+    /** Notes a call that has sent these texts. There are none if it has written without SQL. */
+    public void noteResult(String resource, boolean isMySql, List<Script> scripts, int mark, boolean hasFailed) {
+        for (Script script : scripts) {
+            for (Effect effect : script.effects()) {
+                savepoints.noteEffect(resource, effect, mark, isMySql, hasFailed);
+            }
+        }
+        if (Runs.current() != run && (scripts.isEmpty() || !scripts.stream().allMatch(s -> Reads.isRead(s.text())))) {
+            noteWrite();
+        }
+    }
+
+    /** Returns whether it matters if a text on this connection hides a return to a savepoint. */
+    public boolean needsProbe(String resource) {
+        return savepoints.mayStrand(resource);
+    }
+
+    /** Notes that a text has returned to a savepoint from before it. */
+    public void noteHiddenReturn(String resource) {
+        savepoints.noteHiddenReturn(resource);
+    }
+
+    /** Notes an error that forbids the commit until a savepoint undoes it. Returns the first such error. */
+    public AssentException noteFailure(String resource, AssentException error) {
+        return savepoints.noteFailure(resource, error);
+    }
+
+    /** Halts the transaction, because the program has tried to end it. {@code cause} may be null. */
+    public AssentException refuseEnd(String resource, String means, Throwable cause) {
+        return halt(new AssentException(Code.ROLLED_BACK, "rolled back, because the program tried to end the "
+                + "transaction on " + resource + " with " + means + "; " + LEAVE_THE_END, Blame.on(resource), "",
+                cause));
+    }
+
+    /** Halts the transaction after an end that a statement's text has hidden. {@code cause} may be null. */
+    public AssentException noteEnd(String resource, Throwable cause) {
+        return halt(new AssentException(Code.HAZARD, "a statement has ended the transaction on " + resource
+                + ", and may have committed it; " + LEAVE_THE_END, Blame.on(resource), "", cause));
+    }
+
+    // Work outside of the connections
+
+    /** Returns whether {@link #noteRemote} needs the agent's answer. */
+    public boolean watchesWrites() {
+        return savepoints.hasSavepoint();
+    }
+
+    /** Notes a remote statement that has succeeded. Without the agent's answer, the text decides whether it wrote. */
+    public void noteRemote(String resource, String statement, Optional<Boolean> agentsAnswer) {
+        boolean hasWritten = agentsAnswer.orElseGet(() -> !Reads.isRead(statement));
+        // The resource's kind is unknown, and MySQL's rules also read PostgreSQL's savepoints.
+        savepoints.noteRemote(resource, Script.scan(statement, Syntax.MYSQL), hasWritten);
+        if (hasWritten) {
+            noteWrite();
+        }
+    }
+
+    /** Notes that a C service may work as this resource. */
+    public void noteExport(String resource) {
+        savepoints.noteExport(resource);
+        noteWrite();
+    }
+
+    /** Notes a call to a service that joins. */
+    public void noteCall(String service) {
+        savepoints.noteCall(service);
+        noteWrite();
+    }
+
+    /** Notes a call without a response. A service's refusal then tells its own caller that a retry can help. */
+    public void noteLostCall(String why) {
+        run.noteLostCall();
+        noteError(new AssentException(Code.IO, "a lost call: " + why, new Blame("", "", 0, true), "", null));
+    }
+
+    /** A retry can run inside of this transaction if that is suspended, or belongs to another client. */
+    private void noteWrite() {
+        Runs.current().noteWriteFor(run);
+    }
+
+    // Errors
+
+    /** Forbids the commit and all further work. An error that may be committed replaces an earlier one. */
+    public AssentException halt(AssentException reason) {
+        failures.halt(reason);
+        run.noteError(reason);
+        return reason;
+    }
+
+    /** Forbids the commit. Further work may run, and is rolled back. */
+    public void forbidCommit(AssentException reason) {
+        failures.forbid(reason);
+        run.noteError(reason);
+    }
+
+    /** Forbids the commit at the program's request. */
+    public void markRollbackOnly() {
+        failures.markRollbackOnly();
+    }
+
+    /** Notes an error that the program is about to get from Assent, and returns it. Only LOCKED allows a commit. */
+    public AssentException reject(AssentException error) {
+        if (error.code() == Code.LOCKED) {
+            run.noteError(error);
+        } else {
+            forbidCommit(error);
+        }
+        return error;
+    }
+
+    /**
+     * Notes an error that the program is about to get from a connection, as a possible cause of the rollback. It does
+     * not forbid the commit. The error's cause is the driver's exception.
+     */
+    public void noteError(AssentException error) {
+        failures.noteError(error);
+        run.noteError(error);
+    }
+
+    /** Returns the reason for which the transaction takes no more work. */
+    public Optional<AssentException> findHalt() {
+        return failures.findHalt();
+    }
+
+    // The end
+
+    /** Returns whether the transaction can only roll back, whatever the program does next. */
+    public boolean isDoomed() {
+        return failures.forbidsCommit();
+    }
+
+    /**
+     * Returns the reason for the rollback, or nothing if the transaction may commit.
+     *
+     * @param thrown the exception of the work or of a synchronization, or null
+     * @param deadlock what the backend has reported, or null
+     */
+    public Optional<AssentException> checkCommit(boolean wantsCommit, Throwable thrown, AssentException deadlock) {
+        AssentException ignored = savepoints.findVeto().orElse(null);
+        return wantsCommit && deadlock == null && ignored == null && !isDoomed()
+                ? Optional.empty()
+                : Optional.of(failures.explain(thrown, deadlock, ignored));
+    }
+
+    /** Names a statement's error if the failed commit has only met its echo. */
+    public AssentException explainCommit(AssentException error) {
+        return failures.explainCommit(error);
+    }
+
+    /**
+     * Notes the outcome.
+     *
+     * @param error what the program gets, or null
+     */
+    public void noteOutcome(boolean hasNoEffect, AssentException error) {
+        if (hasNoEffect && !failures.forbidsRetry()) {
+            run.noteUndone();
+        }
+        if (error != null) {
+            run.noteError(error);
+        }
+    }
+}
