@@ -38,6 +38,10 @@
     <!-- Imports and names -->
     <module name="AvoidStarImport"/>
     <module name="IllegalImport"/>
+    <module name="ImportControl">
+      <property name="file" value="tests/e2e/java/imports.xml"/>
+      <property name="path" value="libtx/java/"/>
+    </module>
     <module name="RedundantImport"/>
     <module name="UnusedImports"/>
     <module name="LocalVariableName"/>

@@ -1,10 +1,10 @@
 package assent;
 
-import assent.internal.backend.Libraries;
 import assent.internal.core.Client;
 import assent.internal.core.Tracing;
 import assent.internal.integrations.tracing.OpenTelemetryTracing;
 import assent.internal.libtx.LibtxBackend;
+import assent.internal.patches.Libraries;
 import assent.internal.rules.Facts;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;

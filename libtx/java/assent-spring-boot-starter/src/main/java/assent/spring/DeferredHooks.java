@@ -4,9 +4,9 @@ import assent.AssentException;
 import assent.AssentException.Code;
 import assent.AssentTransaction;
 import assent.internal.backend.Errors;
+import assent.internal.patches.Patches;
 import jakarta.transaction.Status;
 import jakarta.transaction.SystemException;
-import java.lang.reflect.Method;
 import java.util.List;
 import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.event.TransactionPhase;
@@ -104,8 +104,9 @@ final class DeferredHooks implements TransactionSynchronization {
 
     /** The listeners' class is not public. Returns null if it no longer has this method, so that all are refused. */
     private static Object phaseOf(TransactionSynchronization listener) {
-        Method method = ReflectionUtils.findMethod(listener.getClass(), "getTransactionPhase");
-        return method != null && method.trySetAccessible() ? ReflectionUtils.invokeMethod(method, listener) : null;
+        return Patches.findGetter(listener.getClass(), "getTransactionPhase")
+                .map(method -> ReflectionUtils.invokeMethod(method, listener))
+                .orElse(null);
     }
 
     private static boolean overrides(TransactionSynchronization hook, String name, Class<?>... parameters) {

@@ -1,6 +1,7 @@
 package assent.hibernate;
 
 import assent.Assent;
+import assent.internal.integrations.hibernate.SettingsCheck;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import jakarta.transaction.Transaction;
@@ -13,7 +14,7 @@ import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
  * Lets Hibernate's sessions join Assent's transactions. Pass an instance as the setting
  * {@code hibernate.transaction.jta.platform}. The Spring Boot starter does that by itself.
  */
-public final class AssentJtaPlatform implements JtaPlatform {
+public final class AssentJtaPlatform implements JtaPlatform, SettingsCheck.OwnPlatform {
     private static final long serialVersionUID = 1;
 
     private final transient Assent assent;
@@ -46,6 +47,7 @@ public final class AssentJtaPlatform implements JtaPlatform {
     /** An interposed synchronization runs last, so Hibernate also flushes what the program's own have changed. */
     @Override
     public void registerSynchronization(Synchronization synchronization) {
+        SettingsCheck.verifyVersion();
         assent.synchronizationRegistry().registerInterposedSynchronization(synchronization);
     }
 

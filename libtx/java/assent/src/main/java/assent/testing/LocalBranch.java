@@ -101,6 +101,9 @@ abstract class LocalBranch {
     /** Throws if the branch cannot commit. Returns its rank without a mark. */
     abstract Rank endWork();
 
+    /** Throws if the server would refuse to prepare the branch. */
+    void checkPreparable() {}
+
     abstract void sendCommit();
 
     /** Returns HEURISTIC or HAZARD if the program has ended the branch itself. */
@@ -108,7 +111,7 @@ abstract class LocalBranch {
 
     /** Returns the first value of the first row, or null. */
     final String run(String sql) {
-        Link.Reply reply = link.isAborted() ? new Link.Lost(null) : link.run(sql, false);
+        Link.Reply reply = link.isAborted() ? new Link.Lost(null) : link.run(sql, sql.contains(";"));
         if (reply instanceof Link.Done done) {
             return done.value();
         }

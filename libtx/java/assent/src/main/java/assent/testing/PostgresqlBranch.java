@@ -2,33 +2,56 @@ package assent.testing;
 
 import assent.AssentException;
 import assent.AssentException.Code;
+import assent.internal.backend.Blame;
 import assent.internal.backend.Link;
 import java.util.Optional;
 
 /**
- * An ordinary transaction. It holds a harmless lock, which shows that it is still the same one. It also changes a
- * setting, which only a commit keeps. Neither takes a snapshot, so the isolation level can still be set.
+ * An ordinary transaction. A setting shows whether it is still open, or how the program has ended it. The begin takes
+ * no snapshot, so the isolation level can still be set.
  */
 final class PostgresqlBranch extends LocalBranch {
     private static final String FROM_OWN_LOCKS = " FROM pg_locks WHERE pid = pg_backend_pid() AND ";
 
+    /** Returns what keeps PostgreSQL from preparing the transaction, or null. */
+    private static final String FIND_OBSTACLE = "SELECT CASE"
+            + " WHEN current_setting('assent.notified', true) = 'on' THEN 'executed LISTEN or NOTIFY'"
+            + " WHEN pg_my_temp_schema() <> 0 AND EXISTS (SELECT" + FROM_OWN_LOCKS
+            + "(classid = 'pg_namespace'::regclass AND objid = pg_my_temp_schema()"
+            + " OR relation IN (SELECT oid FROM pg_class WHERE relnamespace = pg_my_temp_schema())))"
+            + " THEN 'operated on temporary objects'"
+            + " WHEN EXISTS (SELECT FROM pg_cursors WHERE is_holdable AND creation_time >= now())"
+            + " THEN 'created a cursor WITH HOLD' END";
+
+    private final String committed = mark + "_committed";
+    private final String rolledBack = mark + "_rolled_back";
+
     PostgresqlBranch(String resource, Link link) {
         super(resource, link);
+        link.listenToDebug(this::noteDebug);
     }
 
+    /** No query shows a pending NOTIFY, so this has the server trace them. */
     @Override
     void begin() {
         if (!isIdle()) {
             throw blame(Code.STATEMENT, "the pool's connection is in a transaction already; end that first");
         }
-        run("BEGIN");
-        run("SET assent.testing = " + mark);
-        run("LOCK pg_transform IN ACCESS SHARE MODE");
+        run("SET assent.testing = " + rolledBack);
+        run("BEGIN; SET assent.testing = " + committed + "; SET LOCAL assent.testing = " + mark
+                + "; SET LOCAL trace_notify = on; SET LOCAL client_min_messages = debug1");
+    }
+
+    /** Keeps the finding in a setting, so that a return to a savepoint undoes both. */
+    private void noteDebug(String message) {
+        if (message.startsWith("Async_Notify(") || message.startsWith("Async_Listen(")) {
+            attempt("SET LOCAL assent.notified = on"); // After a failure the vote fails too.
+        }
     }
 
     @Override
     Rank endWork() {
-        if (!holdsLock()) {
+        if (hasEnded()) {
             throw blame(Code.STATEMENT, "the program has ended the connection's own transaction");
         }
         run("SET CONSTRAINTS ALL IMMEDIATE");
@@ -36,6 +59,16 @@ final class PostgresqlBranch extends LocalBranch {
             return Rank.READER;
         }
         return run("SELECT 1" + FROM_OWN_LOCKS + "mode = 'RowExclusiveLock'") != null ? Rank.WRITER : Rank.LOCKER;
+    }
+
+    @Override
+    void checkPreparable() {
+        String obstacle = run(FIND_OBSTACLE);
+        if (obstacle != null) {
+            throw new AssentException(Code.STATEMENT, resource() + ": cannot PREPARE a transaction that has " + obstacle
+                    + "; the real client needs two phases here, so do that in a transaction of its own",
+                    new Blame(resource(), "0A000", 0, false), "", null);
+        }
     }
 
     @Override
@@ -47,18 +80,24 @@ final class PostgresqlBranch extends LocalBranch {
     Optional<Code> sendRollback() {
         boolean hasEnded;
         try {
-            hasEnded = !holdsLock();
+            hasEnded = hasEnded();
         } catch (AssentException e) {
             hasEnded = false; // After an error PostgreSQL answers no query.
         }
         run("ROLLBACK");
-        if (mark.equals(run("SELECT current_setting('assent.testing', true)"))) {
+        if (committed.equals(readState())) {
             return Optional.of(Code.HEURISTIC);
         }
         return hasEnded ? Optional.of(Code.HAZARD) : Optional.empty();
     }
 
-    private boolean holdsLock() {
-        return run("SELECT 1" + FROM_OWN_LOCKS + "relation = 'pg_transform'::regclass") != null;
+    /** RESET ALL empties the setting, but ends nothing. */
+    private boolean hasEnded() {
+        String state = readState();
+        return isIdle() || committed.equals(state) || rolledBack.equals(state);
+    }
+
+    private String readState() {
+        return run("SELECT current_setting('assent.testing', true)");
     }
 }

@@ -13,6 +13,7 @@ import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.backend.Value;
 import assent.internal.rules.Facts;
+import assent.testing.LocalBranch.Rank;
 import assent.testing.TestingAssent.Failure;
 import assent.testing.TestingAssent.RemoteStatement;
 import java.nio.charset.StandardCharsets;
@@ -235,6 +236,11 @@ final class StandInTxn implements Txn {
         calls.stream().min(Comparator.comparing(StandInCall::state)).ifPresent(StandInCall::checkAccepted);
         checkBranchCount(allBranches.size() + remoteResources.size(), Facts.MAX_BRANCHES);
         ownBranches.values().forEach(LocalBranch::vote);
+        List<LocalBranch> writers = ownBranches.values().stream().filter(b -> b.rank() != Rank.READER).toList();
+        boolean needsLog = isIdRead || hasLocked || joinedCall != null || !calls.isEmpty();
+        if (needsLog || writers.size() + remoteResources.size() > 1) { // libtx then commits in two phases.
+            writers.forEach(LocalBranch::checkPreparable);
+        }
     }
 
     /** libtx logs no commit without a write, and that of a single resource only if the program has read the id. */
@@ -309,6 +315,11 @@ final class StandInTxn implements Txn {
     public String id() {
         isIdRead = true;
         return isUnlogged ? "" : id;
+    }
+
+    /** Returns the id without changing how the transaction commits. */
+    String peekId() {
+        return id;
     }
 
     /** Only txadmin would show the name. */

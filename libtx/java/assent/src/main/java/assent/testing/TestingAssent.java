@@ -74,7 +74,7 @@ public final class TestingAssent extends Client {
      * this thread's own, so it also works in a test that is rolled back. Nobody has checked or executed the statements.
      */
     public List<RemoteStatement> remoteStatements() {
-        return backend.listStatements(findTransaction().map(AssentTransaction::id).orElse(null));
+        return backend.listStatements(findTxn().map(txn -> ((StandInTxn) txn).peekId()).orElse(null));
     }
 
     /** Forgets the remote statements, and the failures that no commit has used. Call it between tests. */

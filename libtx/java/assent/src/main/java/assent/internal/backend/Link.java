@@ -1,6 +1,7 @@
 package assent.internal.backend;
 
 import java.sql.SQLException;
+import java.util.function.Consumer;
 
 /**
  * A connection that a transaction has borrowed from a pool. Any thread may call {@link #abort} at any time. The other
@@ -44,6 +45,12 @@ public interface Link {
 
     /** Executes one of libtx's requests unchanged, and reads all its results. Throws nothing. */
     Reply run(String sql, boolean isScript);
+
+    /**
+     * PostgreSQL: passes on the server's debugging messages until the release, and hides them from the program. The
+     * listener is called after a statement has succeeded, and may call {@link #run}.
+     */
+    void listenToDebug(Consumer<String> listener);
 
     /** Ends the session, so that a running request soon returns, and the server rolls back. Never waits. */
     void abort();

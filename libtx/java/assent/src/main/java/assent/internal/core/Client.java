@@ -12,7 +12,9 @@ import assent.Vote;
 import assent.Work;
 import assent.internal.backend.Backend;
 import assent.internal.backend.Errors;
+import assent.internal.backend.Txn;
 import assent.internal.drivers.EnlistingDataSource;
+import assent.internal.drivers.Owner;
 import jakarta.transaction.TransactionManager;
 import jakarta.transaction.TransactionSynchronizationRegistry;
 import jakarta.transaction.UserTransaction;
@@ -72,6 +74,11 @@ public class Client implements Assent {
     @Override
     public Optional<AssentTransaction> findTransaction() {
         return Optional.ofNullable(manager.getTransaction());
+    }
+
+    /** Returns the backend's side of this thread's transaction. */
+    protected final Optional<Txn> findTxn() {
+        return manager.findOwner().map(Owner::txn);
     }
 
     @Override

@@ -1,5 +1,7 @@
 package assent.internal.drivers;
 
+import assent.internal.patches.Patches;
+import com.mysql.cj.NativeSession;
 import com.mysql.cj.conf.HostInfo;
 import com.mysql.cj.conf.PropertyKey;
 import com.mysql.cj.jdbc.ConnectionImpl;
@@ -12,6 +14,7 @@ import java.util.List;
 final class ConnectorJWire extends MysqlWire {
     private static final List<PropertyKey> RECONNECTS =
             List.of(PropertyKey.autoReconnect, PropertyKey.autoReconnectForPools);
+    private static final Patches PATCHES = new Patches("mysql-connector-j", ConnectorJWire::tryVersion);
 
     private final ConnectionImpl connection;
     private final HostInfo host;
@@ -27,7 +30,9 @@ final class ConnectorJWire extends MysqlWire {
         if (!pooled.isWrapperFor(JdbcConnection.class)) {
             return null;
         }
-        if (!(pooled.unwrap(JdbcConnection.class) instanceof ConnectionImpl connection) || connection.isProxySet()) {
+        JdbcConnection own = pooled.unwrap(JdbcConnection.class);
+        Wire.verify(PATCHES, own);
+        if (!(own instanceof ConnectionImpl connection) || connection.isProxySet()) {
             throw refuseReconnects(resource, "several hosts, loadbalance or replication");
         }
         for (PropertyKey setting : RECONNECTS) {
@@ -36,6 +41,14 @@ final class ConnectorJWire extends MysqlWire {
             }
         }
         return new ConnectorJWire(connection);
+    }
+
+    private static void tryVersion() throws ReflectiveOperationException {
+        Patches.requireMethods(ConnectionImpl.class, "abortInternal", "getId", "getPropertySet", "getSession",
+                "isProxySet");
+        Patches.requireMethods(NativeSession.class, "getHostInfo");
+        ConnectionImpl.class.getMethod("getInstance", HostInfo.class);
+        ConnectionImpl.class.getMethod("isReadOnly", boolean.class);
     }
 
     @Override

@@ -1,8 +1,7 @@
 package assent.internal.drivers;
 
-import assent.internal.backend.Libraries;
+import assent.internal.patches.Libraries;
 import com.zaxxer.hikari.HikariDataSource;
-import com.zaxxer.hikari.pool.ProxyConnection;
 import java.sql.Connection;
 import java.sql.SQLException;
 import javax.sql.DataSource;
@@ -38,11 +37,15 @@ final class Eviction {
     private static final class Hikari {
         private Hikari() {}
 
+        /** HikariCP ignores a request to evict somebody else's wrapper. */
+        private static boolean isOwn(Connection pooled) {
+            return pooled.getClass().getName().startsWith(HikariDataSource.class.getPackageName());
+        }
+
         /** HikariCP closes its wrapper when it evicts a connection by itself. */
         static boolean evict(DataSource pool, Connection pooled) {
             try {
-                if (pool instanceof HikariDataSource hikari && pooled instanceof ProxyConnection
-                        && !pooled.isClosed()) {
+                if (pool instanceof HikariDataSource hikari && isOwn(pooled) && !pooled.isClosed()) {
                     hikari.evictConnection(pooled);
                     return true;
                 }

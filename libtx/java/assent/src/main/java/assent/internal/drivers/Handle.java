@@ -19,6 +19,7 @@ import java.sql.ResultSet;
 import java.sql.ResultSetMetaData;
 import java.sql.SQLClientInfoException;
 import java.sql.SQLException;
+import java.sql.SQLWarning;
 import java.sql.Statement;
 import java.util.Arrays;
 import java.util.List;
@@ -92,7 +93,9 @@ class Handle implements InvocationHandler {
             case "unwrap" -> unwrap((Class<?>) arguments[0]);
             case "isWrapperFor" -> ((Class<?>) arguments[0]).isInstance(proxy) || isExtension((Class<?>) arguments[0]);
             case "isClosed" -> !Boolean.FALSE.equals(branch.tidy(() -> call(method, arguments)));
-            case "close", "free", "getWarnings", "clearWarnings" -> branch.tidy(() -> call(method, arguments));
+            case "getWarnings" ->
+                    branch.tidy(() -> branch.link().wire().filterWarnings((SQLWarning) call(method, arguments)));
+            case "close", "free", "clearWarnings" -> branch.tidy(() -> call(method, arguments));
             case "insertRow", "updateRow", "deleteRow" -> branch.execute(List.of(), () -> call(method, arguments));
             default -> branch.pass(riskOf(method), () -> guard(call(method, arguments)));
         };

@@ -1,5 +1,6 @@
 package assent.internal.drivers;
 
+import assent.internal.patches.Patches;
 import java.io.IOException;
 import java.lang.reflect.Field;
 import java.net.Socket;
@@ -9,10 +10,13 @@ import org.mariadb.jdbc.Configuration;
 import org.mariadb.jdbc.Connection;
 import org.mariadb.jdbc.Driver;
 import org.mariadb.jdbc.client.Client;
+import org.mariadb.jdbc.client.Context;
 import org.mariadb.jdbc.export.HaMode;
 
 /** MariaDB's driver. */
 final class MariadbWire extends MysqlWire {
+    private static final Patches PATCHES = new Patches("mariadb-java-client", MariadbWire::tryVersion);
+
     private final Connection connection;
     private final Configuration configuration;
 
@@ -28,7 +32,9 @@ final class MariadbWire extends MysqlWire {
         if (!pooled.isWrapperFor(Connection.class)) {
             return null;
         }
-        MariadbWire wire = new MariadbWire(pooled.unwrap(Connection.class));
+        Connection connection = pooled.unwrap(Connection.class);
+        Wire.verify(PATCHES, connection);
+        MariadbWire wire = new MariadbWire(connection);
         HaMode mode = wire.configuration.haMode();
         if (mode != HaMode.NONE) {
             throw refuseReconnects(resource, "the mode " + mode.name().toLowerCase(Locale.ROOT));
@@ -37,6 +43,14 @@ final class MariadbWire extends MysqlWire {
             throw refuseReconnects(resource, "transactionReplay");
         }
         return wire;
+    }
+
+    private static void tryVersion() throws ReflectiveOperationException {
+        Patches.requireMethods(Connection.class, "getClient", "getContext", "getThreadId");
+        Patches.requireMethods(Context.class, "getConf");
+        Patches.requireMethods(Configuration.class, "haMode", "transactionReplay");
+        Patches.requireMethods(Client.class, "abort", "close");
+        Driver.class.getMethod("connect", Configuration.class);
     }
 
     @Override
@@ -49,8 +63,7 @@ final class MariadbWire extends MysqlWire {
     void closeSocket() throws SQLException {
         Client client = connection.getClient();
         try {
-            Field socket = client.getClass().getDeclaredField("socket");
-            socket.setAccessible(true);
+            Field socket = Patches.findField(client.getClass(), "socket", Socket.class).orElseThrow();
             ((Socket) socket.get(client)).close();
         } catch (ReflectiveOperationException | IOException | RuntimeException e) {
             client.abort(Runnable::run);

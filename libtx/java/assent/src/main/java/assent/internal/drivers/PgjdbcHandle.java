@@ -107,7 +107,16 @@ final class PgjdbcHandle extends Handle {
         Object dispatch(Method method, Object[] arguments) throws SQLException {
             return method.getName().equals("isActive")
                     ? Boolean.TRUE.equals(branch.tidy(copy::isActive))
-                    : branch.pass(Risk.EXECUTES, () -> call(method, arguments));
+                    : branch.pass(Risk.EXECUTES, () -> forward(method, arguments));
+        }
+
+        /** The driver leaves the warnings of a COPY with the connection. */
+        private Object forward(Method method, Object[] arguments) throws SQLException {
+            Object result = call(method, arguments);
+            if (method.getName().equals("endCopy")) {
+                branch.link().wire().noteWarnings(branch.link().pooled()::getWarnings);
+            }
+            return result;
         }
 
         @Override

@@ -1,16 +1,19 @@
 package assent.internal.drivers;
 
 import assent.internal.backend.Link;
+import assent.internal.patches.Patches;
 import assent.internal.rules.sql.Script;
 import assent.internal.rules.sql.Syntax;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLWarning;
-import java.util.Arrays;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import org.postgresql.core.BaseConnection;
 import org.postgresql.core.Field;
 import org.postgresql.core.Parser;
@@ -23,6 +26,7 @@ import org.postgresql.core.Tuple;
 import org.postgresql.jdbc.AutoSave;
 import org.postgresql.jdbc.PreferQueryMode;
 import org.postgresql.util.PSQLException;
+import org.postgresql.util.PSQLWarning;
 
 /**
  * pgjdbc. Autocommit is off throughout, because cursors, savepoints and large objects need that. Assent's SQL goes
@@ -30,16 +34,18 @@ import org.postgresql.util.PSQLException;
  */
 final class PgjdbcWire implements Wire {
     private static final long CANCEL_WAIT_MS = 1000;
+    private static final Set<String> DEBUG_SEVERITIES = Set.of("DEBUG", "LOG");
     private static final int FLAGS = QueryExecutor.QUERY_ONESHOT | QueryExecutor.QUERY_SUPPRESS_BEGIN
             | QueryExecutor.QUERY_NO_BINARY_TRANSFER;
     // Without that method, a script may travel as a pipeline with one Sync, which also stops at its first error.
-    private static final boolean CAN_SET_MODE =
-            Arrays.stream(QueryExecutor.class.getMethods()).anyMatch(m -> m.getName().equals("setPreferQueryMode"));
+    private static final boolean CAN_SET_MODE = Patches.hasMethod(QueryExecutor.class, "setPreferQueryMode");
+    private static final Patches PATCHES = new Patches("postgresql", PgjdbcWire::tryVersion);
 
     private final BaseConnection connection;
     private final QueryExecutor executor;
     private final boolean hadAutoCommit;
     private final AutoSave ownAutoSave;
+    private volatile Consumer<String> debugListener;
 
     private PgjdbcWire(BaseConnection connection) throws SQLException {
         this.connection = connection;
@@ -50,7 +56,29 @@ final class PgjdbcWire implements Wire {
 
     /** Returns null for another driver. */
     static Wire find(Connection pooled) throws SQLException {
-        return pooled.isWrapperFor(BaseConnection.class) ? new PgjdbcWire(pooled.unwrap(BaseConnection.class)) : null;
+        if (!pooled.isWrapperFor(BaseConnection.class)) {
+            return null;
+        }
+        BaseConnection connection = pooled.unwrap(BaseConnection.class);
+        Wire.verify(PATCHES, connection);
+        return new PgjdbcWire(connection);
+    }
+
+    private static void tryVersion() throws ReflectiveOperationException, SQLException {
+        Patches.requireMethods(BaseConnection.class, "getQueryExecutor", "hintReadOnly");
+        Patches.requireMethods(QueryExecutor.class, "abort", "createQuery", "execute", "getBackendPID",
+                "getPreferQueryMode", "getStandardConformingStrings", "getTransactionState", "isClosed",
+                "sendQueryCancel");
+        // The driver would no longer call an override whose signature has changed, and the compiler has copied flags.
+        ResultHandlerBase.class.getMethod("handleResultRows", Query.class, Field[].class, List.class,
+                ResultCursor.class);
+        ResultHandlerBase.class.getMethod("handleWarning", SQLWarning.class);
+        int flags = 0;
+        for (String name : List.of("ONESHOT", "SUPPRESS_BEGIN", "NO_BINARY_TRANSFER", "EXECUTE_AS_SIMPLE")) {
+            flags |= QueryExecutor.class.getField("QUERY_" + name).getInt(null);
+        }
+        Patches.require(flags == (FLAGS | QueryExecutor.QUERY_EXECUTE_AS_SIMPLE), "the flags of a query have changed");
+        Patches.require(!Parser.replaceProcessing("{oj t}", true, true).contains("{"), "it expands no escapes");
     }
 
     @Override
@@ -121,7 +149,45 @@ final class PgjdbcWire implements Wire {
         } finally {
             setMode(ownMode);
         }
+        result.warnings.forEach(this::noteWarning);
         return new Link.Done(result.value, result.hasWarned);
+    }
+
+    @Override
+    public void listenToDebug(Consumer<String> listener) {
+        debugListener = listener;
+    }
+
+    @Override
+    public void noteWarnings(SqlCall<SQLWarning> warnings) throws SQLException {
+        if (debugListener != null) {
+            for (SQLWarning warning = warnings.run(); warning != null; warning = warning.getNextWarning()) {
+                noteWarning(warning);
+            }
+        }
+    }
+
+    private void noteWarning(SQLWarning warning) {
+        if (debugListener != null && warning instanceof PSQLWarning notice) {
+            debugListener.accept(notice.getServerErrorMessage().getMessage());
+        }
+    }
+
+    /** Copies the chain, because JDBC cannot unlink a warning. */
+    @Override
+    public SQLWarning filterWarnings(SQLWarning first) {
+        if (debugListener == null) {
+            return first;
+        }
+        SQLWarning start = new SQLWarning();
+        for (SQLWarning warning = first; warning != null; warning = warning.getNextWarning()) {
+            if (!(warning instanceof PSQLWarning notice)) {
+                start.setNextWarning(new SQLWarning(warning.getMessage(), warning.getSQLState(), warning.getCause()));
+            } else if (!DEBUG_SEVERITIES.contains(String.valueOf(notice.getServerErrorMessage().getSeverity()))) {
+                start.setNextWarning(new PSQLWarning(notice.getServerErrorMessage()));
+            }
+        }
+        return start.getNextWarning();
     }
 
     private void setMode(PreferQueryMode mode) {
@@ -174,6 +240,7 @@ final class PgjdbcWire implements Wire {
     }
 
     private static final class FirstValue extends ResultHandlerBase {
+        private final List<SQLWarning> warnings = new ArrayList<>(0);
         private String value;
         private boolean hasRow;
         private boolean hasWarned;
@@ -190,6 +257,7 @@ final class PgjdbcWire implements Wire {
         /** The severity is in the server's language, but a mere notice has the SQLSTATE of a success. */
         @Override
         public void handleWarning(SQLWarning warning) {
+            warnings.add(warning);
             hasWarned |= !"00000".equals(warning.getSQLState());
         }
     }

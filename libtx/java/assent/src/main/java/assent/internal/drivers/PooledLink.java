@@ -8,6 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 
 /** A connection from its borrowing until it returns to its pool. */
@@ -83,6 +84,11 @@ final class PooledLink implements Link {
                 Thread.currentThread().interrupt();
             }
         }
+    }
+
+    @Override
+    public void listenToDebug(Consumer<String> listener) {
+        wire.listenToDebug(listener);
     }
 
     /** Runs requests of Assent's own, so that an abort stops them. */

@@ -97,6 +97,7 @@ final class StatementHandle extends Handle implements Branch.Leftover {
             if (!scripts.isEmpty() && scripts.stream().allMatch(Script::isWrite) && showsRows(result)) {
                 branch.noteWrite();
             }
+            branch.link().wire().noteWarnings(statement::getWarnings);
             return guard(result);
         });
     }

@@ -1,10 +1,15 @@
 package assent.internal.drivers;
 
-import assent.internal.backend.Libraries;
+import assent.AssentException;
 import assent.internal.backend.Link;
+import assent.internal.patches.Libraries;
+import assent.internal.patches.Patches;
 import assent.internal.rules.sql.Script;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.sql.SQLWarning;
+import java.util.function.Consumer;
 
 /**
  * A driver's own connection, below the pool's wrapper, for one transaction. Assent's SQL bypasses that wrapper, because
@@ -33,6 +38,17 @@ interface Wire {
         return wire;
     }
 
+    /** Refuses a version of the driver with which Assent cannot work. */
+    static void verify(Patches driver, Connection own) throws SQLException {
+        if (!driver.isVerified()) {
+            try {
+                driver.verify(own.getMetaData().getDriverVersion());
+            } catch (AssentException e) {
+                throw new SQLFeatureNotSupportedException(e.getMessage(), "0A000", e);
+            }
+        }
+    }
+
     Link.Session session();
 
     /** Reads the program's SQL as the server will. */
@@ -54,6 +70,17 @@ interface Wire {
 
     /** Sends SQL unchanged, and reads all its results. */
     Link.Done execute(String sql) throws SQLException;
+
+    /** See {@link Link#listenToDebug}. */
+    default void listenToDebug(Consumer<String> listener) {}
+
+    /** Shows that listener, if there is one, the warnings of the program's last call. */
+    default void noteWarnings(SqlCall<SQLWarning> warnings) throws SQLException {}
+
+    /** Returns the warnings that the program should see. Both may be null. */
+    default SQLWarning filterWarnings(SQLWarning first) {
+        return first;
+    }
 
     /** Returns the server's answer in this exception, or null if the error is the driver's own. */
     Link.Failed findAnswer(SQLException error);

@@ -25,8 +25,10 @@ import assent.tests.Driver;
 import assent.tests.Stage;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.TransactionManager;
+import java.io.StringReader;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
@@ -45,6 +47,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInstance;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.PGConnection;
 
 /** The real client and the testing one pass the same tests. */
@@ -147,6 +150,72 @@ class LikenessTest {
             assertThat(program.awaitOutcome(error.transactionId().orElseThrow()))
                     .isIn(Outcome.FORGOTTEN, Outcome.ABORTED);
             assertThat(gains(A, M)).containsExactly(0, 0);
+        }
+
+        @ParameterizedTest
+        @ValueSource(strings = {"LISTEN testing", "SELECT pg_notify('testing', '')",
+            "INSERT INTO testing_mails VALUES (1)", "CREATE TEMPORARY TABLE testing_scratch () ON COMMIT DROP",
+            "DECLARE testing_held CURSOR WITH HOLD FOR SELECT 1"})
+        void refusesWhatCannotBePrepared(String sql) throws Exception {
+            createMails();
+            try (Program own = new Program(open())) { // Its sessions keep what it commits.
+                Program.Body work = t -> {
+                    own.credit(A);
+                    own.execute(A, sql);
+                };
+                for (Program.Body second : List.<Program.Body>of(t -> own.credit(M), AssentTransaction::id,
+                        t -> t.lock("testing/prepared"), t -> t.execute(B.resource(), "SELECT 1"),
+                        t -> own.execute(B, "SELECT * FROM accounts FOR UPDATE"))) {
+                    Throwable thrown = catchThrowable(() -> own.transactWithoutId(t -> {
+                        work.run(t);
+                        second.run(t);
+                    }));
+                    assertThat(errorOf(thrown).sqlState()).contains("0A000");
+                    assertThat(errorOf(thrown).isRetryable()).isFalse();
+                }
+                own.transactWithoutId(t -> {
+                    work.run(t);
+                    own.execute(B, "UPDATE accounts SET balance = 0 WHERE id < 0");
+                    if (own.assent instanceof TestingAssent testing) {
+                        assertThat(testing.remoteStatements()).isEmpty();
+                    }
+                });
+            }
+            assertThat(gains(A, M)).containsExactly(1, 0);
+        }
+
+        /** A deferred trigger of this table notifies. */
+        private static void createMails() {
+            A.execute("DROP TABLE IF EXISTS testing_mails", "CREATE TABLE testing_mails (n int)",
+                    "GRANT ALL ON testing_mails TO app",
+                    "CREATE OR REPLACE FUNCTION testing_notify() RETURNS trigger LANGUAGE plpgsql "
+                            + "AS 'BEGIN NOTIFY testing; RETURN NULL; END'",
+                    "CREATE CONSTRAINT TRIGGER sends AFTER INSERT ON testing_mails INITIALLY DEFERRED "
+                            + "FOR EACH ROW EXECUTE FUNCTION testing_notify()");
+        }
+
+        @Test
+        void seesTheNotifyOfACopy() {
+            createMails();
+            assertThat(failureOf(t -> {
+                program.execute(A, "SET CONSTRAINTS ALL IMMEDIATE");
+                program.connect(A).unwrap(PGConnection.class).getCopyAPI()
+                        .copyIn("COPY testing_mails FROM STDIN", new StringReader("1\n"));
+            }).sqlState()).contains("0A000");
+        }
+
+        @Test
+        void aSavepointUndoesANotify() throws Exception {
+            program.transact(t -> {
+                program.credit(A, B);
+                Statement statement = program.connect(A).createStatement();
+                statement.execute("SAVEPOINT s");
+                statement.execute("NOTIFY testing; DO 'BEGIN RAISE WARNING ''shown''; END'");
+                assertThat((Iterable<Throwable>) statement.getWarnings()).singleElement()
+                        .satisfies(warning -> assertThat(warning).hasMessage("shown"));
+                statement.execute("ROLLBACK TO s; RESET ALL");
+            });
+            assertThat(gains(A, B)).containsExactly(1, 1);
         }
 
         @Test

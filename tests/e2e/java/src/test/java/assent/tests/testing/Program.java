@@ -40,9 +40,18 @@ final class Program implements AutoCloseable {
 
     /** Commits, unless the body throws. Returns the transaction's id. */
     String transact(Body body) throws Exception {
+        String[] id = new String[1];
+        transactWithoutId(transaction -> {
+            id[0] = transaction.id();
+            body.run(transaction);
+        });
+        return id[0];
+    }
+
+    /** Reading the id would rule out a commit in one phase. */
+    void transactWithoutId(Body body) throws Exception {
         TransactionManager manager = assent.transactionManager();
         manager.begin();
-        String id = assent.transaction().id();
         try {
             body.run(assent.transaction());
         } catch (Exception | AssertionError e) {
@@ -50,7 +59,6 @@ final class Program implements AutoCloseable {
             throw e;
         }
         manager.commit();
-        return id;
     }
 
     Outcome awaitOutcome(String id) {

@@ -23,7 +23,9 @@ import assent.testing.TestingAssent.Failure;
 import assent.testing.TestingAssent.RemoteStatement;
 import assent.tests.Stage;
 import java.nio.file.Path;
+import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
@@ -178,15 +180,31 @@ class TestingAssentTest {
         }
     }
 
-    /** PostgreSQL refuses this pair of tables only in the COMMIT. */
+    @Test
+    void needsNoRightOnPgTransform() throws Exception {
+        A.execute("REVOKE SELECT ON pg_transform FROM PUBLIC");
+        try {
+            program.transact(t -> program.credit(A, M));
+        } finally {
+            A.execute("GRANT SELECT ON pg_transform TO PUBLIC");
+        }
+        assertThat(gains(A, M)).containsExactly(1, 1);
+    }
+
+    /** Creates a write skew, which PostgreSQL refuses only in the COMMIT. It changes no rows in this transaction. */
     private void spoilTheCommit() throws SQLException {
-        program.execute(A, "CREATE TEMPORARY TABLE parents (id int PRIMARY KEY) ON COMMIT DELETE ROWS");
-        program.execute(A, "CREATE TEMPORARY TABLE children (id int REFERENCES parents)");
+        try (Connection other = A.admin(); Statement statement = other.createStatement()) {
+            statement.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM accounts WHERE id = 2");
+            program.execute(A, "SAVEPOINT s; UPDATE accounts SET balance = 0 WHERE id = 2; ROLLBACK TO s");
+            program.execute(A, "SELECT * FROM accounts WHERE id = 3");
+            statement.execute("UPDATE accounts SET balance = balance WHERE id = 3; COMMIT");
+        }
     }
 
     @Test
     void reportsTheFailedCommitOfABranchThatHasChangedNoRows() {
         Throwable thrown = catchThrowable(() -> program.transact(t -> {
+            t.setIsolation(Connection.TRANSACTION_SERIALIZABLE);
             spoilTheCommit();
             program.credit(M);
         }));
@@ -197,6 +215,7 @@ class TestingAssentTest {
     @CsvSource({"true, ROLLED_BACK, 0", "false, HEURISTIC, 1"})
     void onlyAFailureOfTheFirstCommitUndoesEverything(boolean failsFirst, Code code, int gain) {
         Throwable thrown = catchThrowable(() -> program.transact(t -> {
+            t.setIsolation(Connection.TRANSACTION_SERIALIZABLE);
             program.credit(A, M);
             spoilTheCommit();
             t.commitLast(failsFirst ? M.resource() : A.resource());

@@ -1,13 +1,16 @@
 package assent.internal.integrations.hibernate;
 
 import assent.internal.core.Manager;
+import assent.internal.patches.Patches;
 import jakarta.transaction.Status;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.util.List;
 import java.util.Set;
 import org.hibernate.FlushMode;
 import org.hibernate.SessionEventListener;
+import org.hibernate.Version;
 import org.hibernate.engine.transaction.jta.platform.spi.JtaPlatform;
 import org.hibernate.event.service.spi.EventListenerRegistry;
 import org.hibernate.event.spi.EventSource;
@@ -27,6 +30,8 @@ final class FlushAtClose implements InvocationHandler {
     private static final Set<String> EVENTS =
             Set.of("create", "merge", "delete", "lock", "replicate", "save", "update", "save-update");
 
+    private static final Patches PATCHES = new Patches("hibernate-core", FlushAtClose::tryVersion);
+
     private final Manager manager;
 
     private FlushAtClose(Manager manager) {
@@ -34,6 +39,7 @@ final class FlushAtClose implements InvocationHandler {
     }
 
     static void install(ServiceRegistry services) {
+        PATCHES.verify(Version.getVersionString());
         FlushAtClose watcher =
                 new FlushAtClose((Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager());
         EventListenerRegistry events = services.requireService(EventListenerRegistry.class);
@@ -44,6 +50,16 @@ final class FlushAtClose implements InvocationHandler {
                 watcher.listen(events, type);
             }
         }
+    }
+
+    /** Under another name an event would go unnoticed, and its session would drop its changes. */
+    private static void tryVersion() throws ReflectiveOperationException {
+        for (String name : List.of("create", "merge", "delete")) {
+            Patches.require(EventType.values().stream().anyMatch(type -> type.eventName().equals(name)),
+                    "it lacks the event \"" + name + "\"");
+        }
+        Patches.requireMethods(EventSource.class, "addEventListeners", "getTransactionCoordinator");
+        SessionEventListener.class.getMethod("end");
     }
 
     private <T> void listen(EventListenerRegistry events, EventType<T> type) {

@@ -1,13 +1,14 @@
 package assent.internal.integrations.hibernate;
 
-import assent.hibernate.AssentJtaPlatform;
 import assent.internal.core.Manager;
 import assent.internal.drivers.EnlistingDataSource;
+import assent.internal.patches.Patches;
 import java.sql.SQLException;
 import java.util.Optional;
 import javax.sql.DataSource;
 import org.hibernate.ConnectionReleaseMode;
 import org.hibernate.HibernateException;
+import org.hibernate.Version;
 import org.hibernate.boot.Metadata;
 import org.hibernate.boot.spi.BootstrapContext;
 import org.hibernate.engine.config.spi.ConfigurationService;
@@ -26,6 +27,23 @@ import org.hibernate.service.spi.SessionFactoryServiceRegistry;
  */
 public final class SettingsCheck implements Integrator {
     private static final String DISCARD = "hibernate.discard_pc_on_close";
+    private static final Patches PATCHES = new Patches("hibernate-core", SettingsCheck::tryVersion);
+
+    private static volatile boolean hasRun;
+
+    /** Marks the platform that Assent provides. */
+    public interface OwnPlatform {}
+
+    /** Precedes a session's work. Throws if Hibernate has passed this class over. */
+    public static void verifyVersion() {
+        if (!PATCHES.isVerified()) {
+            PATCHES.verify(Version.getVersionString());
+        }
+    }
+
+    private static void tryVersion() {
+        Patches.require(hasRun, "it has not called Assent's Integrator, which META-INF/services in Assent's jar names");
+    }
 
     /** Returns whether this is a data source of Assent, or wraps one. */
     public static boolean enlists(DataSource source) {
@@ -44,9 +62,10 @@ public final class SettingsCheck implements Integrator {
 
     @Override
     public void integrate(Metadata metadata, BootstrapContext context, SessionFactoryImplementor factory) {
+        hasRun = true;
         ServiceRegistry services = factory.getServiceRegistry();
         boolean enlists = findDataSource(services).filter(SettingsCheck::enlists).isPresent();
-        if (!enlists && !takesPart(factory) && !(services.getService(JtaPlatform.class) instanceof AssentJtaPlatform)) {
+        if (!enlists && !takesPart(factory) && !(services.getService(JtaPlatform.class) instanceof OwnPlatform)) {
             return;
         }
         if (!isJta(services)) {

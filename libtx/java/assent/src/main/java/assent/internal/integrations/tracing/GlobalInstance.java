@@ -1,11 +1,11 @@
 package assent.internal.integrations.tracing;
 
-import assent.internal.backend.Libraries;
+import assent.internal.patches.Libraries;
+import assent.internal.patches.Patches;
 import io.opentelemetry.api.GlobalOpenTelemetry;
 import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.context.Context;
 import java.lang.reflect.Field;
-import java.util.Arrays;
 import java.util.concurrent.Callable;
 
 /**
@@ -26,16 +26,14 @@ final class GlobalInstance {
         if (isJavaAgentActive()) {
             return () -> true;
         }
-        if (Arrays.stream(GlobalOpenTelemetry.class.getMethods()).anyMatch(m -> m.getName().equals("isSet"))) {
+        if (Patches.hasMethod(GlobalOpenTelemetry.class, "isSet")) {
             return GlobalOpenTelemetry::isSet;
         }
-        try { // Versions before 1.57, such as Spring Boot 3's, have no public way to ask.
-            Field instance = GlobalOpenTelemetry.class.getDeclaredField("globalOpenTelemetry");
-            instance.setAccessible(true);
-            return () -> instance.get(null) != null;
-        } catch (NoSuchFieldException e) {
-            throw new IllegalStateException("unknown version of opentelemetry-api; use 1.57 or later", e);
-        }
+        // Versions before 1.57, such as Spring Boot 3's, have no public way to ask.
+        Field instance = Patches.findField(GlobalOpenTelemetry.class, "globalOpenTelemetry", OpenTelemetry.class)
+                .orElseThrow(() ->
+                        new IllegalStateException("unknown version of opentelemetry-api; use 1.57 or later"));
+        return () -> instance.get(null) != null;
     }
 
     /** OpenTelemetry's Java agent sets no instance. Unless it is disabled, it replaces get() and the contexts. */

@@ -1,4 +1,4 @@
-package assent.internal.backend;
+package assent.internal.patches;
 
 /** Says which optional libraries the program has. A class that uses one must not be loaded without it. */
 public final class Libraries {
