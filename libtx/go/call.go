@@ -21,9 +21,7 @@ func (t *Tx) Call(service string, send func(callContext string) (vote string, er
 	var call seam.Call
 	err := t.turnstile.Do(t.ctx, func(context.Context) (err error) {
 		if call, err = t.txn.Call(service); err == nil {
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			t.history.noteServiceCall(service)
+			t.gate.NoteCall(service)
 		}
 		return err
 	})
@@ -39,11 +37,11 @@ func (t *Tx) Call(service string, send func(callContext string) (vote string, er
 		}
 		switch err = call.Accept(vote); {
 		case rules.MayBeCommitted(err):
-			_ = t.stop(err)
+			_ = t.gate.Stop(err)
 		case !t.turnstile.count(0):
 			return t.turnstile.explainSeal()
 		case errors.Is(err, ErrProtocol): // The service may have committed alone, so no later error may cause a retry.
-			_ = t.stop(&Error{Code: ErrRolledBack, Message: "rolled back, because " + service + " has not voted", Err: err})
+			_ = t.gate.Stop(&Error{Code: ErrRolledBack, Message: "rolled back, because " + service + " has not voted", Err: err})
 		}
 		return err
 	})
@@ -54,7 +52,7 @@ func (t *Tx) runPart(work func() error) (err error) {
 	err = errPanicked
 	defer func() {
 		if err != nil {
-			t.forbidCommit("", err)
+			t.gate.ForbidCommit("", err)
 		}
 	}()
 	return work()
@@ -67,6 +65,8 @@ func init() {
 			return t, nil
 		case seam.Unrelated, seam.LeftOnPurpose:
 			return nil, nil
+		case seam.OtherCopy:
+			return nil, refuseOtherCopy(ctx)
 		case seam.LateGoroutine:
 			return nil, invalid("%s: this goroutine is left from a transaction that is over, and the request would commit "+
 				"without it; wait for the goroutine inside the function of Do, or pass assent.Outside(ctx)", service)

@@ -36,6 +36,7 @@ func (t *Tx) Conn(ctx context.Context, resource string, db *sql.DB) (*Conn, erro
 			return nil, err
 		}
 		own := g.(*turnstile)
+		own.line = make(chan struct{}, 1)
 		own.front = &Conn{link: link, turnstile: own}
 		if err := link.PresetIsolation(ctx, t.isolation); err != nil {
 			link.Release(true)

@@ -2,13 +2,29 @@ package assent
 
 import (
 	"context"
+	"reflect"
 
 	"assent/internal/running"
 	"assent/internal/seam"
 )
 
-// txKey leads to a *Tx, which is nil in a context from Outside.
-type txKey struct{}
+// A program may link two copies of this module under different paths. The contexts' keys have unnamed types, which are
+// the same in both, so each copy notices the other's transaction and retry. Later versions must keep these types.
+type (
+	txKey   = struct{ AssentTransaction struct{} } // leads to an anyTx, or to noTx
+	runsKey = struct{ AssentRuns struct{} }        // leads to a []rules.AnyRun
+
+	noTx  = struct{}
+	anyTx = interface{ Reject(err error) (isOpen bool) } // Reject forbids the commit, unless err is nil.
+)
+
+// carriedTx implements anyTx without adding a method to Tx.
+type carriedTx struct{ *Tx }
+
+func (c carriedTx) Reject(err error) bool {
+	_ = c.reject("", err)
+	return c.isOpen()
+}
 
 // Do is Transact with the transaction in the context, where the handles of Open find it. Pass that context to every
 // call. After the end of the transaction, calls with it fail with ErrInvalid.
@@ -22,28 +38,30 @@ func (c *Client) Do(ctx context.Context, work func(ctx context.Context) error, o
 }
 
 func passInContext(work func(context.Context) error) func(context.Context, *Tx) error {
-	return func(ctx context.Context, t *Tx) error { return work(context.WithValue(ctx, txKey{}, t)) }
+	return func(ctx context.Context, t *Tx) error { return work(context.WithValue(ctx, txKey{}, carriedTx{t})) }
 }
 
 // FromContext returns the transaction of Client.Do or Client.Join, or nil if the context has none.
 func FromContext(ctx context.Context) *Tx {
-	t, _ := ctx.Value(txKey{}).(*Tx)
-	return t
+	c, _ := ctx.Value(txKey{}).(carriedTx)
+	return c.Tx
 }
 
 // Outside returns a context that leaves the transaction on purpose. Calls with it commit by themselves, on another
 // connection, so they must not need a row that the transaction has locked.
 func Outside(ctx context.Context) context.Context {
-	return context.WithValue(ctx, txKey{}, (*Tx)(nil))
+	return context.WithValue(ctx, txKey{}, noTx{})
 }
 
 func init() {
-	seam.Find = func(ctx context.Context) (any, seam.Origin) {
+	seam.Find = func(ctx context.Context) (any, seam.Origin, error) {
 		t, origin := findTx(ctx)
-		if t == nil {
-			return nil, origin
+		if origin == seam.OtherCopy {
+			return nil, origin, refuseOtherCopy(ctx)
+		} else if t == nil {
+			return nil, origin, nil
 		}
-		return t, origin
+		return t, origin, nil
 	}
 	seam.Forbid = func(t any, resource string, err error) {
 		own, _ := t.(*Tx)
@@ -53,12 +71,36 @@ func init() {
 
 // findTx implements seam.Find.
 func findTx(ctx context.Context) (*Tx, seam.Origin) {
-	if t, ok := ctx.Value(txKey{}).(*Tx); t != nil {
-		return t, seam.InContext
-	} else if ok {
+	switch value := ctx.Value(txKey{}).(type) {
+	case nil:
+		return findRunningTx()
+	case carriedTx:
+		return value.Tx, seam.InContext
+	case noTx:
 		return nil, seam.LeftOnPurpose
 	}
-	return findRunningTx()
+	return nil, seam.OtherCopy
+}
+
+// findOpenTx is findTx, but looks past a context whose transaction is over.
+func findOpenTx(ctx context.Context) (*Tx, seam.Origin) {
+	if found, ok := ctx.Value(txKey{}).(anyTx); ok && !found.Reject(nil) {
+		return findRunningTx()
+	}
+	return findTx(ctx)
+}
+
+// isOpen reports whether the transaction's function may still be running.
+func (t *Tx) isOpen() bool { return t.turnstile.count(0) || t.gate.CheckHalt() != nil }
+
+// refuseOtherCopy also forbids the commit of the context's transaction.
+func refuseOtherCopy(ctx context.Context) error {
+	err := invalid("the context's transaction belongs to another copy of the module than %s, and this call would "+
+		"commit without it; import the module by one path in the whole program", reflect.TypeOf(Error{}).PkgPath())
+	if other, ok := ctx.Value(txKey{}).(anyTx); ok {
+		other.Reject(err)
+	}
+	return err
 }
 
 func findRunningTx() (*Tx, seam.Origin) {
@@ -79,7 +121,7 @@ func findRunningTx() (*Tx, seam.Origin) {
 // reject returns err, and forbids the commit unless t is nil.
 func (t *Tx) reject(resource string, err error) error {
 	if t != nil {
-		t.forbidCommit(resource, err)
+		t.gate.ForbidCommit(resource, err)
 	}
 	return err
 }
@@ -87,9 +129,9 @@ func (t *Tx) reject(resource string, err error) error {
 // checkNesting refuses a transaction that would commit alone inside another one. Transact inside Transact is no such
 // mistake, because each call there names its transaction.
 func (t *Tx) checkNesting() error {
-	outer, origin := findTx(t.ctx)
-	if origin == seam.InContext && !outer.turnstile.count(0) && outer.checkHalt() == nil { // It is over.
-		outer, origin = findRunningTx()
+	outer, origin := findOpenTx(t.ctx)
+	if origin == seam.OtherCopy {
+		return refuseOtherCopy(t.ctx)
 	}
 	if outer != nil && (outer.isInContext || t.isInContext) || origin == seam.Unidentified && t.isInContext {
 		return outer.reject("", invalid("a transaction is open already, and this one would commit without it; call the "+

@@ -22,12 +22,14 @@ type ending struct {
 func (t *Tx) watchLimits() (stop func()) {
 	abort := func(reason error) {
 		t.endOnce.Do(func() {
-			_ = t.stop(reason)
+			if _ = t.gate.Stop(reason); errors.Is(reason, errTooOld) {
+				close(t.tooOld)
+			}
 			t.keepTrace() // The function may still ask for the commit.
 			t.finish(nil, true)
 		})
 	}
-	t.deadline = time.Now().Add(t.client.timeout)
+	t.deadline, t.tooOld = time.Now().Add(t.client.timeout), make(chan struct{})
 	timer := time.AfterFunc(t.client.timeout, func() { abort(t.explainAge()) })
 	if t.ctx.Done() == nil {
 		return func() { timer.Stop() }
@@ -51,6 +53,7 @@ func (t *Tx) explainAge() error {
 
 // finish takes the connections from the program, and commits, votes or rolls back. It runs in endOnce.
 func (t *Tx) finish(workErr error, isAbort bool) {
+	defer t.releaseKeptLocks()
 	t.poolTurnstile.seal(isAbort)
 	t.turnstile.seal(isAbort)
 	t.turnstile.drain()
@@ -58,12 +61,20 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 		b.seal(isAbort)
 	}
 	for _, b := range t.branches {
-		if (b.isTidy() || t.tidy(b)) && b.hasWritten {
+		if (t.gate.HasProbe(b.resource) || !b.isTidy()) && !t.tidy(b, workErr == nil && !isAbort) {
+			continue
+		}
+		if b.hasWritten {
 			t.txn.NoteWrite(b.link)
+		}
+		if t.gate.MustClose(b.resource) {
+			b.link.Discard()
 		}
 	}
 	t.ending.deadlock = t.txn.Check()
-	t.ending.triedCommit = t.collectVetoes() && workErr == nil && t.stop(t.checkHistory()) == nil
+	t.gate.ForbidCommit("", t.ctx.Err())
+	keepsLocks := len(t.locks.List()) > 0
+	t.ending.triedCommit = t.gate.CheckCommit(workErr == nil) && t.gate.Stop(t.checkKeptLocks()) == nil
 	if t.join != nil && !t.ending.triedCommit {
 		t.txn.Refuse(t.explainRefusal(workErr))
 	}
@@ -78,18 +89,21 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 	case t.join != nil:
 		t.ending.err = t.txn.Vote()
 	default:
-		t.ending.err = t.txn.Commit(t.waits)
+		t.ending.err = t.txn.Commit(t.waits || keepsLocks) // A lock's next owner must see the changes.
 	}
 }
 
 // tidy waits for the branch's running call, and closes its rows and statements. A driver may wait for a silent server
 // in spite of its context, while the other branches hold their rows. tidy then gives the branch up, and returns false.
-func (t *Tx) tidy(b *branch) bool {
+func (t *Tx) tidy(b *branch, wantsCommit bool) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		b.drain()
 		_ = b.noteError(t.ctx, b.link.Tidy())
+		if wantsCommit && t.gate.HasProbe(b.resource) {
+			b.checkProbe(t.ctx)
+		}
 	}()
 	limit, cancel := context.WithDeadline(t.ctx, t.deadline)
 	defer cancel()
@@ -98,8 +112,8 @@ func (t *Tx) tidy(b *branch) bool {
 		return true
 	case <-limit.Done():
 	}
-	if t.stop(t.ctx.Err()) == nil {
-		_ = t.stop(t.explainAge())
+	if t.gate.Stop(t.ctx.Err()) == nil {
+		_ = t.gate.Stop(t.explainAge())
 	}
 	b.seal(true)
 	select {
@@ -110,26 +124,6 @@ func (t *Tx) tidy(b *branch) bool {
 	t.txn.Abandon(b.link)
 	go func() { <-done; b.link.Release(true) }()
 	return false
-}
-
-// collectVetoes gathers the reasons that forbid the commit, and reports whether there are none.
-func (t *Tx) collectVetoes() bool {
-	t.forbidCommit("", t.ctx.Err())
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if ignored := t.history.findFailure(); ignored.err != nil && t.veto.err == nil {
-		t.veto = ignored
-	}
-	return t.veto.err == nil
-}
-
-func (t *Tx) checkHistory() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.history.checkNested(); err != nil {
-		return err
-	}
-	return t.history.checkRemoteCalls()
 }
 
 // end returns the result of Transact.
@@ -149,32 +143,29 @@ func (t *Tx) end(workErr error) (err error) {
 		*t.join.vote = t.txn.VoteText()
 	}
 	err = t.explainEnd(workErr)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.halt = nil // Later calls get errOver.
+	t.gate.NoteEnd()
 	return err
 }
 
 func (t *Tx) explainEnd(workErr error) error {
-	t.mu.Lock()
-	veto, refusal, conflict, halt := t.veto, t.refusal, t.conflict, t.halt
-	t.mu.Unlock()
+	state := t.gate.State()
+	veto, refusal, conflict, halt := state.Veto, state.Refusal, state.Conflict, state.Halt
 	if t.ending.triedCommit {
 		return explainCommit(t.ending.err, refusal)
 	}
-	cause := failure{err: workErr}
-	for _, known := range [...]failure{refusal, veto} {
+	cause := rules.Failure{Err: workErr}
+	for _, known := range [...]rules.Failure{refusal, veto} {
 		if workErr == nil {
 			cause = known
-		} else if known.err != nil && errors.Is(workErr, known.err) {
-			cause.resource = known.resource
+		} else if known.Err != nil && errors.Is(workErr, known.Err) {
+			cause.Resource = known.Resource
 		}
 	}
 	if t.ending.err != nil {
-		return withCause(t.ending.err, cause.err)
+		return rules.WithCause(t.ending.err, cause.Err)
 	}
 	if workErr == nil && halt != nil {
-		cause = failure{err: halt}
+		cause = rules.Failure{Err: halt}
 	}
 	err := t.chooseError(workErr, cause)
 	if t.isInContext {
@@ -195,19 +186,19 @@ func (t *Tx) explainHalt(halt *Error, workErr, chosen error) error {
 	case workErr == nil, workErr == error(halt), errors.Is(halt, workErr):
 		return &result
 	case rules.MayBeCommitted(halt), errors.As(chosen, &own) && own.Retryable && halt.Err != errTooOld:
-		return withCause(&result, workErr)
+		return rules.WithCause(&result, workErr)
 	}
 	return chosen
 }
 
 // chooseError returns the function's error, or one that says more about the rollback.
-func (t *Tx) chooseError(workErr error, cause failure) error {
+func (t *Tx) chooseError(workErr error, cause rules.Failure) error {
 	deadlock := t.ending.deadlock
-	if deadlock != nil && !errors.Is(cause.err, ErrDeadlock) {
-		return withCause(deadlock, cause.err)
+	if deadlock != nil && !errors.Is(cause.Err, ErrDeadlock) {
+		return rules.WithCause(deadlock, cause.Err)
 	}
 	rolledBack := t.explainRollback(cause)
-	if workErr == nil && deadlock == nil && cause.err != t.ctx.Err() && cause.err != errStillRunning {
+	if workErr == nil && deadlock == nil && cause.Err != t.ctx.Err() && cause.Err != errStillRunning {
 		rolledBack.Message = describeIgnored(rolledBack.Resource)
 	}
 	var own *Error
@@ -219,14 +210,14 @@ func (t *Tx) chooseError(workErr error, cause failure) error {
 
 // restoreCause makes err retryable if the transaction has met a temporary error. An ORM may have dropped that cause,
 // or have replaced it with the error of its own rollback.
-func (t *Tx) restoreCause(err error, causes ...failure) error {
+func (t *Tx) restoreCause(err error, causes ...rules.Failure) error {
 	var own *Error
 	if errors.As(err, &own) && (own.Retryable || own.Code != ErrRolledBack) || t.ctx.Err() != nil {
 		return err
 	}
 	for _, cause := range causes {
 		if e := t.explainRollback(cause); e.Retryable {
-			e.Message += " after " + strings.TrimPrefix(cause.err.Error(), "assent: ")
+			e.Message += " after " + strings.TrimPrefix(cause.Err.Error(), "assent: ")
 			e.Err = err
 			return e
 		}
@@ -243,23 +234,23 @@ func describeIgnored(resource string) string {
 }
 
 // explainCommit adds the statement's error that has failed the transaction. Whether a retry is safe stays as libtx says.
-func explainCommit(err error, refusal failure) error {
+func explainCommit(err error, refusal rules.Failure) error {
 	var e *Error
-	if errors.As(err, &e) && e.Resource == refusal.resource && e.SQLState == rules.SQLStateInFailedTransaction {
-		if e.Code == ErrRolledBack && refusal.err != nil {
+	if errors.As(err, &e) && e.Resource == refusal.Resource && e.SQLState == rules.SQLStateInFailedTransaction {
+		if e.Code == ErrRolledBack && refusal.Err != nil {
 			e.Message = describeIgnored(e.Resource)
 		}
-		return withCause(err, refusal.err)
+		return rules.WithCause(err, refusal.Err)
 	}
 	return err
 }
 
 // explainRollback describes a transaction that is rolled back everywhere.
-func (t *Tx) explainRollback(cause failure) *Error {
-	e := &Error{Code: ErrRolledBack, Message: "rolled back", Resource: cause.resource, TransactionID: t.ID(),
-		Err: cause.err}
+func (t *Tx) explainRollback(cause rules.Failure) *Error {
+	e := &Error{Code: ErrRolledBack, Message: "rolled back", Resource: cause.Resource, TransactionID: t.ID(),
+		Err: cause.Err}
 	var own *Error
-	if errors.As(cause.err, &own) {
+	if errors.As(cause.Err, &own) {
 		e.SQLState, e.Number, e.Retryable = own.SQLState, own.Number, own.Retryable
 		if own.Resource != "" {
 			e.Resource = own.Resource
@@ -267,7 +258,7 @@ func (t *Tx) explainRollback(cause failure) *Error {
 		if own.Code == ErrDeadlock {
 			e.Code = ErrDeadlock
 		}
-	} else if found, ok := rules.FindServerError(cause.err); ok {
+	} else if found, ok := rules.FindServerError(cause.Err); ok {
 		e.SQLState, e.Number = found.SQLState, found.Number
 		e.Retryable = found.IsTemporary()
 	}

@@ -81,17 +81,6 @@ func invalid(format string, args ...any) *Error {
 	return &Error{Code: ErrInvalid, Message: fmt.Sprintf(format, args...)}
 }
 
-// withCause returns a copy of a backend's error that wraps cause.
-func withCause(err, cause error) error {
-	var e *Error
-	if cause == nil || !errors.As(err, &e) {
-		return err
-	}
-	wrapper := *e
-	wrapper.Err = cause
-	return &wrapper
-}
-
 func init() {
 	fault.New = func(f fault.Fields) error {
 		return &Error{Code(f.Code), f.Message, f.Resource, f.SQLState, f.Number, f.Retryable, f.TransactionID, f.Err}

@@ -14,6 +14,7 @@ import (
 
 	"assent/internal/drivers/sqllink"
 	"assent/internal/fault"
+	"assent/internal/rules"
 )
 
 var (
@@ -50,8 +51,8 @@ func (c *Conn) closeFront() {
 // also a handle's target inside a transaction.
 type frontConn struct {
 	*Conn
-	isRouted bool      // a handle uses it, so its rows make way for other statements
-	owner    *nestedTx // or nil
+	isRouted bool          // a handle uses it, so its rows make way for other statements
+	owner    *rules.Nested // or nil
 }
 
 func (f frontConn) passage(text string) statements {

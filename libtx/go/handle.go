@@ -8,7 +8,6 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"strings"
 	"sync"
 
 	"assent/internal/rules"
@@ -109,6 +108,7 @@ type loan struct {
 
 	pooled        *sql.Conn
 	plainTx       *sql.Tx
+	plainWork     *rules.PlainTx       // nil unless plainTx is set
 	prepared      map[*routedStmt]bool // those with a statement on pooled
 	leftOnPurpose bool
 }
@@ -117,8 +117,8 @@ type loan struct {
 func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 	resource := r.handle.resource
 	if r.tx != nil {
-		other, isSet := ctx.Value(txKey{}).(*Tx)
-		if !isSet || other == r.tx || other == nil && r.nested != nil {
+		other, isSet := FromContext(ctx), ctx.Value(txKey{}) != nil
+		if !isSet || other == r.tx || ctx.Value(txKey{}) == (noTx{}) && r.nested != nil {
 			return r.tx, nil
 		}
 		return nil, r.tx.reject(resource, other.reject(resource, invalid("%s: this sql.Tx or sql.Conn belongs to a "+
@@ -130,6 +130,8 @@ func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 			"would commit without it; get it inside the function of Do, with that function's context", resource))
 	case origin == seam.InContext:
 		return t, nil
+	case origin == seam.OtherCopy:
+		return nil, refuseOtherCopy(ctx)
 	case origin == seam.LeftOnPurpose, r.leftOnPurpose:
 		r.leftOnPurpose = true
 	case origin == seam.LateGoroutine:
@@ -144,20 +146,35 @@ func (r *router) findTx(ctx context.Context, query string) (*Tx, error) {
 		return nil, invalid("%s: the handle is strict, and the context has no transaction; pass the context from "+
 			"Client.Do, or assent.Outside(ctx)", resource)
 	}
-	return nil, nil
+	return nil, findRuns(ctx).NoteOutside(query, r.plainWork)
 }
 
 // isHarmless includes the query that ORMs send at their start, with a context of their own.
 func isHarmless(query string) bool {
-	return rules.IsLockFreeRead(query) || strings.EqualFold(query, "SELECT version()")
+	return rules.IsLockFreeRead(query) || rules.IsVersionQuery(query)
 }
 
-func (r *router) route(ctx context.Context, query string) (target, error) {
+func (r *router) route(ctx context.Context, query string) (to target, err error) {
 	t, err := r.findTx(ctx, query)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		to, err = r.reach(ctx, t)
 	}
-	return r.reach(ctx, t)
+	return to, r.noteRefusal(ctx, query, err)
+}
+
+// noteRefusal returns err, which has kept a statement from its connection unless it is nil.
+func (r *router) noteRefusal(ctx context.Context, query string, err error) error {
+	if err == nil {
+		return nil
+	}
+	t := r.tx
+	if t == nil {
+		t, _ = findTx(ctx)
+	}
+	if t != nil {
+		t.gate.NoteRefusal(r.handle.resource, query)
+	}
+	return err
 }
 
 // reach returns the branch of t, or the pooled connection if t is nil.
@@ -220,7 +237,9 @@ func (r *router) BeginTx(ctx context.Context, options driver.TxOptions) (driver.
 		r.nested, err = beginNested(ctx, front, wanted)
 		return routedTx{r, r.nested}, hideBadConn(err)
 	}
-	r.plainTx, err = r.pooled.BeginTx(ctx, &wanted)
+	if r.plainTx, err = r.pooled.BeginTx(ctx, &wanted); err == nil {
+		r.plainWork = &rules.PlainTx{Runs: findRuns(ctx)}
+	}
 	return routedTx{r, r.plainTx}, r.check(ctx, err)
 }
 
@@ -276,10 +295,16 @@ type routedTx struct {
 	tx     driver.Tx
 }
 
-func (x routedTx) Commit() error   { return x.end(x.tx.Commit) }
-func (x routedTx) Rollback() error { return x.end(x.tx.Rollback) }
+func (x routedTx) Commit() error { return x.end(x.tx.Commit) }
+
+func (x routedTx) Rollback() error {
+	if work := x.router.plainWork; work != nil {
+		defer work.NoteRollback()
+	}
+	return x.end(x.tx.Rollback)
+}
 
 func (x routedTx) end(end func() error) error {
-	x.router.nested, x.router.plainTx = nil, nil
+	x.router.nested, x.router.plainTx, x.router.plainWork = nil, nil, nil
 	return end()
 }

@@ -84,10 +84,10 @@ func callStmt[T any](ctx context.Context, s *routedStmt, call func(boundStmt) (T
 	r := s.router
 	t, err := r.findTx(ctx, s.text)
 	if err != nil {
-		return result, err
+		return result, r.noteRefusal(ctx, s.text, err)
 	}
 	if t != nil || r.pooled != nil || s.loan == r.loans {
-		if err = s.bind(ctx, t); err == nil {
+		if err = r.noteRefusal(ctx, s.text, s.bind(ctx, t)); err == nil {
 			result, err = call(s.bound)
 		}
 		return result, r.check(ctx, err)

@@ -6,12 +6,6 @@ import (
 	"assent/internal/seam"
 )
 
-type hook struct {
-	run    func(context.Context)
-	number int
-	isOwn  bool // the goroutine of the transaction's function has added it
-}
-
 // AfterCommit adds a function that runs once the transaction is known to be committed, before Do or Transact returns.
 // The functions run in their order, with a context that is outside of the transaction. They are lost if the process dies.
 //
@@ -30,10 +24,7 @@ func (t *Tx) AfterCommit(run func(ctx context.Context)) error {
 			return &Error{Code: ErrRefused, Message: "AfterCommit cannot run in a joined transaction, because the caller " +
 				"commits after this request; queue a Redis job in the transaction, or do the work in the caller"}
 		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.history.lastHook++
-		t.history.hooks = append(t.history.hooks, hook{run, t.history.lastHook, isOwn})
+		t.gate.AddHook(run, isOwn)
 		return nil
 	})
 }
@@ -44,20 +35,7 @@ func (t *Tx) isOwnGoroutine() bool {
 }
 
 func (t *Tx) runHooks() {
-	for _, h := range t.history.hooks {
-		h.run(Outside(t.ctx))
+	for _, run := range t.gate.Hooks() {
+		run(Outside(t.ctx))
 	}
-}
-
-// dropHooks removes the hooks that are newer than a savepoint.
-func (h *history) dropHooks(resource string, target savepoint) error {
-	for n := len(h.hooks); n > 0 && h.hooks[n-1].number > target.lastHook; n-- {
-		if target.isShared || !target.isOwn || !h.hooks[n-1].isOwn {
-			return &Error{Code: ErrRolledBack, Resource: resource, Message: "rolled back, because it is unknown " +
-				"whether a rollback to a savepoint on " + resource + " covers a function of AfterCommit; call AfterCommit " +
-				"while no savepoint or sql.Tx is open"}
-		}
-		h.hooks = h.hooks[:n-1]
-	}
-	return nil
 }

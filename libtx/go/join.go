@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -64,7 +65,7 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 		if !t.turnstile.count(0) {
 			return t.turnstile.explainSeal()
 		}
-		return t.checkHalt()
+		return t.gate.CheckHalt()
 	})
 }
 
@@ -72,15 +73,14 @@ func (t *Tx) absorb(inner *Tx, work func(context.Context, *Tx) error) error {
 // than a status, so it adds the failure that the transaction has seen.
 func (t *Tx) explainRefusal(workErr error) *Error {
 	err := t.explainEnd(workErr)
-	reason := t.explainRollback(failure{err: err})
+	reason := t.explainRollback(rules.Failure{Err: err})
 	reason.Message, reason.Err = describeWithoutID(err, reason.TransactionID), nil
-	t.mu.Lock()
-	causes := [...]failure{{err: t.halt}, t.veto, t.refusal}
-	t.mu.Unlock()
+	state := t.gate.State()
+	causes := [...]rules.Failure{{Err: state.Halt}, state.Veto, state.Refusal}
 	var own *Error
 	for _, cause := range causes {
-		if cause.err != nil && !errors.As(err, &own) {
-			if text := describeWithoutID(cause.err, reason.TransactionID); !strings.Contains(reason.Message, text) {
+		if cause.Err != nil && !errors.As(err, &own) {
+			if text := describeWithoutID(cause.Err, reason.TransactionID); !strings.Contains(reason.Message, text) {
 				reason.Message += ", after " + text
 			}
 			found := t.explainRollback(cause)

@@ -2,6 +2,7 @@ package assent
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -36,26 +37,52 @@ type Lock struct {
 	client *Client
 	token  uint64
 
-	mu     sync.RWMutex
-	holder seam.Holder // nil after Release
+	mu      sync.RWMutex
+	holder  seam.Holder // nil after Release
+	release func() error
 }
 
-// Lock takes a named lock, which the caller must release. ctx limits only the wait. In a joined transaction it fails
-// with ErrRefused.
-func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (*Lock, error) {
-	if t, _ := findTx(ctx); t != nil && t.join != nil && t.turnstile.count(0) {
+// Lock takes a named lock, which the caller must release. ctx limits only the wait.
+//
+// Inside a transaction, others get the lock only after that transaction's end, and its loss forbids the commit. The
+// transaction's own goroutines may take it again as soon as it is released. The wait ends with ErrLocked at the
+// transaction's timeout. In a joined transaction it fails with ErrRefused.
+func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (lock *Lock, err error) {
+	request := makeLockRequest(name, options)
+	switch t, origin := findOpenTx(ctx); {
+	case origin == seam.OtherCopy:
+		return nil, refuseOtherCopy(ctx)
+	case origin == seam.Unidentified:
+		return nil, invalid("lock %q: cannot find the transaction that must keep it, because the goroutine's profiler "+
+			"labels were replaced; pass the context from Client.Do, or use Tx.Lock", name)
+	case t == nil:
+		lock, err = c.takeLock(ctx, request)
+	case t.join != nil && t.turnstile.count(0):
 		return nil, t.reject("", &Error{Code: ErrRefused, Message: "a joined transaction would release this lock before " +
 			"the caller commits; lock a row instead, or take the lock in the caller"})
+	default:
+		lock, err = t.keepLock(ctx, c, request)
 	}
+	noteFailure(ctx, err)
+	return lock, err
+}
+
+func (c *Client) takeLock(ctx context.Context, request seam.LockRequest) (*Lock, error) {
 	return await(ctx, c, func(late *Lock) { _ = late.Release() }, func() (*Lock, error) {
-		holder, err := c.backend.Lock(ctx, makeLockRequest(name, options))
+		holder, err := c.backend.Lock(ctx, request)
 		if err != nil {
 			c.release()
-			findRetryRun(ctx).noteFailure(err)
 			return nil, err
 		}
-		return &Lock{client: c, token: holder.Token(), holder: holder}, nil
+		return &Lock{client: c, token: holder.Token(), holder: holder, release: func() error {
+			defer c.release()
+			return holder.Release()
+		}}, nil
 	})
+}
+
+func errTaken(name string, cause error) error {
+	return &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q is taken", name), Retryable: true, Err: cause}
 }
 
 // Token returns the fencing token. It is greater than that of every earlier owner.
@@ -99,6 +126,5 @@ func (l *Lock) Release() error {
 	if holder == nil {
 		return nil
 	}
-	defer l.client.release()
-	return holder.Release()
+	return l.release()
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -42,8 +41,9 @@ func (t *Tx) Exec(ctx context.Context, resource, text string, args ...any) (Resu
 				}
 			}
 		}
-		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil && !rules.IsRead(text) {
-			t.noteRemote(resource, text)
+		t.txn.WatchWrites(t.gate.HasSavepoint())
+		if result, err = t.txn.Exec(ctx, resource, text, values); err == nil {
+			t.gate.NoteRemote(resource, text, result.Wrote)
 		}
 		return err
 	})
@@ -58,14 +58,6 @@ func init() {
 		}
 		return t.turnstile.Do(ctx, call)
 	}
-}
-
-// noteRemote does not know the resource's kind. MySQL's rules also read PostgreSQL's savepoints.
-func (t *Tx) noteRemote(resource, text string) {
-	effects := rules.Scan(text, true)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.history.noteRemote(resource, effects)
 }
 
 func encodeArgument(arg any) (seam.Value, error) {

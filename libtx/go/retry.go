@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 	"math/rand"
-	"sync"
 	"time"
 
 	"assent/internal/rules"
+	"assent/internal/running"
+	"assent/internal/seam"
 )
 
 const (
-	firstPause  = rules.FirstPauseMs * time.Millisecond
-	maxPause    = rules.MaxPauseMs * time.Millisecond
-	maxFailures = 1024 // the most that a run remembers, so that one which polls for ever does not grow
+	firstPause = rules.FirstPauseMs * time.Millisecond
+	maxPause   = rules.MaxPauseMs * time.Millisecond
 )
 
 // A RetryOption is an option of Retry.
@@ -25,9 +25,11 @@ func Attempts(n int) RetryOption { return RetryOption{n} }
 // Retry calls work, and calls it again after a short random pause if it fails with a Retryable error of Transact or
 // Client.Lock. It returns the last error. If ctx ends in a pause, that error also matches the context's.
 //
-// work must pass the context that it gets to every Transact. Retry thereby sees the transactions of a run, and does not
-// repeat a run in which one has committed, may have committed, or is still open. It knows nothing of other effects,
-// so never call it inside a transaction.
+// work must pass the context that it gets to every call. Retry does not repeat a run in which a transaction has
+// committed, may have committed, or is still open, or in which a handle or an asynq client has written outside of a
+// transaction. It knows nothing of other effects.
+//
+// Inside a transaction it runs work once, unless ctx is from Outside and the run has not used that transaction.
 func Retry(ctx context.Context, work func(ctx context.Context) error, options ...RetryOption) error {
 	attempts := rules.DefaultAttempts
 	for _, option := range options {
@@ -36,10 +38,15 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 	if attempts < 1 {
 		return invalid("Attempts is %d; pass 1 or more", attempts)
 	}
+	outer, origin := findOpenTx(ctx)
+	if outer != nil || origin == seam.Unidentified || origin == seam.OtherCopy {
+		return work(ctx)
+	}
 	for pause := firstPause; ; attempts-- {
-		r := &retryRun{outer: findRetryRun(ctx)}
-		err := work(context.WithValue(ctx, retryRunKey{}, r))
-		if attempts == 1 || rules.MayBeCommitted(err) || !r.replace(err) {
+		r, isLeftAlone := &rules.Run{}, watchRunningTx()
+		runs := rules.Runs{r}.With(findRuns(ctx))
+		err := running.RunRetry(runs, func() error { return work(context.WithValue(ctx, runsKey{}, []rules.AnyRun(runs))) })
+		if attempts == 1 || !isLeftAlone() || !r.MayRepeat(err) {
 			return err
 		}
 		if sleep(ctx, pause); ctx.Err() != nil {
@@ -62,66 +69,31 @@ func sleep(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// A retryRun is one call of the function of Retry. A nil one stands for code outside of Retry.
-type retryRun struct {
-	outer *retryRun
-
-	mu         sync.Mutex
-	mayCommit  int      // the transactions that are not known to be rolled back, including those of inner runs
-	failures   []*Error // without those of inner runs, so nested calls do not multiply their attempts
-	isReplaced bool
-}
-
-type retryRunKey struct{}
-
-func findRetryRun(ctx context.Context) *retryRun {
-	r, _ := ctx.Value(retryRunKey{}).(*retryRun)
-	return r
-}
-
-// count adds n to the transactions that may commit, and reports whether another run has taken this one's place.
-func (r *retryRun) count(n int) (isReplaced bool) {
-	for ; r != nil; r = r.outer {
-		r.mu.Lock()
-		r.mayCommit += n
-		isReplaced = isReplaced || r.isReplaced
-		r.mu.Unlock()
+// watchRunningTx returns a function that reports whether the transaction around this goroutine has had no call since.
+func watchRunningTx() (isLeftAlone func() bool) {
+	t, _ := findRunningTx()
+	if t == nil {
+		return func() bool { return true }
 	}
-	return isReplaced
+	calls := t.calls.Load()
+	return func() bool { return t.calls.Load() == calls }
 }
 
-// watch runs a transaction as a part of this run.
-func (r *retryRun) watch(transact func() error) error {
-	if r.count(1) {
-		r.count(-1)
-		return invalid("this goroutine is left from a run that Retry has repeated, so its work would be done twice; " +
-			"wait for it inside the function of Retry")
-	}
-	err := transact()
-	if err != nil && !rules.MayBeCommitted(err) {
-		r.count(-1)
-		r.noteFailure(err)
-	}
-	return err
+// findRuns also finds the runs around a call that lacks their context.
+func findRuns(ctx context.Context) rules.Runs {
+	inContext, _ := ctx.Value(runsKey{}).([]rules.AnyRun)
+	onGoroutine, _ := running.FindRetry().(rules.Runs)
+	return rules.Runs(inContext).With(onGoroutine)
 }
 
-func (r *retryRun) noteFailure(err error) {
+// noteFailure lets the context's run be repeated if it returns this error, and the error is temporary.
+func noteFailure(ctx context.Context, err error) {
 	var e *Error
-	if r != nil && errors.As(err, &e) && e.Retryable {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.failures = append(r.failures, e); len(r.failures) > maxFailures {
-			r.failures = r.failures[1:]
-		}
+	if runs, ok := ctx.Value(runsKey{}).([]rules.AnyRun); ok && errors.As(err, &e) && e.Retryable {
+		runs[0].NoteFailure(e)
 	}
 }
 
-// replace reports whether a run that has returned err may be repeated. If so, the run can begin no more transactions.
-func (r *retryRun) replace(err error) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, failure := range r.failures {
-		r.isReplaced = r.isReplaced || r.mayCommit == 0 && errors.Is(err, failure)
-	}
-	return r.isReplaced
+func init() {
+	seam.NoteOutside = func(ctx context.Context) error { return findRuns(ctx).NoteWork() }
 }

@@ -5,8 +5,10 @@ import (
 	"database/sql"
 	"reflect"
 	"strings"
+	"time"
 
 	"assent/internal/rules"
+	"assent/internal/running"
 	"assent/internal/seam"
 )
 
@@ -14,7 +16,7 @@ import (
 type statements struct {
 	turnstile *turnstile
 	texts     []string
-	owner     *nestedTx // or nil
+	owner     *rules.Nested // or nil
 }
 
 func (g *turnstile) For(texts ...string) seam.Passage { return statements{turnstile: g, texts: texts} }
@@ -27,7 +29,7 @@ func (g *turnstile) NoteTag(tag string) { g.tx.txn.NoteTag(g.link, tag) }
 
 // announce precedes each statement. libtx may need the session's counters from before it.
 func (g *turnstile) announce(ctx context.Context, texts []string) error {
-	if g.kind != seam.MySQL {
+	if g.kind != seam.MySQL || len(texts) == 0 {
 		return nil
 	}
 	for {
@@ -60,56 +62,116 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 	return err
 }
 
+// Open first waits for the sql.Tx of another goroutine that has changed or locked rows, if there is one.
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
-	return s.turnstile.Open(ctx, func(ctx context.Context) (func() error, error) { return s.run(ctx, call) })
+	stream, wait, err := s.try(ctx, nil, call)
+	if wait == nil {
+		return stream, err
+	}
+	g := s.turnstile
+	g.count(1) // The transaction's end must see the call.
+	defer g.count(-1)
+	select {
+	case g.line <- struct{}{}:
+		defer func() { <-g.line }()
+	case <-ctx.Done():
+	}
+	for expired := (*rules.Wait)(nil); ; {
+		if stream, wait, err = s.try(ctx, expired, call); wait == nil {
+			return stream, err
+		}
+		timer := time.NewTimer(seam.IdleHolderLimit)
+		select {
+		case <-timer.C:
+			expired = wait
+		case <-wait.Ended:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
 }
 
-// run is Open inside the turnstile.
-func (s statements) run(ctx context.Context, call func(context.Context) (func() error, error)) (func() error, error) {
-	effects, err := s.scan(ctx)
-	if err == nil {
-		err = s.turnstile.announce(ctx, s.texts)
+// try returns a wait instead of running the call, unless it is the call's turn.
+func (s statements) try(ctx context.Context, expired *rules.Wait,
+	call func(context.Context) (func() error, error)) (stream seam.Stream, wait *rules.Wait, err error) {
+	g, isSent := s.turnstile, false
+	stream, err = g.Open(ctx, func(ctx context.Context) (func() error, error) {
+		statement := s.read(ctx)
+		if wait = g.tx.gate.FindWait(statement, expired); wait != nil {
+			return nil, nil
+		}
+		return s.run(ctx, statement, func(ctx context.Context) (func() error, error) { isSent = true; return call(ctx) })
+	})
+	for i := 0; err != nil && !isSent && i < len(s.texts); i++ {
+		g.tx.gate.NoteRefusal(g.resource, s.texts[i])
 	}
-	if err != nil {
+	return stream, wait, err
+}
+
+// read describes the call for the gate. It runs inside the turnstile.
+func (s statements) read(ctx context.Context) *rules.Statement {
+	g := s.turnstile
+	statement := &rules.Statement{Resource: g.resource, IsMySQL: g.kind == seam.MySQL, Owner: s.owner,
+		Goroutine: running.Goroutine}
+	for _, text := range s.texts {
+		text = g.link.Resolve(text)
+		statement.Texts, statement.Effects = append(statement.Texts, text), append(statement.Effects, g.findEffects(ctx, text)...)
+	}
+	statement.IsOwn = statement.Has(rules.Savepoint) && g.tx.isOwnGoroutine()
+	return statement
+}
+
+// run sends the statement if the gate allows it, and reports the result. It runs inside the turnstile.
+func (s statements) run(ctx context.Context, statement *rules.Statement,
+	call func(context.Context) (func() error, error)) (func() error, error) {
+	g := s.turnstile
+	if err := g.precede(ctx, statement); err != nil {
 		return nil, err
 	}
-	start := s.noteStart(effects)
+	noteResult := func(err error) error {
+		if observer, ok := g.tx.txn.(seam.Observer); ok && err == nil && g.kind == seam.PostgreSQL {
+			err = observer.NoteTexts(ctx, g.link, statement.Texts)
+		}
+		return g.tx.gate.NoteResult(statement, err, g.link.IsIdle())
+	}
 	finish, err := call(ctx)
 	if err != nil || finish == nil {
-		return nil, s.noteResult(effects, start, err)
+		return nil, noteResult(err)
 	}
-	return func() error { return s.noteResult(effects, start, finish()) }, nil
+	return func() error { return noteResult(finish()) }, nil
 }
 
-// noteStart returns what a savepoint of this call must remember.
-func (s statements) noteStart(effects []rules.Effect) savepoint {
-	t, text := s.turnstile.tx, s.texts[0]
-	isOwn := len(effects) > 0 && effects[0].Verb != rules.Release && t.isOwnGoroutine()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if r := t.history.of(s.turnstile.resource); len(r.open) > 0 {
-		isControl := len(effects) == 1 && !strings.Contains(strings.TrimRight(text, "; \n"), ";")
-		if len(s.texts) > 1 || !isControl && !rules.IsLockFreeRead(text) {
-			r.noteWork(s.owner)
-		}
+// precede asks the gate, and sends the requests that it and libtx need before the statement.
+func (g *turnstile) precede(ctx context.Context, statement *rules.Statement) error {
+	plan, err := g.tx.gate.CheckStatement(statement)
+	if err == nil {
+		err = g.announce(ctx, statement.Texts)
 	}
-	return savepoint{calls: t.history.calls, lastHook: t.history.lastHook, owner: s.owner, isOwn: isOwn}
+	if err != nil {
+		return err
+	}
+	if statement.Has(rules.RollbackTo) || statement.Has(rules.HiddenReturn) {
+		g.hasWritten = false
+	}
+	if plan.MustCheckProbe {
+		g.checkProbe(ctx)
+	}
+	if plan.Renewal != "" {
+		if err := g.link.Run(ctx, plan.Renewal, true).Err; err != nil {
+			return err
+		}
+		g.tx.gate.NoteRenewal(statement)
+	}
+	if plan.MustSetProbe {
+		err = g.noteError(ctx, g.link.Run(ctx, rules.SetProbe, true).Err)
+		g.tx.gate.ForbidCommit(g.resource, err)
+	}
+	return err
 }
 
-// scan stops the transaction if a statement would end it.
-func (s statements) scan(ctx context.Context) (effects []rules.Effect, err error) {
-	for _, text := range s.texts {
-		effects = append(effects, s.turnstile.findEffects(ctx, s.turnstile.link.Resolve(text))...)
-	}
-	for _, effect := range effects {
-		if effect.Verb == rules.End {
-			return nil, s.refuse(nil)
-		}
-		if effect.Verb == rules.RollbackTo {
-			s.turnstile.hasWritten = false
-		}
-	}
-	return effects, nil
+func (g *turnstile) checkProbe(ctx context.Context) {
+	err := g.tx.gate.NoteProbe(g.resource, g.link.Run(ctx, rules.CheckProbe, true).Err)
+	g.tx.gate.ForbidCommit(g.resource, g.noteError(ctx, err))
 }
 
 // findEffects asks PostgreSQL how it reads a backslash, if the effects depend on that. A failed transaction gives no
@@ -130,51 +192,4 @@ func (g *turnstile) findEffects(ctx context.Context, text string) []rules.Effect
 		return escaped
 	}
 	return append(effects, escaped...)
-}
-
-const leaveTheEndToTransact = "return nil from the function of Do or Transact to commit, or an error to roll back"
-
-func (s statements) refuse(cause error) error {
-	return s.turnstile.tx.stop(&Error{Code: ErrRolledBack, Resource: s.turnstile.resource, Err: cause,
-		Message: "rolled back, because the program tried to end the transaction on " + s.turnstile.resource + "; " +
-			leaveTheEndToTransact})
-}
-
-// noteResult also looks for an end that the text has hidden, as a procedure or a pgx.QueryRewriter can.
-func (s statements) noteResult(effects []rules.Effect, start savepoint, err error) error {
-	t, resource := s.turnstile.tx, s.turnstile.resource
-	found, isServers := rules.FindServerError(err)
-	if found.Number == rules.NumberRefusedInBranch && !rules.ImpliesCommit(s.texts[0]) && !t.confirmConflict(resource) {
-		_ = s.refuse(err)
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if (err == nil || isServers) && s.turnstile.link.IsIdle() {
-		t.halt = &Error{Code: ErrHazard, Resource: resource, Err: err, Message: "a statement has ended the " +
-			"transaction on " + resource + ", and may have committed it; " + leaveTheEndToTransact}
-		return t.halt
-	}
-	if err == nil && len(effects) == 0 && t.conflict.resource == resource {
-		t.conflict = failure{}
-	}
-	if lost := t.history.noteStatements(resource, effects, start, err != nil); lost != nil && t.halt == nil {
-		t.halt = lost
-		return lost
-	}
-	return err
-}
-
-// confirmConflict reports whether an earlier error such as a deadlock may have rolled the branch back, and if so makes
-// it final. The server then refuses every statement as it refuses a COMMIT, but a retry can succeed.
-func (t *Tx) confirmConflict(resource string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	found, ok := rules.FindServerError(t.history.of(resource).failure)
-	if !ok || !found.IsTemporary() {
-		return false
-	}
-	if t.veto.err == nil {
-		t.veto = failure{resource, t.history.of(resource).failure}
-	}
-	return true
 }

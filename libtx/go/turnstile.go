@@ -17,6 +17,7 @@ type turnstile struct {
 	link       seam.Link // nil for the transaction's own turnstile
 	kind       seam.Kind
 	front      *Conn         // nil unless the link is of database/sql
+	line       chan struct{} // a mutex for the statements that wait for an sql.Tx, so that its end wakes only one
 	lock       chan struct{} // a mutex whose wait a context can end: full while held. It guards the next three fields
 	stream     *stream       // the open result
 	buffer     func() error  // reads the rest of that result into memory; nil if it cannot
@@ -42,7 +43,7 @@ func newTurnstile(t *Tx, resource string) *turnstile {
 }
 
 func (g *turnstile) explainSeal() error {
-	if err := g.tx.checkHalt(); err != nil {
+	if err := g.tx.gate.CheckHalt(); err != nil {
 		return err
 	}
 	return fault.Over()
@@ -68,19 +69,20 @@ func (g *turnstile) pass(ctx context.Context, call func() error) error {
 	case g.lock <- struct{}{}:
 		defer func() { <-g.lock }()
 	case <-ctx.Done():
-		g.tx.forbidCommit(g.resource, ctx.Err())
+		g.tx.gate.ForbidCommit(g.resource, ctx.Err())
 		return ctx.Err()
 	}
-	if !g.count(0) || g.tx.checkHalt() != nil {
+	if !g.count(0) || g.tx.gate.CheckHalt() != nil {
 		return g.explainSeal()
 	}
+	g.tx.calls.Add(1)
 	hasReturned := false
 	defer func() {
 		if !hasReturned {
 			if g.front != nil {
 				g.front.link.NotePanic()
 			}
-			g.tx.forbidCommit(g.resource, errPanicked)
+			g.tx.gate.ForbidCommit(g.resource, errPanicked)
 		}
 	}()
 	err := call()
@@ -88,7 +90,7 @@ func (g *turnstile) pass(ctx context.Context, call func() error) error {
 	return g.noteError(ctx, err)
 }
 
-// noteError is Tx.noteError for a call that holds the lock. If an abort has cancelled the call, it names the abort's reason.
+// noteError is Gate.NoteError for a call that holds the lock. If an abort has cancelled the call, it names the abort's reason.
 func (g *turnstile) noteError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -96,9 +98,9 @@ func (g *turnstile) noteError(ctx context.Context, err error) error {
 	if g.link != nil && rules.IsReadOnly(err) {
 		g.link.Discard()
 	}
-	switch halt := g.tx.checkHalt(); {
+	switch halt := g.tx.gate.CheckHalt(); {
 	case halt == nil, g.count(0), errors.Is(err, halt), errors.Is(err, ErrLocked), rules.MayBeCommitted(err):
-		return g.tx.noteError(ctx, g.resource, err)
+		return g.tx.gate.NoteError(ctx, g.resource, err, g.tx.txn.Check())
 	default:
 		return halt
 	}
@@ -156,7 +158,7 @@ func (g *turnstile) makeWay() error {
 		err = closeErr
 	}
 	if err != nil {
-		g.tx.forbidCommit(g.resource, err)
+		g.tx.gate.ForbidCommit(g.resource, err)
 	}
 	return err
 }
@@ -179,7 +181,7 @@ func (s *stream) Close() error {
 	s.turnstile.lock <- struct{}{}
 	defer func() { <-s.turnstile.lock }()
 	if !s.turnstile.count(0) && s.turnstile.stream != s {
-		return s.turnstile.tx.checkHalt()
+		return s.turnstile.tx.gate.CheckHalt()
 	}
 	return s.closeLocked()
 }
@@ -202,7 +204,7 @@ func (g *turnstile) seal(isAbort bool) {
 	defer g.mu.Unlock()
 	g.isSealed = true
 	if g.calls > 0 && !isAbort {
-		g.tx.forbidCommit(g.resource, errStillRunning)
+		g.tx.gate.ForbidCommit(g.resource, errStillRunning)
 	}
 	if (g.calls > 0 || isAbort) && g.cancel != nil {
 		g.cancel()

@@ -4,9 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"assent/internal/rules"
@@ -45,6 +45,7 @@ type Tx struct {
 	poolTurnstile *turnstile // for taking connections; the end does not wait for it, because a login may ignore its context
 	branches      []*branch  // changes only while the locks of both turnstiles are held
 	deadline      time.Time
+	tooOld        chan struct{} // closed at the deadline
 	endOnce       sync.Once
 	ending        ending
 
@@ -52,17 +53,9 @@ type Tx struct {
 	join        *joining // nil unless Client.Join runs it
 	callers     []string // nil admits all
 
-	mu       sync.Mutex
-	halt     error // if not nil, every further call fails with it
-	history  history
-	veto     failure // the first error that forbids the commit
-	refusal  failure // a server's latest error that is not just the result of an earlier one
-	conflict failure // a server's latest temporary error, until a statement succeeds on its resource
-}
-
-type failure struct {
-	resource string
-	err      error
+	gate  rules.Gate
+	locks rules.Locks[*Lock]
+	calls atomic.Int64 // how many have passed a turnstile
 }
 
 type branch struct {
@@ -103,9 +96,16 @@ func (t *Tx) run(work func(context.Context, *Tx) error) error {
 	if t.callers != nil {
 		return invalid("only a service has callers; pass assent.Callers to Client.Join or the middleware")
 	}
-	err := findRetryRun(t.ctx).watch(func() error { return t.transact(work) })
+	runs := findRuns(t.ctx)
+	if err := runs.NoteWork(); err != nil {
+		return err
+	}
+	err := t.transact(work)
 	if err == nil {
 		t.runHooks()
+	} else if !rules.MayBeCommitted(err) {
+		runs.NoteRollback()
+		noteFailure(t.ctx, err)
 	}
 	return err
 }
@@ -137,63 +137,6 @@ func (t *Tx) transact(work func(context.Context, *Tx) error) (err error) {
 }
 
 var errNoReturn = errors.New("the function has panicked, or has ended its goroutine")
-
-// stop forbids the commit and all further calls, unless reason is nil. It returns the first reason.
-func (t *Tx) stop(reason error) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.halt == nil {
-		t.halt = reason
-	}
-	return t.halt
-}
-
-func (t *Tx) checkHalt() error { return t.stop(nil) }
-
-func (t *Tx) forbidCommit(resource string, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.veto.err == nil {
-		t.veto = failure{resource, err}
-	}
-}
-
-// noteError remembers the error of a call, and returns the one that the program should get. A server's error stays
-// as it is, because programs assert its type.
-func (t *Tx) noteError(ctx context.Context, resource string, err error) error {
-	if err == nil || errors.Is(err, ErrLocked) {
-		return err
-	}
-	var own *Error
-	found, isServers := rules.FindServerError(err)
-	if errors.As(err, &own) {
-		t.forbidCommit(resource, err)
-		return err
-	}
-	switch deadlock := t.txn.Check(); {
-	case deadlock != nil:
-		err = withCause(deadlock, err)
-	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
-		err = rules.Interrupted(err, ctx.Err())
-	case !isServers && rules.IsLoss(err):
-		err = &Error{Code: ErrIO, Message: resource + ": the connection is lost", Resource: resource,
-			Retryable: true, Err: err}
-	case found.Number == rules.NumberRefusedInBranch, found.SQLState == rules.SQLStateInFailedTransaction:
-		return err
-	case isServers: // A savepoint can undo it. PostgreSQL keeps track of that itself.
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if t.refusal = (failure{resource, err}); found.IsTemporary() {
-			t.conflict = t.refusal
-		}
-		if r := t.history.of(resource); found.SQLState == "" && r.failure == nil {
-			r.failure = err
-		}
-		return err
-	}
-	t.forbidCommit(resource, err)
-	return err
-}
 
 type openLink = func(context.Context, seam.Turnstile) (seam.Link, error)
 
@@ -253,9 +196,13 @@ func (t *Tx) ID() string {
 // ErrLocked at the transaction's timeout.
 func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error {
 	return t.turnstile.Do(ctx, func(ctx context.Context) error {
-		err := t.txn.Lock(ctx, makeLockRequest(name, options))
-		if err != nil && !errors.Is(err, ErrLocked) && errors.Is(t.checkHalt(), errTooOld) {
-			return &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q is taken", name), Retryable: true, Err: errTooOld}
+		request := makeLockRequest(name, options)
+		if err := t.takeOverKeptLock(ctx, request); err != nil {
+			return err
+		}
+		err := t.txn.Lock(ctx, request)
+		if err != nil && !errors.Is(err, ErrLocked) && errors.Is(t.gate.CheckHalt(), errTooOld) {
+			return errTaken(name, errTooOld)
 		}
 		return err
 	})
@@ -282,7 +229,7 @@ func (t *Tx) RequireLock(ctx context.Context, lock *Lock) error {
 func (t *Tx) Export(resource string) (text string, err error) {
 	err = t.turnstile.Do(t.ctx, func(context.Context) error {
 		if text, err = t.txn.Export(resource); err == nil {
-			t.noteRemote(resource, "")
+			t.gate.NoteRemote(resource, "", rules.WroteSomething)
 		}
 		return err
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"assent"
+	"assent/internal/drivers/patches"
 	"assent/internal/integrations/redisfront"
 	"assent/internal/seam"
 )
@@ -41,8 +42,11 @@ type router struct {
 
 // findTx returns nil and no error outside of a transaction.
 func (r router) findTx(ctx context.Context) (*assent.Tx, error) {
-	found, origin := seam.Find(ctx)
+	found, origin, err := seam.Find(ctx)
 	t, _ := found.(*assent.Tx)
+	if err != nil {
+		return nil, err
+	}
 	if origin == seam.StartedGoroutine || origin == seam.LateGoroutine || origin == seam.Unidentified {
 		return nil, r.refuse(t, assent.ErrInvalid, "cannot tell whether the task belongs to a transaction; "+
 			"call EnqueueContext with the context of Client.Do, or with assent.Outside(ctx) to queue the task at once")
@@ -64,11 +68,16 @@ func (r router) refuseUnknown(t *assent.Tx, what string) error {
 func (r router) process(ctx context.Context, command redis.Cmder) error {
 	t, err := r.findTx(ctx)
 	switch name := command.Name(); {
-	case name == "ping", t == nil && err == nil:
+	case name == "ping", t == nil && err == nil && registersQueue(command):
 		return r.rdb.Process(ctx, command)
 	case err != nil:
 		return err
-	case name == "sadd" && command.Args()[1] == "asynq:queues":
+	case t == nil:
+		if err := seam.NoteOutside(ctx); err != nil {
+			return err
+		}
+		return r.rdb.Process(ctx, command)
+	case registersQueue(command):
 		// asynq registers a queue only once for each client, so a rollback must not undo that.
 		return r.askRedis(ctx, t, func(ctx context.Context) error { return r.rdb.Process(ctx, command) })
 	case name == "evalsha":
@@ -80,11 +89,18 @@ func (r router) process(ctx context.Context, command redis.Cmder) error {
 	}
 }
 
+func registersQueue(command redis.Cmder) bool {
+	return command.Name() == "sadd" && command.Args()[1] == "asynq:queues"
+}
+
 func (r router) processPipeline(ctx context.Context, commands []redis.Cmder) error {
 	t, err := r.findTx(ctx)
 	if t != nil {
 		err = r.refuseUnknown(t, "a pipeline")
 	} else if err == nil {
+		err = seam.NoteOutside(ctx)
+	}
+	if err == nil {
 		return redisfront.Forward(ctx, r.rdb, commands)
 	}
 	for _, command := range commands {
@@ -112,6 +128,10 @@ func (r router) askRedis(ctx context.Context, t *assent.Tx, call func(context.Co
 
 // enqueue adds a script to the branch, unless its rehearsal finds a duplicate.
 func (r router) enqueue(ctx context.Context, t *assent.Tx, command *redis.Cmd) error {
+	if err := patches.CheckVersion("github.com/hibiken/asynq"); err != nil {
+		seam.Forbid(t, r.resource, err)
+		return err
+	}
 	call, err := parseCall(command.Args())
 	if err != nil {
 		return r.refuseUnknown(t, err.Error())

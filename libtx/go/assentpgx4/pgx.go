@@ -69,7 +69,7 @@ func (c *Conn) CopyFrom(ctx context.Context, table pgx.Identifier, columns []str
 // a transaction of its own.
 func (c *Conn) SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults {
 	b := &batchResults{ctx: ctx}
-	b.turnstile = pgxlink.SendBatch(ctx, c.branch.Turnstile.For(pgxlink.ListBatch(batch)...), func(ctx context.Context) func() error {
+	b.turnstile = pgxlink.SendBatch(ctx, c.branch.Turnstile, batch, func(ctx context.Context) func() error {
 		b.BatchResults = c.branch.Conn.SendBatch(ctx, batch)
 		return b.BatchResults.Close
 	})

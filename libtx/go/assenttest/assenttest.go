@@ -2,6 +2,7 @@
 //
 // It takes connections to PostgreSQL, MariaDB and MySQL, and commits one after the other, so its commits are not
 // atomic. There are no agents: Tx.Exec records a statement of one word as a Redis command, and refuses SQL.
+// It refuses most of what PREPARE TRANSACTION would, such as NOTIFY beside a write to another resource.
 //
 // The testing clients of one process can call and join each other. They have no keys, so they ignore assent.Callers.
 package assenttest

@@ -28,13 +28,13 @@ func (b backend) newTxn() (*txn, error) {
 	if _, err := rand.Read(random[:]); err != nil {
 		return nil, newError(assent.ErrIO, "cannot make a transaction id: %v", err)
 	}
-	t := &txn{backend: b, id: fmt.Sprintf("%s%x", idPrefix, random), owners: []*owner{newOwner()}, isRemote: map[string]bool{}}
+	t := &txn{backend: b, id: fmt.Sprintf("%s%x", idPrefix, random), owner: newOwner(nil), isRemote: map[string]bool{}}
 	outcomes.Store(t.id, assent.Pending)
 	return t, nil
 }
 
 func (backend) Lock(ctx context.Context, request seam.LockRequest) (seam.Holder, error) {
-	o := newOwner()
+	o := newOwner(request.Within)
 	return o, o.take(ctx, request)
 }
 

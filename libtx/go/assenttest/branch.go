@@ -20,12 +20,17 @@ type branch struct {
 	link         seam.Link
 	mark         string // names the transaction, and disappears with it
 	isPostgreSQL bool
+	began        string // PostgreSQL: startTime
+	hasWritten   bool   // known after the vote
 	writes       string // the result of readWrites at the begin
 	rollbacks    string // the result of readRollbacks at the begin
 	rank         rank
 }
 
-const fromOwnLocks = " FROM pg_locks WHERE pid = pg_backend_pid() AND "
+const (
+	fromOwnLocks = " FROM pg_locks WHERE pid = pg_backend_pid() AND "
+	startTime    = "(extract(epoch FROM now()) * 1000000)::bigint::text"
+)
 
 // Branches commit in this order.
 type rank int
@@ -51,9 +56,13 @@ func (b *branch) begin(ctx context.Context) error {
 	b.isPostgreSQL = session.Kind == seam.PostgreSQL
 	const refuseWork = "SELECT current_setting('the connection was left in a transaction')" +
 		" WHERE pg_current_xact_id_if_assigned() IS NOT NULL"
-	// The session's value outlasts the local one only after a COMMIT. The lock outlasts a RESET ALL.
-	err = b.run(ctx, "BEGIN; "+refuseWork+"; COMMIT AND CHAIN; SET assent.testing = '"+b.mark+" committed';"+
-		" SET LOCAL assent.testing = '"+b.mark+"'; LOCK pg_transform IN ACCESS SHARE MODE", "XA START '"+b.mark+"'")
+	// The session's mark outlasts the local one only after a COMMIT. The start time also identifies the transaction after
+	// a RESET ALL. Read it in the one before, which shares it, because a query would fix the isolation level.
+	err = b.run(ctx, "BEGIN; "+refuseWork+"; SELECT set_config('assent.began', "+startTime+", false); COMMIT AND CHAIN;"+
+		" SET assent.testing = '"+b.mark+" committed'; SET LOCAL assent.testing = '"+b.mark+"'", "XA START '"+b.mark+"'")
+	if err == nil && b.isPostgreSQL {
+		b.began, err = b.readLast(ctx, "SHOW assent.began")
+	}
 	if err == nil {
 		b.rollbacks, err = b.readRollbacks(ctx)
 	}
@@ -95,8 +104,8 @@ func (b *branch) checkMark() error {
 	if !b.isPostgreSQL {
 		return nil
 	}
-	reply := b.link.Run(context.Background(), "SELECT coalesce((SELECT '"+b.mark+"'"+fromOwnLocks+
-		"relation = 'pg_transform'::regclass LIMIT 1), current_setting('assent.testing', true))", false)
+	reply := b.link.Run(context.Background(), "SELECT CASE WHEN "+startTime+" = '"+b.began+"' THEN '"+b.mark+
+		"' ELSE current_setting('assent.testing', true) END", false)
 	if reply.Value.String == b.mark+" committed" {
 		return errCommitted
 	}
@@ -111,9 +120,11 @@ func (b *branch) vote(isWriter bool) error {
 	if err := b.checkMark(); err != nil {
 		return err
 	}
-	if writes, err := b.readWrites(context.Background()); err != nil {
+	writes, err := b.readWrites(context.Background())
+	if err != nil {
 		return err
-	} else if writes == b.writes && !isWriter {
+	}
+	if b.hasWritten = writes != b.writes; !b.hasWritten && !isWriter {
 		b.rank = readers
 	}
 	if rollbacks, err := b.readRollbacks(context.Background()); err != nil {

@@ -17,6 +17,7 @@ import (
 var (
 	locksMu   sync.Mutex
 	holders   = map[*owner]bool{}
+	waiters   = map[*owner]bool{}
 	lastToken uint64
 	released  = make(chan struct{}) // closed and replaced whenever a lock becomes free
 )
@@ -26,13 +27,21 @@ type owner struct {
 	isShared map[string]bool // by the name of each lock that it holds
 	awaited  *seam.LockRequest
 	token    uint64
-	users    int
+	task     *owner // the transaction that keeps the lock, or else the owner itself
 }
 
-func newOwner() *owner { return &owner{isShared: map[string]bool{}, users: 1} }
+// newOwner takes the transaction that waits for the owner's lock and keeps it, or nil.
+func newOwner(within seam.Txn) *owner {
+	o := &owner{isShared: map[string]bool{}}
+	o.task = o
+	if t, ok := within.(*txn); ok {
+		o.task = t.owner
+	}
+	return o
+}
 
 func (o *owner) findRivals() (rivals []*owner) {
-	if o.awaited == nil {
+	if isShared, holds := o.isShared[o.awaited.Name]; holds && (o.awaited.IsShared || !isShared) {
 		return nil
 	}
 	for other := range holders {
@@ -46,8 +55,10 @@ func (o *owner) findRivals() (rivals []*owner) {
 func (o *owner) waitsFor(target *owner, seen map[*owner]bool) bool {
 	seen[o] = true
 	for _, rival := range o.findRivals() {
-		if rival == target || !seen[rival] && rival.waitsFor(target, seen) {
-			return true
+		for waiter := range waiters {
+			if waiter.task == rival.task && (waiter == target || !seen[waiter] && waiter.waitsFor(target, seen)) {
+				return true
+			}
 		}
 	}
 	return false
@@ -66,8 +77,8 @@ func (o *owner) take(ctx context.Context, request seam.LockRequest) error {
 	defer cancel()
 	locksMu.Lock()
 	defer locksMu.Unlock()
-	o.awaited = &request
-	defer func() { o.awaited = nil }()
+	o.awaited, waiters[o] = &request, true
+	defer delete(waiters, o)
 	for len(o.findRivals()) > 0 {
 		switch {
 		case ctx.Err() != nil:
@@ -85,19 +96,25 @@ func (o *owner) take(ctx context.Context, request seam.LockRequest) error {
 		}
 		locksMu.Lock()
 	}
-	wasShared, held := o.isShared[name]
-	o.isShared[name] = request.IsShared && (wasShared || !held)
 	lastToken++
-	o.token, holders[o] = lastToken, true
+	o.token = lastToken
+	o.hold(name, request.IsShared)
 	return nil
 }
 
-// keep makes the locks outlast one more Release.
-func (o *owner) keep() *owner {
+// hold never turns an exclusive lock into a shared one. It needs locksMu.
+func (o *owner) hold(name string, isShared bool) {
+	wasShared, held := o.isShared[name]
+	o.isShared[name], holders[o] = isShared && (wasShared || !held), true
+}
+
+// require makes this a second owner of the other's locks.
+func (o *owner) require(other *owner) {
 	locksMu.Lock()
 	defer locksMu.Unlock()
-	o.users++
-	return o
+	for name, isShared := range other.isShared {
+		o.hold(name, isShared)
+	}
 }
 
 func (o *owner) Token() uint64 { return o.token }
@@ -106,10 +123,8 @@ func (o *owner) Check() error  { return nil }
 func (o *owner) Release() error {
 	locksMu.Lock()
 	defer locksMu.Unlock()
-	if o.users--; o.users == 0 {
-		delete(holders, o)
-		close(released)
-		released = make(chan struct{})
-	}
+	delete(holders, o)
+	close(released)
+	released = make(chan struct{})
 	return nil
 }

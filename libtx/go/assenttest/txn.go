@@ -27,7 +27,8 @@ type txn struct {
 	isRemote map[string]bool // by resource
 	branches []*branch       // the latest first, as nested transactions commit
 	commands []queued
-	owners   []*owner // its own, then those of required locks
+	owner    *owner      // of its named locks
+	isLogged atomic.Bool // the real client would log the decision, because of a lock or a call of ID
 	exports  int
 	writers  sync.Map // whether each link's first statement is a write
 	calls    []*call
@@ -45,6 +46,7 @@ type queued struct {
 
 var lastCommand atomic.Uint64
 
+func (t *txn) WatchWrites(bool)          {}
 func (t *txn) NoteWrite(seam.Link)       {}
 func (t *txn) NoteTag(seam.Link, string) {}
 func (t *txn) Check() error              { return nil }
@@ -53,6 +55,7 @@ func (t *txn) ID() string {
 	if t.joined != nil {
 		return t.joined.caller.ID()
 	}
+	t.isLogged.Store(true)
 	return t.id
 }
 
@@ -150,14 +153,16 @@ func (t *txn) Lock(ctx context.Context, request seam.LockRequest) error {
 	if err := t.checkNotJoined("a named lock"); err != nil {
 		return err
 	}
-	return t.owners[0].take(ctx, request)
+	t.isLogged.Store(true)
+	return t.owner.take(ctx, request)
 }
 
 func (t *txn) RequireLock(_ context.Context, holder seam.Holder) error {
 	if err := t.checkNotJoined("a named lock"); err != nil {
 		return err
 	}
-	t.owners = append(t.owners, holder.(*owner).keep())
+	t.isLogged.Store(true)
+	t.owner.require(holder.(*owner))
 	return nil
 }
 
@@ -189,9 +194,7 @@ func (t *txn) end(outcome assent.Outcome, err error) error {
 		t.noteRefusal(err)
 	}
 	outcomes.Store(t.id, outcome)
-	for _, o := range t.owners {
-		_ = o.Release()
-	}
+	_ = t.owner.Release()
 	return err
 }
 
@@ -208,7 +211,7 @@ func (t *txn) prepare() error {
 	if len(t.branches) > rules.MaxBranches {
 		return errTooManyBranches()
 	}
-	return nil
+	return t.checkObstacles()
 }
 
 // commit leaves the rollback of the remaining branches to its caller.

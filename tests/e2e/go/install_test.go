@@ -87,3 +87,19 @@ func TestTestingClientCompilesOnOtherSystems(t *testing.T) {
 		run(t, module, "go", "build", "./assenttest")
 	}
 }
+
+func TestSecondCopyCommitsNothingAlone(t *testing.T) {
+	root, app := os.Getenv("ASSENT_ROOT"), t.TempDir()
+	run(t, root, "cp", "tests/e2e/go/testdata/copies/main.go", app)
+	run(t, root, "cp", "-r", "libtx/go", filepath.Join(app, "fork"))
+	run(t, app, "sh", "-c", `find fork -name '*.go' -exec sed -i -E 's,^(import |\s)"assent([/"]),\1"fork\2,' {} +`)
+	run(t, filepath.Join(app, "fork"), "go", "mod", "edit", "-module=fork")
+	run(t, app, "go", "mod", "init", "copies")
+	run(t, app, "go", "mod", "edit", "-require=assent@v0.0.0", "-replace=assent="+filepath.Join(root, "libtx/go"),
+		"-require=fork@v0.0.0", "-replace=fork=./fork")
+	t.Setenv("CGO_ENABLED", "0")
+	want := strings.Repeat("refused: true, committed: false\n", 3) + "refused: false, committed: true\nruns: 1\n"
+	if output := run(t, app, "go", "run", "."); output != want {
+		t.Errorf("the program printed:\n%s", output)
+	}
+}

@@ -19,7 +19,7 @@ import (
 
 const interruptInterval = 10 * time.Millisecond
 
-// Go has no identity for a goroutine, so each transaction and each Lock is an owner of its own.
+// Go has no identity for a goroutine, so each transaction is an owner, and each Lock outside of one.
 var lastOwner atomic.Uint64
 
 // client implements seam.Backend.
@@ -150,10 +150,24 @@ func lockMode(request seam.LockRequest) C.enum_tx_lock_mode {
 	return C.TX_LOCK_EXCLUSIVE
 }
 
+// Lock asks again after an interrupt that was meant for another goroutine of the same owner.
 func (c *client) Lock(ctx context.Context, request seam.LockRequest) (seam.Holder, error) {
+	owner := C.uint64_t(lastOwner.Add(1))
+	if t, ok := request.Within.(*txn); ok {
+		owner = t.owner
+	}
+	for start := time.Now(); ; {
+		h, err := c.lockAs(ctx, owner, request.After(time.Since(start)))
+		if request.Within == nil || !fault.Is(err, fault.Locked) || ctx.Err() != nil || request.After(time.Since(start)).WaitMs == 0 {
+			return h, err
+		}
+	}
+}
+
+func (c *client) lockAs(ctx context.Context, owner C.uint64_t, request seam.LockRequest) (seam.Holder, error) {
 	var a arena
 	defer a.free()
-	name, owner := a.text(request.Name), C.uint64_t(lastOwner.Add(1))
+	name := a.text(request.Name)
 	if a.err != nil {
 		return nil, a.err
 	}

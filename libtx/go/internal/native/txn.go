@@ -163,9 +163,16 @@ func (t *txn) Exec(ctx context.Context, resource, text string, values []seam.Val
 	return readRows(*rows), nil
 }
 
+func (t *txn) WatchWrites(isOn bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	C.txn_watch_writes(t.handle, new(arena).flagOption(isOn))
+}
+
 func readRows(rows *C.txn_rows) seam.Result {
 	result := seam.Result{Columns: make([]string, C.txn_rows_columns(rows)),
-		Rows: make([][]sql.NullString, C.txn_rows_count(rows)), Affected: int64(C.txn_rows_affected(rows))}
+		Rows: make([][]sql.NullString, C.txn_rows_count(rows)), Affected: int64(C.txn_rows_affected(rows)),
+		Wrote: rules.Wrote(C.txn_rows_wrote(rows))}
 	for column := range result.Columns {
 		result.Columns[column] = C.GoString(C.txn_rows_name(rows, C.int(column)))
 	}

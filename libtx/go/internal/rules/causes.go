@@ -19,12 +19,22 @@ const (
 	SQLStateInFailedTransaction = "25P02"
 
 	// MariaDB and MySQL refuse COMMIT, ROLLBACK and statements that imply a commit with this error. The branch goes on.
-	NumberRefusedInBranch = 1399
+	numberRefusedInBranch = 1399
 )
 
 // MayBeCommitted reports whether a transaction that has ended with err may have left changes.
 func MayBeCommitted(err error) bool {
 	return fault.Is(err, fault.InDoubt) || fault.Is(err, fault.Heuristic) || fault.Is(err, fault.Hazard)
+}
+
+// WithCause returns a copy of one of Assent's errors that wraps cause.
+func WithCause(err, cause error) error {
+	fields, isOwn := fault.Find(err)
+	if cause == nil || !isOwn {
+		return err
+	}
+	fields.Err = cause
+	return fault.New(fields)
 }
 
 // Interrupted adds the reason to the error of a driver that does not mention the context that has stopped it.
@@ -80,7 +90,7 @@ func FindServerError(err error) (found ServerError, ok bool) {
 // findJoinedServerError prefers the first error that is not just the result of another one.
 func findJoinedServerError(errs []error) (found ServerError, ok bool) {
 	for _, err := range errs {
-		isResult := found.SQLState == SQLStateInFailedTransaction || found.Number == NumberRefusedInBranch
+		isResult := found.SQLState == SQLStateInFailedTransaction || found.Number == numberRefusedInBranch
 		if next, isServers := FindServerError(err); isServers && (!ok || isResult) {
 			found, ok = next, true
 		}

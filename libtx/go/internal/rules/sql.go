@@ -17,6 +17,8 @@ const (
 	Savepoint
 	RollbackTo
 	Release
+	HiddenSavepoint // MariaDB and MySQL: a compound statement that may set a savepoint
+	HiddenReturn    // MariaDB and MySQL: a compound statement, CALL or EXECUTE that may also return to one
 )
 
 // An Effect is a statement that controls the transaction.
@@ -34,15 +36,52 @@ func ScanWithEscapes(text string) []Effect { return lexer{rest: text, hasEscapes
 func (l lexer) scan() (effects []Effect) {
 	for l.rest != "" {
 		first := l.next()
-		if first == ";" || l.isMySQL && isOneOf(first, "BEGIN") && l.accept("NOT") && l.accept("ATOMIC") {
+		if first == ";" || l.isMySQL && l.skipSetStatement(first) {
 			continue
 		}
-		if effect := l.classify(first); effect.Verb != other {
+		effect := l.classify(first)
+		if l.isMySQL && l.opensBlock(first) {
+			effect = Effect{Verb: l.skipBlock()}
+		}
+		if effect.Verb != other {
 			effects = append(effects, effect)
 		}
 		l.skipStatement(first)
 	}
 	return effects
+}
+
+// skipSetStatement skips MariaDB's prefix SET STATEMENT … FOR, and reports whether there is one.
+func (l *lexer) skipSetStatement(first string) bool {
+	if !isOneOf(first, "SET") || !l.accept("STATEMENT") {
+		return false
+	}
+	for !isOneOf(l.next(), "FOR", ";", "") {
+	}
+	return true
+}
+
+// opensBlock reports whether a statement is compound. A colon follows a label.
+func (l lexer) opensBlock(first string) bool {
+	return isOneOf(first, "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR", "DECLARE") || l.accept(":") ||
+		isOneOf(first, "BEGIN") && !l.accept("", ";", "WORK")
+}
+
+// skipBlock skips through the text's last END. That may include further statements, but never leaves a part of the
+// block, whose statements may not run.
+func (l *lexer) skipBlock() (verb Verb) {
+	ahead, seen := *l, other
+	for token := ahead.next(); token != ""; token = ahead.next() {
+		switch {
+		case isOneOf(token, "END"):
+			*l, verb = ahead, seen
+		case isOneOf(token, "ROLLBACK", "CALL", "EXECUTE"):
+			seen = HiddenReturn
+		case isOneOf(token, "SAVEPOINT") && seen == other:
+			seen = HiddenSavepoint
+		}
+	}
+	return verb
 }
 
 // classify looks ahead on a copy of the lexer.
@@ -57,6 +96,8 @@ func (l lexer) classify(first string) Effect {
 		if l.accept("WORK", "TRANSACTION"); l.accept("TO") {
 			return Effect{RollbackTo, l.readName()}
 		}
+	case l.isMySQL && isOneOf(first, "CALL", "EXECUTE"):
+		return Effect{Verb: HiddenReturn}
 	case l.isMySQL:
 		if isOneOf(first, "BEGIN") && l.accept("", ";", "WORK") || isOneOf(first, "START") && l.accept("TRANSACTION") {
 			return Effect{Verb: Begin}
@@ -95,9 +136,9 @@ func (l *lexer) skipStatement(first string) {
 	}
 }
 
-// ImpliesCommit reports whether the text starts with BEGIN or is one DDL statement. MariaDB and MySQL need an implicit
+// impliesCommit reports whether the text starts with BEGIN or is one DDL statement. MariaDB and MySQL need an implicit
 // commit for both.
-func ImpliesCommit(text string) bool {
+func impliesCommit(text string) bool {
 	l := lexer{rest: text, isMySQL: true}
 	if first := l.next(); l.classify(first).Verb == Begin {
 		return true
@@ -140,16 +181,15 @@ func IsRead(text string) bool {
 }
 
 // IsLockFreeRead is IsRead for a query that also locks no rows.
-func IsLockFreeRead(text string) bool {
-	if !IsRead(text) {
-		return false
-	}
-	for l := (lexer{rest: text}); l.rest != ""; {
+func IsLockFreeRead(text string) bool { return IsRead(text) && !(lexer{rest: text}).locksRows() }
+
+func (l lexer) locksRows() bool {
+	for l.rest != "" {
 		if token := l.next(); isOneOf(token, "FOR") && l.accept("UPDATE", "SHARE", "NO", "KEY") || isOneOf(token, "LOCK") && l.accept("IN") {
-			return false
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 func (l lexer) isRead() bool {
@@ -157,12 +197,11 @@ func (l lexer) isRead() bool {
 	if !hasWith && !l.accept("SELECT", "SHOW") {
 		return false
 	}
-	previous, mayOpen := "", true
-	for token := l.next(); token != ""; previous, token = token, l.next() {
-		if previous == ";" || isOneOf(token, "INTO") || hasWith && isOneOf(token, "UPDATE", "DELETE") || token == "(" && !mayOpen {
+	for before, previous, token := "", "select", l.next(); token != ""; before, previous, token = previous, token, l.next() {
+		if previous == ";" || isOneOf(token, "INTO") || hasWith && isOneOf(token, "UPDATE", "DELETE") ||
+			token == "(" && (before == "." || !Harmless[strings.ToLower(previous)]) {
 			return false
 		}
-		mayOpen = previous != "." && Harmless[strings.ToLower(token)]
 	}
 	return true
 }
@@ -172,4 +211,105 @@ func isOnly(text string, isMySQL bool, verbs ...string) bool {
 	first := l.next()
 	l.skipStatement(first)
 	return isOneOf(first, verbs...) && l.next() == ""
+}
+
+func (l lexer) mentions(words ...string) bool {
+	for l.rest != "" {
+		if isOneOf(l.next(), words...) {
+			return true
+		}
+	}
+	return false
+}
+
+// isSavepointControl reports whether the text is exactly one SAVEPOINT, RELEASE or ROLLBACK TO.
+func isSavepointControl(text string, isMySQL bool) bool {
+	if !isOnly(text, isMySQL, "SAVEPOINT", "RELEASE", "ROLLBACK") {
+		return false
+	}
+	return Scan(text, isMySQL)[0].Verb != End
+}
+
+// listSavepoints returns the name after each SAVEPOINT, also in a compound statement.
+func listSavepoints(text string) (names []string) {
+	for l := (lexer{rest: text, isMySQL: true}); l.rest != ""; {
+		if isOneOf(l.next(), "SAVEPOINT") {
+			names = append(names, l.readName())
+		}
+	}
+	return names
+}
+
+// rowUse is what a call may do to a connection's rows.
+type rowUse struct {
+	isWork      bool // it is more than a read without locks
+	writes      bool
+	changes     bool // it may change or lock rows that exist, which SQL that cannot be read may too
+	locks       bool // it asks for row locks
+	skipsLocked bool // it would not wait for them
+	showsRows   bool
+}
+
+func readRowUse(texts []string, isMySQL bool) (use rowUse) {
+	for _, text := range texts {
+		l := lexer{rest: text, isMySQL: isMySQL}
+		writes := !l.isRead()
+		onlyAdds := isOnly(text, isMySQL, "INSERT", "COPY", "SET", "NOTIFY") && !l.mentions("UPDATE")
+		use.writes, use.changes = use.writes || writes, use.changes || writes && !onlyAdds
+		use.locks, use.skipsLocked = use.locks || l.locksRows(), use.skipsLocked || l.mentions("NOWAIT", "LOCKED")
+		use.showsRows = use.showsRows || l.mentions("RETURNING") || l.accept("SELECT", "WITH", "CALL", "FETCH", "EXECUTE", "(")
+	}
+	use.isWork = use.writes || use.locks
+	return use
+}
+
+// IsVersionQuery reports whether the text is the query that ORMs send at their start.
+func IsVersionQuery(text string) bool { return strings.EqualFold(text, "SELECT version()") }
+
+// isHousekeeping reports whether the text is one statement that changes no data.
+func isHousekeeping(text string) bool {
+	if IsVersionQuery(text) {
+		return true
+	}
+	for _, isMySQL := range [...]bool{false, true} {
+		if !isOnly(text, isMySQL, "SET", "RESET", "USE", "BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE") ||
+			(lexer{rest: text, isMySQL: isMySQL}).mentions("(", "STATEMENT", "GLOBAL", "PERSIST", "PASSWORD", "PREPARED") {
+			return false
+		}
+	}
+	return true
+}
+
+// mayEndPlainTx reports whether the text may commit or end a driver's own transaction, on any database.
+func mayEndPlainTx(text string) bool {
+	s := Statement{Effects: append(Scan(text, false), Scan(text, true)...)}
+	return s.Has(End) || s.Has(HiddenReturn) || impliesCommit(text)
+}
+
+// touchesSession reports whether the text may change the session beyond the transaction's end, or undo such a change.
+func touchesSession(text string, isMySQL bool) bool {
+	for l := (lexer{rest: text, isMySQL: isMySQL}); l.rest != ""; {
+		start := l
+		switch first := l.next(); {
+		case first == ";":
+			continue
+		case isOneOf(first, "SELECT") && !start.isRead(), isMySQL && l.opensBlock(first),
+			isOneOf(first, "SET") && (isMySQL || !l.accept("LOCAL", "TRANSACTION", "CONSTRAINTS")),
+			isOneOf(first, "RESET", "USE", "CREATE", "DROP", "DISCARD", "PREPARE", "DEALLOCATE", "LOCK", "UNLOCK",
+				"DECLARE", "CLOSE", "HANDLER", "UNLISTEN", "DO", "CALL", "EXECUTE"):
+			return true
+		}
+		l.skipStatement("")
+	}
+	return (lexer{rest: text, isMySQL: isMySQL}).mentions("GET_LOCK", "pg_advisory_lock", "pg_try_advisory_lock")
+}
+
+// Notifies reports whether the text has PostgreSQL send or await a notification.
+func Notifies(text string) bool {
+	for l := (lexer{rest: text}); l.rest != ""; l.skipStatement("") {
+		if l.accept("NOTIFY", "LISTEN") {
+			return true
+		}
+	}
+	return lexer{rest: text}.mentions("pg_notify")
 }

@@ -12,7 +12,7 @@ import (
 	"os"
 	"testing"
 
-	_ "github.com/go-sql-driver/mysql"
+	"github.com/go-sql-driver/mysql"
 	_ "github.com/lib/pq"
 
 	"assent"
@@ -80,6 +80,7 @@ func must(err error) {
 
 func main() {
 	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	must(mysql.SetLogger(log.New(io.Discard, "", 0))) // It reports each connection that a program cuts.
 	var s settings
 	must(input.Decode(&s))
 	client, err := openClient(s.Testing)

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"runtime"
 	"runtime/pprof"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,11 +17,14 @@ import (
 )
 
 // All transactions have the same label, so a profile gets no series for each. The address of its text tells them apart.
-const labelKey, labelText = "assent", "transaction"
+const (
+	labelKey, labelText = "assent", "transaction"
+	retryKey, retryText = "assent.retry", "run"
+)
 
 var (
-	open   atomic.Int64
-	byText sync.Map // the values of the open calls of Run
+	open, openRetries atomic.Int64
+	byText            sync.Map // the values of the open calls of Run and RunRetry
 )
 
 // The runtime keeps these two for packages outside the standard library; see go.dev/issue/67401.
@@ -69,15 +73,37 @@ func addressOf(text string) unsafe.Pointer { return *(*unsafe.Pointer)(unsafe.Po
 // Run calls work. Until that returns, Find gives the value to this goroutine and to all that descend from it. work
 // gets a context with the label, so that labels which are derived from it keep this one.
 func Run(ctx context.Context, value any, work func(context.Context) error) error {
-	text := strings.Clone(labelText)
+	return withLabel(labelKey, labelText, value, &open, func(label pprof.LabelSet) error {
+		return call(pprof.WithLabels(ctx, label), work)
+	})
+}
+
+// RunRetry calls work. Until that returns, FindRetry gives the value to this goroutine and to all that descend from it.
+func RunRetry(value any, work func() error) error {
+	return withLabel(retryKey, retryText, value, &openRetries, func(pprof.LabelSet) error { return work() })
+}
+
+func withLabel(key, text string, value any, count *atomic.Int64, work func(pprof.LabelSet) error) error {
+	text = strings.Clone(text)
 	byText.Store(addressOf(text), value)
 	defer byText.Delete(addressOf(text))
-	open.Add(1)
-	defer open.Add(-1)
+	count.Add(1)
+	defer count.Add(-1)
 	defer setLabels(getLabels())
-	label := pprof.Labels(labelKey, text)
+	label := pprof.Labels(key, text)
 	pprof.SetGoroutineLabels(pprof.WithLabels(readLabels(), label))
-	return call(pprof.WithLabels(ctx, label), work)
+	return work(label)
+}
+
+// FindRetry returns the value of the innermost open RunRetry that has led to this call, or nil.
+func FindRetry() (value any) {
+	if openRetries.Load() == 0 {
+		return nil
+	}
+	if text, ok := pprof.Label(readLabels(), retryKey); ok {
+		value, _ = byText.Load(addressOf(text))
+	}
+	return value
 }
 
 //go:noinline
@@ -122,4 +148,20 @@ func Find() (value any, isOwn bool) {
 		}
 	}
 	return value, open.Load() > 0 && isInsideCall()
+}
+
+var lastUnknown atomic.Int64
+
+// Goroutine returns the number in this goroutine's stack trace. If it cannot read that, it returns a new negative number
+// each time, so that no two calls seem to come from the same goroutine.
+func Goroutine() (number int64) {
+	var trace [32]byte
+	words := strings.Fields(string(trace[:runtime.Stack(trace[:], false)]))
+	if len(words) > 2 && words[0] == "goroutine" {
+		number, _ = strconv.ParseInt(words[1], 10, 64)
+	}
+	if number == 0 {
+		return lastUnknown.Add(-1)
+	}
+	return number
 }

@@ -71,3 +71,11 @@ func TestLabelsOfTheProgram(t *testing.T) {
 		}
 	})
 }
+
+func TestGoroutineNumbers(t *testing.T) {
+	var own, other int64
+	descend(3, func() { own = Goroutine() })
+	if startWorker(t)(func() { other = Goroutine() }); own != Goroutine() || other == own {
+		t.Errorf("got %d, %d and, on another goroutine, %d", own, Goroutine(), other)
+	}
+}

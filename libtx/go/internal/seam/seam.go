@@ -8,6 +8,8 @@ import (
 	"math"
 	"net"
 	"time"
+
+	"assent/internal/rules"
 )
 
 // make manual: go_timeout, from libtx/client/options.toml
@@ -20,6 +22,9 @@ const TransactionTimeout = 60000 * time.Millisecond
 // RollbackGrace is how long a rollback waits for a connection after the context has ended or the time is up. Closing
 // the connection rolls back too.
 const RollbackGrace = 2 * time.Second
+
+// IdleHolderLimit is how long a statement waits for an sql.Tx that holds rows and sends nothing. Only tests change it.
+var IdleHolderLimit = time.Second
 
 // ToMilliseconds rounds up, because 0 has a meaning of its own.
 func ToMilliseconds(d time.Duration) int {
@@ -41,8 +46,11 @@ var (
 	// *assent.Tx. It skips the call if the backend is a Recorder.
 	AskServer func(ctx context.Context, tx any, call func(context.Context) error) error
 
-	// Find returns the *assent.Tx that a call with this context comes from, or nil.
-	Find func(ctx context.Context) (tx any, origin Origin)
+	// Find returns the *assent.Tx that a call with this context comes from, or nil. It refuses the origin OtherCopy.
+	Find func(ctx context.Context) (tx any, origin Origin, err error)
+
+	// NoteOutside precedes a write outside of any transaction, which assent.Retry must not repeat. It may refuse that.
+	NoteOutside func(ctx context.Context) error
 
 	// FindCaller returns the *assent.Tx that a request to a service belongs to, or nil. It refuses a request that might
 	// commit alone by mistake.
@@ -67,6 +75,7 @@ const (
 	StartedGoroutine               // the context has none, but that function has started this goroutine and still runs
 	LateGoroutine                  // like StartedGoroutine, but the function has returned; there is no transaction
 	Unidentified                   // like OwnGoroutine, but the transaction is unknown
+	OtherCopy                      // the context has a transaction of another copy of this module
 )
 
 // Drivers
@@ -192,6 +201,12 @@ type Backend interface {
 // A Recorder is a backend that only records remote statements, so their resources need no server.
 type Recorder interface{ OnlyRecords() }
 
+// An Observer is a Txn that must see the program's SQL for PostgreSQL.
+type Observer interface {
+	// NoteTexts follows a call that has succeeded. It may use the link.
+	NoteTexts(ctx context.Context, link Link, texts []string) error
+}
+
 // A Txn is a backend's transaction. Check, Announce, NoteTag and a Call's methods may be called at any time, the others
 // one at a time.
 type Txn interface {
@@ -203,6 +218,9 @@ type Txn interface {
 	Export(resource string) (string, error)
 	Call(service string) (Call, error)
 	CommitLast(resource string) error
+
+	// WatchWrites is txn_watch_writes().
+	WatchWrites(isOn bool)
 
 	// NoteWrite is tx_conn_note_write().
 	NoteWrite(link Link)
@@ -248,6 +266,15 @@ type LockRequest struct {
 	Name     string
 	IsShared bool
 	WaitMs   int
+	Within   Txn // Backend.Lock: the transaction that waits for the lock and keeps it, or nil
+}
+
+// After returns the request for the rest of the wait.
+func (r LockRequest) After(waited time.Duration) LockRequest {
+	if r.WaitMs >= 0 {
+		r.WaitMs = ToMilliseconds(time.Duration(r.WaitMs)*time.Millisecond - waited)
+	}
+	return r
 }
 
 // A Holder is a lock that outlives transactions. Release is the last call.
@@ -275,9 +302,10 @@ type Value struct {
 	IsNull bool
 }
 
-// A Result has the fields of assent.Result.
+// A Result has the fields of assent.Result, and the agent's report.
 type Result struct {
 	Columns  []string
 	Rows     [][]sql.NullString
 	Affected int64
+	Wrote    rules.Wrote
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"assent"
@@ -89,6 +90,65 @@ func TestFakeAnswersLikeTheRealClient(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFakeRefusesWhatPrepareWould(t *testing.T) {
+	s := newScene(t, "pq")
+	fake := s
+	fake.useFake()
+	must(s.bank.db.Exec(`CREATE TABLE woken (n int); INSERT INTO woken VALUES (1);
+		CREATE FUNCTION wake() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NOTIFY jobs; RETURN NULL; END';
+		CREATE TRIGGER wake AFTER DELETE ON woken EXECUTE FUNCTION wake()`))
+	defer func() { must(s.bank.db.Exec("DROP TABLE woken; DROP FUNCTION wake")) }()
+	s.bank.db.SetMaxIdleConns(0)
+	for script, sqlstate := range map[string]string{
+		"debit|SELECT pg_notify('jobs', '')|credit":                            "0A000",
+		"debit|LISTEN jobs|credit":                                             "0A000",
+		"debit|DELETE FROM woken|credit":                                       "0A000",
+		"debit|CREATE TEMP TABLE mine (n int) ON COMMIT DROP|credit":           "0A000",
+		"debit|DECLARE c CURSOR WITH HOLD FOR SELECT 1|credit":                 "0A000",
+		"debit|NOTIFY jobs|job":                                                "0A000",
+		"lock|debit|NOTIFY jobs":                                               "0A000",
+		"id|debit|NOTIFY jobs":                                                 "0A000",
+		"NOTIFY jobs|credit":                                                   "",
+		"debit|CREATE TEMP TABLE mine (n int)":                                 "",
+		"INSERT INTO woken VALUES (1)|credit":                                  "",
+		"debit|SAVEPOINT s|NOTIFY jobs|DELETE FROM woken|ROLLBACK TO s|credit": "",
+	} {
+		for _, client := range []*assent.Client{s.client, fake.client} {
+			err := client.Transact(ctx, func(tx *assent.Tx) error {
+				for _, step := range strings.Split(script, "|") {
+					switch step {
+					case "debit":
+						must(s.bank.conn(tx).ExecContext(ctx, debit))
+					case "credit":
+						must(s.other.conn(tx).ExecContext(ctx, credit))
+					case "job":
+						must(tx.Exec(ctx, "jobs", "INCR", "go-never"))
+					case "lock":
+						is(t, tx.Lock(ctx, "prepared"), nil)
+					case "id":
+						tx.ID()
+					default:
+						must(s.bank.conn(tx).ExecContext(ctx, step))
+					}
+				}
+				return nil
+			})
+			if (err == nil) != (sqlstate == "") || err != nil && as[*assent.Error](t, err).SQLState != sqlstate {
+				t.Errorf("%s: got the error %v; the client is real: %v", script, err, client == s.client)
+			}
+		}
+	}
+}
+
+func TestFakeNeedsNoRareCatalog(t *testing.T) {
+	s := newScene(t, "pq")
+	s.useFake()
+	must(s.bank.observer.Exec("REVOKE SELECT ON pg_transform FROM PUBLIC"))
+	defer func() { must(s.bank.observer.Exec("GRANT SELECT ON pg_transform TO PUBLIC")) }()
+	is(t, s.transfer(ctx, nothing), nil)
+	s.expectTransfers(1)
 }
 
 func TestFakeTakesPgxPool(t *testing.T) {

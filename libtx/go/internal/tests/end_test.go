@@ -207,30 +207,6 @@ func TestUndoneSavepointKeepsNoRemoteCall(t *testing.T) {
 	})
 }
 
-func TestUndoneSavepointAllowsRemoteRead(t *testing.T) {
-	s := newScene(t, "pq")
-	for text, want := range map[string]error{"SELECT count(*) FROM accounts": nil, "SELECT sqrt(1)": assent.ErrRolledBack} {
-		is(t, s.transfer(ctx, func(tx *assent.Tx, conn *assent.Conn) error {
-			must(conn.ExecContext(ctx, "SAVEPOINT s"))
-			must(tx.Exec(ctx, "bank_m", text))
-			return second(conn.ExecContext(ctx, "ROLLBACK TO s"))
-		}), want)
-	}
-	s.expectTransfers(1)
-}
-
-func TestRemoteSavepointUndoesRemoteCall(t *testing.T) {
-	s := newScene(t, "pq")
-	is(t, s.client.Transact(ctx, func(tx *assent.Tx) error {
-		for _, statement := range []string{"SAVEPOINT s", debit, "ROLLBACK TO s"} {
-			must(s.bank.conn(tx).ExecContext(ctx, statement))
-			must(tx.Exec(ctx, s.other.resource, statement))
-		}
-		return nil
-	}), nil)
-	s.expectTransfers(0)
-}
-
 // A row of the first bank guards a counter in the other one.
 func TestCommitLastLosesNoUpdate(t *testing.T) {
 	withClients(t, func(t *testing.T, s scene) {
@@ -283,5 +259,35 @@ func TestBackslashesFollowTheSession(t *testing.T) {
 			equal(t, runs, 1)
 		}
 		s.expectTransfers(2)
+	})
+}
+
+func TestRefusedCleanUpClosesTheSession(t *testing.T) {
+	withClients(t, func(t *testing.T, scene scene) {
+		s := newHandleScene(scene)
+		hold := s.bank.choose("SELECT pg_advisory_lock(62)", "DO GET_LOCK('held', 0)")
+		letGo := s.bank.choose("SELECT pg_advisory_unlock(62)", "DO RELEASE_LOCK('held')")
+		held := s.bank.choose("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 62", "SELECT count(IS_USED_LOCK('held'))")
+		for name, spoil := range map[string]func(context.Context, context.CancelFunc) context.Context{
+			"an end is refused": func(inner context.Context, _ context.CancelFunc) context.Context {
+				_, _ = s.db.ExecContext(inner, "COMMIT")
+				return inner
+			},
+			"the context has ended": func(inner context.Context, cancel context.CancelFunc) context.Context {
+				cancel()
+				until(t, "the connection is released", func() bool { return s.bank.db.Stats().InUse == 0 })
+				return inner
+			},
+			"it lacks the context": func(context.Context, context.CancelFunc) context.Context { return ctx },
+		} {
+			short, cancel := context.WithCancel(ctx)
+			is(t, s.do(short, func(inner context.Context) error {
+				must(s.db.ExecContext(inner, hold))
+				equal(t, second(s.db.ExecContext(spoil(inner, cancel), letGo)) != nil, true)
+				return nil
+			}), assent.ErrRolledBack)
+			cancel()
+			until(t, "the session is closed after "+name, func() bool { return s.bank.ask(held) == 0 })
+		}
 	})
 }

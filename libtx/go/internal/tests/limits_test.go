@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
+	"os"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -169,4 +171,20 @@ func TestConnectionToAnotherServerLeavesItsPool(t *testing.T) {
 	s.other.resource = "bank_a"
 	is(t, s.transfer(ctx, nothing), assent.ErrRolledBack)
 	until(t, "it is closed", func() bool { return s.other.db.Stats().OpenConnections == 0 })
+}
+
+// The profile of coverage has the number of times that each piece of the rules has run.
+func TestUnreleasedSavepointsTakeLinearTime(t *testing.T) {
+	countSteps := func(rounds string) (steps int) {
+		profile := t.TempDir() + "/profile"
+		t.Setenv("SAVEPOINT_ROUNDS", rounds)
+		runGo(t, "test", "-run=UnreleasedSavepoints", "-covermode=count", "-coverprofile="+profile, "assent/internal/rules")
+		for _, line := range strings.Split(strings.TrimSpace(string(must(os.ReadFile(profile)))), "\n")[1:] {
+			steps += must(strconv.Atoi(strings.Fields(line)[2]))
+		}
+		return steps
+	}
+	if few, many := countSteps("250"), countSteps("25000"); many > 101*few {
+		t.Errorf("500 savepoints take %d steps, and 50,000 take %d", few, many)
+	}
 }

@@ -3,10 +3,12 @@ package tests
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"assent"
+	"assent/assenttest"
 )
 
 func countWaiters(name string) int { return strings.Count(txadmin("locks", name), " waiting ") }
@@ -96,4 +98,121 @@ func TestZeroClientIsRefused(t *testing.T) {
 	is(t, client.Transact(ctx, func(*assent.Tx) error { return nil }), assent.ErrInvalid)
 	is(t, second(client.Lock(ctx, "a")), assent.ErrInvalid)
 	is(t, client.Close(), nil)
+}
+
+func withLockClients(t *testing.T, test func(t *testing.T, client *assent.Client)) {
+	t.Run("real", func(t *testing.T) { test(t, newClient(t, assent.Options{})) })
+	t.Run("fake", func(t *testing.T) { test(t, assenttest.New(t).Client) })
+}
+
+// tryLock asks as a stranger.
+func tryLock(client *assent.Client, name string, options ...assent.LockOption) error {
+	lock, err := client.Lock(assent.Outside(ctx), name, append(options, assent.MaxWait(0))...)
+	if err != nil {
+		return err
+	}
+	return lock.Release()
+}
+
+func TestKeptLock(t *testing.T) {
+	withLockClients(t, func(t *testing.T, client *assent.Client) {
+		var lasting *assent.Lock
+		is(t, client.Transact(ctx, func(tx *assent.Tx) error {
+			first := must(client.Lock(ctx, "kept"))
+			is(t, second(client.Lock(ctx, "kept", assent.MaxWait(time.Millisecond))), assent.ErrLocked)
+			is(t, first.Release(), nil)
+			is(t, first.Err(), assent.ErrInvalid)
+			is(t, tryLock(client, "kept", assent.Shared()), assent.ErrLocked)
+			lasting = must(client.Lock(ctx, "kept", assent.Shared()))
+			equal(t, lasting.Token(), first.Token())
+			return tx.Lock(ctx, "kept")
+		}), nil)
+		is(t, lasting.Err(), nil)
+		is(t, tryLock(client, "kept"), assent.ErrLocked)
+		is(t, lasting.Release(), nil)
+		is(t, must(client.Lock(ctx, "kept")).Release(), nil)
+	})
+}
+
+func TestKeptSharedLock(t *testing.T) {
+	withLockClients(t, func(t *testing.T, client *assent.Client) {
+		is(t, client.Transact(ctx, func(tx *assent.Tx) error {
+			is(t, must(client.Lock(ctx, "upgraded", assent.Shared())).Release(), nil)
+			is(t, second(client.Lock(ctx, "upgraded")), assent.ErrRefused)
+			is(t, tryLock(client, "upgraded", assent.Shared()), nil)
+			is(t, tx.Lock(ctx, "upgraded"), nil)
+			is(t, tryLock(client, "upgraded", assent.Shared()), assent.ErrLocked)
+			is(t, second(client.Lock(ctx, "upgraded")), assent.ErrDeadlock)
+			return nil
+		}), nil)
+	})
+}
+
+func TestKeptLocksInOppositeOrder(t *testing.T) {
+	withLockClients(t, func(t *testing.T, client *assent.Client) {
+		holds := map[string]chan bool{"x": make(chan bool), "y": make(chan bool)}
+		var repeats atomic.Int32
+		cross := func(mine, theirs string) <-chan error {
+			return inBackground(func() error {
+				return second(retry(ctx, func(ctx context.Context, run int) error {
+					return client.Do(ctx, func(ctx context.Context) error {
+						if is(t, must(client.Lock(ctx, mine)).Release(), nil); run > 1 {
+							repeats.Add(1)
+							return nil
+						}
+						close(holds[mine])
+						<-holds[theirs]
+						lock, err := client.Lock(ctx, theirs)
+						if err != nil {
+							is(t, err, assent.ErrDeadlock)
+							return err
+						}
+						return lock.Release()
+					})
+				}))
+			})
+		}
+		a, b := cross("x", "y"), cross("y", "x")
+		is(t, <-a, nil)
+		is(t, <-b, nil)
+		equal(t, repeats.Load(), 1)
+	})
+}
+
+func TestLostKeptLockForbidsTheCommit(t *testing.T) {
+	s := newScene(t, "pgx")
+	err := s.transfer(ctx, func(*assent.Tx, *assent.Conn) error {
+		lock := must(s.client.Lock(ctx, "broken"))
+		txadmin("unlock", "broken", "--yes")
+		is(t, lock.Watch(ctx), assent.ErrLockLost)
+		return lock.Release()
+	})
+	is(t, err, assent.ErrRolledBack, assent.ErrLockLost)
+	equal(t, as[*assent.Error](t, err).Retryable, true)
+	s.expectTransfers(0)
+}
+
+func TestWaitForAKeptLock(t *testing.T) {
+	client := newClient(t, assent.Options{})
+	first, other := must(client.Lock(ctx, "first")), must(client.Lock(ctx, "other"))
+	defer first.Release()
+	is(t, client.Do(ctx, func(ctx context.Context) error {
+		short, cancel := context.WithCancel(ctx)
+		cancelled := inBackground(func() error { return second(client.Lock(short, "first")) })
+		spared := inBackground(func() error { return must(client.Lock(ctx, "other")).Release() })
+		until(t, "both wait", func() bool { return countWaiters("first")+countWaiters("other") == 2 })
+		cancel()
+		is(t, <-cancelled, context.Canceled)
+		until(t, "the request is withdrawn", func() bool { return countWaiters("first") == 0 })
+		is(t, other.Release(), nil)
+		return <-spared
+	}), nil)
+
+	hasty := must(assent.NewClient(assent.Options{ConnectTimeout: patience, TransactionTimeout: 200 * time.Millisecond}))
+	defer hasty.Close()
+	runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+		return hasty.Do(ctx, func(ctx context.Context) error { return second(hasty.Lock(ctx, "first")) })
+	}, assent.Attempts(2))
+	is(t, err, assent.ErrLocked)
+	equal(t, runs, 2)
 }

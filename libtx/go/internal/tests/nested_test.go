@@ -3,17 +3,22 @@ package tests
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"assent"
 	"assent/assenttest"
+	"assent/internal/seam"
 )
 
 // play runs steps such as "a:begin a:write db:read a:rollback", in which each letter is an sql.Tx. It ignores their errors.
 func (s handleScene) play(ctx context.Context, steps string) {
 	texts := map[string]string{"write": bonus, "read": balance, "lock": balance + " FOR UPDATE", "fail": failing,
-		"save": "SAVEPOINT p", "undo": "ROLLBACK TO SAVEPOINT p"}
+		"skip": balance + " FOR UPDATE SKIP LOCKED", "save": "SAVEPOINT p", "undo": "ROLLBACK TO SAVEPOINT p"}
 	txs := map[string]*sql.Tx{}
 	for _, step := range strings.Fields(steps) {
 		switch who, what, _ := strings.Cut(step, ":"); {
@@ -38,7 +43,7 @@ func (s handleScene) play(ctx context.Context, steps string) {
 func TestNestedTransactions(t *testing.T) {
 	const refused = -1
 	withHandles(t, func(t *testing.T, s handleScene) {
-		transfers, bonuses := 0, 0
+		transfers, total := 0, 0
 		for steps, want := range map[string]int{
 			"a:begin a:write a:commit":                                       1,
 			"a:begin a:write a:rollback db:write":                            1,
@@ -50,10 +55,13 @@ func TestNestedTransactions(t *testing.T) {
 			"a:begin a:write b:begin a:rollback b:write b:commit":            1,
 			"a:begin b:begin a:read b:write a:rollback b:commit":             1,
 			"a:begin a:read db:write a:rollback":                             1,
+			"a:begin a:write b:begin a:rollback b:write b:rollback":          0,
+			"a:begin b:begin a:write a:commit b:write b:rollback":            1,
+			"a:begin a:lock db:write a:write a:commit":                       2,
+			"a:begin a:skip b:begin b:skip b:commit a:write a:commit":        refused,
 			"db:save a:begin a:write a:commit db:undo":                       0,
 			"a:begin a:write b:begin b:write b:commit a:rollback":            refused,
 			"a:begin b:begin b:write a:write a:commit b:rollback":            refused,
-			"a:begin a:write b:begin a:rollback b:write b:rollback":          refused,
 			"a:begin a:write db:write a:rollback":                            refused,
 			"a:begin a:write conn:write a:rollback":                          refused,
 			"a:begin a:write db:lock a:rollback":                             refused,
@@ -70,10 +78,10 @@ func TestNestedTransactions(t *testing.T) {
 			} else if err != nil {
 				is(t, err, assent.ErrRolledBack)
 			} else {
-				transfers, bonuses = transfers+1, bonuses+want
+				transfers, total = transfers+1, total+want
 			}
 			s.expectTransfers(transfers)
-			s.expectBonuses(bonuses)
+			s.expectBonuses(total)
 		}
 	})
 }
@@ -87,6 +95,77 @@ func TestNestedTransactionsOfManyGoroutines(t *testing.T) {
 			})
 		}), nil)
 		s.expectBonuses(16)
+	})
+}
+
+func setIdleHolderLimit(t *testing.T, limit time.Duration) {
+	before := seam.IdleHolderLimit
+	t.Cleanup(func() { seam.IdleHolderLimit = before })
+	seam.IdleHolderLimit = limit
+}
+
+// withdraw writes what it has computed from the query's value, as a helper does that relies on its own transaction.
+func (s handleScene) withdraw(ctx context.Context, level sql.IsolationLevel, query string, between func() error) error {
+	tx, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: level})
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	var n int
+	if err = tx.QueryRow(query).Scan(&n); err == nil {
+		err = between()
+	}
+	if err == nil {
+		_, err = tx.Exec(fmt.Sprintf("UPDATE accounts SET balance = %d WHERE id = 2", n-1))
+	}
+	if err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+const bonuses = "SELECT balance FROM accounts WHERE id = 2"
+
+func TestNestedTransactionsKeepTheirRowLocks(t *testing.T) {
+	setIdleHolderLimit(t, patience)
+	withHandles(t, func(t *testing.T, s handleScene) {
+		want := 0
+		for query, level := range map[string]sql.IsolationLevel{bonuses + " FOR UPDATE": sql.LevelDefault, bonuses: sql.LevelSerializable} {
+			var turns atomic.Int32
+			is(t, s.do(ctx, func(ctx context.Context) error {
+				return inParallel(15, func() error {
+					err := s.withdraw(ctx, level, query, func() error {
+						if runtime.Gosched(); turns.Add(1)%3 == 0 {
+							return errUser
+						}
+						return nil
+					})
+					if err == errUser {
+						return nil
+					}
+					return err
+				})
+			}, assent.Isolation(level)), nil)
+			want -= 10
+			s.expectBonuses(want)
+		}
+	})
+}
+
+func TestNestedTransactionThatAwaitsAnotherGoroutine(t *testing.T) {
+	setIdleHolderLimit(t, time.Millisecond)
+	withHandles(t, func(t *testing.T, s handleScene) {
+		await := func(text string) error {
+			return s.do(ctx, func(ctx context.Context) error {
+				return s.withdraw(ctx, sql.LevelDefault, bonuses+" FOR UPDATE", func() error {
+					return <-inBackground(func() error { return second(s.db.ExecContext(ctx, text)) })
+				})
+			})
+		}
+		is(t, await("INSERT INTO accounts SELECT * FROM accounts WHERE id < 0"), nil)
+		says(t, await(bonus), "has passed the row locks")
+		s.expectBonuses(-1)
+		s.expectTransfers(1)
 	})
 }
 
@@ -151,6 +230,18 @@ func TestAfterCommit(t *testing.T) {
 		says(t, s.do(ctx, func(ctx context.Context) error { return add(ctx, "failed") }), "the test has asked")
 	}
 	equal(t, calls, "first990 second990 ")
+}
+
+func TestAfterCommitBehindAHiddenReturn(t *testing.T) {
+	s := newHandleScene(newScene(t, "mysql"))
+	for query, want := range map[string]error{"DO 0": nil, "ROLLBACK TO s": assent.ErrRolledBack} {
+		is(t, s.do(ctx, func(ctx context.Context) error {
+			must(s.db.ExecContext(ctx, "SAVEPOINT s"))
+			is(t, assent.FromContext(ctx).AfterCommit(func(context.Context) {}), nil)
+			return second(s.db.ExecContext(ctx, "EXECUTE IMMEDIATE '"+query+"'"))
+		}), want)
+	}
+	s.expectTransfers(1)
 }
 
 func TestAfterCommitOfAWriteThatARollbackSpares(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"assent"
 	"assent/internal/anypgx"
+	"assent/internal/drivers/patches"
 )
 
 // pgxDBTX is what sqlc generates for pgx, with batches and COPY.
@@ -76,6 +77,7 @@ func TestPgxQueries(t *testing.T) {
 func TestPgxBatch(t *testing.T) {
 	s := newPgxScene(t)
 	is(t, s.transfer(func(db pgxDBTX) error {
+		is(t, db.SendBatch(ctx, makeBatch()).Close(), nil)
 		results := db.SendBatch(ctx, makeBatch(debit, "SELECT 7", "SELECT 1 WHERE false", selected, selected, credit))
 		var n int
 		equal(t, must(results.Exec()).RowsAffected(), 1)
@@ -202,4 +204,31 @@ func TestPgxReadOnlyConnectionLeavesItsPool(t *testing.T) {
 	must(s.pool.Exec(ctx, "SET default_transaction_read_only = on"))
 	equal(t, as[*anypgx.PgError](t, withdraw(ctx, s.client, s.pool)).Code, "25006")
 	is(t, s.transfer(func(pgxDBTX) error { return nil }), nil)
+}
+
+// These have the public methods of pgx.Batch, but other private fields.
+type (
+	renamedBatch   struct{ pending []string }
+	beginningBatch struct{ items []struct{ query string } }
+)
+
+func (b *renamedBatch) Queue(text string) { b.pending = append(b.pending, text) }
+func (b *renamedBatch) Len() int          { return len(b.pending) }
+
+func (b *beginningBatch) Queue(text string) { b.items = append(b.items, struct{ query string }{text}) }
+func (b *beginningBatch) Len() int          { return len(b.items) }
+func (b *beginningBatch) BeginTx()          {}
+
+func TestChangedPgxIsRefused(t *testing.T) {
+	is(t, patches.CheckPgxConn(&struct {
+		statements map[string]*struct{ SQL string }
+	}{}), assent.ErrRefused)
+	is(t, patches.CheckPgxConn(&struct {
+		preparedStatements map[string]*struct{ Text string }
+	}{}), assent.ErrRefused)
+	is(t, patches.CheckPgxConn(&struct {
+		preparedStatements map[string]*struct{ SQL string }
+	}{}), nil)
+	says(t, second(patches.ListBatch(&renamedBatch{})), "assent/internal/tests", "batches", "use a release")
+	says(t, second(patches.ListBatch(&beginningBatch{})), "begins a transaction")
 }

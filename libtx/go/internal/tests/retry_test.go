@@ -2,6 +2,7 @@ package tests
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"testing"
 
@@ -20,20 +21,6 @@ func (b bank) failTemporarily(_ *assent.Tx, conn *assent.Conn) error {
 		"SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213")))
 }
 
-func TestRetryRepeatsADriversTemporaryError(t *testing.T) {
-	withDrivers(t, func(t *testing.T, s scene) {
-		runs, err := retry(ctx, func(ctx context.Context, run int) error {
-			if run < 3 {
-				return fmt.Errorf("wrapped: %w", s.transfer(ctx, s.bank.failTemporarily))
-			}
-			return s.transfer(ctx, nothing)
-		})
-		is(t, err, nil)
-		equal(t, runs, 3)
-		s.expectTransfers(1)
-	})
-}
-
 func TestRetryCountsRuns(t *testing.T) {
 	s := newScene(t, "pgx")
 	fail := func(ctx context.Context) error { return s.transfer(ctx, s.bank.failTemporarily) }
@@ -41,17 +28,14 @@ func TestRetryCountsRuns(t *testing.T) {
 		work func(ctx context.Context) error
 		runs int
 	}{
-		"temporary": {fail, 2},
-		"permanent": {func(ctx context.Context) error {
-			return s.transfer(ctx, func(_ *assent.Tx, c *assent.Conn) error { return second(c.ExecContext(ctx, failing)) })
-		}, 1},
+		"the error is wrapped": {func(ctx context.Context) error { return fmt.Errorf("wrapped: %w", fail(ctx)) }, 2},
 		"outside of a transaction": {func(context.Context) error {
 			return second(s.bank.db.Exec("DO $$ BEGIN RAISE serialization_failure; END $$"))
 		}, 1},
 		"another error is returned": {func(ctx context.Context) error { _ = fail(ctx); return errUser }, 1},
 		"another context":           {func(context.Context) error { return fail(ctx) }, 1},
-		"after a commit": {func(ctx context.Context) error {
-			is(t, s.transfer(ctx, nothing), nil)
+		"after a commit without the context": {func(ctx context.Context) error {
+			is(t, s.transfer(context.Background(), nothing), nil)
 			return fail(ctx)
 		}, 1},
 		"after a commit in an inner Retry": {func(ctx context.Context) error {
@@ -64,7 +48,6 @@ func TestRetryCountsRuns(t *testing.T) {
 			is(t, fake.Client.Transact(ctx, func(*assent.Tx) error { return nil }), assent.ErrInDoubt)
 			return fail(ctx)
 		}, 1},
-		"an inner Retry has given up": {func(ctx context.Context) error { return assent.Retry(ctx, fail, assent.Attempts(2)) }, 1},
 		"a lock is taken": {func(ctx context.Context) error {
 			defer must(s.client.Lock(ctx, "retried")).Release()
 			return second(s.client.Lock(ctx, "retried", assent.MaxWait(0)))
@@ -108,8 +91,8 @@ func TestRetryDoesNotRepeatBesideAnOpenTransaction(t *testing.T) {
 	equal(t, runs, 1)
 }
 
-func TestRetryRefusesALateTransactionOfAnEarlierRun(t *testing.T) {
-	s := newScene(t, "pgx")
+func TestRetryRefusesLateWorkOfAnEarlierRun(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
 	var first context.Context
 	is(t, second(retry(ctx, func(ctx context.Context, run int) error {
 		if run == 1 {
@@ -119,5 +102,69 @@ func TestRetryRefusesALateTransactionOfAnEarlierRun(t *testing.T) {
 		return s.transfer(ctx, nothing)
 	})), nil)
 	is(t, s.transfer(first, nothing), assent.ErrInvalid)
+	is(t, second(s.db.ExecContext(first, debit)), assent.ErrInvalid)
 	s.expectTransfers(1)
+}
+
+func TestRetrySeesWritesOutside(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	stmt := must(s.db.Prepare(bonus))
+	inPlainTx := func(ctx context.Context, end func(*sql.Tx) error, texts ...string) error {
+		tx := must(s.db.BeginTx(ctx, nil))
+		for _, text := range texts {
+			must(tx.Exec(text))
+		}
+		return end(tx)
+	}
+	commit, rollback := (*sql.Tx).Commit, (*sql.Tx).Rollback
+	for name, c := range map[string]struct {
+		work          func(context.Context) error
+		runs, bonuses int
+	}{
+		"without the context": {func(context.Context) error { return second(s.db.Exec(bonus)) }, 1, 1},
+		"on another goroutine": {func(context.Context) error {
+			return <-inBackground(func() error { return second(s.db.Exec(bonus)) })
+		}, 1, 1},
+		"prepared":     {func(ctx context.Context) error { return second(stmt.ExecContext(ctx)) }, 1, 1},
+		"as a query":   {func(ctx context.Context) error { return must(s.db.QueryContext(ctx, bonus)).Close() }, 1, 1},
+		"committed":    {func(ctx context.Context) error { return inPlainTx(ctx, commit, bonus) }, 1, 1},
+		"by its text":  {func(ctx context.Context) error { _ = inPlainTx(ctx, rollback, bonus, "COMMIT"); return nil }, 1, 1},
+		"rolled back":  {func(ctx context.Context) error { return inPlainTx(ctx, rollback, bonus, bonus) }, 2, 0},
+		"housekeeping": {func(ctx context.Context) error { return inPlainTx(ctx, commit, "SET LOCAL lock_timeout = 0", balance) }, 2, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := s.bank.ask("SELECT balance - 1000 FROM accounts WHERE id = 2")
+			runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+				is(t, c.work(ctx), nil)
+				return s.transfer(ctx, s.bank.failTemporarily)
+			}, assent.Attempts(2))
+			is(t, err, assent.ErrRolledBack)
+			equal(t, runs, c.runs)
+			s.expectBonuses(before + c.bonuses)
+		})
+	}
+}
+
+func TestRetryInsideATransaction(t *testing.T) {
+	s := newHandleScene(newScene(t, "pgx"))
+	conflict := func(ctx context.Context) error {
+		return s.client.Transact(assent.Outside(ctx), func(tx *assent.Tx) error { return s.bank.failTemporarily(tx, s.bank.conn(tx)) })
+	}
+	is(t, s.do(ctx, func(inner context.Context) error {
+		count := func(outer context.Context, text string) int {
+			runs, err := retry(outer, func(ctx context.Context, _ int) error {
+				if text != "" {
+					must(s.db.ExecContext(inner, text))
+				}
+				return conflict(ctx)
+			}, assent.Attempts(2))
+			is(t, err, assent.ErrRolledBack)
+			return runs
+		}
+		equal(t, count(ctx, bonus), 1)
+		equal(t, count(assent.Outside(inner), bonus), 1)
+		equal(t, count(assent.Outside(inner), ""), 2)
+		return nil
+	}), nil)
+	s.expectBonuses(2)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"assent/internal/drivers/patches"
 	"assent/internal/seam"
 )
 
@@ -129,6 +130,10 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 		if err != nil {
 			return nil, err
 		}
+		if err := patches.CheckPgxConn(pooled.Conn()); err != nil {
+			pooled.Release()
+			return nil, err
+		}
 		return &link[C]{Branch[C]{pooled.Conn(), turnstile}, pooled.Conn().PgConn(), run, pooled.Release, false}, nil
 	})
 	if err != nil {
@@ -139,7 +144,7 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Contex
 
 func (l *link[C]) Key() any                                       { return l.pgConn }
 func (l *link[C]) Describe(context.Context) (seam.Session, error) { return Describe(l.pgConn), nil }
-func (l *link[C]) Resolve(text string) string                     { return Resolve(l.Conn, text) }
+func (l *link[C]) Resolve(text string) string                     { return patches.Resolve(l.Conn, text) }
 func (l *link[C]) IsIdle() bool                                   { return IsIdle(l.pgConn) }
 func (l *link[C]) WasIdle() bool                                  { return IsIdle(l.pgConn) }
 func (l *link[C]) Discard()                                       { l.isSoiled = true }

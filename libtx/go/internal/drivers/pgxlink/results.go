@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 
+	"assent/internal/drivers/patches"
 	"assent/internal/seam"
 )
 
@@ -193,9 +194,14 @@ type Batch struct {
 }
 
 // SendBatch needs the Close of pgx.BatchResults from send.
-func SendBatch(ctx context.Context, turnstile seam.Passage, send func(context.Context) (close func() error)) *Batch {
+func SendBatch(ctx context.Context, turnstile seam.Turnstile, batch patches.Batch,
+	send func(context.Context) (close func() error)) *Batch {
 	b := &Batch{}
-	b.reader = open(ctx, turnstile, func(ctx context.Context) (func() error, error) {
+	texts, err := patches.ListBatch(batch)
+	b.reader = open(ctx, turnstile.For(texts...), func(ctx context.Context) (func() error, error) {
+		if err != nil {
+			return nil, err
+		}
 		closeResults := send(ctx)
 		return func() error {
 			partErr := b.closePart()

@@ -5,11 +5,11 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"net"
 	"reflect"
 	"strings"
 	"sync"
 
+	"assent/internal/drivers/patches"
 	"assent/internal/drivers/pgxlink"
 	"assent/internal/seam"
 )
@@ -38,7 +38,7 @@ func Open(ctx context.Context, db *sql.DB) (*Link, error) {
 		return nil, err
 	}
 	l := &Link{db: db, Conn: conn}
-	return l, conn.Raw(func(raw any) error {
+	err = conn.Raw(func(raw any) error {
 		if wrapper, ok := raw.(interface{ Raw() driver.Conn }); ok { // otelsql
 			raw = wrapper.Raw()
 		}
@@ -47,51 +47,34 @@ func Open(ctx context.Context, db *sql.DB) (*Link, error) {
 			l.isMySQL = kind.Elem().PkgPath() == "github.com/go-sql-driver/mysql"
 			if l.pgxConn, l.pgConn = findPgConn(raw); l.pgConn != nil {
 				l.key = l.pgConn
+				return patches.CheckPgxConn(l.pgxConn)
 			}
 		}
 		return nil
 	})
+	if err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return l, nil
 }
 
 func (l *Link) Key() any                   { return l.key }
-func (l *Link) Resolve(text string) string { return pgxlink.Resolve(l.pgxConn, text) }
+func (l *Link) Resolve(text string) string { return patches.Resolve(l.pgxConn, text) }
 func (l *Link) IsIdle() bool               { return l.pgConn != nil && pgxlink.IsIdle(l.pgConn) }
 func (l *Link) Discard()                   { l.isSoiled = true }
 
-func (l *Link) WasIdle() bool { return l.IsIdle() || l.isPQ && l.readPQ("txnStatus") == 'I' }
-
-// readPQ returns a number that lib/pq keeps private, or 0 if this version has none of the fields. libtx then asks the
-// server. The connection must be unused, because another goroutine writes the fields during a COPY.
-func (l *Link) readPQ(names ...string) uint32 {
-	for _, name := range names {
-		if field := reflect.ValueOf(l.key).Elem().FieldByName(name); field.CanInt() {
-			return uint32(field.Int())
-		} else if field.CanUint() {
-			return uint32(field.Uint())
-		}
-	}
-	return 0
-}
-
-// readMySQLConn returns the connection that go-sql-driver keeps private, or nil if this version has no such field.
-func (l *Link) readMySQLConn() net.Conn {
-	field := reflect.ValueOf(l.key).Elem().FieldByName("netConn")
-	if !field.IsValid() {
-		return nil
-	}
-	conn, _ := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(net.Conn)
-	return conn
-}
+func (l *Link) WasIdle() bool { return l.IsIdle() || l.isPQ && patches.IsPQIdle(l.key) }
 
 func (l *Link) Describe(ctx context.Context) (seam.Session, error) {
 	if l.pgConn != nil {
 		return pgxlink.Describe(l.pgConn), nil
 	}
 	if l.isPQ {
-		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: uint64(l.readPQ("pid", "processID"))}, nil
+		return seam.Session{Kind: seam.PostgreSQL, HasScriptValue: true, Backend: patches.ReadPQBackend(l.key)}, nil
 	}
 	if l.isMySQL {
-		return seam.Session{Kind: seam.MySQL, IsPlain: true, Conn: l.readMySQLConn()}, nil
+		return seam.Session{Kind: seam.MySQL, IsPlain: true, Conn: patches.ReadMySQLSocket(l.key)}, nil
 	}
 	reply := l.Run(ctx, "SELECT version()", false)
 	if strings.HasPrefix(reply.Value.String, "PostgreSQL") {

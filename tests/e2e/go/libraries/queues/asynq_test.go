@@ -107,6 +107,18 @@ func TestGoroutinesShareTheCheckForDuplicates(t *testing.T) {
 	s.expect(1, "pending:a")
 }
 
+func TestRetryDoesNotRepeatATaskOutside(t *testing.T) {
+	s := newScene(t)
+	s.is(assent.Retry(s.Context(), func(ctx context.Context) error {
+		s.is(s.enqueue(ctx, "a"), nil)
+		return s.client.Do(ctx, func(ctx context.Context) error {
+			_, err := s.db.ExecContext(ctx, "DO $$ BEGIN RAISE serialization_failure; END $$")
+			return err
+		})
+	}), assent.ErrRolledBack)
+	s.expect(0, "pending:a")
+}
+
 func TestEnqueueWithoutContextTakesPart(t *testing.T) {
 	s := newScene(t)
 	for _, result := range []error{errUser, nil} {

@@ -1,0 +1,36 @@
+package patches
+
+import (
+	"net"
+	"reflect"
+)
+
+// These save requests or goroutines. Each takes the driver's connection, which must be unused: lib/pq writes its fields
+// from another goroutine during a COPY.
+
+// readNumber returns 0 if the connection has none of the fields.
+func readNumber(conn any, names ...string) uint32 {
+	switch found := field(reflect.ValueOf(conn), names...); {
+	case found.CanInt():
+		return uint32(found.Int())
+	case found.CanUint():
+		return uint32(found.Uint())
+	}
+	return 0
+}
+
+// IsPQIdle reports whether lib/pq knows that the session is in no transaction. Otherwise libtx asks the server.
+func IsPQIdle(conn any) bool { return readNumber(conn, "txnStatus") == 'I' }
+
+// ReadPQBackend returns the session's process id, or 0. libtx then asks the server.
+func ReadPQBackend(conn any) uint64 { return uint64(readNumber(conn, "pid", "processID")) }
+
+// ReadMySQLSocket returns the socket of go-sql-driver, or nil. A context then cancels each request.
+func ReadMySQLSocket(conn any) net.Conn {
+	found := field(reflect.ValueOf(conn), "netConn")
+	if !found.IsValid() {
+		return nil
+	}
+	socket, _ := reflect.NewAt(found.Type(), found.Addr().UnsafePointer()).Elem().Interface().(net.Conn)
+	return socket
+}

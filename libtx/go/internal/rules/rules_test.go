@@ -1,0 +1,96 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"reflect"
+	"strconv"
+	"testing"
+)
+
+func TestScanOfCompoundStatements(t *testing.T) {
+	for text, want := range map[string][]Verb{
+		"BEGIN NOT ATOMIC DO 1; COMMIT; END":                            nil,
+		"BEGIN NOT ATOMIC DO 1; ROLLBACK; END":                          {HiddenReturn},
+		"again: LOOP DO 1; SAVEPOINT s; LEAVE again; END LOOP again":    {HiddenSavepoint},
+		"WHILE 1 DO IF 1 THEN DO 1; END IF; ROLLBACK TO s; END WHILE":   {HiddenReturn},
+		"SAVEPOINT s; IF 1 THEN CALL p(); END IF; RELEASE SAVEPOINT s":  {Savepoint, HiddenReturn, Release},
+		"CASE 1 WHEN 1 THEN SELECT 'ROLLBACK'; END CASE; COMMIT":        {End},
+		"SET STATEMENT max_statement_time = 1 FOR EXECUTE p":            {HiddenReturn},
+		"SET STATEMENT max_statement_time = 1 FOR ROLLBACK TO s; BEGIN": {RollbackTo, Begin},
+	} {
+		var got []Verb
+		for _, effect := range Scan(text, true) {
+			got = append(got, effect.Verb)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %v, want %v", text, got, want)
+		}
+	}
+}
+
+// send reports a statement that succeeds on the connection "a".
+func send(t *testing.T, g *Gate, owner *Nested, text string) {
+	s := &Statement{Resource: "a", Texts: []string{text}, Effects: Scan(text, false), Owner: owner, IsOwn: true,
+		Goroutine: func() int64 { return 1 }}
+	wait := g.FindWait(s, nil)
+	if _, err := g.CheckStatement(s); err != nil || wait != nil || g.NoteResult(s, nil, false) != nil {
+		t.Fatalf("%s is refused", text)
+	}
+}
+
+func TestRemoteTexts(t *testing.T) {
+	for _, c := range []struct {
+		texts      []string
+		wrote      Wrote
+		isStranded bool
+	}{
+		{[]string{"SELECT count(*) FROM t"}, WroteUnknown, false},
+		{[]string{"SELECT price(1)"}, WroteUnknown, true},
+		{[]string{"SELECT price(1)"}, WroteNothing, false},
+		{[]string{"SELECT * FROM writing_view"}, WroteSomething, true},
+		{[]string{"DELETE FROM t; SAVEPOINT r"}, WroteUnknown, true},
+		{[]string{"SAVEPOINT r", "DELETE FROM t", "ROLLBACK TO r"}, WroteUnknown, false},
+		{[]string{"SAVEPOINT r", "BEGIN NOT ATOMIC DELETE FROM t; SAVEPOINT r; END", "ROLLBACK TO r"}, WroteUnknown, true},
+	} {
+		var g Gate
+		send(t, &g, nil, "SAVEPOINT s")
+		for _, text := range c.texts {
+			g.NoteRemote("r", text, c.wrote)
+		}
+		if send(t, &g, nil, "ROLLBACK TO s"); (g.of("r").strandedBy != "") != c.isStranded {
+			t.Errorf("%q with the report %d: want stranded = %v", c.texts, c.wrote, c.isStranded)
+		}
+	}
+}
+
+// TestUnreleasedSavepoints is also the workload of a test that counts the executed statements.
+func TestUnreleasedSavepoints(t *testing.T) {
+	rounds, _ := strconv.Atoi(os.Getenv("SAVEPOINT_ROUNDS"))
+	var g Gate
+	n, begin := g.PlanNested("a", false)
+	send(t, &g, n, begin)
+	g.NoteNested(n)
+	send(t, &g, n, "SAVEPOINT first")
+	for i := 0; i <= rounds; i++ {
+		for _, name := range []string{"same", fmt.Sprintf("sp%05d", i)} {
+			g.NoteRemote("r", "SAVEPOINT "+name, WroteUnknown)
+			g.NoteRemote("r", "INCR", WroteUnknown)
+			g.AddHook(func(context.Context) {}, true)
+			send(t, &g, n, "SAVEPOINT "+name)
+			send(t, &g, n, "UPDATE t")
+			send(t, &g, n, "ROLLBACK TO "+name)
+		}
+		send(t, &g, n, "RELEASE unknown")
+	}
+	if len(g.Hooks()) != 2*(rounds+1) || g.of("r").strandedBy != "" {
+		t.Errorf("the returns have undone too much")
+	}
+	for i := 0; i <= rounds; i++ {
+		send(t, &g, n, "ROLLBACK TO first")
+	}
+	if len(g.Hooks()) != 0 || g.of("r").strandedBy != "a" {
+		t.Errorf("the return has undone too little")
+	}
+}

@@ -1,0 +1,109 @@
+package assent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"assent/internal/rules"
+	"assent/internal/seam"
+)
+
+// This file has the locks of Client.Lock that a transaction keeps until its end.
+
+// keepLock is Client.Lock inside the transaction.
+func (t *Tx) keepLock(ctx context.Context, c *Client, request seam.LockRequest) (*Lock, error) {
+	wait, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-t.tooOld:
+			cancel()
+		case <-wait.Done():
+		}
+	}()
+	lock, err := t.awaitKeptLock(wait, c, request)
+	if err != nil && wait.Err() != nil && ctx.Err() == nil {
+		return nil, errTaken(request.Name, errTooOld)
+	}
+	return lock, err
+}
+
+func (t *Tx) awaitKeptLock(ctx context.Context, c *Client, request seam.LockRequest) (*Lock, error) {
+	for start := time.Now(); ctx.Err() == nil; {
+		rest := request.After(time.Since(start))
+		kept, changed, err := t.locks.Take(rules.LockKey{Client: c, Name: request.Name}, request.IsShared)
+		switch {
+		case err != nil:
+			return nil, err
+		case kept != nil:
+			return t.useKeptLock(ctx, c, kept, rest)
+		case changed == nil: // The transaction is over.
+			return c.takeLock(ctx, rest)
+		case rest.WaitMs == 0:
+			return nil, errTaken(request.Name, nil)
+		}
+		awaitChange(ctx, changed, rest.WaitMs)
+	}
+	return nil, ctx.Err()
+}
+
+func awaitChange(ctx context.Context, changed <-chan struct{}, waitMs int) {
+	if waitMs >= 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(waitMs)*time.Millisecond)
+		defer cancel()
+	}
+	select {
+	case <-changed:
+	case <-ctx.Done():
+	}
+}
+
+// useKeptLock returns a handle for the program. It asks the coordinator only for the first one.
+func (t *Tx) useKeptLock(ctx context.Context, c *Client, kept *rules.KeptLock[*Lock], request seam.LockRequest) (*Lock, error) {
+	release := func() error {
+		if t.locks.Leave(kept) {
+			return kept.Lock.Release()
+		}
+		return nil
+	}
+	if !kept.IsGranted {
+		request.Within = t.txn
+		lock, err := c.takeLock(ctx, request)
+		if err != nil {
+			_ = release()
+			return nil, err
+		}
+		t.locks.Grant(kept, lock)
+	}
+	return &Lock{client: c, token: kept.Lock.token, holder: kept.Lock.holder, release: release}, nil
+}
+
+// takeOverKeptLock precedes Tx.Lock, which would otherwise wait for a kept lock with the same name.
+func (t *Tx) takeOverKeptLock(ctx context.Context, request seam.LockRequest) error {
+	kept, mustRelease := t.locks.Find(rules.LockKey{Client: t.client, Name: request.Name}, request.IsShared)
+	if kept == nil {
+		return nil
+	}
+	if mustRelease {
+		defer kept.Lock.Release()
+	}
+	return t.txn.RequireLock(ctx, kept.Lock.holder)
+}
+
+// checkKeptLocks sends no message. Requiring the locks would force a PREPARE, which refuses NOTIFY and temporary tables.
+func (t *Tx) checkKeptLocks() error {
+	for _, kept := range t.locks.List() {
+		if err := kept.Lock.Err(); errors.Is(err, ErrLockLost) {
+			return &Error{Code: ErrRolledBack, Message: "rolled back", Retryable: true, Err: err}
+		}
+	}
+	return nil
+}
+
+func (t *Tx) releaseKeptLocks() {
+	for _, lock := range t.locks.End() {
+		_ = lock.Release() // After an error the client keeps trying.
+	}
+}
