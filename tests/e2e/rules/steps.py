@@ -51,9 +51,9 @@ def translate(steps, database, number, resources, has_agents=True):
             case ["nested" | "call" as verb, at, body]:
                 return [verb, resources[at], translate_list(body)]
             case ["lock", name, body]:
-                return ["lock", f"{name}.{number}", translate_list(body)]
+                return ["lock", f"{name}.{database}.{number}", translate_list(body)]
             case ["probe", name]:
-                return ["probe", f"{name}.{number}"]
+                return ["probe", f"{name}.{database}.{number}"]
             case ["together", bodies]:
                 return ["together", [translate_list(body) for body in bodies]]
             case ["fail"]:

@@ -47,7 +47,6 @@ public final class Facts {
     public static final int MAX_LOCK_NAME_BYTES = 127;
     /** The libraries by their artifacts' names. */
     public static final Map<String, Library> LIBRARIES = Map.ofEntries(
-            Map.entry("HikariCP", new Library("6.3", "7.1", "", "")),
             Map.entry("hibernate-core", new Library("6.6", "7.4", "", "")),
             Map.entry("mariadb-java-client", new Library("3.5", "3.5", "", "")),
             Map.entry("mysql-connector-j", new Library("9.7", "26.10", "", "")),
