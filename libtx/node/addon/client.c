@@ -288,12 +288,10 @@ static napi_value client_read_token(const struct call *c)
     return token;
 }
 
-static napi_value client_is_temporary(const struct call *c)
+static napi_value client_set_owner(const struct call *c)
 {
-    char sqlstate[8];
-
-    return addon_make_number(
-        c->env, tx_is_temporary(call_text(c, 0, sqlstate, sizeof sqlstate), (unsigned)call_number(c, 1)));
+    tx_set_owner((uint64_t)call_number(c, 0));
+    return NULL;
 }
 
 static napi_value client_result_of(const struct call *c)
@@ -310,7 +308,7 @@ const struct function client_functions[] = {
     {"releaseLock", client_release_lock},
     {"interruptLock", client_interrupt_lock},
     {"readToken", client_read_token},
-    {"isTemporary", client_is_temporary},
+    {"setOwner", client_set_owner},
     {"resultOf", client_result_of},
     {NULL},
 };

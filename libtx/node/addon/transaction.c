@@ -134,6 +134,7 @@ static napi_value transaction_start_exec(const struct call *c)
     t->statement.rows = &t->rows;
     if (t->text == NULL || !statement_copy_values(t, c))
         return addon_throw_no_memory(c->addon);
+    txn_watch_writes(t->txn, (int)call_number(c, 5));
     return transaction_throw_if(t, txn_start_exec(t->txn, &t->statement, 1, 0, &e), &e);
 }
 
@@ -174,6 +175,7 @@ static napi_value transaction_take_rows(const struct call *c)
     napi_set_named_property(c->env, result, "columns", columns);
     napi_set_named_property(c->env, result, "values", values);
     napi_set_named_property(c->env, result, "affected", addon_make_number(c->env, txn_rows_affected(t->rows)));
+    napi_set_named_property(c->env, result, "wrote", addon_make_number(c->env, txn_rows_wrote(t->rows)));
     statement_clear(t);
     return result;
 }

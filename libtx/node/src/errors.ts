@@ -1,6 +1,20 @@
 /** The errors. Run a transaction again only if its error is `retryable`. */
 
+/** On the prototype of each class here: its name. */
+const KIND = Symbol.for('assent.error');
+
+const readKind = (prototype: object): unknown => Object.getOwnPropertyDescriptor(prototype, KIND)?.value;
+
 export class AssentError extends Error {
+  /** @internal Also accepts the errors of another copy of the package. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    const kind = readKind(this.prototype);
+    for (let link = Object(value) as object | null; (link = Object.getPrototypeOf(link) as object | null); ) {
+      if (link === this.prototype || (kind && readKind(link) === kind)) return true;
+    }
+    return false;
+  }
+
   /** libtx's number for the error. */
   code = -1;
   /** Nothing is committed, and another run can succeed. */
@@ -102,3 +116,8 @@ export class LockedError extends AssentError {
 export class LockLostError extends AssentError {
   override code = -23;
 }
+
+for (const [name, { prototype }] of Object.entries({
+  AssentError, RolledBackError, DeadlockError, InDoubtError, HeuristicError, HazardError, UsageError, BusyError, TimeoutError,
+  UnreachableError, NotFoundError, StatementError, TooBigError, RefusedError, DeniedError, LockedError, LockLostError,
+})) Object.defineProperty(prototype, KIND, { value: name });

@@ -1,12 +1,13 @@
 /** Assent: one transaction across PostgreSQL, MariaDB, MySQL and Redis. */
 import { BaseClient } from './core/client';
-import { LibtxBackend } from './native/libtx';
 import type { ClientOptions } from './core/options';
+import { findSource } from './drivers/pools';
+import { LibtxBackend } from './native/libtx';
 
 /** One for the whole program, or for each worker thread. It reads its keys at once, and connects at its first use. */
 export class Client extends BaseClient {
   constructor(options: ClientOptions = {}) {
-    super(new LibtxBackend(options));
+    super(new LibtxBackend(options), findSource);
   }
 }
 
@@ -23,6 +24,6 @@ export type { Joined, JoinOptions } from './core/join';
 export type { ClientOptions } from './core/options';
 export type { Isolation } from './rules/isolation';
 export type { Lock } from './core/lock';
-export type { Connection, Pool } from './drivers/pools';
+export type { Connection, Pool } from './core/source';
 export type { Transaction, TransactionOptions } from './core/transaction';
 export type { LockOptions, Parameter, Result } from './core/values';

@@ -2,6 +2,7 @@
 import { BaseClient } from './core/client';
 import { DeadlockError, InDoubtError, RolledBackError, UsageError } from './errors';
 import { checkClientOptions, type ClientOptions } from './core/options';
+import { findSource } from './drivers/pools';
 import { type RedisCommand, StandIn } from './testing/backend';
 import { checkOptions, checkSwitch } from './core/values';
 
@@ -40,7 +41,7 @@ export class Client extends BaseClient {
     }
     checkClientOptions(options);
     const standIn = new StandIn(checkSwitch('join', join) ?? false, options.transactionTimeoutMs);
-    super(standIn);
+    super(standIn, findSource);
     this.#standIn = standIn;
   }
 

@@ -1,8 +1,7 @@
 // The program ends or undoes a part of its transaction. Both clients must give the same results.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { HazardError, HeuristicError, retry } from 'assent';
+import { afterCommit, attach, HazardError, HeuristicError, retry } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient, until } from './banks.mjs';
 
@@ -10,24 +9,6 @@ const ID = 64;
 const ROLLED_BACK = { name: 'RolledBackError', retryable: false };
 const clients = { real: makeClient(), testing: new TestingClient() };
 const push = t => t.execute('jobs', 'LPUSH', ['ending', 'x']);
-const readRows = file =>
-  readFileSync(new URL(`../drivers/${file}`, import.meta.url), 'utf8').match(/^\w.*/gm).map(line => line.split('\t'));
-
-test('the shared list of reads', async () => {
-  const { isRead } = await import('../../../build/node/rules/sql.js');
-  for (const [, verdict, json] of readRows('reads.tsv')) assert.equal(isRead(JSON.parse(json)) ? 'reads' : 'writes', verdict, json);
-});
-
-test('the shared list of statements', async () => {
-  const { findControls } = await import('../../../build/node/rules/sql.js');
-  const dialects = { postgresql: ['postgresql'], mariadb: ['mysql'], both: ['postgresql', 'mysql'] };
-  for (const [database, verdict, json] of readRows('statements.tsv')) {
-    for (const dialect of dialects[database]) {
-      const isRefused = findControls(JSON.parse(json), dialect).some(({ kind }) => kind === 'end' || kind === 'begin');
-      assert.equal(isRefused ? 'ends' : 'stays', verdict, `${dialect}: ${json}`);
-    }
-  }
-});
 
 for (const [kind, client] of Object.entries(clients)) {
   /** Deposits 1 in bank_b, and then runs `steps`: functions, and statements whose errors it ignores. */
@@ -76,11 +57,6 @@ for (const [kind, client] of Object.entries(clients)) {
   // The client for tests has no agents for SQL.
   for (const [bank, other] of kind === 'real' ? [[bankA, bankM], [bankM, bankA]] : []) {
     const remote = sql => t => t.execute(other.resource, sql);
-
-    test(`${bank.driver}: ROLLBACK TO may go back past a remote read`, async () => {
-      await assertCommits(bank, 'SAVEPOINT s', remote('SELECT count(*) FROM accounts'), 'ROLLBACK TO s');
-      await assertRollsBack(bank, 'SAVEPOINT s', remote('SELECT sqrt(1)'), 'ROLLBACK TO s');
-    });
 
     test(`${bank.driver}: ROLLBACK TO may go back past a write that a remote savepoint undoes`, () =>
       assertChange([other], ID, [0], async () => {
@@ -173,6 +149,61 @@ for (const [kind, client] of Object.entries(clients)) {
     await assertCommits(known);
     known.pool.once('acquire', raw => void raw.query(`BEGIN; ${add(ID, 5)}`));
     await assertChange([bankA], ID, [0], () => assert.rejects(run(known, add(ID, 1))));
+  });
+
+  test(`${kind}: a hidden return forbids the commit if it may have undone a hook, or if it misses a savepoint`, async () => {
+    const hook = () => afterCommit(assert.fail), undo = 'IF 1 THEN ROLLBACK TO s; END IF';
+    await assertRollsBack(bankM, 'SAVEPOINT s', hook, undo);
+    await assertRollsBack(bankM, 'SAVEPOINT s', push, "EXECUTE IMMEDIATE 'SAVEPOINT u'", 'RELEASE SAVEPOINT u');
+    const pool = attach('bank_m', bankM.makePool());
+    await assertRollsBack({ ...bankM, pool }, async () => {
+      const borrowed = await pool.getConnection();
+      await borrowed.query('SAVEPOINT s');
+      await borrowed.query(undo).catch(() => {});
+    });
+  });
+
+  test(`${kind}: the probe for a hidden return leaves the statement's warnings alone`, () =>
+    assertCommits(bankM, 'SAVEPOINT s', push, "EXECUTE IMMEDIATE 'DO 1 / 0'", async (t, m) =>
+      assert.equal(await bankM.value('SELECT @@warning_count', m), 1)));
+
+  for (const bank of [bankA, bankM]) {
+    const [hold, letGo] = bank === bankA
+      ? [`SELECT pg_advisory_lock(${ID})`, `SELECT pg_advisory_unlock(${ID})`]
+      : ["SELECT GET_LOCK('ending', 0)", "SELECT RELEASE_LOCK('ending')"];
+
+    test(`${kind}, ${bank.driver}: a connection leaves its pool if its clean-up is refused, or would come too late`, async () => {
+      const pool = attach(bank.resource, bank.makePool({}, 1));
+      const isReplacedAfter = async (...steps) => {
+        const session = await bank.value(bank.session, pool);
+        await assert.rejects(run({ ...bank, pool }, ...steps));
+        return (await bank.value(bank.session, pool)) !== session;
+      };
+      assert.equal(await isReplacedAfter('ROLLBACK', add(ID, 1), 'SELECT 1', 'ROLLBACK'), false);
+      assert.equal(await isReplacedAfter('ROLLBACK', letGo), true);
+      assert.equal(await isReplacedAfter('ROLLBACK', () => pool.query(letGo)), true);
+      assert.equal(await isReplacedAfter(hold, () => assert.fail('other work has failed')), true);
+    });
+  }
+
+  test(`${kind}: what PREPARE refuses fails only if the branch must be prepared`, async () => {
+    const pool = bankA.makePool({}, 1), bank = { ...bankA, pool };
+    await pool.query('CREATE TEMPORARY TABLE old (n int)');
+    for (const sql of ['LISTEN x', 'SELECT * FROM old', 'CREATE TEMP TABLE new () ON COMMIT DROP', 'DECLARE c CURSOR WITH HOLD FOR SELECT 1']) {
+      await assertChange([bankA, bankB], ID, [0, 0], () => assert.rejects(run(bank, add(ID, 1), sql), { ...ROLLED_BACK, sqlstate: '0A000' }));
+    }
+    await assertCommits(bank, 'SAVEPOINT s', 'NOTIFY x', 'ROLLBACK TO s');
+    await assert.rejects(run(bank, add(ID, 1), 'NOTIFY x', 'SAVEPOINT s', 'ROLLBACK TO s'), { sqlstate: '0A000' });
+    await assertChange([bankA], ID, [1], () => client.transaction(async t => {
+      const a = await t.connect('bank_a', pool), notices = [];
+      a.on('notice', ({ message }) => notices.push(message));
+      await a.query(`${add(ID, 1)}; NOTIFY x; SELECT * FROM old; DO $$ BEGIN RAISE NOTICE 'mine'; END $$`);
+      assert.deepEqual(notices, ['mine']);
+    }));
+    for (const step of [t => t.id, t => t.lock('ending'), push]) {
+      const work = async t => (await step(t), (await t.connect('bank_a', pool)).query(`${add(ID, 1)}; NOTIFY x`));
+      await assert.rejects(client.transaction(work), { sqlstate: '0A000' });
+    }
   });
 
   test(`${kind}: RESET ALL does not end the transaction`, () =>

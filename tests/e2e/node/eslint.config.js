@@ -1,6 +1,42 @@
+const { readFileSync } = require('node:fs');
+const { resolve } = require('node:path');
 const js = require('@eslint/js');
 const globals = require('globals');
 const typescript = require('typescript-eslint');
+
+/** The folders of libtx/node/src, with those that each may import. */
+const LAYERS = {
+  rules: [],
+  core: ['rules'],
+  native: ['core', 'rules'],
+  testing: ['core', 'rules'],
+  drivers: ['core', 'rules'],
+  integrations: ['drivers', 'core', 'rules'],
+};
+
+const layers = Object.entries(LAYERS).map(([folder, below]) => {
+  const patterns = [{ regex: `^\\.\\./(?!${['errors$', ...below.map(name => `${name}/`)].join('|')})`, message: 'Imports point only downwards.' }];
+  if (folder === 'rules') patterns.push({ regex: '^(?!\\.|node:util$)', message: 'The rules do no I/O.' });
+  return { files: [`libtx/node/src/${folder}/*.ts`], rules: { 'no-restricted-imports': ['error', { patterns }] } };
+});
+
+/** Imports of types do not count, because the compiled files lack them. */
+function findCircle(file, start = file, seen = new Set()) {
+  for (const [, name] of readFileSync(file, 'utf8').matchAll(/^import (?!type )[^;]* from '(\.[^']*)';/gm)) {
+    const imported = resolve(file, '..', `${name}.ts`);
+    if (imported === start || (!seen.has(imported) && findCircle(imported, start, seen.add(imported)))) return name;
+  }
+  return undefined;
+}
+
+const noCircles = {
+  create: context => ({
+    Program(node) {
+      const name = findCircle(context.filename);
+      if (name) context.report({ node, message: `The import of ${name} leads back to this file.` });
+    },
+  }),
+};
 
 module.exports = typescript.config(
   js.configs.recommended,
@@ -14,5 +50,8 @@ module.exports = typescript.config(
     files: ['libtx/**/*.ts'],
     extends: [typescript.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
+    plugins: { assent: { rules: { 'no-circles': noCircles } } },
+    rules: { 'assent/no-circles': 'error' },
   },
+  ...layers,
 );

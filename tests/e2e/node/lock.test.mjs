@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
 import { test } from 'node:test';
-import { DeadlockError, LockedError, LockLostError, RolledBackError, UsageError } from 'assent';
+import { DeadlockError, LockedError, LockLostError, outside, retry, RolledBackError, UsageError } from 'assent';
+import { Client as TestingClient } from 'assent/testing';
 import { add, assertChange, bankA, makeClient, makeGate, txadmin, until } from './banks.mjs';
 
 const client = makeClient({ transactionTimeoutMs: 3_600_000 });
@@ -86,4 +87,87 @@ test('close() ends waits, lets a transaction finish, and releases the locks', as
   await closed;
   assert.ok(lock.signal.aborted);
   await (await client.lock('closing')).release();
+});
+
+for (const [kind, on] of Object.entries({ real: client, testing: new TestingClient() })) {
+  const stranger = kind === 'real' ? makeClient() : new TestingClient();
+  const isFree = name => stranger.lock(name, { waitMs: 0 }).then(lock => lock.release().then(() => true), () => false);
+  const pass = async (name, options) => (await on.lock(name, options)).release();
+
+  test(`${kind}: a lock may outlive the transaction in which it was taken`, async () => {
+    const lock = await on.transaction(() => pass('kept').then(() => on.lock('kept')));
+    await lock.check();
+    await on.transaction(t => t.requireLock(lock));
+    assert.equal(await isFree('kept'), false);
+    await lock.release();
+    await until(() => isFree('kept'));
+  });
+
+  test(`${kind}: a transaction's own work never waits for the lock that it keeps`, async () => {
+    await on.transaction(async t => {
+      await pass('own');
+      await pass('own', { shared: true });
+      await outside(() => pass('own'));
+      await outside(() => on.transaction(inner => inner.lock('own').then(() => inner.lock('own'))));
+      await t.lock('own');
+      await pass('read', { shared: true });
+      await assert.rejects(pass('read'), { name: 'UsageError', message: /Take it exclusively/ });
+      await t.lock('taken');
+      await assert.rejects(pass('taken'), DeadlockError);
+    });
+    await until(() => isFree('own'));
+  });
+
+  test(`${kind}: a wait for a turn has the limit and the signal of any wait, and survives the transaction`, async () => {
+    const [first, waiting] = await on.transaction(async () => {
+      const readers = await Promise.all([1, 2].map(() => on.lock('readers', { shared: true })));
+      await Promise.all(readers.map(reader => reader.release()));
+      const lock = await on.lock('turn');
+      await assert.rejects(on.lock('turn', { waitMs: 0 }), LockedError);
+      await assert.rejects(on.lock('turn', { signal: AbortSignal.timeout(1) }), { name: 'TimeoutError' });
+      return [lock, on.lock('turn')];
+    });
+    await first.release();
+    assert.ok((await waiting).token > first.token);
+    await (await waiting).release();
+  });
+
+  test(`${kind}: two transactions that keep locks in opposite order both commit under retry()`, async () => {
+    const gates = [makeGate(), makeGate()], errors = [];
+    const run = i => retry(() => on.transaction(async () => {
+      await pass(`order ${i}`);
+      gates[i].open();
+      await gates[1 - i].opened;
+      await pass(`order ${1 - i}`).catch(error => Promise.reject(errors[errors.push(error) - 1]));
+    }));
+    await Promise.all([run(0), run(1)]);
+    assert.ok(errors[0] instanceof DeadlockError);
+  });
+}
+
+test("an aborted wait does not end the same transaction's other waits", async () => {
+  const other = makeClient({ applicationName: 'node-sibling' }), locks = await Promise.all(['one', 'two'].map(name => client.lock(name)));
+  const countWaiters = async () => (await txadmin('locks', '--json')).split('node-sibling').length - 1;
+  await other.transaction(async () => {
+    const controller = new AbortController(), aborted = assert.rejects(other.lock('one', { signal: controller.signal }));
+    const waiting = other.lock('two');
+    await until(async () => (await countWaiters()) === 2);
+    controller.abort();
+    await aborted;
+    await until(async () => !(await txadmin('locks', 'one', '--json')).includes('node-sibling'));
+    await Promise.all(locks.map(lock => lock.release()));
+    await (await waiting).release();
+  });
+});
+
+test('the loss of a kept lock forbids the commit, and the timeout ends a wait. Both are temporary', async () => {
+  await assertChange([bankA], 20, [0], () => assert.rejects(client.transaction(async t => {
+    const lock = await client.lock('broken');
+    await (await t.connect('bank_a', bankA.pool)).query(add(20, 1));
+    await lock.release();
+    await txadmin('unlock', 'broken', '--yes');
+  }), { name: 'RolledBackError', retryable: true }));
+  const hasty = makeClient({ transactionTimeoutMs: 200 }), lock = await client.lock('slow');
+  await assert.rejects(hasty.transaction(() => hasty.lock('slow')), { retryable: true });
+  await lock.release();
 });

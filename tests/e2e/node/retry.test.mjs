@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { HazardError, HeuristicError, LockedError, retry, RolledBackError, UsageError } from 'assent';
+import { attach, HazardError, HeuristicError, LockedError, outside, retry, RolledBackError, UsageError } from 'assent';
 import { add, assertChange, bankA, bankM, connectRaw, makeClient, makeGate } from './banks.mjs';
 
 const ID = 61;
@@ -25,8 +25,26 @@ async function assertRuns(expected, work, error, options) {
 }
 
 for (const bank of [bankA, bankM]) {
-  test(`${bank.driver}: a conflict is retried, and the work is applied once`, () =>
-    assertChange([bank], ID, [1], () => assertRuns(3, run => transact(bank, add(ID, 1), run < 3 ? CONFLICT[bank.driver] : 'SELECT 1'))));
+  test(`${bank.driver}: only a write that may stay ends the retries outside of a transaction`, async () => {
+    const pool = attach(bank.resource, bank.makePool()), write = add(ID, 1);
+    const after = (...statements) => async () => {
+      const connection = await (bank === bankA ? pool.connect() : pool.getConnection());
+      for (const each of statements) await (typeof each === 'string' ? connection.query(each) : each(connection));
+      connection.release();
+      await conflict();
+    };
+    const check = (runs, amount, work) => assertChange([bank], ID, [amount], () => assertRuns(runs, work, { code: '40001' }, { attempts: 2 }));
+    await check(2, 0, after(bank === bankA ? "SET application_name = 'x'" : 'SET @x = 1', 'BEGIN', 'SELECT 1', 'COMMIT'));
+    await check(2, 0, after('BEGIN', write, 'SAVEPOINT s', write, 'ROLLBACK'));
+    await check(1, 1, after('BEGIN', write, 'SAVEPOINT s', 'ROLLBACK TO s', 'COMMIT', 'ROLLBACK'));
+    await check(1, 1, after(write, 'BEGIN', write, 'ROLLBACK'));
+    await check(1, 1, () => client.transaction(() => outside(() => pool.query(write)).then(() => pool.query(CONFLICT[bank.driver])))
+      .catch(() => conflict()));
+    if (bank === bankA) return check(1, 1, after(connection => connection.query({ text: write })));
+    await check(1, 1, after(connection => connection.execute(write)));
+    await check(1, 1, after(async connection => (await connection.prepare(write)).execute([])));
+    await check(1, 1, after('BEGIN', write, 'BEGIN', 'ROLLBACK'));
+  });
 
   test(`${bank.driver}: a lost connection is retried`, () =>
     assertChange([bank], ID, [1], () =>

@@ -1,7 +1,7 @@
 // rules-adapter.mjs pg|mysql2: runs the programs of ../rules/README.md with the package's public interface.
 import { AsyncResource } from 'node:async_hooks';
 import { createInterface } from 'node:readline';
-import { AssentError, attach, Client, LockedError, retry } from 'assent';
+import { AssentError, attach, Client, LockedError, outside, retry } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 
 const MAX_CONNECTIONS = 16;
@@ -9,7 +9,7 @@ const isPg = process.argv[2] === 'pg';
 const { default: driver } = await import(isPg ? 'pg' : 'mysql2/promise');
 const stranger = new AsyncResource('stranger');
 const pools = new Map();
-let client;
+let client, savepointCount = 0;
 
 class ProgramError extends Error {}
 
@@ -32,9 +32,24 @@ async function query(task, resource, text) {
   return (task.handles[resource] ?? (task.t ? await task.t.connect(resource, pool) : pool)).query(fill(task, text));
 }
 
+async function inSavepoint(connection, work) {
+  const savepoint = `SAVEPOINT nested_${++savepointCount}`;
+  await connection.query(savepoint);
+  try {
+    await work();
+  } catch (error) {
+    await connection.query(`ROLLBACK TO ${savepoint}`).catch(() => {});
+    throw error;
+  }
+  await connection.query(`RELEASE ${savepoint}`);
+}
+
 /** A task has the `program`'s record, its own `memory`, its transaction `t`, and the `handles` of the open `nested` steps. */
 const steps = {
-  transaction: (task, list) => client.transaction(t => run({ ...task, t, handles: {} }, list)),
+  transaction(task, list) {
+    const begin = () => client.transaction(t => run({ ...task, t, handles: {} }, list));
+    return task.t ? outside(begin) : begin();
+  },
 
   retry: (task, attempts, list) => retry(() => {
     task.program.runs++;
@@ -62,6 +77,7 @@ const steps = {
   remote: (task, resource, text) => task.t.execute(resource, fill(task, text)),
 
   async nested(task, resource, list) {
+    if (task.handles[resource]) return inSavepoint(task.handles[resource], () => run(task, list));
     const pool = pools.get(resource), connection = await (isPg ? pool.connect() : pool.getConnection());
     try {
       await connection.query('BEGIN');

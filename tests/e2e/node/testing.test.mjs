@@ -1,14 +1,13 @@
 // assent/testing, on real databases.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import {
   DeadlockError, HazardError, HeuristicError, InDoubtError, LockedError, NotFoundError, RefusedError, retry, RolledBackError, UsageError,
 } from 'assent';
 import { Client } from 'assent/testing';
-import { add, assertChange, bankA, bankB, bankM, makeGate } from './banks.mjs';
+import { add, assertChange, bankA, bankB, bankM, connectRaw, makeGate } from './banks.mjs';
 
 const ID = 62;
 const banks = [bankM, bankA];
@@ -44,6 +43,12 @@ test('a deferred constraint fails before anything is committed', async () => {
   await assertMoved(0, () => assert.rejects(deposit(violate), { name: 'RolledBackError', sqlstate: '23505', retryable: false }));
 });
 
+test('a commit needs no right on pg_transform', async context => {
+  await bankA.admin.query('REVOKE ALL ON pg_transform FROM PUBLIC');
+  context.after(() => bankA.admin.query('GRANT SELECT ON pg_transform TO PUBLIC'));
+  await assertMoved(1, () => deposit(({ a }) => a.query('SAVEPOINT s; ROLLBACK TO s; RESET ALL')));
+});
+
 test('a lost connection rolls back, and is retryable', async () => {
   const kill = async ({ a }) => bankA.admin.query(bankA.kill(await bankA.value(bankA.session, a)));
   await assertMoved(0, () => assert.rejects(deposit(kill), { name: 'RolledBackError', retryable: true }));
@@ -52,10 +57,10 @@ test('a lost connection rolls back, and is retryable', async () => {
 test('a commit that fails after another one is heuristic', () =>
   assertChange([bankB, bankA], ID, [1, 0], async () => {
     const work = async t => {
-      const a = await t.connect('bank_a', bankA.pool);
+      const a = await connectRaw(t, { ...bankA, pool: bankA.makePool() }), query = a.query.bind(a);
       await (await t.connect('bank_b', bankB.pool)).query(add(ID, 1));
-      // PostgreSQL runs this cursor's query at the commit.
-      await a.query(`${add(ID, 1)}; DECLARE late CURSOR WITH HOLD FOR SELECT 1 / (id - id) FROM accounts`);
+      await query(add(ID, 1));
+      a.query = (request, done) => query(request.text === 'COMMIT' ? 'SELECT 1 / 0' : request, done);
     };
     await assert.rejects(client.transaction(work), HeuristicError);
   }));
@@ -139,6 +144,7 @@ test("with join, the test's rollback undoes everything", async () => {
     await deposit(undefined, joined, pools);
     await assert.rejects(deposit(({ a }) => a.query('nonsense').catch(() => {}), joined, pools), RolledBackError);
     await assert.rejects(deposit(({ a }) => a.query(`SET TRANSACTION READ ONLY; ${add(ID, 1)}`), joined, pools), { code: '25006' });
+    await assert.rejects(deposit(({ a }) => a.query('NOTIFY x'), joined, pools), { sqlstate: '0A000' });
     assert.deepEqual(await read(), before.map(balance => balance + 1));
     await send('ROLLBACK');
   });
@@ -166,17 +172,4 @@ test('it needs no addon, and refuses to run outside of tests', async () => {
   await run({}, '{ unsafeOutsideTests: true }');
   await assert.rejects(run({}), /not a test run/);
   await assert.rejects(run({ NODE_ENV: 'production', VITEST: 'true' }), /not a test run/);
-});
-
-test('without the addon, the same errors are temporary', () => {
-  const require = createRequire(import.meta.url);
-  const { isTemporary } = require('../../../build/node/rules/causes.js'), libtx = require('../../../build/node/assent.node');
-  assert.equal(require('../../../build/node/native/addon.js').addon, undefined, 'this file must not create a real client');
-  for (let number = 1; number < 5000; number++) assert.equal(+isTemporary(undefined, number), libtx.isTemporary(undefined, number), `${number}`);
-  for (let n = 0; n < 10000; n++) {
-    for (const middle of '0P') {
-      const sqlstate = String(n).padStart(4, '0').replace(/^../, `$&${middle}`);
-      assert.equal(+isTemporary(sqlstate), libtx.isTemporary(sqlstate, 0), sqlstate);
-    }
-  }
 });

@@ -3,6 +3,8 @@
  * and they take care of pools, unawaited calls and signals.
  */
 import type { AssentError } from '../errors';
+import type { Refusal } from '../rules/causes';
+import type { Wrote } from '../rules/savepoints';
 import type { Link } from './link';
 import type { Result, Value } from './values';
 
@@ -21,9 +23,6 @@ export interface JoinRequest {
   callers: string;
 }
 
-/** Why a service refuses. */
-export type Refusal = Pick<AssentError, 'message' | 'retryable' | 'resource' | 'sqlstate' | 'number'>;
-
 /** `error` is what the program gets instead of a commit. */
 export type EndSpan = (error?: unknown) => void;
 
@@ -32,8 +31,11 @@ export interface Backend {
   readonly timeoutMs: number;
   /** `begin()` follows, and then `free()` in any case. */
   makeTransaction(request?: JoinRequest): BackendTransaction;
-  /** After `signal` has aborted, it settles soon. If it still returns a lock, the caller releases that. */
-  lock(request: LockRequest, signal: AbortSignal): Promise<BackendLock>;
+  /**
+   * After `signal` has aborted, it settles soon. If it still returns a lock, the caller releases that.
+   * Deadlock detection counts the lock and the wait for `keeper`.
+   */
+  lock(request: LockRequest, signal: AbortSignal, keeper?: BackendTransaction): Promise<BackendLock>;
   outcome(id: string): Promise<Outcome>;
   /** Called once, when all other calls have settled and all locks are released. */
   close(): Promise<void>;
@@ -45,7 +47,8 @@ export interface BackendTransaction {
   enlist(resource: string, link: Link): Promise<void>;
   /** Whether a branch is a transaction of its own, which can have an isolation level. */
   readonly canIsolate: boolean;
-  execute(resource: string, text: string, values: Value[]): Promise<Result>;
+  /** With `watch`, the agent finds out whether the statement writes. */
+  execute(resource: string, text: string, values: Value[], watch: boolean): Promise<[Result, Wrote]>;
   lock(request: LockRequest): Promise<void>;
   requireLock(lock: BackendLock): Promise<void>;
   /** A link that is left in a transaction must be destroyed. The caller releases the others. A joined transaction only votes. */

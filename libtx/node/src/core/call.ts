@@ -23,18 +23,18 @@ export class Call {
 
   /** Takes the vote from the response. It throws if the vote is missing or a refusal; the transaction then cannot commit. */
   accept(vote: string | null | undefined): void {
-    const { guard, isFreed } = this.#transaction;
-    if (guard.temporaryError === this.#loss) guard.temporaryError = undefined;
+    const { gate, isFreed } = this.#transaction;
+    if (gate.temporaryError === this.#loss) gate.temporaryError = undefined;
     try {
       // A vote still counts just before a rollback. The service's rows are then freed at once.
       if (!isFreed) this.#backend.accept(checkText('the vote', vote ?? ''));
     } catch (error) {
       if ((error as AssentError).code === TX_EPROTO || isFinal(error)) {
-        guard.finalVeto ??= new RolledBackError(`rolled back: ${readMessage(error)}`, { cause: error });
+        gate.finalVeto ??= new RolledBackError(`rolled back: ${readMessage(error)}`, { cause: error });
       }
-      if (guard.isOpen) throw error;
+      if (gate.isOpen) throw error;
     }
-    if (!guard.isOpen) guard.checkOpen('call.accept()');
+    if (!gate.isOpen) gate.checkOpen('call.accept()');
   }
 
   /** Reports that the request or its response was lost. The transaction then fails with `why`, and `retry()` runs it again. */
@@ -44,6 +44,6 @@ export class Call {
     this.#backend.noteLost(why);
     // The program will probably throw its HTTP client's error, which does not show that a retry is safe.
     this.#loss ??= Object.assign(new RolledBackError(`${this.#service}: ${why}`), { retryable: true });
-    this.#transaction.guard.temporaryError ??= this.#loss;
+    this.#transaction.gate.temporaryError ??= this.#loss;
   }
 }

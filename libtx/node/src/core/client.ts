@@ -1,14 +1,16 @@
-import { unlessAborted } from './abort';
-import { readScope, withoutScope } from './context';
-import type { Backend, Outcome } from './backend';
 import { AssentError, UsageError } from '../errors';
-import { runHooks } from './hooks';
 import { checkIsolation } from '../rules/isolation';
+import { unlessAborted } from './abort';
+import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
+import { readScope, withoutScope } from './context';
+import { runHooks } from './hooks';
 import { checkJoinOptions, type Joined, type JoinOptions } from './join';
+import { findKept, takeTurn } from './keeper';
 import { Lock } from './lock';
 import { traceTransaction } from './retry';
+import type { FindSource } from './source';
 import { Transaction, type TransactionOptions } from './transaction';
-import { checkOptions, checkSignal, checkSwitch, checkText, type LockOptions, makeLockRequest } from './values';
+import { checkOptions, checkSignal, checkSwitch, checkText, type LockOptions, makeLockRequest, startWait } from './values';
 
 const TRANSACTION_OPTIONS = ['name', 'isolation', 'signal', 'wait'];
 
@@ -31,6 +33,7 @@ const HOW_TO_LOCK = "this code has joined a caller's transaction, and would rele
 /** The methods of `Client`, and of the client for tests. */
 export class BaseClient {
   readonly #backend: Backend;
+  readonly #findSource: FindSource;
   readonly #joined = new WeakSet<Transaction>();
   readonly #lockWaits = new Set<AbortController>();
   #callCount = 0;
@@ -38,8 +41,9 @@ export class BaseClient {
   #closing?: Promise<void>;
 
   /** @internal */
-  constructor(backend: Backend) {
+  constructor(backend: Backend, findSource: FindSource) {
     this.#backend = backend;
+    this.#findSource = findSource;
   }
 
   /**
@@ -55,17 +59,20 @@ export class BaseClient {
     checkSignal(options.signal);
     const outer = readScope().transaction;
     if (outer?.isJoined) return this.#include(outer, work, options);
-    const isNested = outer?.guard.isOpen ?? false;
+    const isNested = outer?.gate.isOpen ?? false;
     let transaction!: Transaction;
-    const value = await this.#count(() => traceTransaction(() => (transaction = new Transaction(this.#backend, isNested)).run(work, options)));
-    const { hooks } = transaction.guard.history;
+    const value = await this.#count(() => traceTransaction(trace => {
+      trace.transaction = transaction = new Transaction(this.#backend, this.#findSource, isNested);
+      return transaction.run(work, options);
+    }));
+    const { hooks } = transaction.gate.history;
     if (hooks.length > 0) await runHooks(hooks);
     return value;
   }
 
   #include<T>(joined: Transaction, work: (t: Transaction) => T | PromiseLike<T>, options: TransactionOptions): Promise<T> {
     if (this.#joined.has(joined)) return joined.include(work, options);
-    return joined.guard.refuse('client.transaction()', 'another client has joined the current transaction. Use that one, or outside()');
+    return joined.gate.refuse('client.transaction()', 'another client has joined the current transaction. Use that one, or outside()');
   }
 
   /**
@@ -78,26 +85,30 @@ export class BaseClient {
     checkSignal(options.signal);
     // The request belongs to its caller, and not to a transaction or retry() around this code.
     return this.#count(() => withoutScope(async () => {
-      const transaction = new Transaction(this.#backend, false, request);
+      const transaction = new Transaction(this.#backend, this.#findSource, false, request);
       this.#joined.add(transaction);
       const [result] = await Promise.allSettled([traceTransaction(() => transaction.run(work, options))]);
       return { ...result, vote: transaction.vote };
     }));
   }
 
-  /** Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant. */
+  /**
+   * Takes a named lock that outlives transactions. Each call is an owner of its own, so it is not reentrant.
+   * Inside a transaction, a release takes effect only when the transaction has ended, and the lock's loss forbids the commit.
+   */
   async lock(name: string, options: LockOptions & { signal?: AbortSignal } = {}): Promise<Lock> {
     const request = makeLockRequest(name, options, 'signal');
     checkSignal(options.signal);
     const { transaction } = readScope();
-    if (transaction?.isJoined && transaction.guard.isOpen) transaction.guard.refuse('client.lock()', HOW_TO_LOCK);
-    const wait = new AbortController();
-    const taken = this.#count(async () => {
+    if (transaction?.isJoined && transaction.gate.isOpen) transaction.gate.refuse('client.lock()', HOW_TO_LOCK);
+    const wait = new AbortController(), current = transaction?.gate.isOpen ? transaction : undefined;
+    const taken = this.#count(() => {
       this.#lockWaits.add(wait);
-      const held = await this.#backend.lock(request, wait.signal).finally(() => this.#lockWaits.delete(wait));
-      const lock: Lock = new Lock(held, () => heldLocks.delete(lock));
-      heldLocks.set(lock, this);
-      return lock;
+      current?.keeper.waits.set(wait, name);
+      return this.#takeLock(request, wait.signal, current).finally(() => {
+        this.#lockWaits.delete(wait);
+        current?.keeper.waits.delete(wait);
+      });
     });
     const discard = (lock: Lock) => void lock.release().catch(() => {});
     try {
@@ -106,6 +117,32 @@ export class BaseClient {
       wait.abort(error);
       throw addCallers(error);
     }
+  }
+
+  async #takeLock(request: LockRequest, signal: AbortSignal, current: Transaction | undefined): Promise<Lock> {
+    const readRest = startWait(request);
+    const acquire = async (keeper?: BackendTransaction) => this.#hold(await this.#backend.lock(readRest(), signal, keeper));
+    const kept = findKept(this.#backend, request.name) ?? current?.keeper.add(this.#backend, request.name);
+    if (!kept || !(await takeTurn(kept, request, signal))) return acquire();
+    const leave = async () => kept.leave()?.release();
+    try {
+      kept.checkMode(request.shared);
+      if (!kept.held) kept.keep(await acquire(current?.findBackend(this.#backend)), request.shared);
+      current?.keeper.used.add(kept.held!);
+      return this.#hold(kept.held!, leave);
+    } catch (error) {
+      await leave().catch(() => {});
+      throw error;
+    }
+  }
+
+  #hold(held: BackendLock | Lock, onRelease?: () => unknown): Lock {
+    const lock: Lock = new Lock(held, () => {
+      heldLocks.delete(lock);
+      return onRelease?.();
+    });
+    heldLocks.set(lock, this);
+    return lock;
   }
 
   /** Looks up a transaction, even one of another process. 'forgotten' does not mean aborted. */

@@ -1,17 +1,17 @@
 /** What the connections that the application gets have in common, whatever their driver is. */
 import { EventEmitter } from 'node:events';
 import { UsageError } from '../errors';
+import type { Query } from '../rules/sharing';
 
 export type Callback = (error: unknown, ...values: unknown[]) => void;
 
-/** One call of a driver's `query()` or `execute()`. */
-export interface Statement {
-  readonly what: string;
-  readonly sql: string;
-  /** Hands the call to the driver, or sends `replacement` in its place. */
-  readonly send: (replacement?: string) => Promise<unknown>;
+export interface Statement extends Query {
   /** open: a cursor or stream waits for its reader. closing: the reader has left, and the driver finishes by itself. */
   readonly readStream?: () => 'open' | 'closing' | undefined;
+  /** Throws to refuse it. It runs at once, in the caller's scope. */
+  readonly screen?: () => void;
+  /** Whether the driver has got it. */
+  isSent?: boolean;
 }
 
 /** The way from one such connection to its branch. */
@@ -22,6 +22,11 @@ export interface Channel {
   release(): void;
 }
 
+const WRAPPER = Symbol.for('assent.connection');
+
+/** Whether the connection is one of Assent's, and not the driver's own. */
+export const isWrapper = (connection: unknown): boolean => WRAPPER in Object(connection);
+
 /** The key is the connections' prototype. With one entry for each connection, V8 would see each wrapper as another class. */
 const knownRefusals = new WeakMap<object, object>();
 
@@ -29,7 +34,7 @@ const knownRefusals = new WeakMap<object, object>();
 export function refuseMethods(connection: object): object {
   const kind = Object.getPrototypeOf(connection) as object;
   if (knownRefusals.has(kind)) return knownRefusals.get(kind)!;
-  const refusals = Object.create(EventEmitter.prototype) as Record<string, () => never>;
+  const refusals = Object.create(EventEmitter.prototype, { [WRAPPER]: { value: true } }) as Record<string, () => never>;
   knownRefusals.set(kind, refusals);
   for (let owner = connection; owner !== Object.prototype && owner; owner = Object.getPrototypeOf(owner) as object) {
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {

@@ -1,26 +1,42 @@
 /** What surrounds the running code: its transaction, and the runs of `retry()`. It has one storage, as each one slows all promises. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { UsageError } from '../errors';
-import type { Run, Trace } from './retry';
+import type { Run } from '../rules/runs';
+import { share, shareWithAllVersions, VERSION } from './copies';
 import type { Transaction } from './transaction';
 
+/** One `client.transaction()` or `client.join()`. It is open until the outcome is known. */
+export interface Trace {
+  isOpen: boolean;
+  transaction?: Transaction;
+}
+
+/** Other versions of the package read `version`, `transaction`, and the `state` of each run. These must stay. */
 export interface Scope {
+  readonly version: string;
   readonly runs: Run[];
   readonly traces: Trace[];
   /** The transaction whose function has started the code, even if it is over. It is `null` inside `outside()`. */
   readonly transaction?: Transaction | null;
+  /** The code works for an attached client of Prisma 7. */
+  readonly isPrisma?: boolean;
 }
 
-const NO_SCOPE: Scope = { runs: [], traces: [] };
+const NO_SCOPE: Scope = { version: VERSION, runs: [], traces: [] };
 
-const scopes = new AsyncLocalStorage<Scope>();
+const scopes = shareWithAllVersions('scopes', () => new AsyncLocalStorage<Scope>());
 
+/** It throws in a transaction or retry of another version, because this one could not take part in that. */
 export function readScope(): Scope {
-  return scopes.getStore() ?? NO_SCOPE;
+  const scope = scopes.getStore() ?? NO_SCOPE;
+  if (scope.version === VERSION) return scope;
+  if (!scope.transaction && scope.runs.every(({ state }) => state === 'over')) return { ...NO_SCOPE, transaction: scope.transaction };
+  throw new UsageError(`this code uses assent ${VERSION} in a transaction or retry() of assent ${scope.version}, and would commit by itself. ` +
+    'Install only one version; `npm ls assent` lists them');
 }
 
 export function inScope<T>(scope: Scope, call: () => T): T {
-  return scope === readScope() ? call() : scopes.run(scope, call);
+  return scope === (scopes.getStore() ?? NO_SCOPE) ? call() : scopes.run(scope, call);
 }
 
 /** For calls that may open a pool's connection. Its callbacks would belong to the current scope for as long as it lives. */
@@ -40,7 +56,7 @@ export function withTransaction<T>(transaction: Transaction | null, work: () => 
 export function findTransaction(what: string): Transaction | undefined {
   const { transaction } = readScope();
   if (!transaction) return undefined;
-  transaction.guard.checkOpen(what);
+  transaction.gate.checkOpen(what);
   if (transaction.isNested) {
     throw new UsageError(
       `${what}: this client.transaction() is inside another one, but would commit by itself. ` +
@@ -51,7 +67,7 @@ export function findTransaction(what: string): Transaction | undefined {
 }
 
 /** The resources that are attached with `strict`. */
-export const strictResources = new Set<string>();
+export const strictResources = share('strict', () => new Set<string>());
 
 /** Code without a transaction may have lost it on the way. A strict resource serves it only in `outside()`. */
 export function checkIntent(what: string, resource: string): void {

@@ -1,14 +1,13 @@
 /** Functions that run after the commit. */
-import { outside, readScope } from './context';
 import { UsageError } from '../errors';
-
-export type Hook = () => unknown;
+import type { Hook } from '../rules/savepoints';
+import { outside, readScope } from './context';
 
 /** Throws in a joined transaction, and forbids its yes vote. */
 export function refuseHookIfJoined(what: string): void {
   const { transaction } = readScope();
   if (!transaction?.isJoined) return;
-  transaction.guard.refuse(what, "this code has joined a caller's transaction, and does not learn whether that commits. " +
+  transaction.gate.refuse(what, "this code has joined a caller's transaction, and does not learn whether that commits. " +
     'Add a job to a queue in the transaction, or do the work in the caller');
 }
 
@@ -30,7 +29,7 @@ export function afterCommit(hook: () => unknown): void {
   if (typeof hook !== 'function') throw new UsageError('afterCommit() needs a function');
   const { transaction } = readScope();
   if (!transaction) return void runHooks([hook]);
-  transaction.guard.checkOpen('afterCommit()');
+  transaction.gate.checkOpen('afterCommit()');
   refuseHookIfJoined('afterCommit()');
-  transaction.guard.history.hooks.push(hook);
+  transaction.gate.history.addHook(hook);
 }

@@ -6,6 +6,7 @@
  * handled. So we filter `process.emit()`, and all other events pass unchanged.
  */
 import { isFinal, unwrap } from '../rules/causes';
+import { nodePatches } from './patches';
 
 /** Marks the errors and the filter. Copies of the package share one filter. */
 const MARK = Symbol.for('assent.leftover');
@@ -22,11 +23,11 @@ function isLeftover(reason: unknown): boolean {
 
 /** Another package may have replaced the filter since the last call. */
 function installFilter(): void {
-  const emitter = process as { emit: (...event: unknown[]) => unknown }, { emit } = emitter;
+  const emitter = process as { emit: (...event: unknown[]) => unknown }, emit = nodePatches.findMethod(emitter, 'emit');
   if (MARK in emit) return;
-  emitter.emit = Object.assign(function (this: unknown, ...event: unknown[]) {
+  nodePatches.replace(emitter, 'emit', Object.assign(function (this: unknown, ...event: unknown[]) {
     return (event[0] === 'unhandledRejection' && isLeftover(event[1])) || emit.apply(this, event);
-  }, { [MARK]: true });
+  }, { [MARK]: true }));
 }
 
 /** Use it only for an error that adds nothing to the one from `client.transaction()`. */

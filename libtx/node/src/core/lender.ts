@@ -1,12 +1,13 @@
 /** Shares one branch among the connections that an attached pool hands out, and that of `t.connect()`. */
-import { readScope } from './context';
-import type { Channel, Statement } from './connection';
 import { UsageError } from '../errors';
-import type { Guard } from './guard';
-import type { Isolation } from '../rules/isolation';
-import type { Link } from './link';
-import { type Borrower, Nesting } from '../rules/sharing';
+import type { Gate } from '../rules/gate';
+import { type Isolation, READ_ISOLATION } from '../rules/isolation';
+import { type Borrower, Sharing } from '../rules/sharing';
 import { readRequest, type Request } from '../rules/sql';
+import type { Channel, Statement } from './connection';
+import { readScope } from './context';
+import type { Guard } from './guard';
+import type { Link } from './link';
 
 /** How long a BEGIN waits for an idle transaction beside it. That one may be waiting for this one. */
 const PATIENCE_MS = 1000;
@@ -25,9 +26,10 @@ interface Job {
  * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle.
  */
 export class Lender {
+  readonly #gate: Gate;
   readonly #guard: Guard;
   readonly #link: Link;
-  readonly #nesting: Nesting;
+  readonly #sharing: Sharing;
   readonly #waiting: Job[] = [];
   /** Stands for the holder of `t.connect()`'s connection, whose statements run as they are. */
   readonly #owner: Borrower = {};
@@ -39,11 +41,15 @@ export class Lender {
   #timer?: NodeJS.Timeout;
   #own?: object;
 
-  constructor(guard: Guard, link: Link, isolation: Isolation | undefined) {
+  constructor(gate: Gate, guard: Guard, link: Link, isolation: Isolation | undefined) {
+    this.#gate = gate;
     this.#guard = guard;
     this.#link = link;
-    this.#nesting = new Nesting(guard, link, isolation);
-    link.guard = guard;
+    this.#sharing = new Sharing(gate, link, {
+      screen: query => guard.screen(link, query),
+      readIsolation: async () => isolation ?? (await link.readRow(READ_ISOLATION[link.dialect])).at(-1)!,
+    });
+    Object.assign(link, { gate, guard });
   }
 
   /** The connection of `t.connect()`. */
@@ -70,13 +76,21 @@ export class Lender {
 
   /** Forbids the commit if a borrower is in the middle of its work. */
   checkFinished(resource: string): void {
-    if (this.#nesting.innermost) this.#guard.veto(`an ORM's transaction on ${resource} was still open when the function returned. Await it`);
-    if (this.#unused.size > 0) this.#guard.veto(`a connection to ${resource} was taken, but neither used nor released. Await its work`);
+    if (this.#sharing.innermost) this.#gate.forbidCommit(`an ORM's transaction on ${resource} was still open when the function returned. Await it`);
+    if (this.#unused.size > 0) this.#gate.forbidCommit(`a connection to ${resource} was taken, but neither used nor released. Await its work`);
   }
 
-  #submit(borrower: Borrower, statement: Statement): Promise<unknown> {
+  #submit(borrower: Borrower, { what, sql, send, readStream, screen }: Statement): Promise<unknown> {
+    const statement: Statement = {
+      what, sql, readStream, isSent: false,
+      send(replacement) {
+        statement.isSent = true;
+        return send(replacement);
+      },
+    };
     return this.#guard.track(statement.what, this.#link, () => {
-      const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#nesting.pass(borrower, statement);
+      screen?.();
+      const result = this.#link.hasBorrowers ? this.#enqueue(borrower, statement) : this.#sharing.pass(borrower, statement);
       if (!statement.readStream) return result;
       this.#streams.set(statement, borrower);
       return result.finally(() => this.#streams.delete(statement));
@@ -87,7 +101,7 @@ export class Lender {
     const { transaction } = readScope(), isOwner = borrower === this.#owner;
     this.#unused.delete(borrower);
     // Code without a scope may be a callback that has lost it, and its connection says where it belongs.
-    if (!isOwner && transaction !== undefined && transaction?.guard !== this.#guard) {
+    if (!isOwner && transaction !== undefined && transaction?.gate !== this.#gate) {
       throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here`);
     }
     // The reader may be waiting for this statement, which would wait for the reader.
@@ -97,14 +111,14 @@ export class Lender {
     }
     const request = isOwner ? undefined : readRequest(statement.sql, this.#link.dialect);
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ borrower, statement, request, calledAt: ++this.#nesting.clock, resolve, reject });
+      this.#waiting.push({ borrower, statement, request, calledAt: ++this.#sharing.clock, resolve, reject });
       this.#advance();
     });
   }
 
   #advance(): void {
     if (this.#isBusy || this.#waiting.length === 0) return;
-    const open = this.#guard.isOpen ? this.#nesting.innermost : undefined;
+    const open = this.#gate.isOpen ? this.#sharing.innermost : undefined;
     if (!open) return this.#start(this.#waiting[0]);
     const begins = new Map<Borrower, Job>();
     for (const job of this.#waiting) {
@@ -129,9 +143,9 @@ export class Lender {
     };
     const fail = (error: unknown) => finish(job.reject, error);
     try {
-      this.#guard.checkOpen(job.statement.what);
+      this.#gate.checkOpen(job.statement.what);
       const { borrower, statement, request } = job;
-      const result = borrower === this.#owner ? this.#nesting.pass(borrower, statement) : this.#nesting.run(borrower, statement, request);
+      const result = borrower === this.#owner ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request);
       result.then(value => finish(job.resolve, value), fail);
     } catch (error) {
       queueMicrotask(() => fail(error));

@@ -1,9 +1,10 @@
 /** One session of a driver, with what Assent needs from it. */
-import { withoutScope } from './context';
-import type { Channel } from './connection';
-import type { Guard } from './guard';
-import type { Source } from '../drivers/lending';
+import type { Fault, Gate } from '../rules/gate';
+import type { Session } from '../rules/savepoints';
 import type { Dialect } from '../rules/sql';
+import type { Channel } from './connection';
+import { withoutScope } from './context';
+import type { Guard } from './guard';
 
 /** The kinds of `enum tx_reply_kind`. */
 export const LOST = 0, ERROR = 1, OK = 2;
@@ -19,31 +20,33 @@ export interface Reply {
 
 export const CANCEL_TIMEOUT_MS = 5000;
 
-/**
- * timeout: the driver has given up on a statement that the server may still be running.
- * read-only: the server takes no writes, perhaps because it is no longer the primary.
- * refused end: the server has refused to end the transaction, as a procedure or DDL has asked.
- */
-export type Fault = 'timeout' | 'read-only' | 'refused end';
+/** The pool that a link has come from. */
+export interface Home<Raw extends object = object> {
+  give(raw: Raw): unknown;
+  /** Closes the connection, and frees its place in the pool. */
+  destroy(raw: Raw): unknown;
+  /** Gets the first argument of each of the program's queries, and throws to refuse it. Only pg calls it. */
+  screen?: (query: unknown) => void;
+}
 
-export abstract class Link {
+export abstract class Link implements Session {
   abstract readonly dialect: Dialect;
   /** The server's number for the session, or 0. */
   abstract readonly backend: number;
   /** The driver's connection. */
   abstract readonly raw: object;
-  /** The pool that it has come from. */
-  source!: Source;
+  source!: Home;
   /** Of the transaction that it serves. */
+  gate?: Gate;
   guard?: Guard;
   /** Whether an attached pool has lent it in that transaction. */
   hasBorrowers = false;
-  /** A broken connection gets no more statements, and is closed instead of returned to its pool. */
   isBroken = false;
-  /** An unfit connection serves its transaction to the end. Then it is closed, because it would fail the next one too. */
   isUnfit = false;
-  /** MariaDB and MySQL: the driver has shown changed rows since the branch's start, or its last return to a savepoint. */
   hasWritten = false;
+  hasNotified = false;
+  /** PostgreSQL: the client for tests has made the server report each NOTIFY and LISTEN, among other messages for debugging. */
+  tracesNotify = false;
   /** PostgreSQL: gets each command tag and transaction status that does not answer `run()`. */
   onResult?: (tag: string | undefined, status?: string) => void;
   /** MariaDB and MySQL: gets each statement until `run()`. If it returns one, send that first, and ask again. */
@@ -88,8 +91,8 @@ export abstract class Link {
   }
 
   release(): void {
-    this.hasWritten = this.hasBorrowers = false;
-    this.guard = undefined;
+    this.hasWritten = this.hasBorrowers = this.hasNotified = this.tracesNotify = false;
+    this.gate = this.guard = undefined;
     if (this.isBroken || this.isUnfit) this.destroy();
     else this.#callPool(() => this.source.give(this.raw));
   }

@@ -7,15 +7,16 @@ const CHECK_INTERVAL_MS = 500;
 export class Lock {
   /** The fencing token. It is greater than that of every earlier owner. */
   readonly token: bigint;
-  readonly #lock: BackendLock;
-  readonly #onRelease: () => void;
+  /** In a transaction it is the lock that the transaction keeps, and `#onRelease` decides when that ends. */
+  readonly #lock: BackendLock | Lock;
+  readonly #onRelease: () => unknown;
   readonly #uses = new Set<Promise<unknown>>();
   #watch?: AbortController;
   #timer?: NodeJS.Timeout;
   #release?: Promise<void>;
 
   /** @internal */
-  constructor(lock: BackendLock, onRelease: () => void) {
+  constructor(lock: BackendLock | Lock, onRelease: () => unknown) {
     this.token = lock.token;
     this.#lock = lock;
     this.#onRelease = onRelease;
@@ -47,10 +48,10 @@ export class Lock {
     }
   }
 
-  /** Releases the lock, lost or not. Further calls do nothing. */
+  /** Releases the lock, lost or not. Further calls do nothing. If it was taken in a transaction, it lasts at least until that ends. */
   release(): Promise<void> {
     this.#release ??= Promise.allSettled(this.#uses)
-      .then(() => this.#lock.release())
+      .then(() => (this.#lock instanceof Lock ? undefined : this.#lock.release()))
       .finally(this.#onRelease);
     clearTimeout(this.#timer);
     this.#watch?.abort(new UsageError('the lock is released'));
@@ -60,7 +61,7 @@ export class Lock {
   /** @internal The release waits for `call`. */
   async use(call: (lock: BackendLock) => Promise<void>): Promise<void> {
     if (this.#release) throw new UsageError('the lock is released');
-    const promise = call(this.#lock);
+    const promise = this.#lock instanceof Lock ? this.#lock.use(call) : call(this.#lock);
     this.#uses.add(promise);
     await promise.finally(() => this.#uses.delete(promise));
   }

@@ -1,18 +1,21 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { unlessAborted } from './abort';
-import { withoutScope, withTransaction } from './context';
-import type { Backend, BackendTransaction, EndSpan, JoinRequest } from './backend';
-import { Call } from './call';
-import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
 import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from '../errors';
-import { Guard } from './guard';
+import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
+import { Gate } from '../rules/gate';
 import { type Isolation, setIsolation } from '../rules/isolation';
+import { unlessAborted } from './abort';
+import type { Backend, BackendTransaction, EndSpan, JoinRequest, LockRequest } from './backend';
+import { Call } from './call';
+import { withoutScope, withTransaction } from './context';
+import { Guard } from './guard';
+import { findKept, Keeper, type Kept, takeTurn } from './keeper';
+import { allowUnhandled } from './leftovers';
 import { Lender } from './lender';
-import { type Source, takeLink } from '../drivers/lending';
 import { type Link, LOST, OK } from './link';
 import { Lock } from './lock';
-import { type Connection, findSource, type Pool } from '../drivers/pools';
-import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result } from './values';
+import { findOrigin } from './retry';
+import type { Connection, FindSource, LinkSource, Pool } from './source';
+import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result, startWait } from './values';
 
 export interface TransactionOptions {
   /** A label for `txadmin` and the logs. */
@@ -38,14 +41,17 @@ export class Transaction {
   vote = '';
   /** @internal Whether the backend has let go of it. */
   isFreed = false;
+  readonly #client: Backend;
   readonly #backend: BackendTransaction;
+  readonly #findSource: FindSource;
+  readonly #gate: Gate;
   readonly #guard: Guard;
-  readonly #branches = new Map<string, { source: Source; lender: Promise<Lender> }>();
+  readonly #keeper = new Keeper();
+  readonly #branches = new Map<string, { source: LinkSource; lender: Promise<Lender> }>();
   /** With their resources. */
   readonly #lenders = new Map<Lender, string>();
   /** With their resources. */
   readonly #links = new Map<Link, string>();
-  readonly #timeoutMs: number;
   #isolation?: Isolation;
   #isExpired = false;
   /** Settles when the latest call has. Each call waits for it, so connections are taken in the order of the calls. */
@@ -55,12 +61,25 @@ export class Transaction {
   #id?: string;
 
   /** @internal */
-  constructor(backend: Backend, isNested: boolean, request?: JoinRequest) {
+  constructor(backend: Backend, findSource: FindSource, isNested: boolean, request?: JoinRequest) {
     this.isNested = isNested;
     this.isJoined = request !== undefined;
+    this.#client = backend;
     this.#backend = backend.makeTransaction(request);
-    this.#timeoutMs = backend.timeoutMs;
-    this.#guard = new Guard(() => this.#backend.findDeadlock());
+    this.#findSource = findSource;
+    const origin = findOrigin();
+    this.#gate = new Gate(error => findOrigin() === origin && allowUnhandled(error));
+    this.#guard = new Guard(this.#gate, () => this.#backend.findDeadlock());
+  }
+
+  /** @internal */
+  get gate(): Gate {
+    return this.#gate;
+  }
+
+  /** @internal */
+  get keeper(): Keeper {
+    return this.#keeper;
   }
 
   /** @internal */
@@ -73,22 +92,27 @@ export class Transaction {
    * outcome. Otherwise it is '' after a commit that needed no log entry.
    */
   get id(): string {
-    if (this.#guard.isOpen) this.#id ??= this.#backend.readId();
+    if (this.#gate.isOpen) this.#id ??= this.#backend.readId();
     return this.#id ?? '';
   }
 
   /** Takes a connection from the pool, as the branch on `resource`. A second call returns the same connection. */
   connect<P extends Pool>(resource: string, pool: P): Promise<Connection<P>> {
     return this.#guard.track('t.connect()', undefined, () =>
-      this.#findLender('t.connect()', checkText('the resource', resource), findSource(pool)).then(({ own }) => own as Connection<P>));
+      this.#findLender('t.connect()', checkText('the resource', resource), this.#findSource(pool)).then(({ own }) => own as Connection<P>));
   }
 
   /** @internal Returns one more connection on the branch, for an attached pool. */
-  borrow(what: string, resource: string, source: Source): Promise<object> {
+  borrow(what: string, resource: string, source: LinkSource): Promise<object> {
     return this.#guard.track(what, undefined, () => this.#findLender(what, resource, source).then(lender => lender.lend()));
   }
 
-  #findLender(what: string, resource: string, source: Source): Promise<Lender> {
+  /** @internal Notes that an attached pool has refused a connection, and so a statement that nobody has seen. */
+  noteRefusal(resource: string): void {
+    for (const [link, its] of this.#links) if (its === resource) this.#gate.noteRefusal(link);
+  }
+
+  #findLender(what: string, resource: string, source: LinkSource): Promise<Lender> {
     let branch = this.#branches.get(resource);
     if (!branch) {
       branch = { source, lender: this.#takeTurn(() => this.#enlist(what, resource, source)) };
@@ -98,11 +122,11 @@ export class Transaction {
     return branch.lender;
   }
 
-  async #enlist(what: string, resource: string, source: Source): Promise<Lender> {
+  async #enlist(what: string, resource: string, source: LinkSource): Promise<Lender> {
     let link: Link | undefined;
     try {
-      link = await withoutScope(() => takeLink(source));
-      this.#guard.checkOpen(what);
+      link = await withoutScope(() => source.takeLink());
+      this.#gate.checkOpen(what);
     } catch (error) {
       link?.release();
       this.#branches.delete(resource);
@@ -116,7 +140,7 @@ export class Transaction {
       this.#branches.delete(resource);
       throw error;
     }
-    const lender = new Lender(this.#guard, link, this.#isolation);
+    const lender = new Lender(this.#gate, this.#guard, link, this.#isolation);
     this.#lenders.set(lender, resource);
     return lender;
   }
@@ -142,62 +166,94 @@ export class Transaction {
       if (this.#isolation && /\s/.test(text)) {
         throw new UsageError('t.execute(): the option `isolation` does not reach an agent\'s session. Use a connection, or leave it out');
       }
-      const values = encodeValues(parameters);
-      const run = () => this.#takeTurn(() => (this.#operation = this.#backend.execute(resource, text, values)));
-      return this.#guard.history.followRemote(resource, text, run) as Promise<Result<Row>>;
+      const values = encodeValues(parameters), noteAnswer = this.#gate.noteRemote(resource, text);
+      const run = () => (this.#operation = this.#backend.execute(resource, text, values, this.#gate.history.hasSavepoint));
+      return this.#takeTurn(run).then(([result, wrote]) => {
+        noteAnswer(wrote);
+        return result as Result<Row>;
+      }, (error: unknown) => {
+        noteAnswer();
+        throw error;
+      });
     });
   }
 
   /** Takes a named lock until the transaction is finished. After any error but `LockedError` it cannot commit. */
   lock(name: string, options: LockOptions = {}): Promise<void> {
     return this.#protect('t.lock()', () => {
-      const request = makeLockRequest(name, options);
-      return this.#takeTurn(() => (this.#operation = this.#backend.lock(request)));
+      const request = makeLockRequest(name, options), kept = this.#keeper.find(this.#client, name) ?? findKept(this.#client, name);
+      return kept?.held ? this.#lockKept(kept, request) : this.#lock(request);
     });
+  }
+
+  #lock(request: LockRequest): Promise<void> {
+    return this.#takeTurn(() => (this.#operation = this.#backend.lock(request)));
+  }
+
+  /** Uses a lock of `client.lock()` that this transaction, or one around it, keeps. A new request would wait for that. */
+  async #lockKept(kept: Kept, request: LockRequest): Promise<void> {
+    const readRest = startWait(request);
+    kept.checkMode(request.shared);
+    if (kept !== this.#keeper.find(this.#client, request.name) && !this.#keeper.turns.has(kept)) {
+      // Other inner transactions cannot see each other's work, so this one has its turn until its end.
+      if (!(await takeTurn(kept, request))) return this.#lock(readRest());
+      if (!this.#gate.isOpen) return kept.leave()?.release();
+      this.#keeper.turns.add(kept);
+    }
+    await this.#require(kept.held!);
+  }
+
+  /** @internal Returns its backend if it belongs to this client. */
+  findBackend(client: Backend): BackendTransaction | undefined {
+    return client === this.#client ? this.#backend : undefined;
+  }
+
+  #require(lock: Lock): Promise<void> {
+    return this.#takeTurn(() => (this.#operation = lock.use(held => this.#backend.requireLock(held))));
   }
 
   /** Lets the transaction commit only if this lock of `client.lock()` has not been lost. */
   requireLock(lock: Lock): Promise<void> {
     return this.#protect('t.requireLock()', () => {
       if (!(lock instanceof Lock)) throw new UsageError('t.requireLock() needs the result of `await client.lock()`');
-      return this.#takeTurn(() => (this.#operation = lock.use(held => this.#backend.requireLock(held))));
+      return this.#require(lock);
     });
   }
 
   /** Returns the text to send with one request to a service that takes part as `resource`. */
   export(resource: string): string {
-    this.#guard.checkOpen('t.export()');
-    this.#guard.history.noteLastingWrite();
+    this.#gate.checkOpen('t.export()');
+    this.#gate.noteCall();
     return this.#backend.export(checkText('the resource', resource));
   }
 
   /** Opens a call for one request to a service. From now on the transaction commits only if the call accepts a vote. */
   call(service: string): Call {
-    this.#guard.checkOpen('t.call()');
+    this.#gate.checkOpen('t.call()');
     const call = this.#backend.openCall(checkText('the service', service));
-    this.#guard.history.noteLastingWrite();
+    this.#gate.noteCall();
     return new Call(this, service, call);
   }
 
   /** @internal Runs the function of a `client.transaction()` as a part of this joined transaction. */
   async include<T>(work: (t: Transaction) => T | PromiseLike<T>, { isolation, signal }: TransactionOptions): Promise<T> {
     const what = 'client.transaction()';
-    this.#guard.checkOpen(what);
+    this.#gate.checkOpen(what);
     if (isolation && isolation !== this.#isolation) {
-      this.#guard.refuse(what, `a joined transaction cannot change its isolation level. Pass isolation: '${isolation}' where it joins`);
+      this.#gate.refuse(what, `a joined transaction cannot change its isolation level. Pass isolation: '${isolation}' where it joins`);
     }
     const result = unlessAborted(withTransaction(this, () => work(this)), signal);
     // The guard would take the function's error for a driver's.
     await this.#guard.track(what, undefined, () => result.then(() => {}, (error: unknown) => {
-      if (isTemporaryError(error)) this.#guard.temporaryError = error;
-      this.#guard.ban(`a ${what} in the joined transaction has failed, and cannot roll back alone: ${readMessage(error)}`, error);
+      if (isTemporaryError(error)) this.#gate.temporaryError = error;
+      this.#gate.ban(`a ${what} in the joined transaction has failed, and cannot roll back alone: ${readMessage(error)}`, error);
     }));
     return result;
   }
 
   /** Makes the branch on `resource` commit after the other databases, so that its row locks protect their data too. */
   commitLast(resource: string): void {
-    this.#guard.checkOpen('t.commitLast()');
+    this.#gate.checkOpen('t.commitLast()');
     this.#backend.commitLast(checkText('the resource', resource));
   }
 
@@ -212,7 +268,7 @@ export class Transaction {
       try {
         await run();
       } catch (error) {
-        if (error instanceof UsageError) this.#guard.veto(`${what} has failed: ${error.message}`, error);
+        if (error instanceof UsageError) this.#gate.forbidCommit(`${what} has failed: ${error.message}`, error);
         throw error;
       }
     });
@@ -220,7 +276,7 @@ export class Transaction {
 
   #takeTurn<T>(run: () => Promise<T>): Promise<T> {
     const start = () => {
-      this.#guard.checkOpen('a call');
+      this.#gate.checkOpen('a call');
       return run();
     };
     return (this.#lastCall = this.#lastCall.then(start, start));
@@ -237,25 +293,28 @@ export class Transaction {
         value = await this.#runInTime(work, signal);
         signal?.throwIfAborted();
         endSpan = this.#backend.startSpan?.();
-        this.#guard.findVeto(); // A running call is the better explanation.
+        this.#guard.checkFinished(); // A running call is the better explanation.
         for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
-        const veto = this.#guard.findVeto();
+        const veto = this.#gate.checkCommit();
         if (veto) throw this.#label(veto);
       } catch (error) {
         if (this.#isExpired) endSpan ??= this.#backend.startSpan?.();
-        throw this.#chooseError(await this.#rollBack(this.#guard.replaceRefusal(error), signal));
+        throw this.#chooseError(await this.#rollBack(this.#gate.replaceRefusal(error), signal));
       }
-      this.#guard.close();
-      await this.#commit((wait ?? true) || this.#guard.history.hooks.length > 0); // A hook must see the changes.
+      this.#gate.close();
+      // A hook, and the next owner of a lock, must see the changes.
+      await this.#commit((wait ?? true) || this.#gate.history.hooks.length > 0 || this.#keeper.used.size > 0);
       endSpan?.();
       return value;
     } catch (error) {
       endSpan?.(error);
       throw error;
     } finally {
-      this.#guard.close();
+      this.#gate.close();
       this.#id ??= this.#backend.readId();
       this.#free();
+      const released = this.#keeper.end();
+      if (released) await released;
     }
   }
 
@@ -283,23 +342,31 @@ export class Transaction {
   #runInTime<T>(work: (t: Transaction) => T | PromiseLike<T>, signal: AbortSignal | undefined): Promise<T> {
     let timer: NodeJS.Timeout;
     const result = new Promise<T>((resolve, reject) => {
-      timer = setTimeout(() => void this.#expire().catch(reject), this.#timeoutMs).unref();
+      timer = setTimeout(() => void this.#expire().catch(reject), this.#client.timeoutMs).unref();
       withTransaction(this, () => work(this)).then(value => {
-        const streams = this.#guard.awaitStreams();
-        if (streams) void streams.then(() => resolve(value));
+        const finished = this.#guard.finish(() => this.#checkLocks());
+        if (finished) void finished.then(() => resolve(value));
         else resolve(value);
       }, reject);
     });
     return unlessAborted(result, signal).finally(() => clearTimeout(timer));
   }
 
+  #checkLocks(): void {
+    for (const lock of this.#keeper.used) {
+      void this.#guard.trackOwn(undefined, lock.check().catch((error: unknown) =>
+        this.#gate.forbidCommit(`a lock of client.lock() may be lost: ${readMessage(error)}`, error, true)));
+    }
+  }
+
   async #expire(): Promise<never> {
     this.#isExpired = true;
+    const retryable = this.#keeper.expire();
     // A wait for a lock ends at the same time, and its error says more.
     await Promise.race([this.#operation?.catch(() => {}), sleep(PATIENCE_MS, undefined, { ref: false })]);
     await nextTurn();
-    throw this.#label(new RolledBackError(
-      `rolled back, because the function has taken more than ${this.#timeoutMs} ms. Shorten it, or raise transactionTimeoutMs`));
+    throw this.#label(Object.assign(new RolledBackError(
+      `rolled back, because the function has taken more than ${this.#client.timeoutMs} ms. Shorten it, or raise transactionTimeoutMs`), { retryable }));
   }
 
   async #commit(wait: boolean): Promise<void> {
@@ -334,7 +401,7 @@ export class Transaction {
     } finally {
       clearInterval(watch);
     }
-    const resource = this.#guard.escaped && this.#links.get(this.#guard.escaped);
+    const resource = this.#gate.escaped && this.#links.get(this.#gate.escaped as Link);
     if (resource) {
       const text = `${resource}: a statement may have ended the connection's transaction, and committed its work. Check the data`;
       return this.#label(Object.assign(new HazardError(text, { cause: error }), { resource }));
@@ -345,7 +412,7 @@ export class Transaction {
 
   /** Returns `error`, unless that would invite a retry or hide a service's possible commit. */
   #chooseError(error: unknown): unknown {
-    const { finalVeto, temporaryError } = this.#guard;
+    const { finalVeto, temporaryError } = this.#gate;
     noteDroppedCause(error, temporaryError);
     if (!finalVeto || isFinal(error) || !(isFinal(finalVeto) || isTemporaryError(error))) return error;
     noteDroppedCause(finalVeto, undefined);
@@ -354,7 +421,7 @@ export class Transaction {
 
   #refuse(error: unknown): void {
     const refusal = makeRefusal(this.#chooseError(error));
-    this.#backend.refuse({ ...refusal, retryable: refusal.retryable && !this.#guard.escaped });
+    this.#backend.refuse({ ...refusal, retryable: refusal.retryable && !this.#gate.escaped });
   }
 
   #label(error: Error): Error {

@@ -68,6 +68,12 @@ export function makeLockRequest(name: string, options: LockOptions, ...otherOpti
   };
 }
 
+/** Returns a function that gives the request with what is left of its wait. */
+export function startWait(request: LockRequest): () => LockRequest {
+  const deadline = performance.now() + request.waitMs;
+  return () => (request.waitMs <= 0 ? request : { ...request, waitMs: Math.max(0, Math.ceil(deadline - performance.now())) });
+}
+
 function encodeValue(value: unknown, index: number): Value {
   const text = (type: number, data: string) => ({ type, data: Buffer.from(data) });
   if (value === null) return { type: TXN_TEXT, data: null };

@@ -1,83 +1,123 @@
 /** Makes a pool lend the current transaction's branch. The pool may be a driver's, or an ORM's own. */
 import { EventEmitter } from 'node:events';
+import { findCallback, isWrapper } from '../core/connection';
 import { checkIntent, findTransaction, readScope, withoutScope } from '../core/context';
-import { findCallback } from '../core/connection';
+import { share } from '../core/copies';
+import type { Home, Link } from '../core/link';
+import type { Patches } from '../core/patches';
+import type { LinkSource } from '../core/source';
 import { UsageError } from '../errors';
-import type { Link } from '../core/link';
-import { findMysqlLink } from './mysql2';
-import { findPgLink } from './pg';
+import { OutsideSession } from '../rules/runs';
 import type { Dialect } from '../rules/sql';
+import { findMysqlLink, mysqlPatches } from './mysql2';
+import { findPgLink, pgPatches } from './pg';
 
 /** A pool. Its connections are pg's `Client`, or mysql2's connection of the callback interface. */
-export interface Source<Raw extends object = object> {
+export interface Lessor<Raw extends object = object> extends Home<Raw> {
   readonly dialect: Dialect;
   take(): Promise<Raw>;
-  give(raw: Raw): unknown;
-  /** Closes the connection, and frees its place in the pool. */
-  destroy(raw: Raw): unknown;
 }
 
-type Methods = Record<string, ((...args: unknown[]) => unknown) | undefined>;
+export type Source<Raw extends object = object> = Lessor<Raw> & LinkSource;
 
-/** For each driver's connection with a fence: whether code outside of any transaction has taken it last. */
-const fences = new WeakMap<object, { isUp: boolean }>();
+type Method = (this: unknown, ...args: unknown[]) => unknown;
+
+/** What the drivers' methods take in place of a text. */
+interface Query {
+  text?: string;
+  sql?: string;
+  cursor?: { text?: string };
+  /** mysql2's prepared statements go straight to its queue of commands. */
+  statement?: { query?: string };
+  submit?: unknown;
+}
+
+/** For each driver's connection with a fence: its state, if code outside of any transaction has taken it last. */
+const fences = share('fences', () => new WeakMap<object, { outside?: OutsideSession }>());
 const borrowed = new WeakMap<object, () => void>();
 
-export async function takeLink(source: Source): Promise<Link> {
-  const raw = await source.take(), fence = fences.get(raw);
-  if (fence) fence.isUp = false;
-  try {
-    return Object.assign(source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw), { source });
-  } catch (error) {
-    source.give(raw);
-    throw error;
-  }
+export function makeSource<Raw extends object>(lessor: Lessor<Raw>): Source<Raw> {
+  const source = Object.assign(lessor, {
+    async takeLink(): Promise<Link> {
+      const raw = await source.take(), fence = fences.get(raw);
+      if (fence) fence.outside = undefined;
+      try {
+        return Object.assign(source.dialect === 'postgresql' ? findPgLink(raw) : findMysqlLink(raw), { source });
+      } catch (error) {
+        source.give(raw);
+        throw error;
+      }
+    },
+  });
+  return source;
 }
 
-/** Makes a connection that was taken outside of a transaction refuse statements from inside one. They would commit alone. */
-export function raiseFence<Raw extends object>(raw: Raw, dialect: Dialect): Raw {
-  const known = fences.get(raw), fence = known ?? { isUp: true }, methods = raw as Methods;
-  fence.isUp = true;
+function readText(query: Query | string | undefined): string | undefined {
+  return typeof query === 'string' ? query : (query?.statement?.query ?? query?.cursor?.text ?? query?.text ?? query?.sql);
+}
+
+/**
+ * Makes a connection that was taken outside of a transaction refuse statements from inside one. They would commit alone.
+ * It reports its other statements to the runs of `retry()`.
+ */
+export function raiseFence<Raw extends object>(raw: Raw, source: Source<Raw>): Raw {
+  const known = fences.get(raw), fence = known ?? {}, { dialect } = source, isPg = dialect === 'postgresql';
+  fence.outside = new OutsideSession(dialect);
   if (known) return raw;
-  fences.set(raw, fence);
-  for (const name of ['query', 'execute', 'addCommand']) {
-    const method = methods[name];
-    if (!method) continue;
-    methods[name] = function (this: unknown, ...args: unknown[]) {
-      // mysql2's prepared statements go straight to its queue of commands.
-      const isRefused = fence.isUp && readScope().transaction && (name !== 'addCommand' || (args[0] as { statement?: object }).statement);
-      if (!isRefused) return method.apply(this, args);
-      const error = new UsageError(`${name}(): the connection was taken outside of the transaction, so the statement would commit by ` +
-        'itself. Take the connection inside the transaction, or use it in outside()');
-      const callback = findCallback(args);
-      if (callback) {
-        process.nextTick(callback, error);
-        return dialect === 'mysql' ? new EventEmitter() : undefined; // mysql2 returns its command.
+  const patches = isPg ? pgPatches : mysqlPatches, methods = raw as Record<string, Method>;
+  for (const name of isPg ? ['query'] : ['query', 'execute', 'addCommand']) {
+    const method = patches.findMethod(methods, name);
+    patches.replace(methods, name, function (...args) {
+      const query = args[0] as Query | undefined;
+      try {
+        if (fence.outside && (name !== 'addCommand' || query?.statement)) {
+          const { transaction, runs } = readScope();
+          if (transaction) {
+            throw new UsageError(`${name}(): the connection was taken outside of the transaction, so the statement would commit by ` +
+              'itself. Take the connection inside the transaction, or use it in outside()');
+          }
+          source.screen?.(query);
+          fence.outside.noteOutside(readText(query), runs);
+        }
+      } catch (error) {
+        const callback = findCallback(args);
+        if (callback) {
+          process.nextTick(callback, error);
+          return isPg ? undefined : new EventEmitter(); // mysql2 returns its command.
+        }
+        if (isPg && !query?.submit) return Promise.reject(error as Error);
+        throw error;
       }
-      if (dialect === 'postgresql' && !(Object(args[0]) as Methods).submit) return Promise.reject(error);
-      throw error;
-    };
+      return method.apply(this, args);
+    });
   }
+  fences.set(raw, fence);
   return raw;
 }
 
 /** Returns a connection on the current transaction's branch, or `undefined` outside of any transaction. */
 export function borrowBranch(resource: string, source: Source): Promise<object> | undefined {
   const what = `a query on ${resource}`;
+  let transaction;
   try {
+    ({ transaction } = readScope());
     checkIntent(what, resource);
     return findTransaction(what)?.borrow(what, resource, source);
   } catch (error) {
+    transaction?.noteRefusal(resource);
     return Promise.reject(error as Error);
   }
 }
 
 /** Returns the replacements for the two functions with which an ORM takes and returns the connections of its own pool. */
-export function attachSource<Raw extends object>(resource: string, source: Source<Raw>) {
+export function attachSource<Raw extends object>(resource: string, lessor: Lessor<Raw>) {
+  const source = makeSource(lessor);
+  let hasFired = false;
   return {
     async borrow(takeOutside: () => Promise<Raw>): Promise<Raw> {
+      hasFired = true;
       const connection = (await borrowBranch(resource, source)) as (Raw & { release(): void }) | undefined;
-      if (!connection) return raiseFence(await withoutScope(takeOutside), source.dialect);
+      if (!connection) return raiseFence(await withoutScope(takeOutside), source);
       borrowed.set(connection, connection.release.bind(connection));
       return connection;
     },
@@ -85,6 +125,11 @@ export function attachSource<Raw extends object>(resource: string, source: Sourc
     giveBack<T>(connection: Raw, giveOutside: () => T): T | undefined {
       const release = borrowed.get(connection);
       return release ? void release() : withoutScope(giveOutside);
+    },
+
+    /** Call it before the ORM sends a statement. It throws if a transaction's statement has a connection that has passed no patch. */
+    checkFired(patches: Patches, name: string, connection: unknown): void {
+      if (!hasFired && readScope().transaction) patches.checkFired(name, isWrapper(connection));
     },
   };
 }

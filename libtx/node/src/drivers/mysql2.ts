@@ -2,11 +2,14 @@
 import { randomUUID } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
 import type { Readable } from 'node:stream';
-import { inScope, readScope } from '../core/context';
 import { type Callback, callBack, type Channel, findCallback, refuseMethods } from '../core/connection';
+import { inScope, readScope } from '../core/context';
+import { share } from '../core/copies';
+import { CANCEL_TIMEOUT_MS, ERROR, Link, LOST, OK, type Reply } from '../core/link';
+import { Patches } from '../core/patches';
 import { UsageError } from '../errors';
-import { type Guard, HOW_TO_END, HOW_TO_NEST } from '../core/guard';
-import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, type Reply } from '../core/link';
+import { READ_ONLY_NUMBERS } from '../rules/facts';
+import { type Fault, HOW_TO_END, HOW_TO_NEST } from '../rules/gate';
 
 type Method = (...args: unknown[]) => unknown;
 
@@ -20,7 +23,7 @@ interface MysqlError extends Error {
 interface Connection extends EventEmitter, Record<'query' | 'execute' | 'escape' | 'escapeId' | 'format', Method> {
   threadId: number;
   config: { queryFormat?: unknown };
-  _pool?: { config: { resetOnRelease?: boolean } };
+  _pool?: { config: { resetOnRelease?: boolean } } | null;
   stream?: { destroy(): void };
   /** Queues every command. One that prepares a statement has its text in `query`. */
   addCommand(command: { sql?: string; query?: string }): unknown;
@@ -37,9 +40,9 @@ interface Command extends EventEmitter {
 
 type Outcome = [rows?: { affectedRows?: number; changedRows?: number }, fields?: unknown];
 
-const ER_XAER_RMFAIL = 1399;
-/** ER_OPTION_PREVENTS_STATEMENT, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION and ER_READ_ONLY_MODE. */
-const READ_ONLY_ERRORS = [1290, 1792, 1836];
+export const mysqlPatches = new Patches('mysql2', 'mysql2');
+
+const ER_SP_DOES_NOT_EXIST = 1305, ER_XAER_RMFAIL = 1399;
 const NO_VALUES: never[] = [];
 const readText = (field: { string(encoding: string): string | null }) => field.string('utf8');
 
@@ -63,17 +66,16 @@ function readSql(query: unknown): string {
   return typeof query === 'string' ? query : ((query as { sql?: string } | undefined)?.sql ?? '');
 }
 
-const streams = new WeakMap<object, Readable>();
+const streams = share('streams', () => new WeakMap<object, Readable>());
 
 /** Remembers the stream that the caller makes of a command. A pool's `query()` returns its command before a connection sees it. */
 export function watchStream(query: object): object {
-  const command = query as Command, makeStream = command.stream.bind(command);
-  command.stream = options => streams.set(command, makeStream(options)).get(command)!;
+  const command = query as Command, makeStream = mysqlPatches.bind(command, 'stream');
+  mysqlPatches.replace(command, 'stream', options => streams.set(command, makeStream(options)).get(command)!);
   return command;
 }
 
 const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
-const refuseEnd = (guard: Guard, what: string) => guard.track(what, undefined, () => guard.refuse(what, HOW_TO_END));
 
 class MysqlLink extends Link {
   readonly dialect = 'mysql';
@@ -84,6 +86,7 @@ class MysqlLink extends Link {
   readonly #onLoss = new Set<(error: Error) => void>();
   /** A lock that the session holds. Its number could be a stranger's, behind a load balancer or after a restart. */
   readonly #tag = `assent.${randomUUID()}`;
+  #hasSeenCommand = false;
 
   constructor(readonly raw: Connection) {
     super();
@@ -96,17 +99,19 @@ class MysqlLink extends Link {
       for (const report of this.#onLoss) report(error);
     });
     // libtx would take a branch for empty if it missed a statement, so this also covers the driver's own connection object.
-    const addCommand = connection.addCommand.bind(connection);
-    connection.addCommand = command => {
+    const addCommand = mysqlPatches.bind(connection, 'addCommand');
+    mysqlPatches.replace(connection, 'addCommand', command => {
       const sql = command.sql ?? command.query;
+      this.#hasSeenCommand ||= sql !== undefined;
       for (let first; (first = this.onStatement?.(sql));) sendPlain(connection, first, () => {});
       return addCommand(command);
-    };
+    });
   }
 
   /** Without the tag, a cancel only closes the socket. */
   takeTag(): void {
     sendPlain(this.raw, `DO GET_LOCK('${this.#tag}', 0)`, () => {});
+    mysqlPatches.checkFired('addCommand()', this.#hasSeenCommand);
   }
 
   /** A pool of the promise interface wraps the borrowed connection by itself. */
@@ -148,7 +153,8 @@ class MysqlLink extends Link {
   }
 
   #wrapForPromises(channel: Channel, connection: object): object {
-    const guard = this.guard!, { isBorrowed } = channel;
+    const gate = this.gate!, guard = this.guard!, { isBorrowed } = channel;
+    const refuseEnd = (what: string) => guard.track(what, undefined, () => gate.refuse(what, HOW_TO_END));
     const call = (method: 'query' | 'execute', args: unknown[]) => {
       if (findCallback(args)) return this.#command(channel, method, args);
       const sql = readSql(args[0]);
@@ -160,8 +166,8 @@ class MysqlLink extends Link {
       query: (...args: unknown[]) => call('query', args),
       execute: (...args: unknown[]) => call('execute', args),
       beginTransaction: () => (isBorrowed ? call('query', ['BEGIN']) : guard.track('beginTransaction()', undefined, refuseBegin)),
-      commit: () => (isBorrowed ? call('query', ['COMMIT']) : refuseEnd(guard, 'commit()')),
-      rollback: () => (isBorrowed ? call('query', ['ROLLBACK']) : refuseEnd(guard, 'rollback()')),
+      commit: () => (isBorrowed ? call('query', ['COMMIT']) : refuseEnd('commit()')),
+      rollback: () => (isBorrowed ? call('query', ['ROLLBACK']) : refuseEnd('rollback()')),
       [Symbol.asyncDispose]: () => Promise.resolve(channel.release()),
     });
   }
@@ -180,7 +186,7 @@ class MysqlLink extends Link {
   #command(channel: Channel, method: 'query' | 'execute', args: unknown[]): Command {
     const kind = this.raw.constructor as unknown as { createQuery(...args: unknown[]): Command }, scope = readScope();
     const isMade = typeof (args[0] as Partial<Command> | undefined)?.stream === 'function';
-    const facade = isMade ? (args[0] as Command) : kind.createQuery(args[0], args[1], args[2], this.raw.config);
+    const facade = isMade ? (args[0] as Command) : mysqlPatches.bind(kind, 'createQuery')(args[0], args[1], args[2], this.raw.config);
     const { sql, onResult: callback } = facade, emit = facade.emit.bind(facade);
     let onLoss: ((error: Error) => void) | undefined;
     if (!callback) watchStream(facade);
@@ -226,7 +232,8 @@ class MysqlLink extends Link {
     if (code === 'PROTOCOL_SEQUENCE_TIMEOUT') return 'timeout';
     // After a deadlock, every statement gets this error with another state. The server does not translate the state.
     if (errno === ER_XAER_RMFAIL && sqlMessage?.includes('ACTIVE')) return 'refused end';
-    return READ_ONLY_ERRORS.includes(errno) ? 'read-only' : undefined;
+    if (errno === ER_SP_DOES_NOT_EXIST && sqlMessage?.includes('SAVEPOINT')) return 'no savepoint';
+    return READ_ONLY_NUMBERS.has(errno) ? 'read-only' : undefined;
   }
 
   protected send(sql: string, onReply: (reply: Reply) => void): void {
@@ -260,12 +267,12 @@ class MysqlLink extends Link {
   }
 }
 
-const links = new WeakMap<Connection, MysqlLink>();
+const links = share('mysql2 links', () => new WeakMap<Connection, MysqlLink>());
 
 export function findMysqlLink(raw: object): Link {
   const connection = raw as Connection;
   const known = links.get(connection), link = known ?? new MysqlLink(connection);
-  if (!known) links.set(connection, link);
   if (!known || connection._pool?.config.resetOnRelease) link.takeTag(); // A reset frees the session's locks.
+  if (!known) links.set(connection, link);
   return link;
 }

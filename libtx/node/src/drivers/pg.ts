@@ -2,10 +2,14 @@
 import type { EventEmitter } from 'node:events';
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { inScope, readScope, type Scope } from '../core/context';
 import { type Callback, callBack, type Channel, findCallback, refuseMethods } from '../core/connection';
+import { inScope, readScope, type Scope } from '../core/context';
+import { share } from '../core/copies';
+import { CANCEL_TIMEOUT_MS, ERROR, Link, LOST, OK, type Reply } from '../core/link';
+import { Patches } from '../core/patches';
 import { UsageError } from '../errors';
-import { CANCEL_TIMEOUT_MS, ERROR, type Fault, Link, LOST, OK, type Reply } from '../core/link';
+import { READ_ONLY_SQLSTATES } from '../rules/facts';
+import type { Fault } from '../rules/gate';
 
 interface ServerMessage {
   message: string;
@@ -42,9 +46,10 @@ interface Submittable extends Partial<Pick<Duplex, 'destroyed' | 'readableEnded'
   handleReadyForQuery: (connection: unknown) => void;
 }
 
+export const pgPatches = new Patches('pg', 'pg');
+
 const CANCEL_REQUEST_CODE = 80877102;
 const AS_TEXT = { getTypeParser: () => String };
-const READ_ONLY_SQL_TRANSACTION = '25006';
 
 /** A cursor has a `state`, and the stream of a COPY has only Node's flags. */
 function readStreamState({ state, destroyed, readableEnded, writableEnded }: Submittable): 'open' | 'closing' | undefined {
@@ -66,20 +71,29 @@ class PgLink extends Link {
   /** A stray query may be ahead of our request. These tags are ours if its callback runs by the next `readyForQuery`. */
   readonly #unclaimedTags: string[] = [];
   #hasReplied = false;
+  #hasSeenTag = false;
 
   constructor(readonly raw: PgClient) {
     super();
-    const client = raw, { connection } = raw, emit = connection.emit.bind(connection);
-    connection.emit = (...event) => (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event));
-    client.on('notice', notice => this.#listeners.forEach((scope, listener) => inScope(scope, () => listener.emit('notice', notice))));
+    const client = raw, connection = pgPatches.read(raw, 'connection'), emit = pgPatches.bind(connection, 'emit');
+    pgPatches.replace(connection, 'emit', (...event) => (this.#scope ? inScope(this.#scope, () => emit(...event)) : emit(...event)));
+    client.on('notice', notice => {
+      if (this.tracesNotify && /^Async_(Notify|Listen)\(/.test(notice.message)) this.hasNotified = true;
+      if (this.tracesNotify && (notice.severity === 'DEBUG' || notice.severity === 'LOG')) return;
+      this.#listeners.forEach((scope, listener) => inScope(scope, () => listener.emit('notice', notice)));
+    });
     this.backend = client.processID;
     this.#refusals = refuseMethods(client);
     // The pool does not listen while a client is checked out, so a lost connection would end the process.
     client.on('error', () => (this.isBroken = true));
     // The severity is translated. Lesser notices have codes of class 00.
     client.on('notice', ({ severity, code }) => (this.#hasWarned ||= severity === 'WARNING' || !code?.startsWith('00')));
-    client.connection.on('commandComplete', ({ text }) => (this.awaitsReply ? this.#unclaimedTags.push(text) : this.#report(text)));
-    client.connection.on('readyForQuery', ({ status }) => {
+    connection.on('commandComplete', ({ text }) => {
+      this.#hasSeenTag = true;
+      if (this.awaitsReply) this.#unclaimedTags.push(text);
+      else this.#report(text);
+    });
+    connection.on('readyForQuery', ({ status }) => {
       this.#status = status;
       if (!this.#hasReplied) {
         this.#hasWarned = false;
@@ -93,7 +107,7 @@ class PgLink extends Link {
 
   #report(tag: string | undefined, status?: string): void {
     this.onResult?.(tag, status);
-    if (tag === 'COMMIT' || status === 'I') this.guard?.noteEscape(this);
+    if (tag === 'COMMIT' || status === 'I') this.gate?.noteEscape(this);
   }
 
   override get isIdle(): boolean {
@@ -101,6 +115,7 @@ class PgLink extends Link {
   }
 
   wrap(channel: Channel): object {
+    pgPatches.checkFired("the events of a client's connection", this.#hasSeenTag); // The branch's BEGIN has had a tag.
     const connection = Object.assign(Object.create(this.#refusals) as EventEmitter, {
       query: (...args: unknown[]) => this.#query(channel, args),
       escapeIdentifier: (text: string) => this.raw.escapeIdentifier(text),
@@ -123,6 +138,7 @@ class PgLink extends Link {
     const result = channel.submit({
       what: 'query()',
       sql: typeof query === 'string' ? query : (config.text ?? ''),
+      screen: () => this.source.screen?.(query),
       send: replacement => (replacement ? this.raw.query(replacement) : this.raw.query(query, values)) as Promise<unknown>,
     });
     if (!callback) return result;
@@ -131,19 +147,20 @@ class PgLink extends Link {
 
   /** The driver reports to the object itself. This listens in, and reports only the errors that keep it from the driver. */
   #submit(channel: Channel, query: Submittable, callback: Callback | undefined): Submittable {
-    const { handleError, handleReadyForQuery } = query, cursor = query.cursor ?? query, scope = readScope();
+    const handleError = pgPatches.findMethod(query, 'handleError'), handleReadyForQuery = pgPatches.findMethod(query, 'handleReadyForQuery');
+    const cursor = query.cursor ?? query, scope = readScope();
     let isSent = false;
     query.callback ??= callback;
     const send = (replacement?: string) => new Promise((resolve, reject: (error: Error) => void) => {
       if (replacement) cursor.text = replacement;
-      query.handleError = (error, connection) => {
+      pgPatches.replace(query, 'handleError', (error, connection) => {
         reject(error as Error);
         inScope(scope, () => handleError.call(query, error, connection));
-      };
-      query.handleReadyForQuery = connection => {
+      });
+      pgPatches.replace(query, 'handleReadyForQuery', connection => {
         handleReadyForQuery.call(query, connection);
         resolve(undefined);
-      };
+      });
       this.#scope = scope;
       this.raw.query(query);
       isSent = true;
@@ -167,7 +184,7 @@ class PgLink extends Link {
   classify(error: unknown): Fault | undefined {
     const { message, code } = Object(error) as ServerMessage;
     if (message === 'Query read timeout') return 'timeout';
-    return code === READ_ONLY_SQL_TRANSACTION ? 'read-only' : undefined;
+    return READ_ONLY_SQLSTATES.has(code ?? '') ? 'read-only' : undefined;
   }
 
   protected send(text: string, onReply: (reply: Reply) => void): void {
@@ -197,7 +214,7 @@ class PgLink extends Link {
   }
 }
 
-const links = new WeakMap<PgClient, PgLink>();
+const links = share('pg links', () => new WeakMap<PgClient, PgLink>());
 
 export function findPgLink(raw: object): Link {
   const client = raw as PgClient;

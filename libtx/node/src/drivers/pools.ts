@@ -1,34 +1,12 @@
-/** The drivers' pools. The types are structural, so that the package depends on no driver. */
+/** The drivers' pools. */
+import { type Callback, callBack, isWrapper } from '../core/connection';
 import { inScope, outside, readScope, withoutScope } from '../core/context';
-import { type Callback, callBack } from '../core/connection';
+import { share } from '../core/copies';
+import type { Patches } from '../core/patches';
 import { UsageError } from '../errors';
-import { borrowBranch, raiseFence, type Source } from './lending';
-import { watchStream } from './mysql2';
-
-/** pg's `Pool`. */
-export interface PgPool {
-  readonly totalCount: number;
-  connect(): Promise<unknown>;
-}
-
-/** A pool of `mysql2` or `mysql2/promise`. */
-export interface MysqlPool {
-  getConnection(...args: never[]): unknown;
-}
-
-export type Pool = PgPool | MysqlPool;
-
-/**
- * The type of the pool's own connections, which query builders and helpers ask for. Its `release()` does nothing,
- * and the methods that neither query nor escape fail with `UsageError`.
- */
-export type Connection<P extends Pool> = P extends { getConnection(): Promise<infer C> }
-  ? C
-  : P extends { getConnection(callback: (error: unknown, connection: infer C) => unknown): void }
-    ? (C extends { promise(): infer Promised } ? Promised : never)
-    : P extends { connect(): Promise<infer C>; connect(callback: never): void }
-      ? C
-      : never;
+import { borrowBranch, type Lessor, makeSource, raiseFence, type Source } from './lending';
+import { mysqlPatches, watchStream } from './mysql2';
+import { pgPatches } from './pg';
 
 interface Pooled {
   release: (destroy?: unknown) => void;
@@ -46,8 +24,8 @@ interface MysqlCore {
   query: (...args: unknown[]) => object;
 }
 
-const sources = new WeakMap<object, Source<Pooled>>();
-const resources = new WeakMap<Source, string>();
+const sources = share('sources', () => new WeakMap<object, Source<Pooled>>());
+const resources = share('attached sources', () => new WeakMap<Source, string>());
 
 function findCore(pool: unknown): PgCore | MysqlCore | undefined {
   const candidate = Object(pool) as Partial<PgCore & MysqlCore> & { pool?: MysqlCore };
@@ -55,7 +33,7 @@ function findCore(pool: unknown): PgCore | MysqlCore | undefined {
   return typeof candidate.connect === 'function' && 'totalCount' in candidate ? (pool as PgCore) : undefined;
 }
 
-function makeSource(core: PgCore | MysqlCore): Source<Pooled> {
+function describePool(core: PgCore | MysqlCore): Lessor<Pooled> {
   const give = (raw: Pooled) => raw.release();
   if (!('getConnection' in core)) return { dialect: 'postgresql', take: () => core.connect()!, give, destroy: raw => raw.release(true) };
   const take = () => new Promise<Pooled>((resolve, reject: (error: Error) => void) => {
@@ -66,70 +44,80 @@ function makeSource(core: PgCore | MysqlCore): Source<Pooled> {
   return { dialect: 'mysql', take, give, destroy() {} }; // A closed connection leaves its pool by itself.
 }
 
-/** @internal */
-export function findSource(pool: unknown): Source {
+export function findSource(pool: unknown): Source<Pooled> {
   const core = findCore(pool);
   if (!core) throw new UsageError('t.connect() needs a pool of pg or mysql2, because it takes a connection and returns it by itself');
-  if (!sources.has(core)) sources.set(core, makeSource(core));
+  if (!sources.has(core)) sources.set(core, makeSource(describePool(core)));
   return sources.get(core)!;
 }
 
 /** A release may open a connection for a waiter, or call one back. Neither must inherit the releaser's transaction. */
-function lendOutside(client: Pooled): Pooled {
-  const { release } = client;
-  client.release = destroy => withoutScope(() => release(destroy));
-  return raiseFence(client, 'postgresql');
+function lendOutside(client: Pooled, source: Source<Pooled>): Pooled {
+  const release = pgPatches.findMethod(client, 'release');
+  pgPatches.replace(client, 'release', destroy => withoutScope(() => release(destroy)));
+  return raiseFence(client, source);
 }
 
-/** The pool's `query()` calls its `connect()`. */
-function attachPg(pool: PgCore, borrow: () => Promise<Pooled> | undefined): void {
-  const connect = pool.connect.bind(pool);
-  pool.connect = callback => {
+/** Tries whether the driver's own `method` takes its connection with `hook`. A subclass may do other things first. */
+function probePool(patches: Patches, pool: object, method: string, hook: string): void {
+  let original: unknown, hasFired = false;
+  for (let owner: object | null = pool; owner; owner = Object.getPrototypeOf(owner) as object | null) {
+    original = Object.getOwnPropertyDescriptor(owner, method)?.value ?? original;
+  }
+  const standIn = Object.create(pool, { [hook]: { value: () => void (hasFired = true) } }) as object;
+  patches.probe(`the pool's ${hook}()`, () => {
+    withoutScope(() => void Reflect.apply(original as () => unknown, standIn, ['SELECT 1', [], () => {}]));
+    return hasFired;
+  });
+}
+
+function attachPg(pool: PgCore, source: Source<Pooled>, borrow: () => Promise<Pooled> | undefined): void {
+  probePool(pgPatches, pool, 'query', 'connect');
+  const connect = pgPatches.bind(pool, 'connect');
+  pgPatches.replace(pool, 'connect', callback => {
     const borrowed = borrow();
-    if (!callback) return borrowed ?? withoutScope(connect)!.then(lendOutside);
+    if (!callback) return borrowed ?? withoutScope(connect)!.then(client => lendOutside(client, source));
     if (borrowed) {
       const fail = (error: unknown) => callBack(() => callback(error, undefined, () => {}));
       return void borrowed.then(client => callBack(() => callback(undefined, client, client.release)), fail);
     }
     const scope = readScope();
     return withoutScope(() => connect((error, client, release) =>
-      inScope(scope, () => (error ? callback(error, client, release) : callback(error, client, lendOutside(client as Pooled).release)))));
-  };
+      inScope(scope, () => (error ? callback(error, client, release) : callback(error, client, lendOutside(client as Pooled, source).release)))));
+  });
 }
 
-/** The pool's `query()` and `execute()` call its `getConnection()`. So does the pool itself, for a waiter. */
-function attachMysql(pool: MysqlCore, borrow: () => Promise<Pooled> | undefined): void {
-  const getConnection = pool.getConnection.bind(pool), releaseConnection = pool.releaseConnection.bind(pool);
-  const query = pool.query.bind(pool);
-  pool.query = (...args) => (readScope().transaction ? watchStream(query(...args)) : query(...args));
+/** The pool itself also calls its `getConnection()`, for a waiter. */
+function attachMysql(pool: MysqlCore, source: Source<Pooled>, borrow: () => Promise<Pooled> | undefined): void {
+  for (const method of ['query', 'execute']) probePool(mysqlPatches, pool, method, 'getConnection');
+  const getConnection = mysqlPatches.bind(pool, 'getConnection'), releaseConnection = mysqlPatches.bind(pool, 'releaseConnection');
+  const query = mysqlPatches.bind(pool, 'query');
+  mysqlPatches.replace(pool, 'query', (...args) => (readScope().transaction ? watchStream(query(...args)) : query(...args)));
   const waiters = new WeakSet<Callback>();
-  pool.getConnection = callback => {
+  mysqlPatches.replace(pool, 'getConnection', callback => {
     if (waiters.has(callback)) return withoutScope(() => getConnection(callback));
     const borrowed = borrow(), scope = readScope();
     if (borrowed) return void borrowed.then(connection => callBack(() => callback(null, connection)), error => callBack(() => callback(error)));
-    const waiter: Callback = (error, raw) => inScope(scope, () => callback(error, raw && raiseFence(raw, 'mysql')));
+    const waiter: Callback = (error, raw) => inScope(scope, () => callback(error, raw && raiseFence(raw as Pooled, source)));
     waiters.add(waiter);
     withoutScope(() => getConnection(waiter));
-  };
-  pool.releaseConnection = connection => {
-    const { _pool, release } = connection as Pooled & { _pool?: unknown };
-    if (_pool === undefined) release(); // It is a borrowed one, which must not get into the pool.
+  });
+  mysqlPatches.replace(pool, 'releaseConnection', connection => {
+    if (isWrapper(connection)) (connection as Pooled).release(); // It must not get into the pool.
     else withoutScope(() => releaseConnection(connection));
-  };
+  });
 }
 
-/** @internal */
 export function attachPool(resource: string, pool: object): boolean {
   const core = findCore(pool);
   if (!core || ('getConnection' in core && typeof core.releaseConnection !== 'function')) return false;
   const source = findSource(core), known = resources.get(source);
   if (known === resource) return true;
   if (known !== undefined) throw new UsageError(`attach(): the pool is attached as ${known} already, and cannot be ${resource} too`);
+  const borrow = () => borrowBranch(resource, source) as Promise<Pooled> | undefined, take = source.take.bind(source);
+  if ('getConnection' in core) attachMysql(core, source, borrow);
+  else attachPg(core, source, borrow);
+  source.take = () => outside(take); // It calls the method that has just been replaced.
   resources.set(source, resource);
-  const take = source.take.bind(source);
-  source.take = () => outside(take); // It calls the method that is replaced below.
-  const borrow = () => borrowBranch(resource, source) as Promise<Pooled> | undefined;
-  if ('getConnection' in core) attachMysql(core, borrow);
-  else attachPg(core, borrow);
   return true;
 }

@@ -1,4 +1,5 @@
 import { strictResources } from '../core/context';
+import { share } from '../core/copies';
 import { attachQueue } from './bullmq';
 import { UsageError } from '../errors';
 import { attachKnex, attachSequelize, attachTypeorm } from './orms';
@@ -22,7 +23,7 @@ const ADAPTERS: Adapter[] = [
   attachQueue,
 ];
 
-const resources = new WeakMap<object, string>();
+const resources = share('attached', () => new WeakMap<object, string>());
 
 /**
  * Makes `target` take part as `resource` in whichever transaction is current, and returns it. Outside of a transaction it

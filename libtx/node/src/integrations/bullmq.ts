@@ -7,8 +7,10 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { checkIntent, findTransaction, readScope } from '../core/context';
+import { Patches } from '../core/patches';
 import { type Call, formatLine, loadScripts, makeStatements, type Script, type ScriptLoader } from './bullmq-scripts';
-import { RefusedError, UsageError } from '../errors';
+import { HazardError, RefusedError, UsageError } from '../errors';
+import { readMessage } from '../rules/causes';
 import type { Parameter } from '../core/values';
 
 type Method = (this: unknown, ...args: unknown[]) => unknown;
@@ -49,12 +51,18 @@ const HARMLESS = new Set([
   'getState', 'getStateV2', 'isFinished', 'isJobInList', 'isMaxed', 'paginate',
 ]);
 
+const nameCommand = (method: string, args: unknown[]) => (method === 'runCommand' ? String(args[0]).split(':')[0] : method);
+const isPipeline = (method: string, args: unknown[]) => (method === 'pipeline' || method === 'multi') && args.length === 0;
+
 /** Returns undefined for a cluster, and for a driver that we do not know. */
 function findDb({ condition, options, raw }: Client): number | undefined {
   return raw?.isOpen === undefined ? (condition?.select ?? options.db) : (options.database ?? 0);
 }
 
 class Screen {
+  /** Whether a job has ever come this way in a transaction. */
+  hasFired = false;
+
   constructor(
     readonly resource: string,
     readonly queue: Internals,
@@ -62,16 +70,20 @@ class Screen {
     readonly scripts: Map<string, Script>,
   ) {}
 
-  /** Returns a view of `target` in which `intercept` replaces the calls inside a transaction. */
-  static #divert<T extends object>(target: T, intercept: (method: string, args: unknown[], pass: () => unknown) => unknown): T {
+  /** Returns a view of `target` in which `intercept` replaces the calls inside a transaction. Outside of one, a write ends the retries. */
+  #divert<T extends object>(target: T, intercept: (method: string, args: unknown[], pass: () => unknown) => unknown): T {
+    const isHarmless = this.#isHarmless.bind(this), coverPipeline = this.#coverPipeline.bind(this);
     const view = new Proxy(target, {
       get(_, method) {
         const value = Reflect.get(target, method) as unknown;
         if (typeof value !== 'function' || typeof method !== 'string' || method in Object.prototype) return value;
         return (...args: unknown[]) => {
           const pass = () => (value as Method).apply(target, args);
-          const result = readScope().transaction ? intercept(method, args, pass) : pass();
-          return result === target ? view : result;
+          const { transaction, runs } = readScope();
+          if (!transaction && runs.length > 0 && !isHarmless(method, args)) for (const run of runs) run.noteWork();
+          const result = transaction ? intercept(method, args, pass) : pass();
+          if (result === target) return view;
+          return !transaction && runs.length > 0 && isPipeline(method, args) ? coverPipeline(result as object) : result;
         };
       },
       set: (_, name, value) => Reflect.set(target, name, value),
@@ -80,20 +92,18 @@ class Screen {
   }
 
   cover(): Client {
-    return Screen.#divert(this.client, (method, args, pass) => {
+    return this.#divert(this.client, (method, args, pass) => {
       const call = this.#findCall(method, args);
       if (call) return this.#send([call]).then(() => args[2]);
-      if ((method === 'pipeline' || method === 'multi') && args.length === 0) return this.#coverPipeline(pass() as object);
-      // A queue that is made inside a transaction stores its settings.
-      const isSetUp = method === 'hset' && this.queue.metaValues && isDeepStrictEqual(args[1], this.queue.metaValues);
-      if (!isSetUp) this.#checkHarmless(method, args);
+      if (isPipeline(method, args)) return this.#coverPipeline(pass() as object);
+      this.#checkHarmless(method, args);
       return pass();
     });
   }
 
   #coverPipeline(pipeline: object): object {
     const calls: Call[] = [], replies: unknown[] = [];
-    return Screen.#divert(pipeline, (method, args, pass) => {
+    return this.#divert(pipeline, (method, args, pass) => {
       const call = this.#findCall(method, args);
       if (call) {
         calls.push(call);
@@ -111,14 +121,20 @@ class Screen {
     return script && { script, values: values as Parameter[] };
   }
 
+  #isHarmless(method: string, args: unknown[]): boolean {
+    // A new queue stores its settings.
+    const isSetUp = method === 'hset' && !!this.queue.metaValues && isDeepStrictEqual(args[1], this.queue.metaValues);
+    return isSetUp || method === 'exec' || isPipeline(method, args) || HARMLESS.has(nameCommand(method, args));
+  }
+
   #checkHarmless(method: string, args: unknown[]): void {
-    const name = method === 'runCommand' ? String(args[0]).split(':')[0] : method;
-    if (HARMLESS.has(name)) return;
-    throw new UsageError(`${this.resource}: BullMQ's ${name} cannot take part in a transaction, and would take effect alone. ` +
+    if (this.#isHarmless(method, args)) return;
+    throw new UsageError(`${this.resource}: BullMQ's ${nameCommand(method, args)} cannot take part in a transaction, and would take effect alone. ` +
       'Only add() and addBulk() can. Make this call in afterCommit(), or in outside()');
   }
 
   async #send(calls: Call[]): Promise<void> {
+    this.hasFired = true;
     const t = findTransaction(`a job for ${this.resource}`)!;
     for (const { script, values } of makeStatements(calls, findDb(this.client)!)) {
       try {
@@ -127,7 +143,7 @@ class Screen {
         if (error instanceof RefusedError && error.message.includes(script.digest)) {
           error.message += `. The missing line is "${formatLine(script)}"; \`npx --no assent-scripts\` prints all of them`;
         }
-        t.guard.veto(`${this.resource} has not taken a job: ${(error as Error).message}`, error); // It may have half of a flow.
+        t.gate.forbidCommit(`${this.resource} has not taken a job: ${(error as Error).message}`, error); // It may have half of a flow.
         throw error;
       }
     }
@@ -141,56 +157,64 @@ class Screen {
 }
 
 /** Redis would number the job only at the commit. So we choose its id, and tell the screen what to answer. */
-function chooseIds(owner: Methods, method: string, idPosition: number): void {
-  const add = owner[method];
-  owner[method] = function (...args) {
+function chooseIds(patches: Patches, owner: Methods, method: string, idPosition: number): void {
+  const add = patches.findMethod(owner, method);
+  patches.replace(owner, method, function (...args) {
     if (readScope().transaction) {
       const client = args[0] as Client, id = (args[idPosition] ||= randomUUID()) as string;
       args[0] = { runCommand: (name: string, values: Parameter[]) => client.runCommand(name, values, id) };
     }
     return add.apply(this, args);
-  };
+  });
 }
 
 /** BullMQ awaits other things before it sends. The guard must see the call at once, in case nobody awaits it. */
-function trackCalls(resource: string, queue: Methods, method: string): void {
-  const add = queue[method];
-  queue[method] = function (...args) {
+function trackCalls(patches: Patches, screen: Screen, queue: Methods, method: string): void {
+  const add = patches.findMethod(queue, method), what = `queue.${method}()`;
+  patches.replace(queue, method, function (...args) {
     try {
-      checkIntent(`queue.${method}()`, resource);
+      checkIntent(what, screen.resource);
     } catch (error) {
       return Promise.reject(error as Error);
     }
     const t = readScope().transaction, run = () => add.apply(this, args) as Promise<unknown>;
-    return t ? t.guard.track(`queue.${method}()`, undefined, run) : run();
-  };
+    if (!t) return run();
+    return t.guard.track(what, undefined, async () => {
+      const jobs = await run();
+      try {
+        patches.checkFired("its connection's client", screen.hasFired || [jobs ?? []].flat().length === 0);
+      } catch (error) {
+        t.gate.finalVeto ??= new HazardError(`${screen.resource} may have taken a job by itself: ${readMessage(error)}`, { cause: error });
+        throw t.gate.finalVeto;
+      }
+      return jobs;
+    });
+  });
 }
 
 /** Returns false if `queue` is something else. */
 export function attachQueue(resource: string, queue: object): boolean {
   if (typeof (queue as Methods).addBulk !== 'function') return false;
-  const internals = queue as Internals, { backend, scripts: sender } = internals;
-  const connection = backend?.connection ?? internals.connection, client = connection?._client;
-  const canChooseIds = backend ? backend.addJobToTransaction : sender ? sender.addJob && sender.queue : 'getFlow' in queue;
-  const scripts = connection?.loadCommands && loadScripts(connection, connection.packageVersion);
-  if (!connection || !scripts?.size || typeof client?.runCommand !== 'function' || !canChooseIds) {
-    throw new UsageError(`attach(): the queue for ${resource} has no Redis client, or lacks the private names that Assent relies on. ` +
-      'Install ioredis, and use BullMQ 5.81 to 6.9');
-  }
+  const internals = queue as Internals, { backend, scripts: sender } = internals, found = backend?.connection ?? internals.connection;
+  const patches = new Patches('BullMQ', 'bullmq', found?.packageVersion), connection = found ?? patches.read(internals, 'connection');
+  patches.findMethod(connection, 'loadCommands');
+  const client = connection._client, scripts = loadScripts(connection, patches.read(connection, 'packageVersion'));
+  if (scripts.size === 0) patches.fail('has no script that adds a job');
+  if (!client) throw new UsageError(`attach(): the queue for ${resource} has no Redis client among its private names. Install ioredis`);
+  patches.findMethod(client, 'runCommand');
   if (findDb(client) === undefined) {
     throw new UsageError(`attach(): cannot tell which \`db\` the queue for ${resource} uses. Connect it with ioredis or node-redis, and to no cluster`);
   }
+  const senderQueue = !backend && sender ? patches.read(sender, 'queue') : undefined;
+  if (backend) chooseIds(patches, backend as Methods, 'addJobToTransaction', 2);
+  else if (sender) chooseIds(patches, sender as object as Methods, 'addJob', 3);
+  else patches.findMethod(queue as Methods, 'getFlow');
 
-  const view = new Screen(resource, internals, client, scripts).cover();
-  const ready = connection.client.then(() => view);
+  const screen = new Screen(resource, internals, client, scripts), view = screen.cover();
+  const ready = patches.read(connection, 'client').then(() => view);
   ready.catch(() => {}); // BullMQ reports a failed connection to those who use the queue.
-  Object.defineProperty(connection, 'client', { value: ready, configurable: true });
-  if (backend) {
-    chooseIds(backend as Methods, 'addJobToTransaction', 2);
-  } else if (sender) {
-    sender.queue.client = ready;
-    chooseIds(sender as object as Methods, 'addJob', 3);
-  }
-  for (const method of ['add', 'addBulk']) trackCalls(resource, queue as Methods, method);
+  patches.redefine(connection, 'client', () => ready);
+  if (senderQueue) patches.redefine(senderQueue, 'client', () => ready);
+  for (const method of ['add', 'addBulk']) trackCalls(patches, screen, queue as Methods, method);
   return true;
 }

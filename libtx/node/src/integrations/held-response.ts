@@ -2,6 +2,7 @@
 import type { OutgoingHttpHeader, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { isUint8Array } from 'node:util/types';
 import { findCallback } from '../core/connection';
+import { nodePatches } from '../core/patches';
 import { UsageError } from '../errors';
 
 /** For the data of `write()`. An endless stream must not fill the memory. */
@@ -74,8 +75,8 @@ export class HeldResponse {
   }
 
   #divert(name: string, hold: (...args: unknown[]) => unknown, mayPass = () => false): void {
-    const methods = this.#response as unknown as Record<string, (...args: unknown[]) => unknown>, original = methods[name];
-    methods[name] = (...args) => (this.#state === 'passing' || mayPass() ? original.apply(methods, args) : hold(...args));
+    const methods = this.#response as unknown as Record<string, (...args: unknown[]) => unknown>, original = nodePatches.bind(methods, name);
+    nodePatches.replace(methods, name, (...args) => (this.#state === 'passing' || mayPass() ? original(...args) : hold(...args)));
   }
 
   #refuseStream(sign: string): void {

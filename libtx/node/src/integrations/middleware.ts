@@ -7,7 +7,8 @@ import { readMessage } from '../rules/causes';
 import { BaseClient } from '../core/client';
 import { DeniedError, RolledBackError, UsageError } from '../errors';
 import { followRouter } from './express';
-import type { Guard } from '../core/guard';
+import { nodePatches } from '../core/patches';
+import type { Transaction } from '../core/transaction';
 import { CONTEXT_HEADER, VOTE_HEADER } from './headers';
 import { HeldResponse } from './held-response';
 import { checkJoinOptions, type JoinOptions } from '../core/join';
@@ -19,22 +20,22 @@ const joinedRequests = new WeakSet<IncomingMessage>();
 
 /** Events come from the socket, without the transaction. The listeners that are added from now on get it back. */
 function bindListeners(emitter: EventEmitter, scope: Scope, outer: Scope): void {
-  const earlier = new Set(emitter.eventNames().flatMap(name => emitter.rawListeners(name))), emit = emitter.emit.bind(emitter);
-  emitter.emit = (name, ...values: unknown[]) => {
+  const earlier = new Set(emitter.eventNames().flatMap(name => emitter.rawListeners(name))), emit = nodePatches.bind(emitter, 'emit');
+  nodePatches.replace(emitter, 'emit', (name, ...values: unknown[]) => {
     const listeners = emitter.rawListeners(name);
     if (listeners.every(listener => earlier.has(listener))) return inScope(outer, () => emit(name, ...values));
     for (const listener of listeners) inScope(earlier.has(listener) ? outer : scope, () => void listener.apply(emitter, values));
     return true;
-  };
+  });
 }
 
 /** A handler may answer inside its ORM's transaction, or go on after `end()`. That work and its errors still count. */
-async function awaitQuiet(guard: Guard): Promise<void> {
+async function awaitQuiet({ gate, guard }: Transaction): Promise<void> {
   await nextTurn();
-  if (!guard.isOpen || !guard.awaitIdle()) return;
+  if (!gate.isOpen || !guard.awaitIdle()) return;
   let isLate = false;
   const deadline = sleep(PATIENCE_MS, undefined, { ref: false }).then(() => (isLate = true));
-  for (let idle; !isLate && guard.isOpen && (idle = guard.awaitIdle()); await nextTurn()) await Promise.race([idle, deadline]);
+  for (let idle; !isLate && gate.isOpen && (idle = guard.awaitIdle()); await nextTurn()) await Promise.race([idle, deadline]);
 }
 
 /** A handler might forward its headers to a third party. */
@@ -97,7 +98,7 @@ class Exchange {
         this.#stop!(error);
       });
     });
-    if (!this.#failure && held.status!.code < 400) await awaitQuiet(scope.transaction!.guard);
+    if (!this.#failure && held.status!.code < 400) await awaitQuiet(scope.transaction!);
     if (this.#failure) throw this.#failure.error;
     const { code } = held.status!;
     if (code >= 400) throw new Error([`the handler has answered with the status ${code}`, held.excerpt].filter(Boolean).join(': '));

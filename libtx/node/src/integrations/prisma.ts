@@ -1,107 +1,183 @@
 /**
- * Prisma 7. It collects the `findUnique()` and `$transaction([…])` calls of one tick, and sends them all from the first
+ * Prisma 7 collects the `findUnique()` and `$transaction([…])` calls of one tick, and sends them all from the first
  * caller's context. A write could so land in another transaction, or in none. Prisma 8 has no such batcher.
  */
 import type { EventEmitter } from 'node:events';
-import { readScope } from '../core/context';
+import { inScope, readScope } from '../core/context';
+import { share } from '../core/copies';
+import { Patches } from '../core/patches';
+import { pgPatches } from '../drivers/pg';
+import { attachPool, findSource } from '../drivers/pools';
 import { UsageError } from '../errors';
-import { checkMethods } from './orms';
-import { attachPool } from '../drivers/pools';
+import { readRequest } from '../rules/sql';
 
 interface Batcher {
-  options: object;
+  options: { batchBy: () => unknown };
   constructor: new (options: object) => Batcher;
+  request: (request: unknown) => unknown;
+  dispatchBatches: () => void;
 }
 
 interface Adapter {
   adapterName: string;
-  externalPool?: EventEmitter | null;
+  externalPool?: Pool | null;
   connect: () => Promise<unknown>;
 }
 
 interface PrismaClient {
+  _clientVersion?: string;
   _engineConfig?: { adapter?: Adapter };
   _requestHandler?: { dataloader?: Batcher };
 }
 
+interface Query {
+  name?: string;
+  text?: string;
+  types?: { getTypeParser(oid: number, format: string): (text: string) => unknown };
+}
+
+/** One of Assent's connections. */
+interface Borrowed {
+  query: (...args: unknown[]) => unknown;
+  release: (error?: unknown) => void;
+}
+
+interface Pool extends EventEmitter {
+  connect: (...args: unknown[]) => Promise<Borrowed> | undefined;
+}
+
 const BARE_POOL = 'Prisma 7 uses the pool, and would mix the queries of different transactions. Pass the PrismaClient to attach() instead';
+const MONEY_OID = 790, TIMESTAMP_OID = 1114;
 
 /** The request handlers of the attached clients. A client that `$extends()` returns shares that of its origin. */
-const handlers = new WeakSet<object>();
-const watchedPools = new WeakSet<object>();
-let isAttachedClientConnecting = false;
+const handlers = share('Prisma handlers', () => new WeakSet<object>());
+const watchedPools = share('Prisma pools', () => new WeakSet<object>());
+const attachedClient = share('Prisma client', () => ({ isConnecting: false }));
 
-/** Prisma's adapter shows itself to a pool only by the error listener that it adds when it connects. */
-const isPrismaListener = (listener: unknown) => String(listener).includes('onPoolError');
+/** The adapter adds this listener when it connects. A minifier renames it, and then only its queries show it. */
+const isPrismaListener = (listener: unknown) => (listener as { name?: string }).name === 'onIdleClientError';
 
-function refuseFurtherClients(pool: EventEmitter): void {
-  if (watchedPools.has(pool)) return;
-  watchedPools.add(pool);
+/** The adapter sends its own parsers with each query. */
+function isPrismaQuery({ types }: Query): boolean {
+  try {
+    const parse = (oid: number, text: string) => types?.getTypeParser(oid, 'text')(text);
+    return parse(MONEY_OID, '$1') === '1' && parse(TIMESTAMP_OID, '2000-01-01 00:00:00') === '2000-01-01T00:00:00+00:00';
+  } catch {
+    return false;
+  }
+}
+
+/** Refuses the queries that have not passed an attached client's batcher. Only a transaction's own statements never do. */
+function screenQuery(argument: unknown): void {
+  const query = Object(argument) as Query;
+  if (query.types && !readScope().isPrisma && isPrismaQuery(query) && !readRequest(query.text ?? '', 'postgresql')) throw new UsageError(BARE_POOL);
+}
+
+function refuseBareClients(pool: Pool): void {
+  findSource(pool).screen = screenQuery;
   pool.on('newListener', (event, listener) => {
-    if (event === 'error' && !isAttachedClientConnecting && isPrismaListener(listener)) throw new UsageError(BARE_POOL);
+    if (event === 'error' && !attachedClient.isConnecting && isPrismaListener(listener)) throw new UsageError(BARE_POOL);
   });
 }
 
+/** Tells the listeners that take a connection about this one. What they send must not reach the transaction. */
+function introduce(pool: Pool, connection: Borrowed): void {
+  const { query } = connection;
+  connection.query = () => Promise.resolve(makeEmptyResult());
+  try {
+    for (const listener of pool.listeners('release')) if (listener.length > 1) Reflect.apply(listener, pool, [undefined, connection]);
+  } finally {
+    connection.query = query;
+  }
+}
+
+const makeEmptyResult = () => ({ command: null, rowCount: null, oid: null, rows: [], fields: [] });
+
 /**
- * Prisma 8 notes when the pool has released each connection. It pings one that it has never seen, and refuses all of those once
- * a ping has failed. A borrowed connection is always new, so only Prisma's listener is told that it has just been in use.
+ * Prisma 8 notes when the pool has released each connection, and a borrowed one is always new. So Prisma pings it with an empty
+ * query, which this answers. Once any ping has failed, Prisma discards each new connection unused, and at once asks for another.
+ * Only then this reports that one as just released.
  */
-function introduceBorrowed(pool: EventEmitter & { connect: (...args: unknown[]) => Promise<object> | undefined }): void {
-  const connect = pool.connect.bind(pool);
-  pool.connect = (...args) => {
-    const result = connect(...args);
-    if (!readScope().transaction || pool.listenerCount('release') === 0) return result;
-    return result?.then(connection => {
-      const listeners = pool.listeners('release') as ((error: undefined, connection: object) => void)[];
-      for (const listener of listeners) if (String(listener).includes('lastUsed')) listener(undefined, connection);
+function vouchForBorrowed(pool: Pool): void {
+  const connect = pgPatches.bind(pool, 'connect');
+  let hasDiscarded = false;
+  pgPatches.replace(pool, 'connect', (...args) => {
+    const result = connect(...args), isReplacement = hasDiscarded;
+    if (!result || pool.listenerCount('release') === 0 || !readScope().transaction) return result;
+    return result.then(connection => {
+      const { query, release } = connection;
+      let isUsed = false;
+      connection.query = (...parts) => {
+        const { name, text } = Object(parts[0]) as Query, isPing = !isUsed && parts.length === 1 && text === '' && !name;
+        isUsed = true;
+        return isPing ? Promise.resolve(makeEmptyResult()) : query(...parts);
+      };
+      connection.release = error => {
+        hasDiscarded = !isUsed && !!error;
+        if (hasDiscarded) queueMicrotask(() => (hasDiscarded = false));
+        release(error);
+      };
+      if (isReplacement) introduce(pool, connection);
       return connection;
     });
-  };
+  });
+}
+
+function watchPool(pool: Pool): void {
+  if (watchedPools.has(pool)) return;
+  watchedPools.add(pool);
+  vouchForBorrowed(pool);
+  refuseBareClients(pool);
 }
 
 /** Like `attachPool()`, but the pool refuses a Prisma client that is not attached itself. */
 export function attachPoolWithoutPrisma(resource: string, target: object): boolean {
-  const pool = target as EventEmitter, isPg = 'totalCount' in target && typeof pool.listeners === 'function';
+  const pool = target as Pool, isPg = 'totalCount' in target && typeof pool.listeners === 'function';
   if (isPg && !watchedPools.has(pool) && pool.listeners('error').some(isPrismaListener)) throw new UsageError(`attach(): ${BARE_POOL}`);
   if (!attachPool(resource, target)) return false;
-  if (!isPg || watchedPools.has(pool)) return true;
-  introduceBorrowed(pool as Parameters<typeof introduceBorrowed>[0]);
-  refuseFurtherClients(pool);
+  if (isPg) watchPool(pool);
   return true;
 }
 
-function separateBatches(handler: object, shared: Batcher): void {
-  const batchers = new WeakMap<object, Batcher>(), forOutside = new shared.constructor(shared.options);
-  const get = () => {
-    const { transaction } = readScope();
-    if (!transaction) return transaction === null ? forOutside : shared; // A strict resource tells these apart.
-    if (!batchers.has(transaction)) batchers.set(transaction, new shared.constructor(shared.options));
-    return batchers.get(transaction);
+function separateBatches(patches: Patches, handler: { dataloader?: Batcher }, original: Batcher): void {
+  const makeBatcher = () => {
+    const batcher = new original.constructor(original.options), request = patches.bind(batcher, 'request');
+    patches.replace(batcher, 'request', each => inScope({ ...readScope(), isPrisma: true }, () => request(each)));
+    return batcher;
   };
-  Object.defineProperty(handler, 'dataloader', { get });
+  const batchers = new WeakMap<object, { inside?: Batcher; outside?: Batcher }>();
+  patches.redefine(handler, 'dataloader', () => {
+    // Each run of retry() counts its own writes, and a strict resource tells outside() from no transaction.
+    const { transaction, runs } = readScope(), key = transaction ?? runs.at(-1) ?? handler, pair = batchers.get(key) ?? {};
+    batchers.set(key, pair);
+    return (pair[transaction === null ? 'outside' : 'inside'] ??= makeBatcher());
+  });
 }
 
 export function attachPrisma(resource: string, target: object): boolean {
   if (!('$transaction' in target)) return false;
-  const { _engineConfig, _requestHandler: handler } = target as PrismaClient, adapter = _engineConfig?.adapter;
+  const prisma = target as PrismaClient, patches = new Patches('Prisma', '@prisma/client', prisma._clientVersion);
+  patches.read(prisma, '_clientVersion'); // Only the version tells Prisma 6 apart.
+  const { adapter } = patches.read(prisma, '_engineConfig');
   if (adapter?.adapterName !== '@prisma/adapter-pg' || !adapter.externalPool) {
     throw new UsageError("attach(): Prisma 7 takes part only on PostgreSQL, with a pool of pg. Give it the adapter new PrismaPg(new pg.Pool(…))");
   }
-  checkMethods('Prisma', handler?.dataloader, 'request', 'dispatchBatches');
-  checkMethods('Prisma', handler!.dataloader!.options, 'batchBy');
+  const handler = patches.read(prisma, '_requestHandler'), batcher = patches.read(handler, 'dataloader');
+  for (const name of ['request', 'dispatchBatches'] as const) patches.findMethod(batcher, name);
+  patches.findMethod(batcher.options, 'batchBy');
   attachPool(resource, adapter.externalPool);
-  if (handlers.has(handler!)) return true;
-  handlers.add(handler!);
-  refuseFurtherClients(adapter.externalPool);
-  separateBatches(handler!, handler!.dataloader!);
-  const connect = adapter.connect.bind(adapter);
-  adapter.connect = () => {
-    isAttachedClientConnecting = true;
+  if (handlers.has(handler)) return true;
+  watchPool(adapter.externalPool);
+  separateBatches(patches, handler, batcher);
+  const connect = patches.bind(adapter, 'connect');
+  patches.replace(adapter, 'connect', () => {
+    attachedClient.isConnecting = true;
     try {
       return connect();
     } finally {
-      isAttachedClientConnecting = false;
+      attachedClient.isConnecting = false;
     }
-  };
+  });
+  handlers.add(handler);
   return true;
 }

@@ -30,7 +30,6 @@ interface Addon {
   setUp(make: typeof makeError): void;
   /** Blocks unless the transaction is over, the lock released, or the client closed. */
   free(handle: Handle<string>): void;
-  isTemporary(sqlstate: string | undefined, number: number): number;
   /** Returns the `enum tx_result` for a commit's code. */
   resultOf(code: number): number;
 
@@ -52,9 +51,11 @@ interface Addon {
   /** The event loop calls `wake` when a waiting operation needs its next step. With a context, it joins. */
   start(client: Client, wake: () => void, context?: string, callers?: string): Txn;
   enlist(txn: Txn, resource: string, conn: Handle<'conn'>, flags: number): void;
-  startExec(txn: Txn, resource: string, text: string, data: Buffer, typesAndLengths: Int32Array): void;
+  /** Deadlock detection attributes the operations that start from now on to `owner`. */
+  setOwner(owner: number): void;
+  startExec(txn: Txn, resource: string, text: string, data: Buffer, typesAndLengths: Int32Array, watchWrites: number): void;
   /** `values` has one row after the other. A value that is not ASCII is a `Buffer`. */
-  takeRows(txn: Txn): { columns: string[]; values: (string | Buffer | null)[]; affected: number };
+  takeRows(txn: Txn): { columns: string[]; values: (string | Buffer | null)[]; affected: number; wrote: number };
   startLock(txn: Txn, name: string, mode: number, waitMs: number): void;
   startRequireLock(txn: Txn, lock: Lock): void;
   commitLast(txn: Txn, resource: string): void;

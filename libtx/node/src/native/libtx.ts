@@ -1,14 +1,16 @@
 /** The real backend. It runs the steps that libtx hands out, and judges nothing. */
 import { addon, type Done, type Handle, setUpAddon } from './addon';
-import type { Backend, BackendCall, BackendLock, BackendTransaction, EndSpan, JoinRequest, LockRequest, Outcome, Refusal } from '../core/backend';
-import { isFinal } from '../rules/causes';
-import { type AssentError, InDoubtError, UsageError } from '../errors';
+import type { Backend, BackendCall, BackendLock, BackendTransaction, EndSpan, JoinRequest, LockRequest, Outcome } from '../core/backend';
+import { isFinal, type Refusal } from '../rules/causes';
+import type { Wrote } from '../rules/savepoints';
+import { type AssentError, InDoubtError, LockedError, UsageError } from '../errors';
 import type { Link } from '../core/link';
 import { checkClientOptions, type ClientOptions, TRANSACTION_TIMEOUT_MS } from '../core/options';
 import { startSpan } from './span';
-import { decodeRows, type Result, type Value } from '../core/values';
+import { decodeRows, type Result, startWait, type Value } from '../core/values';
 
 const OUTCOMES = ['committed', 'aborted', 'pending', 'forgotten'] as const;
+const WROTE = ['unknown', 'nothing', 'something'] as const;
 const TX_POSTGRESQL = 1, TX_MYSQL = 3;
 const TX_SCRIPT_VALUE = 1, TX_WARNINGS = 2, TX_RAISES_ERRORS = 4, TX_TAGS = 8, TX_ANNOUNCES = 32, TX_ONE_SESSION = 64;
 const TXN_IDLE = 4;
@@ -31,6 +33,12 @@ const forgottenConns = new FinalizationRegistry<Handle<'conn'>>(conn => addon.fr
 /** libtx remembers facts about a session for as long as the driver keeps its connection. */
 const conns = new WeakMap<Link, { handle: Handle<'conn'>; number: number } & Pick<Link, 'onResult' | 'onStatement'>>();
 let lastNumber = 0;
+
+/** Stands for a thread in deadlock detection. JavaScript has no identity for a task, so it is a transaction or a single lock. */
+class Owner {
+  readonly number = ++lastNumber;
+  interruptCount = 0;
+}
 
 function findConn(link: Link) {
   let conn = conns.get(link);
@@ -65,16 +73,26 @@ export class LibtxBackend implements Backend {
     return new LibtxTransaction(this, request);
   }
 
-  async lock({ name, shared, waitMs }: LockRequest, signal: AbortSignal): Promise<BackendLock> {
-    // JavaScript has no identity for a task, so each handle is an owner of its own.
-    const owner = ++lastNumber;
+  async lock(request: LockRequest, signal: AbortSignal, keeper?: BackendTransaction): Promise<BackendLock> {
+    const owner = (keeper as LibtxTransaction | undefined)?.owner ?? new Owner(), readRest = startWait(request);
     let timer: NodeJS.Timeout | undefined;
     // An interrupt has no effect before the wait begins.
-    const interrupt = () => (timer = setInterval(() => addon.interruptLock(this.client, owner), INTERRUPT_INTERVAL_MS));
+    const interrupt = () => (timer = setInterval(() => {
+      owner.interruptCount++;
+      addon.interruptLock(this.client, owner.number);
+    }, INTERRUPT_INTERVAL_MS));
+    if (signal.aborted) interrupt();
     signal.addEventListener('abort', interrupt);
     try {
-      const take = (done: Done<Handle<'lock'>>) => addon.acquireLock(done, this.client, name, Number(shared), waitMs, owner);
-      return new LibtxLock(this, await inThread(take));
+      for (;;) {
+        const { name, shared, waitMs } = readRest(), { interruptCount } = owner;
+        try {
+          return new LibtxLock(this, await inThread(done => addon.acquireLock(done, this.client, name, Number(shared), waitMs, owner.number)));
+        } catch (error) {
+          // Ask again after the interrupt of another wait, because it ends all waits of the owner.
+          if (signal.aborted || owner.interruptCount === interruptCount || !(error instanceof LockedError)) throw error;
+        }
+      }
     } finally {
       signal.removeEventListener('abort', interrupt);
       clearInterval(timer);
@@ -109,6 +127,7 @@ class LibtxLock implements BackendLock {
 
 class LibtxTransaction implements BackendTransaction {
   readonly canIsolate = true;
+  readonly owner = new Owner();
   readonly #txn: Handle<'txn'>;
   /** By the number in libtx's requests. A link that libtx has given up is no longer here. */
   readonly #links = new Map<number, Link>();
@@ -122,6 +141,7 @@ class LibtxTransaction implements BackendTransaction {
 
   #run(start?: () => void): Promise<void> {
     return new Promise((resolve, reject) => {
+      if (start) addon.setOwner(this.owner.number);
       start?.();
       this.#operation = { resolve, reject };
       this.#step();
@@ -167,12 +187,12 @@ class LibtxTransaction implements BackendTransaction {
     return this.#run().then(() => void (link.onStatement = onStatement));
   }
 
-  async execute(resource: string, text: string, values: Value[]): Promise<Result> {
+  async execute(resource: string, text: string, values: Value[], watch: boolean): Promise<[Result, Wrote]> {
     const data = Buffer.concat(values.flatMap(value => value.data ?? []));
     const typesAndLengths = Int32Array.from(values.flatMap(value => [value.type, value.data?.length ?? -1]));
-    await this.#run(() => addon.startExec(this.#txn, resource, text, data, typesAndLengths));
-    const { columns, values: cells, affected } = addon.takeRows(this.#txn);
-    return { rows: decodeRows(columns, cells), columns, affected };
+    await this.#run(() => addon.startExec(this.#txn, resource, text, data, typesAndLengths, Number(watch)));
+    const { columns, values: cells, affected, wrote } = addon.takeRows(this.#txn);
+    return [{ rows: decodeRows(columns, cells), columns, affected }, WROTE[wrote] ?? 'unknown'];
   }
 
   lock({ name, shared, waitMs }: LockRequest): Promise<void> {

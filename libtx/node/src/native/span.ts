@@ -2,6 +2,7 @@
 import type { Span, TracerProvider } from '@opentelemetry/api';
 import type { CommitTrace } from './addon';
 import type { EndSpan } from '../core/backend';
+import { VERSION } from '../core/copies';
 import { readMessage } from '../rules/causes';
 import { HazardError, HeuristicError, InDoubtError } from '../errors';
 
@@ -12,23 +13,17 @@ import { HazardError, HeuristicError, InDoubtError } from '../errors';
 const API = Symbol.for('opentelemetry.js.api.1');
 const STATUS_ERROR = 2;
 
-let version: string | undefined;
 let hasWarned = false;
 
 /** Neither this function nor its result throws. */
 export function startSpan(name: string, readTrace: () => CommitTrace | undefined): EndSpan | undefined {
   const provider = (globalThis as { [API]?: { trace?: TracerProvider } })[API]?.trace;
-  const span = provider && shield(() => provider.getTracer('assent', readVersion()).startSpan(name));
+  const span = provider && shield(() => provider.getTracer('assent', VERSION).startSpan(name));
   if (!span) return undefined;
   return error => {
     shield(() => span.isRecording() && describe(span, readTrace(), error));
     shield(() => span.end());
   };
-}
-
-function readVersion(): string {
-  // eslint-disable-next-line @typescript-eslint/no-require-imports -- the path is relative to the compiled file
-  return (version ??= (require('../../../package.json') as { version: string }).version);
 }
 
 function describe(span: Span, trace: CommitTrace | undefined, error: unknown): void {

@@ -1,9 +1,10 @@
-/** Finds the database's code in the errors of drivers and query builders. libtx says which codes are temporary. */
+/** Finds the database's code in the errors of drivers and query builders. */
 import { inspect } from 'node:util';
-import { addon } from '../native/addon';
-import type { Refusal } from '../core/backend';
 import { AssentError, HazardError, HeuristicError, InDoubtError } from '../errors';
-import { isListedAsTemporary } from '../testing/codes';
+import { TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES } from './facts';
+
+/** Why a service refuses. */
+export type Refusal = Pick<AssentError, 'message' | 'retryable' | 'resource' | 'sqlstate' | 'number'>;
 
 interface DriverError {
   message?: string;
@@ -39,7 +40,7 @@ export function noteDroppedCause(error: unknown, cause: unknown): void {
 }
 
 export function isTemporary(sqlstate: string | undefined, number: number | undefined): boolean {
-  return addon ? addon.isTemporary(sqlstate, number ?? 0) === 1 : isListedAsTemporary(sqlstate, number);
+  return number ? TEMPORARY_NUMBERS.has(number) : TEMPORARY_SQLSTATES.has(sqlstate ?? '');
 }
 
 function isTemporaryDriverError(error: DriverError): boolean {

@@ -4,17 +4,35 @@
  * Each borrower believes that it has a session of its own, but all share one stack of savepoints and one set of row locks.
  * This follows whose statements each savepoint covers, and forbids the commit if the sharing could lose a write.
  */
-import type { Statement } from '../core/connection';
 import { UsageError } from '../errors';
-import type { Guard } from '../core/guard';
-import { checkModes, type Isolation, READ_ISOLATION } from './isolation';
-import type { Link } from '../core/link';
+import type { Gate } from './gate';
+import { checkModes, READ_ISOLATION } from './isolation';
+import type { Session } from './savepoints';
 import { changesRows, findControls, isRead, locksRows, type Request, returnsRows } from './sql';
+
+/** One call of a driver's `query()` or `execute()`. */
+export interface Query {
+  readonly what: string;
+  readonly sql: string;
+  /** Hands the call to the driver, or sends `replacement` in its place. */
+  readonly send: (replacement?: string) => Promise<unknown>;
+}
+
+/** The shared connection. */
+export interface Wire {
+  /** Sends the query through the gate. */
+  screen(query: Query): Promise<unknown>;
+  readIsolation(): Promise<string>;
+}
 
 /** The holder of one connection. */
 export interface Borrower {
   /** After a BEGIN that was refused, an ORM still sends its ROLLBACK. */
   hasTriedToBegin?: boolean;
+  /** Its latest mark of each name. */
+  marks?: Map<string | undefined, Mark>;
+  /** Its oldest mark. The later ones cover a part of the same work, so only this one follows the row locks. */
+  first?: Mark;
 }
 
 export interface Mark {
@@ -24,7 +42,8 @@ export interface Mark {
   /** The server's name for it. */
   readonly savepoint: string;
   readonly openedAt: number;
-  coversOthers?: boolean;
+  /** The owner's earlier mark of the same name. */
+  readonly shadowed?: Mark;
   /**
    * taken: the owner has changed rows, which locks them.
    * held: it has locked rows in order to read them, or has read after a change.
@@ -38,108 +57,133 @@ const NO_OPERATION = { postgresql: READ_ISOLATION.postgresql, mysql: 'DO 0' };
 
 const HOW_TO_SEPARATE = "Inside an ORM's transaction use only its own handle, and await it before other work on that database";
 
-export class Nesting {
-  /** Orders the calls of borrowers, and the answers to their BEGINs. */
+export class Sharing {
+  /** Orders the calls of borrowers, their statements, and the answers to their BEGINs. */
   clock = 0;
   /** The oldest comes first. */
   readonly #marks: Mark[] = [];
+  /** The marks without a name. */
+  readonly #transactions: Mark[] = [];
+  /** The marks whose row locks are 'held'. */
+  readonly #holders = new Set<Mark>();
+  /** Who has written or locked last, when, and when somebody else has. A rollback frees the locks too. */
+  #lastWork?: { owner: Borrower; at: number; othersAt: number };
 
-  constructor(readonly guard: Guard, readonly link: Link, readonly isolation: Isolation | undefined) {}
+  constructor(readonly gate: Gate, readonly session: Session, readonly wire: Wire) {}
 
   /** The borrowers' latest transaction that is still open. */
   get innermost(): Mark | undefined {
-    return this.#marks[this.#findLast(({ name }) => name === undefined)];
-  }
-
-  #findLast(matches: (mark: Mark) => boolean): number {
-    let index = this.#marks.length - 1;
-    while (index >= 0 && !matches(this.#marks[index])) index--;
-    return index;
-  }
-
-  #find(owner: Borrower, name: string | undefined): number {
-    return this.#findLast(mark => mark.owner === owner && mark.name === name);
+    return this.#transactions.at(-1);
   }
 
   /** Runs a statement as it is. */
-  pass(owner: Borrower, { what, sql, send }: Statement): Promise<unknown> {
-    if (this.#marks.length > 0) this.#noteWork(owner, what, sql);
-    this.guard.history.noteSender(owner);
-    return this.guard.screen(what, this.link, sql, send);
+  pass(owner: Borrower, query: Query): Promise<unknown> {
+    if (this.#marks.length > 0) this.#noteWork(owner, query);
+    this.gate.history.noteSender(owner);
+    return this.wire.screen(query);
   }
 
-  #noteWork(owner: Borrower, what: string, sql: string): void {
-    const { dialect } = this.link, writes = !isRead(sql), locks = locksRows(sql, dialect), changes = writes && changesRows(sql, dialect);
-    for (const mark of this.#marks) {
-      if (mark.owner !== owner) {
-        mark.coversOthers ||= writes || locks; // A rollback frees the locks too.
-        if (mark.rowLocks === 'held' && (locks || changes)) mark.rowLocks = 'passed';
-      } else if (mark.rowLocks === 'passed' && writes) {
-        this.guard.refuse(what, `other work has shared the connection of an ORM's transaction, and passed its row locks. ${HOW_TO_SEPARATE}`);
-      } else if (mark.rowLocks !== 'passed') {
-        if (changes) mark.rowLocks ??= 'taken';
-        if (locks || (mark.rowLocks === 'taken' && (!writes || returnsRows(sql, dialect)))) mark.rowLocks = 'held';
-      }
+  #noteWork(owner: Borrower, { what, sql }: Query): void {
+    const { dialect } = this.session, writes = !isRead(sql), locks = locksRows(sql, dialect), changes = writes && changesRows(sql, dialect);
+    const own = owner.first;
+    if (own?.rowLocks === 'passed' && writes) {
+      this.gate.refuse(what, `other work has shared the connection of an ORM's transaction, and passed its row locks. ${HOW_TO_SEPARATE}`);
     }
+    if (writes || locks) this.#lastWork = { owner, at: ++this.clock, othersAt: this.#findOthersWork(owner) };
+    for (const mark of locks || changes ? this.#holders : []) {
+      if (mark !== own && this.#holders.delete(mark)) mark.rowLocks = 'passed';
+    }
+    if (!own || own.rowLocks === 'passed') return;
+    if (changes) own.rowLocks ??= 'taken';
+    if (locks || (own.rowLocks === 'taken' && (!writes || returnsRows(sql, dialect)))) this.#holders.add(Object.assign(own, { rowLocks: 'held' }));
+  }
+
+  /** Returns when anybody but `owner` has written or locked last. */
+  #findOthersWork(owner: Borrower): number {
+    const last = this.#lastWork;
+    return !last ? 0 : last.owner === owner ? last.othersAt : last.at;
   }
 
   /** Runs a borrower's statement, which makes `request`. The previous one must have been answered. */
-  run(owner: Borrower, statement: Statement, request: Request | undefined): Promise<unknown> {
-    if (request) return this.#translate(owner, statement, request);
-    if (findControls(statement.sql, this.link.dialect).some(control => 'savepoint' in control)) {
-      throw new UsageError(`${statement.what}: an attached pool takes a savepoint's statement only by itself. Send one at a time`);
+  run(owner: Borrower, query: Query, request: Request | undefined): Promise<unknown> {
+    if (request) return this.#translate(owner, query, request);
+    if (findControls(query.sql, this.session.dialect).some(control => 'savepoint' in control)) {
+      throw new UsageError(`${query.what}: an attached pool takes a savepoint's statement only by itself. Send one at a time`);
     }
-    return this.pass(owner, statement);
+    return this.pass(owner, query);
   }
 
-  async #translate(owner: Borrower, statement: Statement, request: Request): Promise<unknown> {
-    const send = (sql = NO_OPERATION[this.link.dialect]) => {
-      this.guard.checkOpen(statement.what);
-      this.guard.history.noteSender(owner);
-      return this.guard.screen(statement.what, this.link, sql, () => statement.send(sql));
+  async #translate(owner: Borrower, query: Query, request: Request): Promise<unknown> {
+    const send = (sql = NO_OPERATION[this.session.dialect]) => {
+      this.gate.checkOpen(query.what);
+      this.gate.history.noteSender(owner);
+      return this.wire.screen({ what: query.what, sql, send: () => query.send(sql) });
     };
     if ('modes' in request) {
       owner.hasTriedToBegin = true;
-      await checkModes(request.modes, async () => this.isolation ?? (await this.link.readRow(READ_ISOLATION[this.link.dialect])).at(-1)!);
+      await checkModes(request.modes, () => this.wire.readIsolation());
       if (request.kind === 'set') return send();
-      if (this.#find(owner, undefined) >= 0) throw new UsageError('BEGIN: the connection has begun a transaction already. Use SAVEPOINT');
+      if (owner.marks?.has(undefined)) throw new UsageError('BEGIN: the connection has begun a transaction already. Use SAVEPOINT');
       return this.#open(owner, undefined, send);
     }
     if (request.kind === 'save') return this.#open(owner, request.savepoint, send);
-    const index = this.#find(owner, request.savepoint);
-    if (index >= 0) return request.kind === 'undo' ? this.#undo(index, send) : this.#release(index, send);
+    const mark = owner.marks?.get(request.savepoint);
+    if (mark) return request.kind === 'undo' ? this.#undo(mark, send) : this.#release(mark, send);
     if (request.savepoint === undefined && owner.hasTriedToBegin) return send();
-    if (request.savepoint === undefined) return this.pass(owner, statement); // The guard refuses it.
-    return this.guard.refuse(statement.what, `this connection has no savepoint ${request.savepoint}. Use the connection that has set it`);
+    if (request.savepoint === undefined) return this.pass(owner, query); // The gate refuses it.
+    return this.gate.refuse(query.what, `this connection has no savepoint ${request.savepoint}. Use the connection that has set it`);
   }
 
   async #open(owner: Borrower, name: string | undefined, send: (sql: string) => Promise<unknown>): Promise<unknown> {
     const savepoint = `assent_${++this.clock}`, result = await send(`SAVEPOINT ${savepoint}`);
-    this.#marks.push({ owner, name, savepoint, openedAt: ++this.clock });
+    if (name !== undefined) this.gate.noteRenaming(this.session);
+    this.#push({ owner, name, savepoint, openedAt: ++this.clock, shadowed: owner.marks?.get(name) });
     return result;
+  }
+
+  #push(mark: Mark): void {
+    this.#marks.push(mark);
+    (mark.owner.marks ??= new Map()).set(mark.name, mark);
+    mark.owner.first ??= mark;
+    if (mark.name === undefined) this.#transactions.push(mark);
+    if (mark.rowLocks === 'held') this.#holders.add(mark);
+  }
+
+  /** Removes the mark and the later ones. Returns those of other borrowers, the oldest first. */
+  #popTo(target: Mark): Mark[] {
+    const popped = this.#marks.splice(this.#marks.lastIndexOf(target));
+    for (const mark of [...popped].reverse()) {
+      const { owner, name, shadowed } = mark;
+      if (shadowed) owner.marks!.set(name, shadowed);
+      else owner.marks!.delete(name);
+      if (owner.first === mark) owner.first = undefined;
+      if (name === undefined) this.#transactions.pop();
+      this.#holders.delete(mark);
+    }
+    return popped.filter(({ owner }) => owner !== target.owner);
   }
 
   /** RELEASE would drop the later savepoints of other borrowers too. Then the savepoint stays, unused. */
-  async #release(index: number, send: (sql?: string) => Promise<unknown>): Promise<unknown> {
-    const { owner, savepoint } = this.#marks[index], others = this.#marks.slice(index).filter(mark => mark.owner !== owner);
-    const result = await send(others.length > 0 ? undefined : `RELEASE SAVEPOINT ${savepoint}`);
-    this.#marks.splice(index, Infinity, ...others);
+  async #release(mark: Mark, send: (sql?: string) => Promise<unknown>): Promise<unknown> {
+    const hasOthers = this.#marks.slice(this.#marks.lastIndexOf(mark)).some(({ owner }) => owner !== mark.owner);
+    const result = await send(hasOthers ? undefined : `RELEASE SAVEPOINT ${mark.savepoint}`);
+    for (const other of this.#popTo(mark)) this.#push(other);
     return result;
   }
 
-  async #undo(index: number, send: (sql?: string) => Promise<unknown>): Promise<unknown> {
-    const mark = this.#marks[index], isShared = mark.coversOthers || this.#marks.slice(index).some(({ owner }) => owner !== mark.owner);
-    this.#marks.length = mark.name === undefined ? index : index + 1;
+  async #undo(mark: Mark, send: (sql?: string) => Promise<unknown>): Promise<unknown> {
+    const isShared = this.#popTo(mark).length > 0 || this.#findOthersWork(mark.owner) > mark.openedAt;
+    if (mark.name !== undefined) this.#push(mark);
     try {
       const result = await send(`ROLLBACK TO SAVEPOINT ${mark.savepoint}`);
       // PostgreSQL would hold each further savepoint inside this one.
       if (mark.name === undefined) await send(`RELEASE SAVEPOINT ${mark.savepoint}`);
       return result;
     } catch (error) {
-      this.guard.veto("an ORM's rollback has failed", error);
+      this.gate.forbidCommit("an ORM's rollback has failed", error);
       throw error;
     } finally {
-      if (isShared) this.guard.ban(`an ORM's rollback has also undone work that ran beside its transaction. ${HOW_TO_SEPARATE}`);
+      if (isShared) this.gate.ban(`an ORM's rollback has also undone work that ran beside its transaction. ${HOW_TO_SEPARATE}`);
     }
   }
 }

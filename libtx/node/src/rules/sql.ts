@@ -1,21 +1,20 @@
 /** Reads enough of a text of SQL to know what it does to the transaction. */
+import { HARMLESS } from './facts';
 
 export type Dialect = 'postgresql' | 'mysql';
 
-export type Control = { kind: 'begin' | 'end' } | { kind: 'save' | 'release' | 'undo'; savepoint: string };
+/** hide: on MariaDB or MySQL, only running the text shows whether it sets a savepoint or returns to one. */
+export type Control = { kind: 'begin' | 'end' | 'hide' } | { kind: 'save' | 'release' | 'undo'; savepoint: string };
 
 /** What a borrower asks of its own transaction. Without a savepoint's name, `release` is COMMIT and `undo` is ROLLBACK. */
 export type Request = { kind: 'begin' | 'set'; modes: string } | { kind: 'save' | 'release' | 'undo'; savepoint?: string };
 
-const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release)\b/i;
+const KEYWORD = /(?:begin|start|commit|rollback|end|abort|prepare|xa|savepoint|release|call|execute)\b/i;
 /** The longest is ROLLBACK WORK TO SAVEPOINT name. */
 const HEAD_TOKENS = 5;
-/** The functions, keywords and signs that may precede a parenthesis in a read. */
-const HARMLESS = new Set(`count sum min max avg coalesce select distinct from join on using where having by and or not in exists
-  any all between like case when then else union ( , = < > + - * / % |
-  as over filter values row array cast extract numeric decimal char varchar nullif greatest least abs
-  round floor ceil now date date_trunc to_char lower upper length trim substring concat string_agg
-  array_agg json_agg row_number rank`.split(/\s+/));
+const COMPOUND_VERBS = ['if', 'case', 'loop', 'while', 'repeat', 'for', 'declare', '<'];
+const HIDING_WORDS = ['rollback', 'savepoint', 'call', 'execute'];
+const WRITING_VERBS = ['insert', 'update', 'delete', 'replace'];
 
 /** The groups are: text to skip, the start of a comment, and the start of a quotation. MySQL executes `/*!` comments. */
 const TOKEN = {
@@ -62,17 +61,27 @@ function* readTokens(text: string, dialect: Dialect): Generator<string> {
   }
 }
 
-/** Returns the first tokens of each statement, but none from the body of a PostgreSQL function (BEGIN ATOMIC … END). */
+/** In MariaDB, any BEGIN but that of a transaction opens a compound statement, and so does a label. */
+function isCompound([verb, second]: string[]): boolean {
+  return COMPOUND_VERBS.includes(verb) || second === ':' || (verb === 'begin' && (second ?? 'work') !== 'work');
+}
+
+/**
+ * Returns the first tokens of each statement, but none from the body of a PostgreSQL function (BEGIN ATOMIC … END).
+ * Only a parser finds the end of a compound statement, so its head has all the rest of the text.
+ */
 function readHeads(text: string, dialect: Dialect): string[][] {
-  const heads: string[][] = [[]], isSingle = !text.includes(';');
+  const heads: string[][] = [[]], isSingle = !text.includes(';'), isMysql = dialect === 'mysql';
   let previous = '', isInBody = false;
   for (const token of readTokens(text, dialect)) {
-    const head = heads.at(-1)!;
-    if (isInBody) isInBody = !(token === 'end' && [';', 'atomic'].includes(previous));
+    const head = heads.at(-1)!, isPrefix = isMysql && head[0] === 'set' && head[1] === 'statement';
+    if (isMysql && isCompound(head)) head.push(token);
+    else if (isInBody) isInBody = !(token === 'end' && [';', 'atomic'].includes(previous));
     else if (head[0] === 'create' && previous === 'begin' && token === 'atomic') isInBody = true;
     else if (token === ';') heads.push([]);
+    else if (isPrefix && token === 'for') head.length = 0;
     else if (head.length < HEAD_TOKENS) head.push(token);
-    else if (isSingle) break;
+    else if (isSingle && !isPrefix) break;
     previous = token;
   }
   return heads;
@@ -80,14 +89,14 @@ function readHeads(text: string, dialect: Dialect): string[][] {
 
 function classify(head: string[], dialect: Dialect): Control | undefined {
   const [verb, second, third] = head, isPg = dialect === 'postgresql';
+  if (!isPg && isCompound(head)) return head.some(word => HIDING_WORDS.includes(word)) ? { kind: 'hide' } : undefined;
+  if (!isPg && (verb === 'call' || verb === 'execute')) return { kind: 'hide' };
   const name = head.at(-1)?.replace(/^["`]|["`]$/g, '') ?? '', savepoint = isPg ? name : name.toLowerCase();
   if (verb === 'savepoint') return { kind: 'save', savepoint };
   if (verb === 'release') return { kind: 'release', savepoint };
   if (verb === 'rollback' && head.includes('to')) return { kind: 'undo', savepoint };
   if (verb === 'rollback' || verb === 'commit') return { kind: 'end' };
-  if (verb === 'start' && second === 'transaction') return { kind: 'begin' };
-  // In MariaDB, any other BEGIN opens a compound statement.
-  if (verb === 'begin' && (isPg || (second ?? 'work') === 'work')) return { kind: 'begin' };
+  if (verb === 'begin' || (verb === 'start' && second === 'transaction')) return { kind: 'begin' };
   const prepares = verb === 'prepare' && second === 'transaction' && third !== 'as' && third !== '(';
   const ends = isPg ? verb === 'end' || verb === 'abort' || prepares : verb === 'xa' && second !== 'recover';
   return ends ? { kind: 'end' } : undefined;
@@ -114,7 +123,7 @@ export function readRequest(text: string, dialect: Dialect): Request | undefined
   const rest = words.slice(second === 'work' || second === 'transaction' ? 2 : 1).join(' ');
   if (control?.kind === 'begin') return { kind: 'begin', modes: rest };
   if (verb === 'set' && second === 'transaction') return { kind: 'set', modes: rest };
-  if (!control || !/^(and no chain)? ?(no release)?$/.test(rest)) return undefined;
+  if (control?.kind !== 'end' || !/^(and no chain)? ?(no release)?$/.test(rest)) return undefined;
   return { kind: verb === 'commit' || verb === 'end' ? 'release' : 'undo' };
 }
 
@@ -160,16 +169,39 @@ export function isRead(text: string): boolean {
 /** Whether this text, as the first of a branch on MariaDB or MySQL, makes it a writer even if no row changes. */
 export function announcesWrite(text: string): boolean {
   const [verb] = readTokens(text, 'mysql');
-  return ['insert', 'update', 'delete', 'replace'].includes(verb);
+  return WRITING_VERBS.includes(verb);
+}
+
+/** Whether the text is empty, or only pings or changes the session's settings. */
+export function isHousekeeping(text: string, dialect: Dialect): boolean {
+  return [...readTokens(text, dialect)].join(' ').split(';').every(statement =>
+    /^ ?((set(?! (statement|password|default)\b)|reset|discard|use|do \d) ?[^(]*)?$/.test(statement) && !/global|persist|master|slave|replica\b/.test(statement));
+}
+
+/** Whether a ROLLBACK undoes the text. MariaDB and MySQL commit at DDL, and a procedure may do so too. */
+export function isUndoable(text: string, dialect: Dialect): boolean {
+  if (dialect === 'postgresql') return findControls(text, dialect).every(({ kind }) => kind !== 'end');
+  return readHeads(text, dialect).every(([verb = 'select']) => [...WRITING_VERBS, 'select', 'with'].includes(verb));
+}
+
+/** Whether the text shows that it leaves something in the session which a rollback does not undo. */
+export function changesSession(text: string, dialect: Dialect): boolean {
+  if (dialect === 'postgresql') return /advisory_lock|(^|;)\s*prepare\s/i.test(text);
+  return /get_lock|\btemporary\s+table\b|(^|;)\s*(set\s+(?!statement\b)|prepare\s|use\s)/i.test(text);
+}
+
+/** Whether the text may free or reset something in the session. */
+export function mayCleanUp(text: string, dialect: Dialect): boolean {
+  return !isRead(text) && !readRequest(text, dialect) && !readHeads(text, dialect).every(([verb = 'insert']) => WRITING_VERBS.includes(verb));
 }
 
 export function mayBeSeveral(text: string): boolean {
   return /;\s*\S/.test(text);
 }
 
-/** Whether MariaDB or MySQL may reach a ROLLBACK through this text. DDL can only mention one. */
+/** Whether MariaDB or MySQL may reach a ROLLBACK, or a COMMIT that the text spells out. DDL can only mention one. */
 export function mayRollBack(text: string): boolean {
-  if (mayBeSeveral(text)) return /rollback|call|execute/i.test(text); // The session's sql_mode decides where a quotation ends.
+  if (mayBeSeveral(text)) return /rollback|\bcommit\b|call|execute/i.test(text); // The session's sql_mode decides where a quotation ends.
   const tokens = [...readTokens(text, 'mysql')];
   if (['create', 'alter', 'drop', 'grant', 'revoke'].includes(tokens[0])) return false;
   return tokens.some(token => ['rollback', 'call', 'execute'].includes(token));

@@ -1,8 +1,10 @@
 /** The stand-in for libtx and the coordinators. */
 /* eslint-disable @typescript-eslint/require-await -- the interfaces are asynchronous, also for errors */
 import { randomUUID } from 'node:crypto';
-import type { Backend, BackendCall, BackendLock, BackendTransaction, JoinRequest, LockRequest, Outcome, Refusal } from '../core/backend';
-import { makeRefusal } from '../rules/causes';
+import type { Backend, BackendCall, BackendLock, BackendTransaction, JoinRequest, LockRequest, Outcome } from '../core/backend';
+import { makeRefusal, type Refusal } from '../rules/causes';
+import { MAX_BRANCHES, MAX_NAME_BYTES } from '../rules/facts';
+import type { Wrote } from '../rules/savepoints';
 import {
   type AssentError, DeadlockError, HazardError, HeuristicError, LockedError, NotFoundError, RefusedError, RolledBackError, UsageError,
 } from '../errors';
@@ -17,13 +19,12 @@ import { decodeValue, type Result, type Value } from '../core/values';
 /** Such as `['jobs', 'LPUSH', 'mail', '4711']`. An argument that is not UTF-8 is a `Buffer`. */
 export type RedisCommand = [resource: string, command: string, ...values: (string | Buffer)[]];
 
-const MAX_BRANCHES = 64;
-
 /** Of all clients for tests. */
 const outcomes = new Map<string, Outcome>();
 
 function checkName(what: string, name: string): void {
-  if (!/^[\w.-]{1,63}$/.test(name)) throw new UsageError(`${what} "${name}": write 1 to 63 of a-z A-Z 0-9 _ . -`);
+  if (/^[\w.-]+$/.test(name) && name.length <= MAX_NAME_BYTES) return;
+  throw new UsageError(`${what} "${name}": write 1 to ${MAX_NAME_BYTES} of a-z A-Z 0-9 _ . -`);
 }
 
 export class StandIn implements Backend {
@@ -36,8 +37,8 @@ export class StandIn implements Backend {
     return new StandInTransaction(this, request);
   }
 
-  async lock(request: LockRequest, signal: AbortSignal): Promise<BackendLock> {
-    const owner = new Owner();
+  async lock(request: LockRequest, signal: AbortSignal, keeper?: BackendTransaction): Promise<BackendLock> {
+    const owner = new Owner((keeper as StandInTransaction | undefined)?.owner);
     return new StandInLock(this, owner, await owner.take(request, signal));
   }
 
@@ -69,8 +70,9 @@ class StandInTransaction implements BackendTransaction {
   readonly #begunMs = performance.now();
   readonly #commands: [owner: StandIn, command: RedisCommand][] = [];
   readonly #senders: (() => Promise<void>)[] = [];
+  readonly owner = new Owner();
   /** Its own, then those of required locks. */
-  readonly #owners = [new Owner()];
+  readonly #owners = [this.owner];
   readonly #interrupt = new AbortController();
   /** After it the transaction can only roll back. */
   #failure?: AssentError;
@@ -82,6 +84,8 @@ class StandInTransaction implements BackendTransaction {
   /** The call that it has joined. */
   #origin?: StandInCall<StandInTransaction>;
   #refusal?: Refusal;
+  /** It has a named lock, or the program has read its id. */
+  #needsRecord = false;
   decided?: Promise<void>;
 
   constructor(readonly backend: StandIn, readonly request: JoinRequest | undefined) {}
@@ -129,14 +133,14 @@ class StandInTransaction implements BackendTransaction {
   }
 
   /** A single word counts as a command of Redis, unless it is one such as ROLLBACK. */
-  async execute(resource: string, text: string, values: Value[]): Promise<Result> {
+  async execute(resource: string, text: string, values: Value[]): Promise<[Result, Wrote]> {
     if (!/^[a-z]+$/i.test(text) || findControls(text, 'postgresql').length > 0) {
       this.#fail(new RefusedError(`${resource}: assent/testing has no agent that could execute SQL. Use t.connect(), or real daemons`));
     }
     if (values.some(({ data }) => data === null)) throw new UsageError(`${resource}: an argument of Redis cannot be null`);
     this.#add(resource, 'Redis');
     this.#commands.push([this.backend, [resource, text, ...values.map(({ data }) => decodeValue(data)!)]]);
-    return { rows: [], columns: [], affected: 0 };
+    return [{ rows: [], columns: [], affected: 0 }, 'unknown'];
   }
 
   sendAtCommit(send: () => Promise<void>): void {
@@ -147,12 +151,14 @@ class StandInTransaction implements BackendTransaction {
     if (this.#failure) throw this.#failure;
     this.#checkNotJoined('t.lock()');
     const waitMs = Math.min(request.waitMs < 0 ? Infinity : request.waitMs, this.backend.timeoutMs);
-    await this.#owners[0].take({ ...request, waitMs }, this.#interrupt.signal).catch(error => this.#fail(error));
+    await this.owner.take({ ...request, waitMs }, this.#interrupt.signal).catch(error => this.#fail(error));
+    this.#needsRecord = true;
   }
 
   async requireLock(lock: BackendLock): Promise<void> {
     if (!(lock instanceof StandInLock) || lock.backend !== this.backend) throw new UsageError('the lock belongs to another client');
     this.#checkNotJoined('t.requireLock()');
+    this.#needsRecord = true;
     lock.owner.keep();
     this.#owners.push(lock.owner);
   }
@@ -193,6 +199,7 @@ class StandInTransaction implements BackendTransaction {
         throw new RolledBackError('rolled back: the transaction is older than transactionTimeoutMs');
       }
       for (const branch of this.#branches) await branch.vote();
+      this.#checkPreparable();
       if (this.#origin) return this.#handOver(this.#origin);
     } catch (error) {
       this.refuse(makeRefusal(error));
@@ -203,6 +210,13 @@ class StandInTransaction implements BackendTransaction {
     if (planned && --planned.times === 0) failures.shift();
     await (planned && !planned.committed ? this.rollback() : this.#commitBranches());
     if (planned) throw Object.assign(new planned.kind('the test has asked for this failure'), { retryable: planned.retryable });
+  }
+
+  /** A real commit prepares each branch that has written, unless it is the only one and the coordinators need no record. */
+  #checkPreparable(): void {
+    const writers = [...this.#branches, ...this.#adopted].filter(branch => branch.hasWritten);
+    const hasOthers = !!this.request || this.#calls.length > 0 || [...this.#roles.values()].some(role => role !== 'connection');
+    if (this.#needsRecord || hasOthers || writers.length > 1) for (const branch of writers) branch.checkPreparable();
   }
 
   /** Votes yes. The caller finishes the branches, as agents would. */
@@ -259,6 +273,7 @@ class StandInTransaction implements BackendTransaction {
   }
 
   readId(): string {
+    this.#needsRecord = true;
     return this.#id;
   }
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { isTemporary } from '../rules/causes';
 import { type AssentError, HazardError, HeuristicError, RolledBackError, StatementError, UsageError } from '../errors';
-import { type Link, LOST, OK, type Reply } from '../core/link';
+import { ERROR, type Link, LOST, OK, type Reply } from '../core/link';
 import { announcesWrite } from '../rules/sql';
 
 const READ_MARK = "SELECT current_setting('assent.testing', true)";
@@ -21,6 +21,15 @@ const READ_ROLLBACKS = [
   "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0",
   'SELECT @assent_tried',
 ];
+/** No query shows a pending NOTIFY, but with these settings the server reports each one. */
+const TRACE_NOTIFY = 'SET LOCAL trace_notify = on; SET LOCAL client_min_messages = debug1';
+const END_TRACE = 'SET LOCAL trace_notify TO DEFAULT; SET LOCAL client_min_messages TO DEFAULT';
+/** Completes "cannot PREPARE a transaction that has". */
+const FIND_OBSTACLE = `SELECT CASE
+  WHEN EXISTS (SELECT ${FROM_OWN_LOCKS} AND pg_my_temp_schema() <> 0 AND (classid = 'pg_namespace'::regclass AND objid = pg_my_temp_schema()
+    OR relation IN (SELECT oid FROM pg_class WHERE relnamespace = pg_my_temp_schema()))) THEN 'operated on temporary objects'
+  WHEN EXISTS (SELECT FROM pg_cursors WHERE is_holdable AND creation_time >= now()) THEN 'created a cursor WITH HOLD' END`;
+const FEATURE_NOT_SUPPORTED = '0A000';
 const NO_SAVEPOINT = ['25P01', '3B001', 1305];
 
 /** `vote` finds what would make the commit fail, while no other branch has committed yet. */
@@ -31,18 +40,19 @@ function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Scri
     const save = `SAVEPOINT ${mark}`, release = `RELEASE ${save}`;
     // The rollback defers the constraints again.
     const vote = dialect === 'mysql' ? 'DO 1' : 'SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote';
+    const [trace, endTrace] = dialect === 'mysql' ? ['', ''] : [`; ${TRACE_NOTIFY}`, `; ${END_TRACE}`];
     // Outside of a transaction, MariaDB and MySQL accept a savepoint, but cannot release it.
-    return { begin: [save, release, save], vote: [vote], commit: [release], rollBack: [`ROLLBACK TO ${save}`, release] };
+    return { begin: [save, release, save + trace], vote: [vote], commit: [release + endTrace], rollBack: [`ROLLBACK TO ${save}`, release] };
   }
   if (dialect === 'mysql') {
     // XA makes the server refuse the same statements as in a real branch.
     const [start, end, commit, rollBack] = ['START', 'END', 'COMMIT', 'ROLLBACK'].map(verb => `XA ${verb} '${mark}'`);
     return { begin: [start], vote: [end], commit: [`${commit} ONE PHASE`], rollBack: [end, rollBack] };
   }
-  // Only a commit keeps the first value. The lock marks the transaction even after RESET ALL.
+  // Only a commit keeps the first value.
   return {
-    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; LOCK pg_transform IN ACCESS SHARE MODE`],
-    vote: [`SET CONSTRAINTS ALL IMMEDIATE; SELECT '${mark}' ${FROM_OWN_LOCKS} AND relation = 'pg_transform'::regclass`],
+    begin: [`BEGIN; SET assent.testing = ${mark}_kept; SET LOCAL assent.testing = ${mark}; ${TRACE_NOTIFY}`],
+    vote: [`SET CONSTRAINTS ALL IMMEDIATE; ${READ_MARK}`],
     commit: ['COMMIT'],
     rollBack: [`ROLLBACK; ${READ_MARK}`],
   };
@@ -51,6 +61,8 @@ function makeScript(dialect: Link['dialect'], join: boolean, mark: string): Scri
 export class Branch {
   /** Known after the vote. */
   isReader = false;
+  /** Known after the vote. Unlike a writer that has only announced a write, it has changed rows. */
+  hasWritten = false;
   readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
   readonly #script: Script;
   #earlierWrites?: string;
@@ -58,6 +70,8 @@ export class Branch {
   #isWriter?: boolean;
   /** The program's first command tag that may have ended the transaction. */
   #endTag?: string;
+  #hasReset = false;
+  #obstacle?: string;
 
   constructor(readonly resource: string, readonly link: Link, readonly join: boolean) {
     this.#script = makeScript(link.dialect, join, this.#mark);
@@ -92,8 +106,12 @@ export class Branch {
     this.#earlierRollbacks = await this.#readRollbacks();
     if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
     this.link.onStatement = sql => void (this.#isWriter ??= announcesWrite(sql ?? ''));
+    this.link.tracesNotify = true;
     this.link.onResult = tag => {
+      this.#hasReset ||= tag === 'RESET';
+      if (this.join && /^(INSERT \d+|UPDATE|DELETE|MERGE) [1-9]/.test(tag ?? '')) this.hasWritten = true; // Its locks may be the test's.
       if (tag === 'COMMIT' || tag === 'ROLLBACK') this.#endTag ??= tag;
+      this.#hasReset &&= tag !== 'COMMIT';
     };
   }
 
@@ -107,14 +125,30 @@ export class Branch {
   }
 
   async vote(): Promise<void> {
-    this.isReader = !this.#isWriter && !this.link.hasWritten && (await this.#readWrites()) === this.#earlierWrites;
+    this.hasWritten ||= this.link.hasWritten || (await this.#readWrites()) !== this.#earlierWrites;
+    this.isReader = !this.#isWriter && !this.hasWritten;
     const rollbacks = await this.#readRollbacks();
     const reply = await this.#run(this.#script.vote);
     if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
     if (rollbacks !== this.#earlierRollbacks) {
       throw this.#blame(RolledBackError, { kind: OK, text: "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint" });
     }
-    if (this.link.dialect === 'postgresql' && !this.join && reply.text !== this.#mark) throw this.#blameEnd(RolledBackError);
+    if (this.link.dialect !== 'postgresql' || this.join) return;
+    // RESET ALL drops the mark too. The tag ROLLBACK also stands for a return to a savepoint.
+    const isSame = reply.text === this.#mark || !this.#endTag || (this.#hasReset && this.#endTag === 'ROLLBACK');
+    if (!isSame) throw this.#blameEnd(RolledBackError);
+    if (!this.hasWritten) return;
+    const found = await this.#send(FIND_OBSTACLE);
+    if (found.kind !== OK) throw this.#blame(RolledBackError, found);
+    this.#obstacle = found.text;
+  }
+
+  /** Throws what PREPARE TRANSACTION would. Call it after the vote, because deferred triggers may notify too. */
+  checkPreparable(): void {
+    const obstacle = this.link.hasNotified ? 'executed LISTEN or NOTIFY' : this.#obstacle;
+    if (!obstacle) return;
+    const text = `cannot PREPARE a transaction that has ${obstacle}. Do that after the commit, or write to only one resource`;
+    throw this.#blame(RolledBackError, { kind: ERROR, text, sqlstate: FEATURE_NOT_SUPPORTED });
   }
 
   async commit(): Promise<void> {

@@ -1,7 +1,8 @@
 /** The contexts and votes of the client for tests. A context is valid only in the thread that has made it. */
 import { randomUUID } from 'node:crypto';
-import { type BackendCall, type Refusal, TX_EPROTO } from '../core/backend';
+import { type BackendCall, TX_EPROTO } from '../core/backend';
 import { AssentError, RefusedError, RolledBackError } from '../errors';
+import type { Refusal } from '../rules/causes';
 
 const PREFIX = 'testing-call-';
 

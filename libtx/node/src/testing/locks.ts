@@ -2,11 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LockRequest } from '../core/backend';
 import { DeadlockError, LockedError, UsageError } from '../errors';
+import { MAX_LOCK_NAME_BYTES } from '../rules/facts';
 
-const MAX_NAME_BYTES = 127;
 const POLL_MS = 5;
 
 const owners = new Set<Owner>();
+const waiters = new Set<Owner>();
 let lastToken = 0n;
 
 /** A transaction, or the result of `client.lock()`. */
@@ -15,6 +16,12 @@ export class Owner {
   readonly #held = new Map<string, boolean>();
   #wanted?: LockRequest;
   #users = 1;
+  /** The transaction that keeps its lock, or else itself. */
+  readonly #thread: object;
+
+  constructor(keeper?: Owner) {
+    this.#thread = keeper ?? this;
+  }
 
   #findRivals(): Owner[] {
     if (!this.#wanted) return [];
@@ -23,19 +30,22 @@ export class Owner {
   }
 
   #waitsForItself(): boolean {
-    const awaited = new Set(this.#findRivals());
-    for (const owner of awaited) owner.#findRivals().forEach(rival => awaited.add(rival));
-    return awaited.has(this);
+    const awaited = new Set(this.#findRivals().map(rival => rival.#thread));
+    for (const thread of awaited) {
+      for (const waiter of waiters) if (waiter.#thread === thread) waiter.#findRivals().forEach(rival => awaited.add(rival.#thread));
+    }
+    return awaited.has(this.#thread);
   }
 
   /** Returns the token. */
   async take(request: LockRequest, signal: AbortSignal): Promise<bigint> {
     const { name, shared, waitMs } = request;
-    if (!/^\P{Cc}+$/u.test(name) || Buffer.byteLength(name) > MAX_NAME_BYTES) {
-      throw new UsageError(`the lock's name: write 1 to ${MAX_NAME_BYTES} bytes without control characters`);
+    if (!/^\P{Cc}+$/u.test(name) || Buffer.byteLength(name) > MAX_LOCK_NAME_BYTES) {
+      throw new UsageError(`the lock's name: write 1 to ${MAX_LOCK_NAME_BYTES} bytes without control characters`);
     }
     const deadline = waitMs < 0 ? Infinity : performance.now() + waitMs;
     this.#wanted = request;
+    waiters.add(this);
     try {
       while (this.#findRivals().length > 0) {
         if (performance.now() >= deadline) throw new LockedError(`lock "${name}": somebody else holds it`);
@@ -45,6 +55,7 @@ export class Owner {
       }
     } finally {
       this.#wanted = undefined;
+      waiters.delete(this);
     }
     this.#held.set(name, shared && (this.#held.get(name) ?? true));
     owners.add(this);

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { attach, InDoubtError, outside, RolledBackError } from 'assent';
+import { attach, InDoubtError, outside, retry, RolledBackError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { createClient } from 'redis';
@@ -219,6 +219,25 @@ for (const name of ['bullmq', 'bullmq5']) {
         }
         context.after(() => nodeRedis.isOpen && nodeRedis.destroy());
       }
+    });
+
+    test('retry() does not repeat a run that has added a job outside of a transaction', async context => {
+      const queue = attach('jobs', closeAfter(context, new Queue(randomUUID(), { connection })));
+      for (const [expected, act] of [[2, () => queue.getJobCounts()], [1, () => queue.add('a', {})], [1, () => queue.addBulk([{ name: 'b' }])]]) {
+        let runs = 0;
+        const conflict = () => client.transaction(() => pool.query("DO $$ BEGIN RAISE SQLSTATE '40001'; END $$"));
+        await assert.rejects(retry(() => (runs++, act().then(conflict)), { attempts: 2 }), { code: '40001' });
+        assert.equal(runs, expected);
+      }
+      assert.deepEqual(await listNames(queue), ['a', 'b']);
+    });
+
+    test("a queue that bypasses Assent's patch forbids the commit", async context => {
+      const queue = closeAfter(context, new Queue(randomUUID(), { connection })), plain = closeAfter(context, new Queue(queue.name, { connection }));
+      queue.add = plain.add.bind(plain);
+      attach('jobs', queue);
+      const work = () => debit().then(() => queue.add('a', {})).catch(() => {});
+      await assertDebit(0, () => assert.rejects(client.transaction(work), { name: 'HazardError', message: /BullMQ .* bypasses/ }));
     });
 
     test('attach() refuses a queue that lacks a private name, and a worker', async context => {

@@ -1,11 +1,12 @@
 // What docs/guide/node-orms.md says of single ORMs, and the set-ups that attach() refuses.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { beforeEach, test } from 'node:test';
 import { PrismaPg } from '@prisma/adapter-pg';
 import prisma7 from '@prisma/client';
-import postgres from '@prisma/orm-postgres/runtime';
 import { attach, outside } from 'assent';
+import { build } from 'esbuild';
 import knex from 'knex';
 import { sql } from 'kysely';
 import { Sequelize } from 'sequelize';
@@ -70,8 +71,25 @@ test("Prisma 7's batches of one tick stay in their transactions", async () => {
   assert.deepEqual(await readNotes(bankA), [2, 3]);
 });
 
-test('Prisma 8 works again after a branch has lost its connection', async () => {
-  const pool = attach('bank_a', makePool(bankA)), db = postgres({ contract, pg: pool });
+/** The adapters and their copy of pg, as a production build has them. */
+async function loadMinified() {
+  const outfile = `${tmpdir()}/minified.mjs`, contents = `export { default as postgres } from '@prisma/orm-postgres/runtime';
+    export { PrismaPg } from '@prisma/adapter-pg'; export { Pool } from 'pg';`;
+  const banner = { js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" };
+  await build({ stdin: { contents, resolveDir: import.meta.dirname }, outfile, banner, bundle: true, minify: true, platform: 'node', format: 'esm' });
+  return import(outfile);
+}
+
+const minified = await loadMinified();
+
+function makeMinifiedPool(t) {
+  const pool = new minified.Pool({ ...settings('bank_a'), max: 1 }).on('error', () => {});
+  t.after(() => pool.end());
+  return pool;
+}
+
+test('a minified Prisma 8 works again after a branch has lost its connection, and after a failed ping', async t => {
+  const pool = attach('bank_a', makeMinifiedPool(t)), db = minified.postgres({ contract, pg: pool });
   const insert = id => db.orm.public.Note.create({ id });
   await assert.rejects(client.transaction(async () => {
     await insert(1);
@@ -79,7 +97,42 @@ test('Prisma 8 works again after a branch has lost its connection', async () => 
     await insert(2);
   }));
   await client.transaction(() => insert(3));
-  assert.deepEqual(await readNotes(bankA), [3]);
+  const later = Date.now() + 3_600_000, clock = t.mock.method(Date, 'now', () => later); // Prisma pings a connection that was idle.
+  let hasFailedPing = false;
+  pool.once('acquire', raw => (hasFailedPing = !!raw.connection.stream.destroy()));
+  await insert(4);
+  clock.mock.restore();
+  pool.on('release', (error, connection) => void connection.query('ROLLBACK').catch(() => {}));
+  await client.transaction(() => Promise.all([5, 6, 7].map(insert)));
+  assert.deepEqual([hasFailedPing, await readNotes(bankA)], [true, [3, 4, 5, 6, 7]]);
+});
+
+test('a pool refuses a minified Prisma 7 that is not attached, also beside one that is', async t => {
+  const pool = attach('bank_a', makeMinifiedPool(t)), open = () => new prisma7.PrismaClient({ adapter: new minified.PrismaPg(pool) });
+  const bare = open(), db = attach('bank_a', open()), create = (on, id) => on.note.create({ data: { id } });
+  for (const write of [() => create(bare, 1), () => bare.$transaction([create(bare, 1)])]) {
+    await assert.rejects(write(), /Pass the PrismaClient to attach\(\)/);
+    await assert.rejects(client.transaction(write), /Pass the PrismaClient to attach\(\)/);
+  }
+  await client.transaction(() => create(db, 2));
+  await db.$transaction(tx => create(tx, 3));
+  assert.deepEqual(await readNotes(bankA), [2, 3]);
+});
+
+test("an ORM that bypasses Assent's patch fails before its statement is sent", async t => {
+  const knexDb = knex({ client: 'pg', connection: url }), sequelize = new Sequelize(url, { logging: false });
+  const source = await new DataSource({ type: 'postgres', url }).initialize();
+  t.after(() => Promise.all([knexDb.destroy(), sequelize.close(), source.destroy()]));
+  for (const [db, patched, insert] of [
+    [knexDb, [[knexDb.client, 'acquireConnection'], [knexDb.client.pool, 'acquire']], () => knexDb.raw(INSERT)],
+    [sequelize, [[sequelize.connectionManager, 'getConnection']], () => sequelize.query(INSERT)],
+    [source, [[source.driver, 'obtainMasterConnection']], () => source.query(INSERT)],
+  ]) {
+    attach('bank_a', db);
+    for (const [owner, name] of patched) delete owner[name];
+    await assert.rejects(client.transaction(insert), /this release of \w+ \(\d[\d.]+\) bypasses \w+\(\).*Install a tested one/);
+  }
+  assert.deepEqual(await readNotes(bankA), []);
 });
 
 test('a pool refuses Prisma 7 unless its client is attached, whichever comes first', async () => {
@@ -103,7 +156,10 @@ test('attach() refuses other drivers, and releases without the methods that it n
   refuse(new prisma7.PrismaClient({ adapter: new PrismaPg(url) }), /only on PostgreSQL, with a pool of pg/);
   const prisma = makePrisma7(makePool(bankA));
   delete prisma._requestHandler.dataloader;
-  refuse(prisma, /this release of Prisma/);
+  refuse(prisma, /this release of Prisma \(7\.10\.\d+\) lacks dataloader/);
+  const release = _clientVersion => Object.assign(makePrisma7(makePool(bankA)), { _clientVersion });
+  refuse(release('6.19.3'), /Prisma \(6\.19\.3\) cannot take part, because its engine.*@prisma\/client 7\.10/);
+  attach('bank_a', release('7.99.0'));
   const db = knex({ client: 'pg', connection: url });
   await db.transaction(async trx => refuse(trx, /not one of its transactions/));
   await db.destroy();

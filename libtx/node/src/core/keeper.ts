@@ -1,0 +1,69 @@
+/** The locks of `client.lock()` that one transaction keeps. */
+import { LockedError } from '../errors';
+import { KeptLock } from '../rules/locks';
+import type { Backend, LockRequest } from './backend';
+import { readScope } from './context';
+import type { Lock } from './lock';
+
+export type Kept = KeptLock<Lock>;
+
+export class Keeper {
+  /** Two clients may belong to different groups. */
+  readonly #locks = new Map<Backend, Map<string, Kept>>();
+  /** The turns that `t.lock()` has taken with the locks of transactions around this one. */
+  readonly turns = new Set<Kept>();
+  /** The locks that its work has used. It commits only if they are still held. */
+  readonly used = new Set<Lock>();
+  /** Its calls of `client.lock()` that are waiting. */
+  readonly waits = new Map<AbortController, string>();
+
+  find(backend: Backend, name: string): Kept | undefined {
+    return this.#locks.get(backend)?.get(name);
+  }
+
+  add(backend: Backend, name: string): Kept {
+    const kept = new KeptLock<Lock>(name);
+    this.#locks.set(backend, (this.#locks.get(backend) ?? new Map<string, Kept>()).set(name, kept));
+    return kept;
+  }
+
+  /** Ends the waits, because two transactions may be waiting for each other. Returns whether there were any. */
+  expire(): boolean {
+    for (const [wait, name] of this.waits) wait.abort(new LockedError(`lock "${name}": somebody else has held it until the transaction's timeout`));
+    return this.waits.size > 0;
+  }
+
+  /** A failed release must not hide the transaction's outcome, and libtx goes on trying. */
+  end(): Promise<unknown> | undefined {
+    const due = [...this.#locks.values()].flatMap(byName => Array.from(byName.values(), kept => kept.end()));
+    for (const kept of this.turns) due.push(kept.leave());
+    return due.length > 0 ? Promise.allSettled(due.map(async lock => lock?.release())) : undefined;
+  }
+}
+
+/** Also finds the lock from `outside()` and from an inner transaction, because the keeper's function may be waiting for them. */
+export function findKept(backend: Backend, name: string): Kept | undefined {
+  for (const { transaction } of readScope().traces) {
+    const kept = transaction?.gate.isOpen && transaction.keeper.find(backend, name);
+    if (kept) return kept;
+  }
+  return undefined;
+}
+
+/** Resolves with `false` if the keeping transaction has ended. `signal` must not have aborted yet. */
+export function takeTurn(kept: Kept, { name, shared, waitMs }: LockRequest, signal?: AbortSignal): Promise<boolean> {
+  kept.checkMode(shared);
+  let timer: NodeJS.Timeout | undefined, onAbort: () => void;
+  return new Promise<boolean>((resolve, reject: (error: Error) => void) => {
+    const withdraw = kept.awaitTurn(shared, resolve);
+    const giveUp = (error: Error) => {
+      withdraw();
+      reject(error);
+    };
+    if (waitMs >= 0) timer = setTimeout(() => giveUp(new LockedError(`lock "${name}": other work of this transaction holds it`)), waitMs);
+    signal?.addEventListener('abort', (onAbort = () => giveUp(signal.reason as Error)));
+  }).finally(() => {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', onAbort);
+  });
+}

@@ -1,0 +1,35 @@
+/** What a transaction needs from a pool. The types are structural, so that the package depends on no driver. */
+import type { Link } from './link';
+
+/** pg's `Pool`. */
+export interface PgPool {
+  readonly totalCount: number;
+  connect(): Promise<unknown>;
+}
+
+/** A pool of `mysql2` or `mysql2/promise`. */
+export interface MysqlPool {
+  getConnection(...args: never[]): unknown;
+}
+
+export type Pool = PgPool | MysqlPool;
+
+/**
+ * The type of the pool's own connections, which query builders and helpers ask for. Its `release()` does nothing,
+ * and the methods that neither query nor escape fail with `UsageError`.
+ */
+export type Connection<P extends Pool> = P extends { getConnection(): Promise<infer C> }
+  ? C
+  : P extends { getConnection(callback: (error: unknown, connection: infer C) => unknown): void }
+    ? (C extends { promise(): infer Promised } ? Promised : never)
+    : P extends { connect(): Promise<infer C>; connect(callback: never): void }
+      ? C
+      : never;
+
+/** A driver's pool, or an ORM's own. */
+export interface LinkSource {
+  takeLink(): Promise<Link>;
+}
+
+/** Throws if `pool` is none. */
+export type FindSource = (pool: unknown) => LinkSource;

@@ -1,0 +1,223 @@
+/**
+ * Applies the rules to one transaction. Drivers and integrations report what has happened, and the gate answers: allow,
+ * refuse, or forbid the commit. It is above the backend, so the client for tests has the same rules.
+ */
+import { type AssentError, RolledBackError, UsageError } from '../errors';
+import { isTemporaryError, readMessage } from './causes';
+import { History, type Session, type Span, type Step, type Wrote } from './savepoints';
+import { changesSession, type Control, findControls, mayCleanUp, mayHideEnd, mayRollBack } from './sql';
+
+export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
+export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
+const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute(), t.export(), queue.add() or call to a service after its savepoint. ' +
+  "Move that call out of the savepoint, or out of the ORM's transaction";
+const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCommit() that may belong to other work beside it. ' +
+  "Call afterCommit() after the ORM's transaction has ended";
+const HOW_TO_NAME = 'a statement has missed a savepoint that Assent may have renamed or released. ' +
+  'Set a savepoint and return to it either both inside of compound statements and procedures, or both outside';
+
+/** A return to an earlier savepoint drops this one. That shows the returns of a text that hides them. */
+export const SET_PROBE = 'SAVEPOINT assent_probe', RELEASE_PROBE = `RELEASE ${SET_PROBE}`;
+
+/**
+ * timeout: the driver has given up on a statement that the server may still be running.
+ * read-only: the server takes no writes, perhaps because it is no longer the primary.
+ * refused end: the server has refused to end the transaction, as a procedure or DDL has asked.
+ * no savepoint: MariaDB or MySQL does not know the savepoint.
+ */
+export type Fault = 'timeout' | 'read-only' | 'refused end' | 'no savepoint';
+
+export interface Probe extends Span {
+  readonly session: Session;
+}
+
+/** The permission for a statement whose result matters to the rules. */
+export interface Permit {
+  readonly session: Session;
+  readonly sql: string;
+  readonly controls: Control[];
+  readonly step?: Step;
+  /** A backslash may hide a COMMIT or ROLLBACK in it. */
+  readonly isSuspect: boolean;
+  /** Send RELEASE_PROBE first, and report its result to `noteProbe()`. */
+  readonly dueProbe?: Probe;
+  /** Send SET_PROBE after that. */
+  readonly needsProbe: boolean;
+}
+
+export class Gate {
+  readonly history = new History();
+  /** A driver's temporary error, unless the program has got past it. An ORM may have replaced it with one of its own. */
+  temporaryError?: unknown;
+  /** It is set if a service may have committed by itself. No other error may then cause a retry. */
+  finalVeto?: AssentError;
+  #state: 'open' | 'closed' | 'cancelled' = 'open';
+  #veto?: AssentError;
+  /** The veto, if it forbids all further calls too. */
+  #ban?: AssentError;
+  #escaped?: Session;
+  #failed?: Session;
+  /** The suspect statements without an answer from the server. */
+  readonly #suspects = new Set<Permit>();
+  readonly #probes = new Map<Session, Probe>();
+  /** The connections on which the program's name for a savepoint may not be the server's. */
+  readonly #renamed = new Set<Session>();
+  /** The connections with state that a rollback does not undo. */
+  readonly #changed = new Set<Session>();
+  readonly #onLateCall: (error: Error) => void;
+
+  /** `onLateCall` gets the error of each call that comes after a rollback. */
+  constructor(onLateCall: (error: Error) => void) {
+    this.#onLateCall = onLateCall;
+  }
+
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
+  /** Whether it lets calls through. */
+  get isUsable(): boolean {
+    return this.isOpen && !this.#ban;
+  }
+
+  /** A connection whose transaction has or may have ended, although the gate has seen no such statement. */
+  get escaped(): Session | undefined {
+    return this.#escaped ?? [...this.#suspects][0]?.session;
+  }
+
+  checkOpen(what: string): void {
+    if (!this.isOpen) {
+      const error = new UsageError(`${what}: the transaction is over. Await all its work inside its function`);
+      if (this.#state === 'cancelled') this.#onLateCall(error);
+      throw error;
+    }
+    if (this.#ban) throw this.#ban;
+  }
+
+  /** Turns the commit into a rollback. */
+  forbidCommit(why: string, cause?: unknown, retryable = false): void {
+    this.#veto ??= Object.assign(new RolledBackError(`rolled back, because ${why}`, cause === undefined ? undefined : { cause }), { retryable });
+  }
+
+  /** Also refuses all further calls, because a helper may ignore its error and assume that its work is undone. */
+  ban(why: string, cause?: unknown): void {
+    this.forbidCommit(why, cause);
+    this.#ban = this.#veto;
+  }
+
+  refuse(what: string, remedy: string): never {
+    const error = new UsageError(`${what}: ${remedy}`);
+    this.ban(`a refused ${what} has ended its transaction: ${remedy}`, error);
+    throw error;
+  }
+
+  /** The transaction fails with the same error, whether its function has caught a refusal or not. */
+  replaceRefusal(error: unknown): unknown {
+    return error instanceof UsageError && error === this.#ban?.cause ? this.#ban : error;
+  }
+
+  /** Throws if the statement would begin or end a transaction. If it returns a permit, `noteResult()` must follow. */
+  checkStatement(what: string, session: Session, sql: string): Permit | undefined {
+    const controls = findControls(sql, session.dialect), has = (wanted: Control['kind']) => controls.some(({ kind }) => kind === wanted);
+    if (has('end')) this.refuse(what, HOW_TO_END);
+    if (has('begin')) throw new UsageError(`${what}: ${HOW_TO_NEST}`);
+    if (changesSession(sql, session.dialect)) this.#changed.add(session);
+    const isSuspect = session.dialect === 'postgresql' && mayHideEnd(sql);
+    if (controls.length === 0 && !isSuspect) return undefined;
+    if (has('undo') || has('hide')) session.hasWritten = false;
+    const dueProbe = this.#takeProbe(session), exposed = has('hide') ? this.history.findExposed(session) : undefined;
+    if (exposed) this.#probes.set(session, { ...exposed, session });
+    const step = controls.length > 0 ? this.history.noteSent(session) : undefined;
+    const permit = { session, sql, controls, step, isSuspect, dueProbe, needsProbe: !!exposed };
+    if (isSuspect) this.#suspects.add(permit);
+    return permit;
+  }
+
+  /** unknown: the driver has failed, and the server may have run the statement. */
+  noteResult(permit: Permit, result: 'done' | 'failed' | 'unknown'): void {
+    const { session, step, sql, controls } = permit;
+    if (step) this.history.noteAnswer(session, step, sql, controls, result !== 'done');
+    if (result !== 'unknown' && this.isOpen) this.#suspects.delete(permit);
+  }
+
+  #takeProbe(session: Session): Probe | undefined {
+    const probe = this.#probes.get(session);
+    if (this.#probes.delete(session)) this.noteRenaming(session); // The release also drops the savepoints that the text has set.
+    return probe;
+  }
+
+  /** Returns the probes that must be released before the commit. */
+  takeProbes(): Probe[] {
+    return [...this.#probes.keys()].map(session => this.#takeProbe(session)!);
+  }
+
+  /** Takes the error of RELEASE_PROBE. */
+  noteProbe(probe: Probe, fault: Fault | undefined, error: unknown): void {
+    if (fault === 'no savepoint') this.history.noteHiddenReturn(probe);
+    else this.forbidCommit(`a savepoint cannot be checked: ${readMessage(error)}`, error, probe.session.isBroken || isTemporaryError(error));
+  }
+
+  noteRenaming(session: Session): void {
+    this.#renamed.add(session);
+  }
+
+  /** Notes that the program has got a statement's result. */
+  noteSuccess(session: Session, sql: string): void {
+    if (!this.temporaryError || session !== this.#failed) return;
+    if (findControls(sql, session.dialect).every(({ kind }) => kind === 'hide')) this.temporaryError = undefined;
+  }
+
+  /** Notes that the program gets a statement's error. `mayBeReplaced` says that an ORM may be between the two. */
+  noteFailure(session: Session, sql: string, error: unknown, fault: Fault | undefined, mayBeReplaced: boolean): void {
+    if (mayBeReplaced && isTemporaryError(error)) [this.temporaryError, this.#failed] = [error, session];
+    if (fault === 'read-only') session.isUnfit = true;
+    if (fault === 'refused end' && mayRollBack(sql)) this.ban(`the server has refused a statement: ${HOW_TO_END}`, error);
+    if (fault === 'no savepoint' && this.#renamed.has(session)) this.ban(HOW_TO_NAME, error);
+    if (fault === 'timeout') {
+      this.forbidCommit("the driver's time limit for a query was over", error);
+      session.isBroken = true;
+    }
+  }
+
+  /** Notes that a statement, whose text may be unknown, was never sent. The pool must not get a session that it was to clean. */
+  noteRefusal(session: Session, sql?: string): void {
+    if (sql === undefined || mayCleanUp(sql, session.dialect)) session.isUnfit = true;
+  }
+
+  noteEscape(session: Session): void {
+    if (!this.isOpen) return;
+    this.#escaped ??= session;
+    this.ban('a connection has ended its transaction');
+  }
+
+  /** Notes a remote statement. Call the result with the agent's report, or without one after a failure. */
+  noteRemote(resource: string, text: string): (wrote?: Wrote) => void {
+    return this.history.noteRemote(resource, text);
+  }
+
+  /** Notes a call to a service, or an export. */
+  noteCall(): void {
+    this.history.noteLastingWrite();
+  }
+
+  /** Returns the reason why the transaction must not commit now, if there is one. */
+  checkCommit(): AssentError | undefined {
+    // libtx would report the lost connection as a rollback, and invite a retry.
+    if ([...this.#suspects].some(({ session }) => session.isBroken)) this.forbidCommit('a query that may have ended its transaction has no answer');
+    if (this.#probes.size > 0) this.forbidCommit("a query has run after the transaction's function returned. Await it");
+    if (this.history.hasStrandedWrite) this.forbidCommit(HOW_TO_UNDO);
+    if (this.history.hasDoubtfulHook) this.forbidCommit(HOW_TO_HOOK);
+    return this.finalVeto ?? this.#veto;
+  }
+
+  /** Refuses all further calls. */
+  close(): void {
+    if (this.isOpen) this.#state = 'closed';
+  }
+
+  /** The same for a rollback. That does not wait for the program's work, whose clean-up would come too late. */
+  cancel(): void {
+    this.#state = 'cancelled';
+    for (const session of this.#changed) session.isUnfit = true;
+  }
+}
