@@ -34,7 +34,7 @@ enum guard_finding guard_read_error(const char *sqlstate)
 }
 
 /* AND CHAIN keeps a pooler from changing the session. SAVEPOINT fails outside of a transaction block. */
-void guard_begin_sql(const char *gid, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE])
+void guard_begin_sql(const struct guard_mark *m, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE])
 {
     bool adopts = (flags & TXN_ADOPT) != 0, is_open = adopts || (flags & TXN_BEGUN) != 0;
     bool may_have_work = !adopts && (flags & TXN_IDLE) == 0;
@@ -43,19 +43,20 @@ void guard_begin_sql(const char *gid, unsigned flags, bool shows_fate, char out[
     if (may_have_work)
         out = stpcpy(out, REFUSE_WORK "; ");
     if (shows_fate && !adopts)
-        out += sprintf(out, "SET " PG_MARKER " = '%s" ROLLED_BACK "'; ", gid);
+        out += sprintf(out, "SET " PG_MARKER " = '%s" ROLLED_BACK "'; ", m->gid);
     if (may_have_work || (shows_fate && !adopts))
         out = stpcpy(out, "COMMIT AND CHAIN; ");
     else if (is_open)
         out = stpcpy(out, "SAVEPOINT assent_check; RELEASE assent_check; ");
     if (shows_fate)
-        out += sprintf(out, "SET " PG_MARKER " = '%s" COMMITTED "'; ", gid);
-    sprintf(out, "SET LOCAL " PG_MARKER " = '%s'; " TAKE_TOKEN, gid);
+        out += sprintf(out, "SET " PG_MARKER " = '%s" COMMITTED "'; ", m->gid);
+    sprintf(out, "SET LOCAL " PG_MARKER " = '%s'%s", m->gid, m->has_token ? "; " TAKE_TOKEN : "");
 }
 
 /* A read-only branch commits before the decision, so its guard also fails if a stray query has written since
  * OP_ASK. */
-void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, char out[GUARD_SQL_SIZE])
+void guard_sql(const struct guard_mark *m, int pid, enum branch_op op, const char *columns,
+               char out[GUARD_SQL_SIZE])
 {
     bool selects = *columns != '\0';
     char first_case[256] = "";
@@ -67,9 +68,9 @@ void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns,
         columns = "CASE WHEN " WROTE_NOTHING " THEN ''" ELSE_FAIL(GUARD_STRAYED);
     else if (!selects)
         columns = "''";
-    snprintf(out, GUARD_SQL_SIZE,
-             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s' OR " WAS_RESET " THEN %s%s%s" ELSE_FAIL(GUARD_LEFT),
-             first_case, gid, selects ? "ROW(" : "", columns, selects ? ")::pg_catalog.text" : "");
+    snprintf(out, GUARD_SQL_SIZE, "SELECT CASE%s WHEN " PG_MARKER_IS "'%s'%s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT),
+             first_case, m->gid, m->has_token ? " OR " WAS_RESET : "", selects ? "ROW(" : "", columns,
+             selects ? ")::pg_catalog.text" : "");
 }
 
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE])
@@ -129,7 +130,8 @@ bool guard_read_row(const char *value, struct pg_response *r)
 /* The check is in the same string as the ROLLBACK, so that a pooler runs both in one session. A failed
  * transaction cannot show its marker. If the branch was adopted, such a transaction counts as the branch unless
  * that is known to be committed. */
-bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding found, char out[CONN_SQL_SIZE])
+bool guard_rollback_sql(const struct guard_mark *m, bool is_adopted, enum guard_finding found,
+                        char out[CONN_SQL_SIZE])
 {
     char undone[GID_SIZE + 128] = "false";
 
@@ -138,14 +140,14 @@ bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding fou
         return true;
     }
     if (found == FOUND_NOTHING) {
-        guard_sql(gid, 0, OP_ROLLBACK, "", out);
+        guard_sql(m, 0, OP_ROLLBACK, "", out);
         strcat(out, "; ROLLBACK");
         return false;
     }
     if (!is_adopted)
-        snprintf(undone, sizeof undone, PG_MARKER_IS "'%s" ROLLED_BACK "'", gid);
+        snprintf(undone, sizeof undone, PG_MARKER_IS "'%s" ROLLED_BACK "'", m->gid);
     else if (found == FOUND_FAILED)
-        snprintf(undone, sizeof undone, "(" PG_MARKER_IS "'%s" COMMITTED "') IS NOT TRUE", gid);
+        snprintf(undone, sizeof undone, "(" PG_MARKER_IS "'%s" COMMITTED "') IS NOT TRUE", m->gid);
     snprintf(out, CONN_SQL_SIZE, "ROLLBACK; SELECT CASE WHEN %s THEN ''" ELSE_FAIL(GUARD_LEFT), undone);
     return true;
 }

@@ -7,7 +7,8 @@
  *
  * RESET ALL erases the marker inside the branch too. So the branch also takes a token that only its end
  * removes: the weakest lock on a catalog that programs do not read. LOCK leaves the isolation level open. The
- * token counts only if the marker is empty.
+ * token counts only if the marker is empty. In a database that has revoked the necessary rights from PUBLIC, a
+ * branch has no token, and fails its guard after RESET ALL.
  *
  * The guard is a SELECT that fails unless the connection is in the branch. It precedes PREPARE TRANSACTION or
  * COMMIT in the same string, so that no other query can come between them. Both would otherwise succeed in a
@@ -27,6 +28,20 @@
 #define GUARD_STRAYED "the connection was used during the commit"
 #define GUARD_HAS_WORK "the connection has uncommitted work"
 
+/* SQL, one column: whether every role may take the token and look for it. The application may change its role.
+ */
+#define GUARD_ALLOWS_TOKEN                                                                       \
+    "pg_catalog.has_table_privilege('public', 'pg_catalog.pg_transform', 'SELECT')"              \
+    " AND pg_catalog.has_function_privilege('public', 'pg_catalog.pg_lock_status()', 'EXECUTE')" \
+    " AND pg_catalog.has_function_privilege('public',"                                           \
+    " 'pg_catalog.query_to_xml(pg_catalog.text, boolean, boolean, pg_catalog.text)', 'EXECUTE')"
+
+/* What identifies a branch in its session. */
+struct guard_mark {
+    char gid[GID_SIZE];
+    bool has_token;
+};
+
 enum { GUARD_SQL_SIZE = PG_COLUMNS_SQL_SIZE + GID_SIZE + 768 };
 
 /* What is known about a branch that must be rolled back. */
@@ -44,11 +59,12 @@ enum guard_finding guard_read_error(const char *sqlstate);
  * must be in a transaction, and without TXN_ADOPT it must have no uncommitted writes. An adopted transaction
  * never gets the value "NAME rolled back": only a commit could store it. Without `shows_fate`, the marker only
  * ever has the name. */
-void guard_begin_sql(const char *gid, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE]);
+void guard_begin_sql(const struct guard_mark *m, unsigned flags, bool shows_fate, char out[CONN_SQL_SIZE]);
 /* Selects the columns, if there are any, as one value. Unless
  * `pid` is 0, it fails with GUARD_MOVED in any other backend: recovery ends only the one that a staged record
  * names. */
-void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, char out[GUARD_SQL_SIZE]);
+void guard_sql(const struct guard_mark *m, int pid, enum branch_op op, const char *columns,
+               char out[GUARD_SQL_SIZE]);
 /* Selects the columns as one value, without a guard. */
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);
 /* Removes COPY's escapes from the first line of `output`, which must fit `out`. */
@@ -58,7 +74,8 @@ bool guard_read_row(const char *value, struct pg_response *r);
 
 /* Rolls back, and fails with GUARD_SQLSTATE unless that or an earlier rollback has undone the branch. Returns
  * false if the SQL is a guarded ROLLBACK instead, whose error is for guard_read_error(). */
-bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding found, char out[CONN_SQL_SIZE]);
+bool guard_rollback_sql(const struct guard_mark *m, bool is_adopted, enum guard_finding found,
+                        char out[CONN_SQL_SIZE]);
 /* The query to send after that failure, and the meaning of its value. */
 extern const char guard_fate_sql[];
 enum pg_fate guard_read_fate(const char *gid, const char *marker);

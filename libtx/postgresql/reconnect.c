@@ -32,12 +32,16 @@ void pg_save_session(struct pg_watch *w)
         return;
     rows = PQexec(w->conn, SAVE_SQL);
     if (PQresultStatus(rows) != PGRES_TUPLES_OK) {
+        const char *sqlstate = PQresultErrorField(rows, PG_DIAG_SQLSTATE);
+
+        w->saved.is_current = w->saved.is_hidden = sqlstate != NULL && strcmp(sqlstate, "42501") == 0;
         PQclear(rows);
         return;
     }
     PQclear(w->saved.rows);
     w->saved.rows = rows;
     w->saved.is_current = true;
+    w->saved.is_hidden = false;
 }
 
 /* Ignores a failure, because the statement's next use reports it. Skips SQL's PREPARE, whose saved text is the
@@ -93,6 +97,10 @@ int pg_reconnect(struct pg_watch *w, struct tx_error *e)
 
     if (w->saved.has_varied)
         return err_set(e, TX_EREFUSED, "the connection is lost, and a new one would lack a SET" REMEDY);
+    if (w->saved.is_hidden)
+        return err_set(e, TX_EREFUSED,
+                       "the connection is lost, and a new one may lack its settings; call PQreset() and repeat "
+                       "them, or grant the role SELECT on pg_settings and pg_prepared_statements");
     w->saved.rows = NULL; /* the reset would free them */
     PQreset(w->conn);
     if (PQstatus(w->conn) == CONNECTION_OK)

@@ -68,7 +68,7 @@ static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct
              h->wrote || h->notified ? "true" : PG_HOLDS,
              is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
              h->is_recovering ? "NULL" : pg_incarnation(h->version),
-             h->wrote || is_only_branch ? "true" : PG_CHANGES_ROWS,
+             h->wrote || h->notified || is_only_branch ? "true" : PG_CHANGES_ROWS,
              h->uses_agent ? ", " PG_XID_INFO_SYSTEM ", " PG_DATABASE_COLUMNS : "");
 }
 

@@ -81,6 +81,8 @@ static bool steps_read(struct txn_branch *b, const struct conn_reply *reply, boo
 
     if (pg_steps_read(reply, has_row, r))
         return true;
+    if (strcmp(r->sqlstate, "42501") == 0 && b->exchange->conn != NULL) /* the token's rights may be gone */
+        steps_memory(b)->version = 0;
     r->lost = r->lost || steps_may_hide_success(b, reply);
     if (r->lost)
         conn_close(b);
@@ -89,28 +91,29 @@ static bool steps_read(struct txn_branch *b, const struct conn_reply *reply, boo
 
 /* OP_BEGIN. A connection's first use asks for its session beforehand, because a query inside the branch would
  * fix the isolation level. If the driver hides the pid, a pooler could go unnoticed. So each branch then asks
- * inside. */
+ * inside too. */
 
 static void steps_ask_session(struct txn_branch *b)
 {
     char sql[CONN_SQL_SIZE];
 
-    guard_row_sql(PG_SESSION_COLUMNS
-                  ", pg_catalog.current_setting('server_version_num'), pg_catalog.pg_is_in_recovery()",
+    guard_row_sql(PG_SESSION_COLUMNS ", pg_catalog.current_setting('server_version_num'), " GUARD_ALLOWS_TOKEN
+                                     ", pg_catalog.pg_is_in_recovery()",
                   sql);
     steps_send(b, STAGE_SESSION, TX_QUERY, sql);
 }
 
 static void steps_send_begin(struct txn_branch *b)
 {
-    const struct steps_link *l = b->link;
+    struct steps_link *l = b->link;
     unsigned flags = b->exchange->flags;
     char sql[CONN_SQL_SIZE];
 
     /* The session's query has fixed the isolation level of the driver's transaction, so begin a new one. */
     if (l->stage == STAGE_SESSION && (flags & TXN_BEGUN) != 0)
         flags &= ~(unsigned)TXN_IDLE;
-    guard_begin_sql(l->gid, flags, !steps_can(b, TX_TAGS), sql);
+    l->mark.has_token = steps_memory(b)->allows_token;
+    guard_begin_sql(&l->mark, flags, !steps_can(b, TX_TAGS), sql);
     steps_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 
@@ -121,11 +124,11 @@ static void steps_start_begin(struct txn_branch *b)
     uint64_t pid = b->exchange->conn->backend;
 
     l->owner = b;
-    gid_format(&b->txn->id, b->number, l->gid);
+    gid_format(&b->txn->id, b->number, l->mark.gid);
     l->branch.system = &m->system;
     l->branch.hints = (struct pg_hints){.version = m->version, .pid = (int)pid, .uses_agent = true};
     l->target.backend = pid;
-    if (pid != 0 && !m->session.is_known)
+    if (m->version == 0 || (pid != 0 && !m->session.is_known))
         steps_ask_session(b);
     else
         steps_send_begin(b);
@@ -170,7 +173,8 @@ static void steps_take_session(struct txn_branch *b, const struct conn_reply *re
         return;
     }
     m->version = l->branch.hints.version = (int)strtol(r->column[2], NULL, 10);
-    l->branch.hints.is_recovering = *r->column[3] == 't';
+    l->branch.hints.is_recovering = *r->column[4] == 't';
+    m->allows_token = *r->column[3] == 't';
     if (l->has_begun)
         l->target.backend = strtoul(r->column[0], NULL, 10);
     pg_session_learn(&m->session, r->column[0], r->column[1], (int)l->target.backend);
@@ -261,7 +265,7 @@ static void steps_send_guarded(struct txn_branch *b, const char *prefix)
     const struct pg_command *c = &l->command;
     char guard[GUARD_SQL_SIZE], sql[CONN_SQL_SIZE];
 
-    guard_sql(l->gid, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
+    guard_sql(&l->mark, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
     if (*c->statement == '\0') {
         steps_send(b, STAGE_COMMAND, TX_QUERY, guard);
     } else if (!steps_lacks_row(b)) {

@@ -1,6 +1,9 @@
 /* steps_fate: rolls back a branch of the caller's own driver, and finds out whether the application has ended
  * it first. With TX_TAGS the command tags show how it did that, and otherwise the marker does (guard.h). */
+#include <string.h>
+
 #include "libtx/postgresql/steps_internal.h"
+#include "libtx/txn/txn.h"
 
 /* Without TX_TAGS the caller may leave out results. Then libtx uses only results that prove something on their
  * own. */
@@ -18,6 +21,9 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
         vote_cache_note_tag(&m->vote_cache, tag);
         if (pg_tag_writes(tag))
             tx_conn_note_write(conn);
+        if (conn->branch != NULL && conn->snapshot == NULL &&
+            (strcmp(tag, "NOTIFY") == 0 || strcmp(tag, "LISTEN") == 0))
+            conn->branch->txn->has_notified = true;
         /* The last ROLLBACK has not ended the block, so this commits work of the transaction. */
         if (pg_tag_commits(tag) && m->track.stays_in_block && !m->track.begun_again)
             pg_track_confirm(&m->track);
@@ -57,7 +63,7 @@ void steps_roll_back(struct txn_branch *b)
     steps_consult_tags(b, l->found == FOUND_FAILED ? BLOCK_FAILED : BLOCK_OPEN);
     if (steps_can(b, TX_TAGS) && l->found != FOUND_NOTHING)
         steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, "ROLLBACK");
-    else if (guard_rollback_sql(l->gid, steps_adopts(b), l->found, sql))
+    else if (guard_rollback_sql(&l->mark, steps_adopts(b), l->found, sql))
         steps_send(b, STAGE_ROLLBACK, TX_SCRIPT, sql);
     else
         steps_send(b, STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
@@ -121,6 +127,6 @@ void steps_take_fate(struct txn_branch *b, const struct conn_reply *reply)
         steps_lose_rollback(b);
         return;
     }
-    steps_explain_fate(b, guard_read_fate(((const struct steps_link *)b->link)->gid, reply->text));
+    steps_explain_fate(b, guard_read_fate(((const struct steps_link *)b->link)->mark.gid, reply->text));
     steps_end(b, ANSWER_NO);
 }

@@ -28,7 +28,8 @@ enum steps_stage {
 struct steps_memory {
     struct pg_session session;
     struct pg_system system;
-    int version;
+    int version;       /* 0: libtx must ask for it and `allows_token` before the next begin */
+    bool allows_token; /* see GUARD_ALLOWS_TOKEN */
     bool has_noted_tag;
     struct vote_cache vote_cache;
     struct pg_track track; /* of the present branch, from tx_conn_note_result() */
@@ -42,7 +43,7 @@ struct steps_link {
     bool has_begun;             /* the begin script has succeeded */
     bool has_delegation_failed; /* the branch's cause has that delegation's error */
     enum guard_finding found;
-    char gid[GID_SIZE];
+    struct guard_mark mark;
     struct delegation_target
         target; /* `backend` and `stamp` never change after OP_BEGIN, so any thread may read them */
     struct pg_command command;

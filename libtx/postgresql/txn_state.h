@@ -23,6 +23,7 @@ struct pg_saved_session {
     PGresult *rows;   /* NULL: never saved */
     bool is_current;  /* no statement was prepared or deallocated since */
     bool has_varied;  /* the application has sent SET outside a transaction block, so `rows` may be outdated */
+    bool is_hidden;   /* the role may not read the settings */
     bool is_in_block; /* BEGIN was seen, and no command that may have ended its block */
 };
 

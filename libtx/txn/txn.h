@@ -29,6 +29,8 @@ struct txn {
     bool over;
     bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
     bool watches_writes;   /* see txn_watch_writes() */
+    /* A PostgreSQL branch has reported a command after which it cannot be prepared. Any thread may set it. */
+    atomic_bool has_notified;
     uint64_t begun_ms;
     uint32_t timeout_ms;               /* the client's, or that of txn_set_timeout() */
     struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */

@@ -131,7 +131,8 @@ enum check_fact {
     CHECK_OWNERLESS,
 };
 
-static PGresult *check_facts(struct pg_check *t)
+/* `read_only` is the SQL for CHECK_READ_ONLY. */
+static PGresult *check_facts(struct pg_check *t, const char *read_only)
 {
     char sql[6144];
 
@@ -143,8 +144,8 @@ static PGresult *check_facts(struct pg_check *t)
              " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
-             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", " PG_IS_MADE_READ_ONLY ", " PG_OWNERLESS,
-             GID_GROUP_PREFIX_LEN, t->gid);
+             ", pg_backend_pid(), " PG_HAS_NO_HISTORY ", %s, " PG_OWNERLESS,
+             GID_GROUP_PREFIX_LEN, t->gid, read_only);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
 
@@ -322,7 +323,11 @@ static void check_all(struct pg_check *t)
 
     if (!check_connect(t))
         return;
-    r = check_facts(t);
+    r = check_facts(t, PG_IS_MADE_READ_ONLY);
+    if (rm_pg_is_sqlstate(r, "42501")) { /* see PG_HIDES_SETTINGS */
+        PQclear(r);
+        r = check_facts(t, "false");
+    }
     if (rm_pg_value(r, CHECK_USER) == NULL) {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         rm_report_check(t->answer, "catalogs", text, "PostgreSQL 13 or later is needed; see the server's log");

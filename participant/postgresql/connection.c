@@ -389,7 +389,7 @@ void rm_pg_conn_probe(struct rm_conn *conn)
 
     c->own.replied = probe_replied;
     c->op = &c->own;
-    rm_pg_send(c, PG_OWN_NAMES "SELECT 1 WHERE " PG_IS_MADE_READ_ONLY);
+    rm_pg_send(c, c->rm->hides_settings ? "SELECT NULL" : PG_OWN_NAMES "SELECT 1 WHERE " PG_IS_MADE_READ_ONLY);
 }
 
 struct pg_cancel {
@@ -469,6 +469,7 @@ static void session_replied(struct pg_operation *op, struct pg_conn *c, const st
     c->rm->superuser = strcmp(PQgetvalue(r, 0, 3), "t") == 0;
     c->rm->reads_history = strcmp(PQgetvalue(r, 0, 7), "t") == 0;
     c->rm->skips_standby = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
+    c->rm->hides_settings = rm_pg_is_true(r, 12);
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
     c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
     snprintf(run, sizeof run, "%s %u %.40s", c->system, (unsigned)c->timeline, rm_pg_text(r, 10));
@@ -495,7 +496,7 @@ static void session_connected(struct pg_conn *c)
                " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
                " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE " END, " PG_READS_HISTORY
                ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
-               ", extract(epoch FROM pg_postmaster_start_time()), current_database()"
+               ", extract(epoch FROM pg_postmaster_start_time()), current_database(), " PG_HIDES_SETTINGS
                " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 

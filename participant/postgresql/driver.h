@@ -75,6 +75,11 @@ enum pg_pooler {
     " AND setrole IN (0, (SELECT oid FROM pg_roles WHERE rolname = session_user))"                         \
     " ORDER BY setrole DESC, setdatabase DESC LIMIT 1), false))"                                           \
     " FROM pg_settings WHERE name = 'default_transaction_read_only')"
+/* SQL that needs PG_OWN_NAMES: whether the agent lacks a right that PG_IS_MADE_READ_ONLY needs. */
+#define PG_HIDES_SETTINGS                                                                              \
+    "NOT (has_table_privilege('pg_db_role_setting', 'SELECT') AND has_table_privilege('pg_settings', " \
+    "'SELECT')"                                                                                        \
+    " AND has_function_privilege('pg_show_all_settings()', 'EXECUTE'))"
 #define PG_READ_ONLY_TEXT "default_transaction_read_only is on, so the database refuses writes"
 #define PG_READ_ONLY_REMEDY                                                                                \
     "after a switchover, move the resource's address to the new server, and the agent follows. Otherwise " \
@@ -166,8 +171,8 @@ struct pg_rm {
     char sole_owner[PG_USER_SIZE];
     bool by_superuser;      /* `sole_owner` may be a superuser */
     uint64_t sole_owner_ms; /* when `sole_owner` was read */
-    /* Properties of the agent's role; see PG_READS_HISTORY and PG_SKIPS_STANDBY. */
-    bool superuser, reads_history, skips_standby;
+    /* Properties of the agent's role; see PG_READS_HISTORY, PG_SKIPS_STANDBY and PG_HIDES_SETTINGS. */
+    bool superuser, reads_history, skips_standby, hides_settings;
     /* The pooler's mode, valid while a connection is open; PG_POOLER_UNKNOWN if there is no pooler. */
     enum pg_pooler pooler;
     bool probes_pooler;    /* a thread is probing the pooler */

@@ -76,10 +76,10 @@ enum resource_fact {
     FACT_HISTORY,
     FACT_LOGS_FOR_POINTS,
     FACT_MAY_CREATE_POINTS,
-    FACT_READ_ONLY,
     FACT_OWNERLESS,
     FACT_FOREIGN,
     FACT_IDS_LEFT, /* before a transaction id or a multixact id would wrap around */
+    FACT_READ_ONLY,
 };
 
 /* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
@@ -102,7 +102,7 @@ enum resource_fact {
                  " AND gid NOT LIKE (SELECT name FROM given) || '%'"                          \
                  " AND (gid NOT LIKE 'assent-%' OR database <> current_database())")
 
-/* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
+/* inspect_start() puts "WITH given(name) AS (…)," in front of this query, and appends FACT_READ_ONLY. */
 static const char resource_query[] =
     " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON gid LIKE name || '%'"
     "   WHERE database = current_database())"
@@ -113,9 +113,8 @@ static const char resource_query[] =
     " " PG_OLD_BRANCHES ", " PG_ORPHANS ","
     " current_database(),"
     " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
-    " " PG_IS_MADE_READ_ONLY ","
     " " PG_OWNERLESS ", " PG_FOREIGN ","
-    " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database)";
+    " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database), ";
 
 /* Diagnosing the resource */
 
@@ -271,10 +270,12 @@ static void inspect_start(struct pg_operation *op, struct pg_conn *c)
 {
     struct pg_inspect *i = (struct pg_inspect *)op;
     char *name = PQescapeLiteral(c->pg, i->name, strlen(i->name)), *sql;
+    const char *read_only = c->rm->hides_settings ? "false" : PG_IS_MADE_READ_ONLY;
 
-    if (name == NULL || asprintf(&sql, PG_OWN_NAMES "%sWITH given(name) AS (SELECT %s::text),%s",
+    if (name == NULL || asprintf(&sql, PG_OWN_NAMES "%sWITH given(name) AS (SELECT %s::text),%s%s",
                                  i->what == INSPECT_BRANCH ? PG_STORED_BYTES : "", name,
-                                 i->what == INSPECT_BRANCH ? branch_query : resource_query) < 0)
+                                 i->what == INSPECT_BRANCH ? branch_query : resource_query,
+                                 i->what == INSPECT_BRANCH ? "" : read_only) < 0)
         memory_exhausted("an inquiry");
     rm_pg_send(c, sql);
     free(sql);

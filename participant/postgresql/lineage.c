@@ -15,7 +15,7 @@
 /* The columns of RESULT_LSN. pg_restore --clean drops the schema and creates it again. */
 #define LINEAGE_FACTS                                                    \
     "SELECT pg_catalog.pg_current_wal_insert_lsn(), " PG_DATABASE_NUMBER \
-    ", pg_catalog.to_regnamespace('assent')::pg_catalog.oid"
+    ", (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) 'assent')"
 
 enum lineage_result { RESULT_OLD, RESULT_REFERENCE, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 

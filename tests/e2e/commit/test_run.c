@@ -482,6 +482,14 @@ TEST(never_reconnects_into_another_tenants_tables)
     assert_result_after_loss(A, TX_EROLLBACK, "would lack its current_user");
 }
 
+TEST(never_reconnects_without_seeing_the_settings)
+{
+    world_sql(kit.bank[A], "REVOKE SELECT ON pg_settings FROM PUBLIC");
+    kit_exec(pg, "SELECT set_config('search_path', 'tenant, public', false)");
+    assert_result_after_loss(A, TX_EROLLBACK, "SELECT on pg_settings");
+    world_sql(kit.bank[A], "GRANT SELECT ON pg_settings TO PUBLIC");
+}
+
 static int set_locally(txn *t, void *arg, struct tx_error *error)
 {
     if (write_both(t, arg, error) ||

@@ -355,6 +355,50 @@ TEST(test_reset_session)
     assert_error(commit(t), TX_EHAZARD, "RESET ALL");
 }
 
+/* A connection that was opened before the right was revoked loses one transaction. */
+TEST(test_rights_revoked_from_public)
+{
+    static const char *const rights[] = {"EXECUTE ON FUNCTION query_to_xml", "SELECT ON pg_transform"};
+
+    for (int i = 0; i < 4; i++) {
+        char receipt[16];
+        txn *t;
+
+        step_close(&conns[0]);
+        step_open_pg(&conns[0], kit_connect(&kit, 0), ALL_ABILITIES, i % 2 == 0);
+        snprintf(receipt, sizeof receipt, "before %d", i);
+        transfer(receipt);
+        world_sql(kit.bank[0], "REVOKE %s FROM PUBLIC", rights[i / 2]);
+        t = start(2);
+        (void)step_run(t, &e); /* the token is taken at the begin, and sought at the commit */
+        assert_error(commit(t), TX_EROLLBACK, "42501");
+        for (int is_new = 0; is_new < 2; is_new++) {
+            snprintf(receipt, sizeof receipt, "after %d %d", i, is_new);
+            transfer(receipt);
+            assert_error(commit(begin(1)), TX_OK, "");
+            step_close(&conns[0]);
+            step_open_pg(&conns[0], kit_connect(&kit, 0), ALL_ABILITIES, i % 2 == 0);
+        }
+        t = begin(2);
+        kit_exec(conns[0].pg, "ROLLBACK AND CHAIN; RESET ALL");
+        move("foreign");
+        assert_error(commit(t), TX_EHAZARD, "bank_a");
+        assert_int_equal(kit_receipts(&kit, "foreign"), 0);
+        world_sql(kit.bank[0], "GRANT %s TO PUBLIC", rights[i / 2]);
+    }
+}
+
+TEST(test_update_of_no_row_beside_a_notify)
+{
+    txn *t = begin(2);
+
+    kit_exec(conns[0].pg, "UPDATE accounts SET balance = balance WHERE id = 1; NOTIFY news");
+    tx_conn_note_result(conns[0].conn, "UPDATE 1", 'T');
+    kit_exec(conns[1].pg, "UPDATE accounts SET balance = 0 WHERE id = -1");
+    tx_conn_note_result(conns[1].conn, "UPDATE 0", 'T');
+    assert_error(commit(t), TX_OK, "");
+}
+
 TEST(test_wrong_kind)
 {
     txn *t;

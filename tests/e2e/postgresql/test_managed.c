@@ -117,3 +117,20 @@ TEST(test_a_superuser_completes_it)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "can be read");
     assert_false(world_server_logged(server, "called by"));
 }
+
+TEST(test_settings_are_not_public)
+{
+    static const char *const catalogs[] = {"pg_db_role_setting", "pg_settings"};
+    char conninfo[WORLD_PATH_SIZE], sql[64];
+
+    for (size_t i = 0; i < sizeof catalogs / sizeof *catalogs; i++) {
+        snprintf(sql, sizeof sql, "REVOKE SELECT ON %s FROM PUBLIC", catalogs[i]);
+        run_as("postgres", shop("postgres", conninfo), sql);
+        assert_int_equal(world_process_stop(kit.agent[0]), 0);
+        world_process_start_ready(kit.agent[0], NULL);
+        kit_await_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "prepare and roll back");
+        kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "");
+        snprintf(sql, sizeof sql, "GRANT SELECT ON %s TO PUBLIC", catalogs[i]);
+        run_as("postgres", conninfo, sql);
+    }
+}

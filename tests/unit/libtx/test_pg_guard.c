@@ -51,9 +51,10 @@ TEST(test_fate_needs_this_branch)
 /* A cancel request can hit the guard itself, so the rollback must check again. */
 TEST(test_cancelled_guard_has_not_passed)
 {
+    const struct guard_mark mark = {"g.1", true};
     char sql[CONN_SQL_SIZE];
 
     assert_int_equal(guard_read_error("57014"), FOUND_NOTHING);
-    assert_false(guard_rollback_sql("g.1", false, guard_read_error("57014"), sql));
-    assert_true(guard_rollback_sql("g.1", false, guard_read_error("23505"), sql));
+    assert_false(guard_rollback_sql(&mark, false, guard_read_error("57014"), sql));
+    assert_true(guard_rollback_sql(&mark, false, guard_read_error("23505"), sql));
 }
