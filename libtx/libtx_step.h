@@ -95,7 +95,7 @@ TX_API void tx_conn_note_write(tx_conn *conn);
 /* For MariaDB and MySQL with TX_RAISES_ERRORS: call this before each of the application's statements in a
  * branch. `sql` is the whole text, or NULL if it is unknown. The vote then notices a ROLLBACK that a procedure
  * hides. With TX_ANNOUNCES the branch counts as empty until the first call. An INSERT, UPDATE, DELETE or
- * REPLACE in that call makes it a writer, even if no row changes. That saves most of the server's work.
+ * REPLACE in that call may make it a writer, even if no row changes. That saves most of the server's work.
  *
  * Returns NULL, or a statement that is valid until the next call, commit or rollback. Execute that first,
  * discard its result, and call again. It may run during txn_start_exec(), a lock's steps or another enlist. */

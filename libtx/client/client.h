@@ -5,6 +5,7 @@
 #define ASSENT_LIBTX_CLIENT_CLIENT_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -35,8 +36,10 @@ struct tx_client {
     struct app_session session;
     struct expiry_timer expiry_timer;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
-    bool knows_deadlock;   /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
-    bool parallel;         /* parallel commit is allowed */
+    bool knows_deadlock; /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
+    bool parallel;       /* parallel commit is allowed */
+    /* A transaction has depended on whether a MariaDB branch had written, so libtx no longer presumes that. */
+    atomic_bool counts_writes;
     pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
     struct tx_stats stats;
     struct resource_note notes[NOTE_LIMIT];

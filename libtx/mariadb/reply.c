@@ -74,7 +74,7 @@ static const char *mariadb_own_text(unsigned error)
     case MARIADB_STRAYED:
         return "the connection was used during the commit; wait for all statements before you commit";
     case MARIADB_HID_ROLLBACK:
-        return "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint";
+        return MARIADB_HIDDEN_END_TEXT;
     case MARIADB_OTHER_SESSION:
         return "the connection was reset, or has reconnected";
     default:

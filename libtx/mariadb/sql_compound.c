@@ -11,8 +11,12 @@
  * log, so a failed statement undoes the whole transaction. */
 #define HAS_CHECKS "(@@unique_checks OR @@foreign_key_checks)"
 
-/* The number of ROLLBACK statements in the session, including those that the server has refused. */
-#define ROLLBACKS "SUM(IF(VARIABLE_NAME = 'COM_ROLLBACK', VARIABLE_VALUE, 0))"
+/* SELECT ROLLBACKS FROM_ENDS counts the session's ROLLBACK, COMMIT and BEGIN statements, including those that
+ * the server has refused. */
+#define ROLLBACKS "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', 0, VARIABLE_VALUE))"
+#define FROM_ENDS                                                    \
+    " FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN" \
+    " ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'HANDLER_ROLLBACK')"
 
 /* SQL_STORE_ROLLBACKS precedes any statement that may turn the checks off. So it also stores UNDONE, for a
  * branch that began without reading the counters. If the checks are off already, it stores 0, which can only
@@ -20,7 +24,7 @@
 #define STORED_UNDONE "@assent_undone"
 #define STORE_ROLLBACKS                                                              \
     "SELECT " ROLLBACKS ", IF(" HAS_CHECKS ", " UNDONE ", 0) INTO " STORED_ROLLBACKS \
-    ", " STORED_UNDONE COUNTERS " LIMIT 1"
+    ", " STORED_UNDONE FROM_ENDS " LIMIT 1"
 
 /* The columns of SQL_BEGIN. They have NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to
  * a SUM. */
@@ -230,7 +234,8 @@ void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql 
     else if (which == SQL_STORE_ROLLBACKS)
         strcpy(sql, STORE_ROLLBACKS);
     else if (which == SQL_COMPARE_ROLLBACKS)
-        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(COMPARED(ROLLBACKS), COUNTERS), f->session.marker);
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(COMPARED(ROLLBACKS, STORED_ROLLBACKS), FROM_ENDS),
+                 f->session.marker);
     else if (which == SQL_LOCATE)
         strcpy(sql, SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@in_transaction"), ""));
     else if (has_one_part && !f->may_reconnect)

@@ -42,7 +42,7 @@
 /* SQL_STORE_ROLLBACKS sets this variable, and SQL_COMPARE_ROLLBACKS selects these columns. %s is the session's
  * marker. A missing or older value can only forbid a commit. */
 #define STORED_ROLLBACKS "@assent_rollbacks_before"
-#define COMPARED(rollbacks) rollbacks " <> IFNULL(" STORED_ROLLBACKS ", 0), 0, " MARKER " <=> %s, 1"
+#define COMPARED(now, before) now " <> IFNULL(" before ", 0), 0, " MARKER " <=> %s, 1"
 
 /* The columns of SQL_BEGIN before the location. `own` is the column that differs between the dialects. */
 #define BEGUN_WITH(counts, own) \

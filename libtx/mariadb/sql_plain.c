@@ -22,6 +22,12 @@
 #define COPY_ROLLBACKS_TO(variable) \
     "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', " variable " := Value + 0, 0) < 0"
 #define LATEST_ROLLBACKS "@assent_rollbacks_now" /* not a part of the counts */
+/* The same for ROLLBACK, COMMIT and BEGIN, with three variables whose names begin with `prefix`. */
+#define COPY_ENDS_TO(prefix)                                                                        \
+    "SHOW SESSION STATUS WHERE CASE Variable_name WHEN 'Com_rollback' THEN " prefix " := Value + 0" \
+    " WHEN 'Com_commit' THEN " prefix "_c := Value + 0 WHEN 'Com_begin' THEN " prefix               \
+    "_b := Value + 0 END < 0"
+#define ENDS(prefix) prefix " + " prefix "_c + " prefix "_b"
 #define PLUS_ROLLBACKS " + IFNULL(" ROLLBACKS ", 0)"
 #define ALL_COUNTS "SUM(VARIABLE_VALUE)" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS
 
@@ -129,12 +135,12 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
         snprintf(sql, size, SELECT_FOR(f, RECALLED, ""), f->key);
         break;
     case SQL_STORE_ROLLBACKS:
-        snprintf(sql, size, COPY_ROLLBACKS_TO(STORED_ROLLBACKS));
+        snprintf(sql, size, COPY_ENDS_TO(STORED_ROLLBACKS));
         break;
     case SQL_COMPARE_ROLLBACKS:
         snprintf(sql, size,
-                 COPY_ROLLBACKS_TO(LATEST_ROLLBACKS) "; " SELECT_ONE_VALUE(
-                     COMPARED("IFNULL(" LATEST_ROLLBACKS ", 0)"), ""),
+                 COPY_ENDS_TO(LATEST_ROLLBACKS) "; " SELECT_ONE_VALUE(
+                     COMPARED("IFNULL(" ENDS(LATEST_ROLLBACKS) ", 0)", ENDS(STORED_ROLLBACKS)), ""),
                  f->session.marker);
         break;
     case SQL_ASK_SESSION:

@@ -11,6 +11,7 @@
 #include "libtx/shared/db/mariadb_statement.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/delegation.h"
+#include "libtx/txn/txn.h"
 
 enum { MARIADB_SYNTAX_ERROR = 1064 };
 
@@ -128,6 +129,13 @@ static bool mariadb_steps_announces(const struct tx_conn *conn)
     return (conn->abilities & TX_ANNOUNCES) != 0 && (conn->abilities & TX_RAISES_ERRORS) != 0;
 }
 
+/* Returns whether a write that changes no row may count as one. It must not if the transaction's other branch
+ * can commit only in one phase. */
+static bool mariadb_steps_may_presume(const struct txn_branch *b)
+{
+    return !b->txn->has_notified && !b->txn->client->counts_writes;
+}
+
 /* Returns the operation's first statement. */
 static enum mariadb_sql mariadb_steps_begin(struct txn_branch *b)
 {
@@ -142,7 +150,8 @@ static enum mariadb_sql mariadb_steps_begin(struct txn_branch *b)
     if (memory->full_begins_left == 0)
         l->branch.facts.session = memory->session;
     first = mariadb_begin_start(b, mariadb_steps_dialect(b),
-                                mariadb_steps_announces(conn) && memory->writers_missing == 0);
+                                mariadb_steps_announces(conn) && memory->writers_missing == 0 &&
+                                    mariadb_steps_may_presume(b));
     return mariadb_steps_may_be_mysql(b) && memory->dialect == NULL ? SQL_VERSION : first;
 }
 
@@ -250,15 +259,15 @@ static enum mariadb_sql mariadb_steps_take_undo(struct txn_branch *b, const stru
     return SQL_NONE;
 }
 
-/* A branch whose first statement is a write counts as a writer, whether or not its begin read the counters.
- * So the result does not depend on what libtx expected. */
+/* A branch that began without the counters is presumed to be a writer if its first statement is a write. */
 static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, const char *sql)
 {
     struct mariadb_steps *l = b->link;
+    bool is_write = sql != NULL && mariadb_statement_is_write(sql);
 
     l->branch.has_statement = true;
-    l->branch.is_writer = sql != NULL && mariadb_statement_is_write(sql);
-    if (l->branch.is_writer)
+    l->branch.is_writer = is_write && l->branch.facts.is_uncounted && mariadb_steps_may_presume(b);
+    if (is_write)
         mariadb_steps_memory(b)->writers_missing = l->writers_missing;
     return l->branch.is_writer || !l->branch.facts.is_uncounted ? SQL_NONE : SQL_STORE_WRITES;
 }
@@ -304,6 +313,9 @@ static bool mariadb_steps_ready(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
 
+    if (b->txn->has_notified) /* next time the NOTIFY may come after this branch's first statement */
+        b->txn->client->counts_writes = true;
+    b->is_presumed = m->is_writer && !b->exchange->has_written;
     m->is_writer = m->is_writer || (b->exchange->has_written && m->facts.allows_undo);
     b->wrote = b->exchange->has_written || m->is_writer;
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");

@@ -118,6 +118,7 @@ struct txn_branch {
     enum branch_op op; /* the operation in progress, or OP_NONE */
     enum branch_answer answer;
     bool wrote;         /* the branch has written; false means unknown before OP_ASK or OP_PREPARE */
+    bool is_presumed;   /* only the text of its first statement has set `wrote` */
     bool is_identified; /* this commit has asked which database the agent serves (identify.h) */
     bool was_ended;     /* the program has ended it on its connection, so later statements may be committed */
     bool detaches;      /* once it is prepared, it does not need the driver's leave() */

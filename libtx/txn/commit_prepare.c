@@ -1,6 +1,7 @@
 /* commit_prepare: phase one. It finds out which branches wrote, collects their votes, and commits a single
  * writer in one phase. See commit.h. */
 #include <stdio.h>
+#include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
@@ -181,6 +182,38 @@ static struct txn_branch *commit_failed_vote(const struct commit *c)
     return NULL;
 }
 
+/* Returns whether PostgreSQL has refused to prepare `no` what it would commit in one phase, and only presumed
+ * writers have made two phases necessary. */
+static bool commit_has_presumed_too_much(const struct commit *c, const struct txn_branch *no)
+{
+    size_t presumed = 0;
+
+    if (strcmp(no->detail.sqlstate, "0A000") != 0 && strcmp(no->detail.sqlstate, "55000") != 0)
+        return false;
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b != no && commit_has_written(b) && !b->is_presumed)
+            return false;
+        presumed += b->is_presumed;
+    }
+    return presumed > 0 && !c->txn->logged && commit_remote(c) == 0;
+}
+
+/* Fails the commit for a branch's vote. If a presumption is to blame, the client makes none from now on, so
+ * that a retry can succeed. */
+static void commit_fail_vote(struct commit *c, struct txn_branch *no)
+{
+    if (commit_has_presumed_too_much(c, no)) {
+        const struct tx_error refusal = no->cause;
+
+        err_set(&no->cause, refusal.code, "%s. If the other branches changed no rows, retry", refusal.msg);
+        c->txn->client->counts_writes = true;
+        no->detail.is_temporary = 1;
+    }
+    commit_fail_branch(c, no);
+}
+
 /* Returns a branch whose connection leads to a different database than its resource's agent serves, or NULL. */
 static struct txn_branch *commit_find_wrong_database(const struct commit *c)
 {
@@ -208,7 +241,7 @@ bool commit_step_vote(struct commit *c)
         c->identifying = wrong;
         commit_ask_identity(c);
     } else if (no != NULL || wrong != NULL) {
-        commit_fail_branch(c, no != NULL ? no : wrong);
+        commit_fail_vote(c, no != NULL ? no : wrong);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
         commit_enter(c, PHASE_OVER); /* nobody wrote */

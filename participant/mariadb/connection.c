@@ -216,7 +216,7 @@ bool rm_mariadb_counters_read(const struct rm_mariadb_reply *reply, unsigned i, 
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
         uint64_t *counter = strcmp(row[0], "Com_xa_end") == 0     ? &n->xa_ends
                             : strcmp(row[0], "Com_xa_start") == 0 ? &n->xa_starts
-                            : strcmp(row[0], "Com_rollback") == 0 ? &n->rollbacks
+                            : strncmp(row[0], "Com_", 4) == 0     ? &n->ends
                                                                   : &n->writes;
 
         *counter += strtoull(row[1], NULL, 10);

@@ -56,7 +56,7 @@ enum {
     RM_MARIADB_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     RM_MARIADB_ROLE_MS = 100,           /* how long a connection trusts that its server is no replica */
     RM_MARIADB_PRUNE_BATCH = 500,
-    RM_MARIADB_COUNTERS = 6, /* number of rows of RM_MARIADB_COUNTERS_SQL */
+    RM_MARIADB_COUNTERS = 8, /* number of rows of RM_MARIADB_COUNTERS_SQL */
     RM_MARIADB_TRACES = 5,   /* number of statements in rm_mariadb_traces_build() */
     RM_MARIADB_TRACES_SQL_SIZE = 1024,
     RM_MARIADB_SERVER_SIZE = 17, /* the part of a server's identity that fits into evidence */
@@ -153,7 +153,7 @@ struct rm_mariadb_bind {
 /* A session's status counters since its start or last reset. */
 struct rm_mariadb_counters {
     uint64_t writes;    /* rows inserted, updated or deleted */
-    uint64_t rollbacks; /* ROLLBACK statements, also refused ones */
+    uint64_t ends;      /* ROLLBACK, COMMIT and BEGIN statements, also refused ones */
     uint64_t xa_ends;   /* XA END statements; a branch cannot end without one */
     uint64_t xa_starts; /* XA START statements; 0 in a branch if FLUSH STATUS has reset the counters */
 };
@@ -230,9 +230,10 @@ void rm_mariadb_io_release(struct rm_mariadb_conn *c);
 /* SQL that reads a session's counters; rm_mariadb_counters_read() takes the answer. MariaDB's internal
  * temporary tables have counters of their own. An application's temporary tables count here, so a branch that
  * wrote only to those is prepared like any other. */
-#define RM_MARIADB_COUNTERS_SQL                  \
-    "SHOW SESSION STATUS WHERE Variable_name IN" \
-    " ('Com_rollback', 'Com_xa_end', 'Com_xa_start', 'Handler_delete', 'Handler_update', 'Handler_write')"
+#define RM_MARIADB_COUNTERS_SQL                                                  \
+    "SHOW SESSION STATUS WHERE Variable_name IN"                                 \
+    " ('Com_begin', 'Com_commit', 'Com_rollback', 'Com_xa_end', 'Com_xa_start'," \
+    " 'Handler_delete', 'Handler_update', 'Handler_write')"
 bool rm_mariadb_counters_read(const struct rm_mariadb_reply *reply, unsigned i, struct rm_mariadb_counters *n);
 
 /* Questions that take one round trip: connection.c */

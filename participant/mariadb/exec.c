@@ -672,10 +672,9 @@ static void branch_checked(struct branch *b, const struct rm_mariadb_reply *repl
         b->common.cause = WIRE_CAUSE_CONFLICT;
         branch_gone(b, TX_EROLLBACK, VICTIM_TEXT);
     } else {
-        if (b->result.error == 0 && now.rollbacks > b->conn->before.rollbacks) {
+        if (b->result.error == 0 && now.ends > b->conn->before.ends) {
             b->result.error = MARIADB_RMFAIL;
-            strcpy(b->result.text,
-                   "the server refused a procedure's ROLLBACK, and a handler hid that; use a savepoint");
+            strcpy(b->result.text, MARIADB_HIDDEN_END_TEXT);
         }
         branch_check_writes(b);
     }

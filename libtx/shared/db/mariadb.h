@@ -76,6 +76,10 @@ enum {
     MARIADB_CONNECTION_LOST = 2013,
 };
 
+/* The reason why a branch cannot commit after a handler has swallowed MARIADB_RMFAIL. */
+#define MARIADB_HIDDEN_END_TEXT \
+    "the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a savepoint"
+
 /* The session is gone after any error of the client library, and after the server reports a shutdown, an
  * aborted or killed connection, or an idle timeout. */
 static inline bool mariadb_ends_session(unsigned error)

@@ -142,7 +142,7 @@ bool mariadb_statement_may_hide_rollback(const char *sql)
 {
     static const char *const simple[] = {"SET", "RELEASE", "ROLLBACK", "SHOW", "GET", "DO", NULL};
     static const char *const signs[] = {
-        "CALL", "EXECUTE", "HANDLER", "XA", "UNIQUE_CHECKS", "FOREIGN_KEY_CHECKS", NULL};
+        "CALL", "EXECUTE", "HANDLER", "EXCEPTION", "XA", "UNIQUE_CHECKS", "FOREIGN_KEY_CHECKS", NULL};
 
     if (!mariadb_statement_executes_others(sql))
         return statement_mentions(sql + strcspn(sql, ";"), signs);

@@ -1,4 +1,4 @@
-/* test_mariadb_guess: what libtx remembers of a MariaDB or MySQL connection saves work, and changes no result.
+/* test_mariadb_guess: what libtx remembers of a MariaDB or MySQL connection saves work, and loses no write.
  * Each test begins with a connection on which libtx expects a writer. */
 #include "tests/lib/mariadb_direct_kit.h"
 
@@ -184,15 +184,110 @@ TEST(test_hidden_writer_is_prepared)
     }
 }
 
-TEST(test_write_without_rows_always_counts)
+#define NO_ROW "/* nothing */ delete FROM receipts"
+
+/* Reports the tag, as a driver with TX_TAGS would. */
+static void notify(void)
 {
-    for (int i = 1; i <= 2; i++) {
+    kit_exec(pg, "NOTIFY news");
+    tx_conn_note_result(other.conn, "NOTIFY", 'T');
+}
+
+TEST(test_write_without_rows_is_presumed_only_without_counters)
+{
+    txn *t = begin();
+
+    work(NO_ROW);
+    assert_commits(t, 0);
+    assert_int_equal(count_prepares(), 1);
+    assert_reads(READ);
+    assert_reads(NO_ROW);
+    step_renew_mariadb(&conn, conn.abilities);
+    assert_reads(NO_ROW);
+}
+
+/* The first NOTIFY precedes the statement. From then on the order does not matter. */
+TEST(test_write_without_rows_beside_a_notify)
+{
+    for (int i = 0; i < 4; i++) {
         txn *t = begin();
 
-        work("/* nothing */ delete FROM receipts");
+        if (i == 0)
+            notify();
+        work(NO_ROW);
+        notify();
         assert_commits(t, 0);
-        assert_int_equal(count_prepares(), i);
-        assert_reads(READ);
+    }
+}
+
+static void assert_cannot_prepare(txn *t, int is_temporary)
+{
+    struct tx_cause cause;
+
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_EROLLBACK);
+    txn_cause(t, &cause, sizeof cause);
+    txn_free(t);
+    assert_string_equal(cause.sqlstate, "0A000");
+    assert_int_equal(cause.is_temporary, is_temporary);
+    assert_int_equal(strstr(e.msg, "changed no rows, retry") != NULL, is_temporary);
+    assert_rows(0);
+}
+
+/* No tag shows these notifications, as with a trigger's. */
+TEST(test_wrong_presumption_is_temporary)
+{
+    txn *t = begin();
+
+    work(WRITE);
+    tx_conn_note_write(conn.conn);
+    kit_exec(pg, "NOTIFY news");
+    assert_cannot_prepare(t, 0);
+    t = begin();
+    work(NO_ROW);
+    kit_exec(pg, "NOTIFY news");
+    assert_cannot_prepare(t, 1);
+    for (int i = 0; i < 3; i++)
+        assert_reads(NO_ROW);
+}
+
+/* The statement reports no changed row, but its trigger writes. */
+TEST(test_hidden_write_beside_a_notify_never_commits)
+{
+    world_sql(kit.bank[1], "CREATE TABLE audited AS SELECT 1 AS n");
+    world_sql(kit.bank[1], "CREATE TRIGGER audit BEFORE UPDATE ON audited FOR EACH ROW " WRITE);
+    for (int i = 0; i < 2; i++) {
+        txn *t = begin();
+
+        notify();
+        work("UPDATE audited SET n = n");
+        assert_cannot_prepare(t, 0);
+    }
+}
+
+/* The server refuses each of these in a branch. */
+TEST(test_handler_hides_an_end)
+{
+    static const char *const ends[] = {"ROLLBACK", "COMMIT", "START TRANSACTION"};
+
+    for (size_t i = 0; i < 3 * 2 * (world_dialect()->has_compounds ? 2 : 1); i++) {
+        bool runs = i % 2 == 1;
+        char body[160], sql[200];
+        txn *t;
+
+        snprintf(body, sizeof body,
+                 "DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; IF %d THEN %s; END IF; END", runs,
+                 ends[i / 2 % 3]);
+        world_sql(kit.bank[1], "DROP PROCEDURE IF EXISTS settle; CREATE PROCEDURE settle() BEGIN %s", body);
+        snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s", body);
+        t = begin();
+        work(WRITE);
+        work(i < 3 * 2 ? "CALL settle()" : sql);
+        assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+        assert_int_equal(step_run(t, &e), runs ? TX_EROLLBACK : TX_OK);
+        assert_true(!runs || strstr(e.msg, "a handler hid that") != NULL);
+        txn_free(t);
+        assert_rows(!runs);
     }
 }
 
@@ -324,18 +419,22 @@ TEST(test_only_stored_code_is_watched)
     static const char *const watched[] = {"/* a */ call p",
                                           "SELECT 1;CALL p",
                                           "DO 1; /*!50000CALL p */",
+                                          "DO 1; BEGIN p; EXCEPTION WHEN OTHERS THEN NULL; END",
                                           "EXECUTE s",
                                           "BEGIN NOT ATOMIC",
                                           "SET STATEMENT sql_mode = '' FOR CALL p",
                                           NULL};
 
     for (size_t i = 0; i < sizeof watched / sizeof *watched; i++) {
+        const char *first;
         txn *t = begin();
 
         work(WRITE);
         for (size_t j = 0; j < sizeof plain / sizeof *plain; j++)
             assert_null(tx_conn_announce(conn.conn, plain[j]));
-        assert_non_null(tx_conn_announce(conn.conn, watched[i]));
+        first = tx_conn_announce(conn.conn, watched[i]);
+        assert_non_null(first);
+        query(my, first);
         assert_null(tx_conn_announce(conn.conn, watched[i]));
         assert_commits(t, 1);
     }

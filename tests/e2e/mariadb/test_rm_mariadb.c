@@ -217,18 +217,47 @@ TEST(test_procedures)
     assert_int_equal(balance(1), 100);
 }
 
-TEST(test_handler_hides_a_refused_rollback)
+TEST(test_handler_hides_a_refused_end)
+{
+    static const char *const ends[] = {"ROLLBACK", "COMMIT", "START TRANSACTION"};
+    char gid[GID_SIZE];
+
+    for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
+        struct rm_branch *w;
+
+        world_sql(bank,
+                  "DROP PROCEDURE IF EXISTS decline; CREATE PROCEDURE decline() BEGIN"
+                  " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;"
+                  " UPDATE accounts SET balance = 0 WHERE id = 1; %s; END",
+                  ends[i]);
+        w = begin(gid, "SELECT 1");
+        assert_int_equal(exec(w, "CALL decline()"), TX_ESTATEMENT);
+        assert_int_equal(prepare(w, gid), RM_REFUSED);
+        ops->end(w);
+        assert_int_equal(balance(1), 100);
+    }
+}
+
+TEST(test_words_in_a_block_count_only_if_they_run_only_mariadb)
 {
     char gid[GID_SIZE];
-    struct rm_branch *w;
+    struct rm_branch *w = begin(gid, "SELECT 1");
 
-    world_sql(bank, "CREATE PROCEDURE decline() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;"
-                    " UPDATE accounts SET balance = 0 WHERE id = 1; ROLLBACK; END");
+    assert_int_equal(exec(w, "IF 0 THEN COMMIT; END IF"), TX_OK);
+    assert_int_equal(
+        exec(w, "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;"
+                " UPDATE accounts SET balance = 0 WHERE id = 1; END"),
+        TX_OK);
+    assert_int_equal(prepare(w, gid), RM_DONE);
+    ops->end(w);
+    assert_int_equal(finish(gid, true), RM_DONE);
+    assert_int_equal(balance(1), 0);
+    world_accounts(bank, 10, 100);
     w = begin(gid, "SELECT 1");
-    assert_int_equal(exec(w, "CALL decline()"), TX_ESTATEMENT);
+    assert_int_equal(exec(w, "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1399 DO 0; ROLLBACK; END"),
+                     TX_ESTATEMENT);
     assert_int_equal(prepare(w, gid), RM_REFUSED);
     ops->end(w);
-    assert_int_equal(balance(1), 100);
 }
 
 /* Neither the application nor a procedure that it calls can end the branch. */

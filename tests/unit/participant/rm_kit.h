@@ -94,7 +94,8 @@ static inline const char *kit_begin_mariadb(unsigned connection, const char *sql
         {"XA RECOVER", "()"},
         {"USE `bank`", "=0"},
         {"SHOW SESSION STATUS",
-         "(Com_rollback|0)(Com_xa_end|0)(Com_xa_start|1)(Handler_delete|0)(Handler_update|0)(Handler_write|0)"},
+         "(Com_begin|0)(Com_commit|0)(Com_rollback|0)"
+         "(Com_xa_end|0)(Com_xa_start|1)(Handler_delete|0)(Handler_update|0)(Handler_write|0)"},
     };
     static bool begins[64];
     static char facts[128];

@@ -7,8 +7,8 @@
 #include "tests/unit/participant/rm_work_kit.h"
 
 /* The session's counters: ended branches, and rows deleted, updated and written. */
-#define COUNTS(ends, writes)                                                       \
-    "(Com_rollback|0)(Com_xa_end|" ends ")(Com_xa_start|1)(Handler_delete|" writes \
+#define COUNTS(ends, writes)                                                                                  \
+    "(Com_begin|0)(Com_commit|0)(Com_rollback|0)(Com_xa_end|" ends ")(Com_xa_start|1)(Handler_delete|" writes \
     ")(Handler_update|0)(Handler_write|0)"
 #define NOTHING COUNTS("0", "0")
 #define WROTE COUNTS("0", "2")
