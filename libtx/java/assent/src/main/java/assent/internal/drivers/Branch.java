@@ -43,7 +43,7 @@ public final class Branch {
 
     /** A statement, stream or COPY that the program may leave open. */
     interface Leftover {
-        /** Is called inside the lock. */
+        /** Needs the branch's lock. */
         void closeTarget() throws SQLException;
     }
 
@@ -294,7 +294,7 @@ public final class Branch {
         leftovers.remove(leftover);
     }
 
-    /** Closes what one handle has left open, or everything for null. Is called inside the lock. */
+    /** Closes what one handle has left open, or everything for null. Needs the branch's lock. */
     void closeLeftovers(Object holder) throws SQLException {
         for (Map.Entry<Leftover, Object> entry : leftovers.entrySet()) {
             if (holder == null || entry.getValue() == holder) {

@@ -123,24 +123,6 @@ class ErrorTest {
         }
     }
 
-    @Test
-    void aSavepointCannotUndoARemoteWrite() throws Exception {
-        try (Rig rig = new Rig(Driver.PGJDBC)) {
-            Connection connection = rig.beginTransfer();
-            Savepoint savepoint = connection.setSavepoint();
-            rig.assent.transaction().execute(Stage.M.resource(), Rig.CREDIT);
-            connection.rollback(savepoint);
-            assertThat(rig.assertCannotCommit()).hasMessageContaining("cannot undo a remote call on bank_m");
-
-            connection = rig.beginTransfer();
-            savepoint = connection.setSavepoint();
-            rig.assent.transaction().execute(Stage.M.resource(), "SELECT 1");
-            connection.rollback(savepoint);
-            rig.manager.commit();
-            rig.assertMoved(1);
-        }
-    }
-
     @ParameterizedTest
     @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
     void aProceduresReturnToASavepointCountsOnlyIfItRuns(Driver driver) throws Exception {

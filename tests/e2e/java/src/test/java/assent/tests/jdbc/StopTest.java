@@ -12,6 +12,7 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
@@ -69,6 +70,23 @@ class StopTest {
                 relay.isSilent = true;
                 run(connection, "SELECT 1");
             });
+        }
+    }
+
+    @Test
+    void theTimeoutEndsTheCommitsSearchForAHiddenReturn() throws Exception {
+        try (Rig rig = new Rig(Driver.MARIADB); Relay relay = new Relay(rig.pool)) {
+            // Open all connections first, because that may take longer than the timeout.
+            run(rig.beginTransfer(), "PREPARE harmless FROM 'DO 1'");
+            rig.assent.transaction().execute("jobs", "INCR", "java-silent");
+            rig.manager.rollback();
+            rig.manager.setTransactionTimeout(2 * TIMEOUT_SECONDS);
+            Connection connection = rig.beginTransfer();
+            connection.setSavepoint();
+            rig.assent.transaction().execute("jobs", "INCR", "java-silent");
+            run(connection, "EXECUTE harmless");
+            relay.isSilent = true;
+            assertThat(rig.assertCannotCommit()).hasMessageContaining("returned to a savepoint");
         }
     }
 

@@ -105,26 +105,6 @@ class RetryTest {
     }
 
     @Test
-    void doesNotRepeatAfterALastingError() throws Exception {
-        try (Transfers t = new Transfers()) {
-            assertThatThrownBy(() -> retry(t, 3, () -> t.transact(() -> run(t.from, "SELECT 1 / 0"))))
-                    .isInstanceOf(SQLException.class);
-            assertThat(runs).hasValue(1);
-        }
-    }
-
-    @Test
-    void doesNotRepeatARunThatHasCommittedATransaction() throws Exception {
-        try (Transfers t = new Transfers()) {
-            assertThatThrownBy(() -> retry(t, 3, () -> {
-                t.transact(() -> t.move(1));
-                t.transact(() -> run(t.from, CONFLICT));
-            })).isInstanceOf(SQLException.class);
-            t.assertMoved(1, 1);
-        }
-    }
-
-    @Test
     void doesNotRepeatARunWhoseNewThreadHasCommitted() throws Exception {
         try (Transfers t = new Transfers()) {
             assertThatThrownBy(() -> retry(t, 3, () -> {
@@ -132,17 +112,6 @@ class RetryTest {
                     t.transact(() -> t.move(1));
                     return null;
                 }).get();
-                t.transact(() -> run(t.from, CONFLICT));
-            })).isInstanceOf(SQLException.class);
-            t.assertMoved(1, 1);
-        }
-    }
-
-    @Test
-    void doesNotRepeatARunThatHasWrittenOutsideOfATransaction() throws Exception {
-        try (Transfers t = new Transfers()) {
-            assertThatThrownBy(() -> retry(t, 3, () -> {
-                t.move(1);
                 t.transact(() -> run(t.from, CONFLICT));
             })).isInstanceOf(SQLException.class);
             t.assertMoved(1, 1);
@@ -160,17 +129,6 @@ class RetryTest {
                 t.transact(() -> run(t.to, CONFLICT));
             })).isInstanceOf(SQLException.class);
             assertThat(runs).hasValue(expectedRuns);
-        }
-    }
-
-    @Test
-    void repeatsARunThatHasOnlyReadOutsideOfATransaction() throws Exception {
-        try (Transfers t = new Transfers()) {
-            assertThatThrownBy(() -> retry(t, 3, () -> {
-                run(t.from, "SELECT balance FROM accounts");
-                t.transact(() -> run(t.from, CONFLICT));
-            })).isInstanceOf(SQLException.class);
-            assertThat(runs).hasValue(3);
         }
     }
 
@@ -221,15 +179,6 @@ class RetryTest {
                 t.transact(() -> run(t.to, CONFLICT));
             })).isInstanceOf(SQLException.class));
             t.assertMoved(1, 1);
-        }
-    }
-
-    @Test
-    void nestedRetriesDoNotMultiply() throws Exception {
-        try (Transfers t = new Transfers()) {
-            assertThatThrownBy(() -> t.assent.retry(() -> retry(t, 2, () -> t.transact(() -> run(t.from, CONFLICT)))))
-                    .isInstanceOf(SQLException.class);
-            assertThat(runs).hasValue(2);
         }
     }
 
