@@ -207,7 +207,7 @@ static void commit_fail_vote(struct commit *c, struct txn_branch *no)
     if (commit_has_presumed_too_much(c, no)) {
         const struct tx_error refusal = no->cause;
 
-        err_set(&no->cause, refusal.code, "%s. If the other branches changed no rows, retry", refusal.msg);
+        err_set(&no->cause, refusal.code, "retry if only one branch has changed rows: %s", refusal.msg);
         c->txn->client->counts_writes = true;
         no->detail.is_temporary = 1;
     }

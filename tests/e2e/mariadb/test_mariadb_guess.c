@@ -230,7 +230,7 @@ static void assert_cannot_prepare(txn *t, int is_temporary)
     txn_free(t);
     assert_string_equal(cause.sqlstate, "0A000");
     assert_int_equal(cause.is_temporary, is_temporary);
-    assert_int_equal(strstr(e.msg, "changed no rows, retry") != NULL, is_temporary);
+    assert_int_equal(strstr(e.msg, "retry if only one") != NULL, is_temporary);
     assert_rows(0);
 }
 
