@@ -26,19 +26,13 @@ func beginNested(ctx context.Context, front frontConn, options sql.TxOptions) (*
 	// PostgreSQL's REPEATABLE READ would refuse the update of a row that another sql.Tx has changed since the read.
 	locksReads := options.Isolation == sql.LevelSerializable ||
 		options.Isolation == sql.LevelRepeatableRead && front.turnstile.kind == seam.PostgreSQL
-	n := &nestedTx{front, ctx}
-	err := front.turnstile.Do(ctx, func(ctx context.Context) (err error) {
-		var begin string
-		n.front.owner, begin = t.gate.PlanNested(resource, locksReads)
-		if err = n.send(ctx, begin); err == nil {
-			t.gate.NoteNested(n.front.owner)
-		}
-		return err
-	})
+	var begin string
+	front.owner, begin = t.gate.PlanNested(resource, locksReads)
+	err := front.passage(begin).Do(ctx, func(ctx context.Context) error { return front.link.Run(ctx, begin, true).Err })
 	if err != nil {
 		return nil, err
 	}
-	return n, nil
+	return &nestedTx{front, ctx}, nil
 }
 
 // send runs inside the turnstile. It skips an empty text.

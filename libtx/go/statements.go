@@ -3,6 +3,7 @@ package assent
 import (
 	"context"
 	"database/sql"
+	"math"
 	"reflect"
 	"strings"
 	"time"
@@ -62,7 +63,7 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 	return err
 }
 
-// Open first waits for the sql.Tx of another goroutine that has changed or locked rows, if there is one.
+// Open first waits for the sql.Tx of another goroutine that has written or locked rows, if there is one.
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
 	stream, wait, err := s.try(ctx, nil, call)
 	if wait == nil {
@@ -112,13 +113,21 @@ func (s statements) try(ctx context.Context, expired *rules.Wait,
 func (s statements) read(ctx context.Context) *rules.Statement {
 	g := s.turnstile
 	statement := &rules.Statement{Resource: g.resource, IsMySQL: g.kind == seam.MySQL, Owner: s.owner,
-		Goroutine: running.Goroutine}
+		Goroutine: g.tx.identifyGoroutine}
 	for _, text := range s.texts {
 		text = g.link.Resolve(text)
 		statement.Texts, statement.Effects = append(statement.Texts, text), append(statement.Effects, g.findEffects(ctx, text)...)
 	}
 	statement.IsOwn = statement.Has(rules.Savepoint) && g.tx.isOwnGoroutine()
 	return statement
+}
+
+// identifyGoroutine spares the goroutine of the transaction's function the cost of a stack trace.
+func (t *Tx) identifyGoroutine() int64 {
+	if t.isOwnGoroutine() {
+		return math.MaxInt64
+	}
+	return running.Goroutine()
 }
 
 // run sends the statement if the gate allows it, and reports the result. It runs inside the turnstile.

@@ -21,7 +21,7 @@ type branch struct {
 	mark         string // names the transaction, and disappears with it
 	isPostgreSQL bool
 	began        string // PostgreSQL: startTime
-	hasWritten   bool   // known after the vote
+	isVoter      bool   // it has written, or has locked rows on PostgreSQL; known after the vote
 	writes       string // the result of readWrites at the begin
 	rollbacks    string // the result of readRollbacks at the begin
 	rank         rank
@@ -124,8 +124,14 @@ func (b *branch) vote(isWriter bool) error {
 	if err != nil {
 		return err
 	}
-	if b.hasWritten = writes != b.writes; !b.hasWritten && !isWriter {
+	if b.isVoter = writes != b.writes; !b.isVoter && !isWriter {
 		b.rank = readers
+	}
+	if b.isPostgreSQL && !b.isVoter {
+		xid, err := b.readLast(context.Background(), "SELECT pg_current_xact_id_if_assigned()::text")
+		if b.isVoter = xid != ""; err != nil {
+			return err
+		}
 	}
 	if rollbacks, err := b.readRollbacks(context.Background()); err != nil {
 		return err

@@ -48,15 +48,15 @@ func (t *txn) NoteTexts(ctx context.Context, link seam.Link, texts []string) err
 	return nil
 }
 
-// isTwoPhase reports whether the real client would prepare the branches that have written.
+// isTwoPhase reports whether the real client would prepare the voters.
 func (t *txn) isTwoPhase() bool {
-	writers := len(t.commands) + t.exports
+	voters := len(t.commands) + t.exports
 	for _, b := range t.branches {
-		if b.hasWritten {
-			writers++
+		if b.isVoter {
+			voters++
 		}
 	}
-	return writers > 1 || t.joined != nil || t.isLogged.Load()
+	return voters > 1 || t.joined != nil || t.isLogged.Load()
 }
 
 func (t *txn) checkObstacles() error {
@@ -64,7 +64,7 @@ func (t *txn) checkObstacles() error {
 		return nil
 	}
 	for _, b := range t.branches {
-		if !b.isPostgreSQL || !b.hasWritten {
+		if !b.isPostgreSQL || !b.isVoter {
 			continue
 		}
 		found, err := b.readLast(context.Background(), findObstacle)

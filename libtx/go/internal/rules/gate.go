@@ -205,9 +205,12 @@ func (g *Gate) NoteResult(s *Statement, err error, isIdle bool) error {
 	if err == nil && !s.isControl() && !s.Has(RollbackTo) && g.state.Conflict.Resource == b.name {
 		g.state.Conflict = Failure{}
 	}
-	b.noteWork(s)
+	b.noteWork(s, err != nil)
 	if lost := g.noteEffects(b, s, err != nil); lost != nil && g.state.Halt == nil {
 		return g.stop(lost)
+	}
+	if err == nil && s.Owner != nil && !s.Owner.hasBegun {
+		b.noteBegin(s.Owner)
 	}
 	return err
 }

@@ -71,7 +71,6 @@ func TestUnreleasedSavepoints(t *testing.T) {
 	var g Gate
 	n, begin := g.PlanNested("a", false)
 	send(t, &g, n, begin)
-	g.NoteNested(n)
 	send(t, &g, n, "SAVEPOINT first")
 	for i := 0; i <= rounds; i++ {
 		for _, name := range []string{"same", fmt.Sprintf("sp%05d", i)} {

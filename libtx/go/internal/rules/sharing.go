@@ -8,9 +8,9 @@ import (
 // Each sql.Tx inside a transaction believes that it has a session of its own, but all share one stack of savepoints and
 // one set of row locks. So a rollback must not undo the work of others, and others must not pass its row locks.
 //
-// An sql.Tx that has changed or locked rows is a holder, and the writes of other goroutines wait for its end. The holder
-// may itself be waiting for them. They therefore pass an idle one, and its next write is refused if that may depend on
-// rows which they have changed. Its own goroutine never waits: on a pool it would hang if it used the same rows.
+// An sql.Tx that has written or locked rows is a holder, and other goroutines wait for its end, unless they only read.
+// The holder may itself be waiting for them. They therefore pass an idle one, and its next write is refused if that may
+// depend on rows which they have changed. Its own goroutine never waits: on a pool it would hang if it used the same rows.
 
 // A Nested is an sql.Tx inside a transaction: a savepoint. Goroutines end theirs in any order.
 type Nested struct {
@@ -19,6 +19,7 @@ type Nested struct {
 	start      savepoint // a copy of that
 	locksReads bool      // its isolation level protects what it reads
 
+	hasBegun     bool
 	hasWork      bool // it has sent more than plain reads
 	hasSavepoint bool // it has sent a statement that may have set one of its own
 	isOver       bool
@@ -27,6 +28,8 @@ type Nested struct {
 	// These are for a holder.
 	ended     chan struct{} // nil until it is one
 	goroutine int64         // the latest to use it
+	hasFailed bool          // its latest statement has, so PostgreSQL refuses all others until it rolls back
+	hasLocks  bool          // on rows that others can see
 	hasRead   bool          // it has seen rows that it has locked
 	passer    int64         // the goroutine that has changed or locked rows since then, or severalGoroutines, or 0
 }
@@ -51,7 +54,8 @@ func errOverlap(resource string) error {
 
 // Savepoints
 
-// PlanNested returns a nested transaction, and the statement that begins it. NoteNested must follow its success.
+// PlanNested returns a nested transaction, and the statement that begins it. If that succeeds, NoteNestedEnd must
+// follow.
 func (g *Gate) PlanNested(resource string, locksReads bool) (*Nested, string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -62,16 +66,6 @@ func (g *Gate) PlanNested(resource string, locksReads bool) (*Nested, string) {
 func (h *history) nameSavepoint() string {
 	h.nestedTxs++
 	return "assent_nested_" + strconv.Itoa(h.nestedTxs)
-}
-
-// NoteNested notes that n has begun. NoteNestedEnd must follow.
-func (g *Gate) NoteNested(n *Nested) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	b := g.of(n.resource)
-	b.open++
-	_, n.start = b.find(n.name)
-	n.hasSavepoint = false
 }
 
 // planRenewal gives a nested transaction a new savepoint before its first work, if others have worked since its begin or
@@ -101,11 +95,11 @@ func (g *Gate) NoteRenewal(s *Statement) {
 }
 
 // noteWork follows each statement.
-func (b *branch) noteWork(s *Statement) {
+func (b *branch) noteWork(s *Statement, hasFailed bool) {
 	n := s.Owner
 	if n != nil {
 		n.statements++
-		n.hasSavepoint = n.hasSavepoint || len(s.Effects) > 0
+		n.hasFailed, n.hasSavepoint = hasFailed, n.hasSavepoint || n.hasBegun && len(s.Effects) > 0
 	}
 	if !s.rowUse.isWork {
 		return
@@ -118,6 +112,13 @@ func (b *branch) noteWork(s *Statement) {
 		b.lastWorker, b.earlierWork = n, b.work
 	}
 	b.work++
+}
+
+// noteBegin follows the first statement of a nested transaction, if that has succeeded.
+func (b *branch) noteBegin(n *Nested) {
+	b.open++
+	_, n.start = b.find(n.name)
+	n.hasBegun = true
 }
 
 // isShared reports whether work that is not its owner's has followed the savepoint of a nested transaction.
@@ -227,12 +228,14 @@ func (g *Gate) FindWait(s *Statement, expired *Wait) *Wait {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := g.of(s.Resource)
-	if b.open == 0 || s.isControl() {
+	if b.open == 0 {
 		return nil
 	}
-	if s.rowUse = readRowUse(s.Texts, s.IsMySQL); s.Owner != nil && s.Owner.locksReads {
-		s.rowUse.locks = true
+	if !s.isControl() {
+		s.rowUse = readRowUse(s.Texts, s.IsMySQL)
+		s.rowUse.locks = s.rowUse.locks || s.Owner != nil && s.Owner.locksReads
 	}
+	onlyReads := !s.rowUse.isWork && !s.rowUse.locks && len(s.Effects) == 0
 	if expired != nil && !expired.holder.isOver && expired.holder.statements == expired.statements {
 		if b.isStalled == nil {
 			b.isStalled = map[int64]bool{}
@@ -240,7 +243,7 @@ func (g *Gate) FindWait(s *Statement, expired *Wait) *Wait {
 		b.isStalled[expired.holder.goroutine] = true
 	}
 	for _, h := range b.holders {
-		if h != s.Owner && (s.rowUse.isWork || s.rowUse.locks) && !b.isStalled[h.goroutine] && h.goroutine != s.findSender() {
+		if h != s.Owner && (!onlyReads || h.hasFailed) && !b.isStalled[h.goroutine] && h.goroutine != s.findSender() {
 			return &Wait{h.ended, h, h.statements}
 		}
 	}
@@ -272,11 +275,15 @@ func (b *branch) checkRowLocks(s *Statement) error {
 			h.passer = s.findSender()
 		}
 	}
-	if n != nil && takes && n.ended == nil {
+	if n == nil {
+		return nil
+	}
+	if n.ended == nil && (takes || use.writes) {
 		n.ended, b.holders = make(chan struct{}), append(b.holders, n)
 	}
-	if n != nil && n.ended != nil && (takes || use.showsRows) {
-		n.goroutine, n.hasRead = s.findSender(), n.hasRead || use.showsRows
+	if n.ended != nil && (use.writes || takes || use.showsRows) {
+		n.goroutine, n.hasLocks = s.findSender(), n.hasLocks || takes
+		n.hasRead = n.hasRead || n.hasLocks && use.showsRows
 	}
 	return nil
 }

@@ -110,6 +110,8 @@ func TestFakeRefusesWhatPrepareWould(t *testing.T) {
 		"debit|NOTIFY jobs|job":                                                "0A000",
 		"lock|debit|NOTIFY jobs":                                               "0A000",
 		"id|debit|NOTIFY jobs":                                                 "0A000",
+		"debit|NOTIFY jobs|call":                                               "",
+		"SELECT FROM woken FOR UPDATE|NOTIFY jobs|credit":                      "0A000",
 		"NOTIFY jobs|credit":                                                   "",
 		"debit|CREATE TEMP TABLE mine (n int)":                                 "",
 		"INSERT INTO woken VALUES (1)|credit":                                  "",
@@ -127,6 +129,8 @@ func TestFakeRefusesWhatPrepareWould(t *testing.T) {
 						must(tx.Exec(ctx, "jobs", "INCR", "go-never"))
 					case "lock":
 						is(t, tx.Lock(ctx, "prepared"), nil)
+					case "call":
+						is(t, tx.Call("idle", func(text string) (string, error) { return client.Join(ctx, text, succeed) }), nil)
 					case "id":
 						tx.ID()
 					default:

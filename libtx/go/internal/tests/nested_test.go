@@ -152,6 +152,25 @@ func TestNestedTransactionsKeepTheirRowLocks(t *testing.T) {
 	})
 }
 
+func TestNestedTransactionsFailAlone(t *testing.T) {
+	setIdleHolderLimit(t, patience)
+	withHandles(t, func(t *testing.T, s handleScene) {
+		defer s.bank.observer.Exec("DELETE FROM accounts WHERE id > 5000")
+		var turns atomic.Int32
+		is(t, s.do(ctx, func(ctx context.Context) error {
+			return inParallel(16, func() error {
+				scan[int](s.db.QueryRowContext(ctx, balance))
+				tx := must(s.db.BeginTx(ctx, nil))
+				if _, err := tx.Exec(fmt.Sprintf("INSERT INTO accounts VALUES (%d, 0)", 5001+turns.Add(1)%4)); err != nil {
+					return tx.Rollback()
+				}
+				return tx.Commit()
+			})
+		}), nil)
+		equal(t, s.bank.ask("SELECT count(*) FROM accounts WHERE id > 5000"), 4)
+	})
+}
+
 func TestNestedTransactionThatAwaitsAnotherGoroutine(t *testing.T) {
 	setIdleHolderLimit(t, time.Millisecond)
 	withHandles(t, func(t *testing.T, s handleScene) {
