@@ -133,6 +133,11 @@ static void connection_note_write(JAVA_STATIC, jlong conn)
     tx_conn_note_write(to_pointer(conn));
 }
 
+static void connection_note_notify(JAVA_STATIC, jlong conn)
+{
+    tx_conn_note_result(to_pointer(conn), "NOTIFY", 0);
+}
+
 static jstring connection_announce(JAVA_STATIC, jlong conn, jbyteArray sql)
 {
     struct arena arena = {0};
@@ -162,6 +167,7 @@ const JNINativeMethod client_methods[] = {
     JAVA_METHOD("connNew", "(ZZZZJ)J", connection_new),
     JAVA_METHOD("connFree", "(J)V", connection_free),
     JAVA_METHOD("connNoteWrite", "(J)V", connection_note_write),
+    JAVA_METHOD("connNoteNotify", "(J)V", connection_note_notify),
     JAVA_METHOD("connAnnounce", "(J[B)" JAVA_STRING, connection_announce),
     {0},
 };

@@ -7,11 +7,11 @@ import java.util.Optional;
 /** An XA transaction of MariaDB or MySQL, so that the server refuses the same statements as in a real branch. */
 final class MysqlBranch extends LocalBranch {
     private static final String WRITES = "'Handler_write', 'Handler_update', 'Handler_delete'";
-    private static final String ROLLBACKS = "'Com_rollback'";
+    private static final String ENDS = "'Com_rollback', 'Com_commit', 'Com_begin'";
 
     private final String xid = "'" + mark + "'";
     private String writesBefore;
-    private String rollbacksBefore;
+    private String endsBefore;
 
     MysqlBranch(String resource, Link link) {
         super(resource, link);
@@ -21,14 +21,14 @@ final class MysqlBranch extends LocalBranch {
     void begin() {
         run("XA START " + xid);
         writesBefore = count(WRITES);
-        rollbacksBefore = count(ROLLBACKS);
+        endsBefore = count(ENDS);
     }
 
     @Override
     Rank endWork() {
-        if (!count(ROLLBACKS).equals(rollbacksBefore)) {
-            throw blame(Code.STATEMENT,
-                    "the server has refused a procedure's ROLLBACK, and kept the work; use a savepoint");
+        if (!count(ENDS).equals(endsBefore)) {
+            throw blame(Code.STATEMENT, "the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler "
+                    + "hid that; use a savepoint");
         }
         boolean hasWritten = !count(WRITES).equals(writesBefore);
         run("XA END " + xid);

@@ -63,6 +63,9 @@ public interface Txn {
     /** See {@code tx_conn_note_write()}. */
     void noteWrite(Link link);
 
+    /** Reports a NOTIFY or LISTEN, after which libtx avoids a PREPARE if it can. */
+    default void noteNotify(Link link) {}
+
     /** See {@code tx_conn_announce()}. {@code sql} is null if the text is unknown. */
     Optional<String> announce(Link link, String sql);
 

@@ -349,6 +349,9 @@ public final class Branch {
             if (script.effects().stream().anyMatch(effect -> effect.verb() == Effect.Verb.ROLLBACK_TO)) {
                 hasWritten = false;
             }
+            if (script.notifies()) {
+                owner.txn().noteNotify(link);
+            }
         }
     }
 

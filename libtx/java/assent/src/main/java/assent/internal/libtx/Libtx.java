@@ -65,6 +65,8 @@ final class Libtx {
 
     static native void connNoteWrite(long conn);
 
+    static native void connNoteNotify(long conn);
+
     static native String connAnnounce(long conn, byte[] sql);
 
     // Functions that start an operation

@@ -302,6 +302,11 @@ final class LibtxTxn implements Txn {
     }
 
     @Override
+    public void noteNotify(Link link) {
+        unlessEnding(() -> Libtx.connNoteNotify(findConn(link)));
+    }
+
+    @Override
     public Optional<String> announce(Link link, String sql) {
         byte[] text = sql == null || sql.indexOf('\0') >= 0 ? null : Utf8.encodeLossy(sql);
         return query(() -> {

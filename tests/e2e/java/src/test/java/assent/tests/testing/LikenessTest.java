@@ -184,6 +184,33 @@ class LikenessTest {
             assertThat(gains(A, M)).containsExactly(1, 0);
         }
 
+        @Test
+        void anUpdateOfNoRowAllowsANotify() throws Exception {
+            try (Program own = new Program(open())) {
+                for (int i = 0; i < 3; i++) { // libtx then expects a write on these connections.
+                    own.transactWithoutId(t -> own.credit(A, M));
+                }
+                own.transactWithoutId(t -> {
+                    own.credit(A);
+                    own.execute(A, "NOTIFY testing");
+                    own.execute(M, "UPDATE accounts SET balance = 0 WHERE id < 0");
+                });
+            }
+            assertThat(gains(A, M)).containsExactly(4, 3);
+        }
+
+        @ParameterizedTest
+        @ValueSource(strings = {"ROLLBACK", "COMMIT", "START TRANSACTION"})
+        void anEndThatAHandlerHidesRollsBack(String end) {
+            M.execute("DROP PROCEDURE IF EXISTS testing_hides", "CREATE PROCEDURE testing_hides() "
+                    + "BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 1; " + end + "; END");
+            assertThat(failureOf(t -> {
+                program.credit(A, M);
+                program.execute(M, "CALL testing_hides()");
+            })).hasMessageContaining("a handler hid that");
+            assertThat(gains(A, M)).containsExactly(0, 0);
+        }
+
         /** A deferred trigger of this table notifies. */
         private static void createMails() {
             A.execute("DROP TABLE IF EXISTS testing_mails", "CREATE TABLE testing_mails (n int)",

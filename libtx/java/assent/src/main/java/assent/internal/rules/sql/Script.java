@@ -12,8 +12,9 @@ import java.util.Locale;
  *
  * @param effects in the order of their statements
  * @param onlyVerb the first word if there is exactly one simple statement, or ""
+ * @param notifies a statement is NOTIFY or LISTEN
  */
-public record Script(String text, List<Effect> effects, String onlyVerb) {
+public record Script(String text, List<Effect> effects, String onlyVerb, boolean notifies) {
     private static final Effect END = new Effect(Verb.END, "");
     private static final Effect HIDDEN = new Effect(Verb.MAY_RETURN, "");
 
@@ -22,6 +23,7 @@ public record Script(String text, List<Effect> effects, String onlyVerb) {
         Lexer lexer = new Lexer(text, syntax);
         List<Effect> effects = new ArrayList<>(0);
         String onlyVerb = null;
+        boolean notifies = false;
         for (String first = lexer.next(); !first.isEmpty(); first = lexer.next()) {
             if (precedesStatement(first, lexer)) {
                 continue;
@@ -35,10 +37,11 @@ public record Script(String text, List<Effect> effects, String onlyVerb) {
                     effects.add(effect);
                 }
                 onlyVerb = onlyVerb == null ? first : "";
+                notifies |= isOneOf(first, "NOTIFY", "LISTEN");
             }
             skipStatement(first, lexer);
         }
-        return new Script(text, effects, onlyVerb == null ? "" : onlyVerb);
+        return new Script(text, effects, onlyVerb == null ? "" : onlyVerb, notifies);
     }
 
     /** Returns whether this is exactly one SAVEPOINT, RELEASE or ROLLBACK TO. */
