@@ -22,6 +22,7 @@ from ._core.backend import Outcome
 from ._core.calls import Call
 from ._core.client import Client, Lock, Transaction
 from ._core.retry import retry
+from ._integrations import libraries as _libraries  # noqa: F401
 from ._native.rows import Parameter, Rows
 from ._native.stats import Stats
 from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, Heuristic, InDoubt,

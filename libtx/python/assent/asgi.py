@@ -4,9 +4,10 @@ from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequen
 from typing import Any
 
 from . import AsyncClient, Client, Denied, Error, UsageError
-from ._core.ambient import forget_ended
 from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
-from ._integrations.serving import STREAMED, Request, Service
+from ._core.scope import forget_ended
+from ._integrations.request import STREAMED, Request
+from ._integrations.service import Service
 
 __all__ = ["JoinMiddleware"]
 
@@ -84,7 +85,7 @@ class JoinMiddleware:
 
     async def _serve(self, context: str, scope: _Message, receive: _Receive, send: _Send) -> None:
         """The vote waits until the application returns, because a dependency may commit after the response."""
-        request = Request(self._service, context, f"{scope['method']} {scope['path']}")
+        request = self._service.make_request(context, f"{scope['method']} {scope['path']}")
         response = _HeldResponse(request)
         try:
             async with request.joined_async():

@@ -113,7 +113,7 @@ class Refused(Error):
 
 
 class LibraryError(Refused):
-    """libtx cannot be loaded, or is too old."""
+    """libtx cannot be loaded or is too old, or this version of a driver or framework does not work."""
 
 
 class Denied(Error):

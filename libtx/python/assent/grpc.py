@@ -9,9 +9,11 @@ from typing import Any, NoReturn
 import grpc
 
 from . import AsyncClient, Call, Client, Denied, Error, UsageError
-from ._core.ambient import find_transaction, forget_ended
-from ._core.calls import CONTEXT_HEADER, VOTE_HEADER, open_call
-from ._integrations.serving import Request, Service
+from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
+from ._core.scope import forget_ended
+from ._integrations.calling import find_transaction, open_call
+from ._integrations.request import Request
+from ._integrations.service import Service
 from ._integrations.threads import follow_threads
 from ._rules.causes import describe
 
@@ -89,7 +91,7 @@ class _HeldStatus:
 
 def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
     def serve(message: Any, context: Any) -> Any:
-        request = Request(service, joining, details.method)
+        request = service.make_request(joining, details.method)
         held, response, failure = _HeldStatus(context, request), None, None
         try:
             with request.joined():
@@ -104,7 +106,7 @@ def _wrap_handler(service: Service, handler: Any, details: Any) -> Any:
         return response
 
     async def serve_async(message: Any, context: Any) -> Any:
-        request = Request(service, joining, details.method)
+        request = service.make_request(joining, details.method)
         held, response, failure = _HeldStatus(context, request), None, None
         try:
             async with request.joined_async():

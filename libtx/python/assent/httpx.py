@@ -1,16 +1,21 @@
 """Transports for httpx that make each request to a service a call of the current transaction."""
 
-import functools
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import httpx
 
 from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
-from ._integrations.services import Services
+from ._drivers.patches import find_library
+from ._integrations.calling import Services
 from .errors import UsageError
 
 __all__ = ["AsyncTransport", "Transport"]
+
+# A client's options in the tested versions.
+_OPTIONS = {"app", "auth", "base_url", "cert", "cookies", "default_encoding", "event_hooks", "follow_redirects",
+            "headers", "http1", "http2", "limits", "max_redirects", "mounts", "params", "proxies", "proxy",
+            "timeout", "transport", "trust_env", "verify"}
 
 
 def _add_context(request: httpx.Request, context: str) -> httpx.Request:
@@ -71,22 +76,24 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         await self._transport.aclose()
 
 
-def _refuse_bypasses(client_class: Any) -> None:
+def _refuse_bypasses(initialize: Callable[..., None]) -> Callable[..., None]:
     """A client prefers its proxies and mounts to its transport, which cannot notice that."""
-    initialize, hooks = client_class.__init__, (Transport, AsyncTransport)
-
-    @functools.wraps(initialize)
     def check(client: object, *arguments: object, **options: Any) -> None:
-        mounts = options.get("mounts") or {}
-        if isinstance(options.get("transport"), hooks) and (
-                options.get("proxy") or options.get("proxies")
-                or any(each and not isinstance(each, hooks) for each in mounts.values())):
-            raise UsageError("the client's proxy or mounts would bypass Assent's transport, so a service would "
-                             "commit alone. Give the proxy to the inner transport, and wrap each mount too")
+        if isinstance(options.get("transport"), hooks):
+            mounts = options.get("mounts") or {}
+            if (options.get("proxy") or options.get("proxies")
+                    or any(each and not isinstance(each, hooks) for each in mounts.values())):
+                raise UsageError("the client's proxy or mounts would bypass Assent's transport, so a service "
+                                 "would commit alone. Give the proxy to the inner transport, and wrap each "
+                                 "mount too")
+            if not _library.is_tested and (unknown := [name for name in options if name not in _OPTIONS]):
+                _library.refuse(f"it cannot tell whether the option {unknown[0]} bypasses its transport")
         initialize(client, *arguments, **options)
 
-    client_class.__init__ = check
+    hooks = Transport, AsyncTransport
+    return check
 
 
-_refuse_bypasses(httpx.Client)
-_refuse_bypasses(httpx.AsyncClient)
+_library = find_library("httpx")
+_library.wrap(httpx.Client, "__init__", _refuse_bypasses)
+_library.wrap(httpx.AsyncClient, "__init__", _refuse_bypasses)

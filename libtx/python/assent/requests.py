@@ -6,7 +6,7 @@ from typing import Any
 import requests
 
 from ._core.calls import CONTEXT_HEADER, VOTE_HEADER
-from ._integrations.services import Services
+from ._integrations.calling import Services
 
 __all__ = ["Session"]
 

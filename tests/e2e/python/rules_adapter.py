@@ -7,6 +7,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import importlib
 import itertools
 import json
 import sys
@@ -45,6 +46,8 @@ class Pool:
     def __init__(self, driver, port):
         self.driver, self.port, self.idle = driver, port, []
         self.options = {} if driver.name in ("asyncpg", "psycopg2") else {"autocommit": True}
+        if driver.name == "psycopg2":  # A retry cannot see the plain cursor, which is a class in C.
+            self.options["cursor_factory"] = importlib.import_module("psycopg2.extras").DictCursor
         if driver.is_mariadb:
             self.options["client_flag"] = CLIENT_MULTI_STATEMENTS
 

@@ -101,6 +101,41 @@ def test_the_caller_decides(run, banks):
     assert (run(pay).error, banks.balances()) == (None, MOVED)
 
 
+def add_to_locked_row(session, amount, meanwhile=lambda: None):
+    payee = session.get(Payee, 1, with_for_update=True)
+    meanwhile()
+    payee.balance += amount
+    session.commit()
+
+
+def in_parallel(banks, *works):
+    """Return an endpoint that runs each function in a task or thread, with a session of its own."""
+    async def handler():
+        calls = [in_session(banks, work) for work in works]
+        await asyncio.gather(*(call() if banks.is_async else asyncio.to_thread(call) for call in calls))
+    return handler
+
+
+@twice
+def test_concurrent_sessions_respect_row_locks(ask, banks, monkeypatch):
+    def work(session):
+        add_to_locked_row(session, -1, lambda: [banks.execute(session, "SELECT 1") for _ in range(3)])
+
+    monkeypatch.setattr("assent._rules.sharing.PATIENCE_MS", 120_000)
+    assert (ask(in_parallel(banks, *[work] * 10)).error, banks.balances()) == (None, [1000, 990])
+
+
+@once
+def test_a_session_that_was_passed_cannot_write(run, banks, monkeypatch):
+    def add_in_thread():
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            pool.submit(in_session(banks, lambda session: add_to_locked_row(session, 1))).result()
+
+    monkeypatch.setattr("assent._rules.sharing.PATIENCE_MS", 10)
+    assert_refused(run(lambda session: add_to_locked_row(session, 1, add_in_thread)), 500, "has locked rows")
+    assert banks.balances() == UNCHANGED
+
+
 def test_a_session_commits_and_rolls_back_as_always(run, banks):
     def work(session):
         with session.begin():

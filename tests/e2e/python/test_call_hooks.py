@@ -17,7 +17,7 @@ import psycopg
 import pytest
 import requests
 from aio import ADD, in_loop
-from assent._integrations.services import Services
+from assent._integrations.calling import Services
 from assent.django import atomic
 from banks import BANK_B, MOVED, UNCHANGED, balances
 from django.db import transaction

@@ -4,7 +4,8 @@ import socket
 
 import django_site
 import pytest
-from assent.django import _atomic, atomic
+from assent._integrations.django import atomic as _atomic
+from assent.django import atomic
 from django.core.checks import run_checks
 from django.db import connections
 from django.test import override_settings

@@ -113,6 +113,23 @@ def test_sqlalchemy_keeps_the_connection_of_a_read_only_transaction(client, driv
         assert find_session(banks) == old
 
 
+@pytest.mark.parametrize("scope", ["GLOBAL", "SESSION"])
+def test_a_read_only_session_of_mariadb_stays_only_if_the_program_has_chosen_it(client, scope):
+    with open_banks("mysql+pymysql", client) as banks, contextlib.ExitStack() as undo:
+        if scope == "GLOBAL":
+            undo.callback(wait_until, lambda: takes_remote_writes("bank_m"))
+            undo.callback(sql, admin(BANK_M), "SET GLOBAL TRANSACTION READ WRITE")
+            sql(admin(BANK_M), "SET GLOBAL TRANSACTION READ ONLY")
+        else:
+            banks.outside(lambda session: (banks.execute(session, "SET SESSION TRANSACTION READ ONLY"),
+                                           session.commit()))
+        old = find_session(banks)
+        with refused_write():
+            banks.run(transfer)
+        assert (find_session(banks) == old) == (scope == "SESSION")
+        banks.b.dispose()
+
+
 @each_wrong
 def test_django_leaves_a_wrong_server(site, wrong):
     (wrapper := connections["bank_b"]).close()

@@ -17,9 +17,10 @@ from assent._drivers.psycopg2 import Psycopg2Link
 from assent._native.libtx import libtx
 from assent._rules.sql import ends_transaction
 from assent.sqlalchemy import atomic
-from banks import BANK_A, MOVED, ROOT, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, unseen_sql
+from banks import (BANK_A, MOVED, ROOT, UNCHANGED, admin, balances, growing_timeouts_ms, move, sql, unseen_sql,
+                   wait_until)
 from drivers import done, entered
-from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, with_drivers
+from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, READ, with_drivers
 from sqlalchemy.orm import Session
 from test_asyncpg import make_pool
 
@@ -203,6 +204,25 @@ async def test_a_procedures_ignored_rollback_forbids_the_commit(s, body):
             with pytest.raises(s.driver.errors, match="XAER_RMFAIL"):
                 await s.sql("CALL decline()")
     await s.assert_moves()
+
+
+@pytest.mark.parametrize("way", ["known", "unknown", "failed"])
+@with_drivers("psycopg", "asyncpg", "aiomysql")
+async def test_a_session_is_clean_or_closed_after_a_refusal(s, way):
+    take, give, is_free = (
+        ("DO GET_LOCK('a', 0)", "DO RELEASE_LOCK('a')", "SELECT IS_FREE_LOCK('a')") if s.driver.is_mariadb else
+        ("SELECT pg_advisory_lock(7)", "SELECT pg_advisory_unlock(7)",
+         "SELECT count(*) = 0 FROM pg_locks WHERE locktype = 'advisory'"))
+    with pytest.raises(assent.RolledBack, match="tried to end"):
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.sql(take)
+            for statement in ("SELEC" if way == "failed" else READ, "ROLLBACK",
+                              "CALL give_back()" if way == "unknown" else give):
+                with contextlib.suppress(assent.RolledBack, s.driver.errors):
+                    await s.sql(statement)
+    await asyncio.to_thread(wait_until, lambda: sql(admin(s.bank), is_free))
+    await s.assert_moves(s.conn if way == "known" else await s.connect())
 
 
 @pytest.mark.parametrize("mode", ["", "NO_BACKSLASH_ESCAPES"])

@@ -1,10 +1,19 @@
 """Named locks."""
 
+import asyncio
 import concurrent.futures
+import contextvars
 
 import assent
+import assent.testing
+import django_site
 import pytest
+from assent.django import atomic, get_client
 from banks import MOVED, UNCHANGED, balances, move, txadmin
+from django.db import transaction
+from test_gate import both_clients
+
+site = django_site.site
 
 
 def test_only_readers_share(client):
@@ -71,3 +80,118 @@ def test_a_busy_or_early_lock_leaves_the_transaction_usable(client, a, b):
             t.lock("busy", wait_ms=0)
         move(t, a, b)
     assert balances() == MOVED
+
+
+# The client's lock inside a transaction
+
+def is_free(client, name):
+    def probe():
+        try:
+            with client.lock(name, wait_ms=0):
+                return True
+        except assent.Locked:
+            return False
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        return contextvars.Context().run(pool.submit, probe).result()
+
+
+@both_clients
+def test_a_kept_lock_serves_later_requests(package):
+    with package.Client() as client:
+        with client.transaction() as t:
+            with client.lock("kept", wait_ms=0) as first:
+                t.require(first)
+                with pytest.raises(assent.Deadlock), client.lock("kept", wait_ms=None):
+                    pass
+            with pytest.raises(assent.UsageError, match="released"):
+                first.watch()
+            t.lock("kept")
+            with client.transaction(), client.lock("kept", wait_ms=0, shared=True) as second:
+                assert second.token == first.token
+            assert not is_free(client, "kept")
+        with client.lock("kept", wait_ms=60_000):
+            pass
+
+
+@both_clients
+def test_a_kept_lock_may_outlive_its_transaction(package):
+    with package.Client() as client:
+        with client.transaction() as t, client.lock("long", wait_ms=0) as lock:
+            t.commit()
+            lock.watch()
+            assert not is_free(client, "long")
+        assert is_free(client, "long")
+
+
+@both_clients
+def test_a_kept_shared_lock_refuses_to_become_exclusive(package):
+    with package.Client() as client, client.transaction():
+        with client.lock("prices", wait_ms=0, shared=True):
+            pass
+        with pytest.raises(assent.UsageError, match="keeps it shared"), client.lock("prices", wait_ms=None):
+            pass
+
+
+def test_a_lost_kept_lock_prevents_the_commit(client, a, b):
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        with client.lock("job", wait_ms=None):
+            move(t, a, b)
+        txadmin("unlock", "job", "--yes")
+    assert (caught.value.retryable, balances()) == (True, UNCHANGED)
+
+
+def test_a_transaction_that_keeps_a_lock_waits_for_completion(client, a, b):
+    with client.transaction(wait=False) as t, client.lock("job", wait_ms=None):
+        move(t, a, b)
+    assert t.is_completed
+
+
+@both_clients
+def test_the_timeout_ends_the_wait_for_a_lock(package):
+    with package.Client() as rival, rival.lock("slow", wait_ms=0):
+        with package.Client(transaction_timeout_ms=300) as client:
+            def wait():
+                with client.transaction(), client.lock("slow", wait_ms=None):
+                    pass
+
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                assert pool.submit(wait).exception().retryable
+
+
+@both_clients
+def test_kept_locks_in_opposite_order_are_a_deadlock(package):
+    async def helper(client, name):
+        async with client.lock(name, wait_ms=None):
+            pass
+
+    async def work(client, barrier, first, second):
+        async with client.transaction():
+            await asyncio.create_task(helper(client, first))
+            await barrier.wait()
+            await asyncio.create_task(helper(client, second))
+
+    async def main():
+        async with package.AsyncClient() as client:
+            barrier = asyncio.Barrier(2)
+            return await asyncio.gather(work(client, barrier, "x", "y"), work(client, barrier, "y", "x"),
+                                        return_exceptions=True)
+
+    assert {type(each) for each in asyncio.run(main())} == {assent.Deadlock, type(None)}
+
+
+@django_site.once
+@pytest.mark.parametrize("has_work", [False, True])
+def test_django_keeps_a_lock_and_its_hooks_may_take_it(site, has_work):
+    def helper():
+        with get_client().lock("kept", wait_ms=0):
+            calls.append(1)
+
+    calls = []
+    with atomic("default"):
+        helper()
+        transaction.on_commit(helper)
+        if has_work:
+            django_site.add("default", 1)
+        assert not is_free(get_client(), "kept")
+    assert (calls, is_free(get_client(), "kept")) == ([1, 1], True)

@@ -190,7 +190,7 @@ def test_a_command_that_races_with_the_commit_is_refused(client, r):
 
     with client.transaction() as t:
         pipe = enlisted(t, r).rpush("mail", 1)
-        t._core.outbox.watch_savepoints = commit_meanwhile
+        t._core.gate.savepoints.watch_framework = commit_meanwhile
         with pytest.raises(assent.UsageError, match="not queued"):
             pipe.rpush("mail", 2)
     assert mails(r) == ["1"]

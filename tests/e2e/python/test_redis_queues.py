@@ -307,3 +307,12 @@ def test_each_block_of_the_manual_writes_a_row_and_a_job(site, client, r, block)
                                  atomic=atomic, account=Account(1, 990), queue=rq.Queue(connection=r),
                                  when=datetime.datetime.now(datetime.UTC)))
     assert balances()[0] == 990 and [key for key in list_keys(r) if not key.startswith(b"_kombu")]
+
+
+@pytest.mark.newest_only
+@once
+def test_celery_does_not_escape_in_a_batch(site, r):
+    with app.producer_or_acquire() as producer, producer.batch(), failing(atomic("default")) as t:
+        t.enlist("jobs", app)
+        jobs_celery.send_mail.apply_async(["rolled back"], producer=producer)
+    assert r.llen("celery") == 0

@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import contextvars
 
 import assent
 import assent.testing
@@ -15,7 +16,7 @@ from assent.django import atomic as django_atomic
 from assent.sqlalchemy import atomic
 from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql, unseen_sql
 from drivers import done
-from scene import CREDIT, DEBIT, LOCK_OTHER, READ, with_drivers
+from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, READ, with_drivers
 from sqlalchemy.orm import Session
 from test_errors import skew
 
@@ -55,7 +56,7 @@ def test_a_serialization_failure_at_the_commit(client, a, b, connect):
             for conn, change in (a, -amount), (b, amount):
                 sql(conn, "UPDATE accounts SET balance = balance + %s WHERE id = 1", change)
             if rivals:
-                skew(b, rivals.pop())
+                contextvars.Context().run(skew, b, rivals.pop())  # as another process would
         return amount
 
     before = client.stats().aborted
@@ -142,6 +143,62 @@ async def test_only_a_plain_read_may_precede_the_call(s, package):
     with pytest.raises(psycopg.errors.SerializationFailure):
         await transfer([CONFLICT, DEBIT])
     assert s.balances() == [980, 1020]
+
+
+@pytest.mark.parametrize("end, n_runs", [("commit", 1), ("COMMIT", 1), ("rollback", 3), ("ROLLBACK", 3)])
+@with_drivers("psycopg", "psycopg_async", "asyncpg", *MARIADB)
+async def test_a_drivers_own_transaction_stops_it_unless_rolled_back(s, end, n_runs):
+    @assent.retry(attempts=3)
+    async def work():
+        runs.append(1)
+        if s.driver.name == "asyncpg":
+            await s.sql("BEGIN")
+        await s.sql(DEBIT)
+        await (done(getattr(s.conn, end)()) if hasattr(s.conn, end) else s.sql(end))
+        await (s.sql("ROLLBACK") if s.driver.name == "asyncpg" else done(s.conn.rollback()))  # as a pool does
+        async with s.transaction() as t:
+            await done(t.enlist("bank_b", s.other))
+            await s.partner.sql(s.other, CONFLICT)
+
+    runs = []
+    with pytest.raises(psycopg.errors.SerializationFailure):
+        await work()
+    assert (len(runs), s.balances()) == (n_runs, [990 if n_runs == 1 else 1000, 1000])
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+def test_an_open_write_is_not_done_twice(fake, a):
+    def work():
+        sql(a, DEBIT)
+        commit(fake, assent.Deadlock)
+
+    assert count_runs(work, assent.UsageError) == 2
+    a.commit()
+    assert balances() == [990, 1000]
+
+
+@pytest.mark.parametrize("end, n_runs", [("commit", 1), ("rollback", 3)])
+def test_it_sees_sqlalchemys_own_transactions(fake, orm, end, n_runs):
+    def work():
+        with Session(orm.engine_a) as session:
+            session.execute(sqlalchemy.text(DEBIT))
+            getattr(session, end)()
+        commit(fake, assent.Deadlock)
+
+    orm.engine_a.dispose()
+    assert count_runs(work, assent.Deadlock) == n_runs
+
+
+@pytest.mark.parametrize("alias", ["bank_b", "bank_m"])
+def test_it_sees_djangos_own_statements(site, fake, alias):
+    def undo():
+        django_site.Account.objects.using(alias).count()
+        with django.db.transaction.atomic(alias):
+            django_site.add(alias, 1)
+            django.db.transaction.set_rollback(True, alias)
+
+    for before, n_runs in (undo, 3), (lambda: django_site.add(alias, 1), 1):
+        assert count_runs(lambda: (before(), commit(fake, assent.Deadlock)), assent.Deadlock) == n_runs
 
 
 def test_it_sees_through_sqlalchemy(client, orm):

@@ -1,14 +1,17 @@
 """A savepoint of SQL or of a driver cannot undo work outside of its connection."""
 
 import contextlib
+import itertools
 import json
+import sys
 
 import assent
 import assent.testing
 import django_site
 import psycopg
 import pytest
-from assent._rules.sql import find_savepoint_commands, only_reads
+from assent._rules.savepoints import Savepoints, Wrote
+from assent._rules.sql import Hidden, ends_transaction, find_hidden, find_savepoint_commands, only_reads
 from assent.django import atomic
 from banks import MOVED, ROOT, UNCHANGED
 from django.db import connections, transaction
@@ -91,16 +94,6 @@ def test_force_rollback(client, a, r):
 
 
 @with_drivers("psycopg")
-async def test_a_remote_branch_may_undo_its_own_part(s):
-    async with s.transaction() as t:
-        await s.enlist(t)
-        for here, there in (DEBIT, CREDIT), ["SAVEPOINT a"] * 2, (DEBIT, CREDIT), ["ROLLBACK TO a"] * 2:
-            await s.sql(here)
-            t.execute("bank_b", there)
-    assert s.balances() == MOVED
-
-
-@with_drivers("psycopg")
 async def test_a_failed_release_keeps_the_savepoint(s, r):
     async with s.transaction() as t:
         await s.move(t)
@@ -109,6 +102,62 @@ async def test_a_failed_release_keeps_the_savepoint(s, r):
             with contextlib.suppress(psycopg.Error):
                 await s.sql(each)
     assert (s.balances(), mails(r)) == (MOVED, ["a"])
+
+
+@with_drivers("psycopg")
+async def test_a_failed_savepoint_does_not_replace_an_older_one(s, r):
+    with refused():
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.sql("SAVEPOINT a")
+            await push(t)
+            with pytest.raises(psycopg.Error):
+                await s.sql("SELECT 1 / 0; SAVEPOINT a")
+            await s.sql("ROLLBACK TO a")
+
+
+def test_a_remote_text_may_move_a_savepoint():
+    savepoints = Savepoints()
+    savepoints.note_local("a", "SAVEPOINT near", is_postgresql=True)
+    for text in "SAVEPOINT far", f"{CREDIT}; SAVEPOINT far", "ROLLBACK TO far":
+        savepoints.note_remote("b", text, Wrote.UNKNOWN)
+    savepoints.note_local("a", "ROLLBACK TO near", is_postgresql=True)
+    assert savepoints.has_leftovers()
+
+
+@pytest.mark.parametrize("text, hidden", [
+    ("IF 1 THEN ROLLBACK; END IF", Hidden.END), ("l: LOOP DO 1; COMMIT; END LOOP", Hidden.END),
+    ("BEGIN NOT ATOMIC DO 1; ROLLBACK TO a; END", Hidden.RETURN), ("DO 1; call p()", Hidden.RETURN),
+    ("SET STATEMENT sql_mode = '' FOR EXECUTE s", Hidden.RETURN),
+    ("BEGIN NOT ATOMIC DO 1; SAVEPOINT a; END", Hidden.SAVEPOINT),
+    ("IF 1 THEN DO 'ROLLBACK'; END IF", Hidden.NOTHING), ("SELECT 1 AS `call`; DO 1", Hidden.NOTHING),
+])
+def test_what_mariadb_may_hide(text, hidden):
+    assert find_hidden(text) == hidden
+    assert not ends_transaction(text, False) and not list(find_savepoint_commands(text, False))
+
+
+@pytest.mark.parametrize("name", ["same", "s{}"])
+def test_savepoints_that_are_never_released_cost_the_same_each(name):
+    def count_lines(n):
+        def trace(*_):
+            next(lines)
+            return trace
+
+        savepoints, lines = Savepoints(), itertools.count()
+        sys.settrace(trace)
+        try:
+            for i in range(n):
+                savepoints.note_local("a", f"SAVEPOINT {name.format(i)}", is_postgresql=True)
+                savepoints.note_remote("b", READ, Wrote.UNKNOWN)
+                savepoints.note_local("b", "ROLLBACK TO unknown", is_postgresql=True)
+                savepoints.note_local("a", "RELEASE unknown", is_postgresql=True)
+            assert not savepoints.has_leftovers()
+        finally:
+            sys.settrace(None)
+        return next(lines)
+
+    assert count_lines(400) < 4.2 * count_lines(100)
 
 
 @django_site.once
@@ -128,7 +177,7 @@ def test_the_shared_reads():
 
 
 @django_site.once
-@pytest.mark.parametrize("statements", [[READ], ["SAVEPOINT a", CREDIT, "ROLLBACK TO a"]])
+@pytest.mark.parametrize("statements", [[READ], ["SELECT md5('a')"], ["SAVEPOINT a", CREDIT, "ROLLBACK TO a"]])
 def test_remote_statements_that_leave_nothing_behind(site, statements):
     with atomic("default") as t:
         django_site.add("default", 1)

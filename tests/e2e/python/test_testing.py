@@ -435,3 +435,20 @@ def test_a_client_in_the_settings(tmp_path, command, status):
                                        "    def test(self): assert not CLIENT.stats().begun")
     output = python("-m", *command, cwd=tmp_path, status=status, DJANGO_SETTINGS_MODULE="early")
     assert ("unsafe_outside_tests" if status else "Ran 1 test") in output
+
+
+@pytest.mark.parametrize("statement, why", [
+    ("SELECT pg_notify('a', 'b')", "NOTIFY"), ("LISTEN a", "LISTEN"),
+    ("CREATE TEMPORARY TABLE scratch (n int)", "temporary"),
+    ("DECLARE held CURSOR WITH HOLD FOR SELECT 1", "WITH HOLD"),
+    ("SAVEPOINT a; NOTIFY a", None)])
+@pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+def test_it_refuses_what_prepare_would(package, a, b, statement, why):
+    with package.Client() as client:
+        with pytest.raises(assent.RolledBack, match=why) if why else contextlib.nullcontext() as caught:
+            with client.transaction() as t:
+                move(t, a, b)
+                sql(a, statement)
+                sql(a, "SELECT 1" if why else "ROLLBACK TO a")
+    assert (balances(), getattr(a, "notices", [])) == (UNCHANGED if why else MOVED, [])
+    assert not why or (caught.value.sqlstate, caught.value.retryable) == ("0A000", False)

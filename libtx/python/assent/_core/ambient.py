@@ -1,94 +1,48 @@
-"""Finds the transactions whose blocks surround the calling thread or task."""
+"""Finds the transactions whose blocks surround the calling thread or task.
 
-import contextvars
+A process may have several copies of this package, each with its own state. They do not see each other's
+transactions, so one refuses to act where another's would matter.
+"""
+
+import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
+from .._rules.runs import RUNS
 from ..errors import UsageError
+from .scope import list_surrounding
+from .transaction import Core
 
-if TYPE_CHECKING:
-    from .base import BaseTransaction
-    from .transaction import Core
-    from .._integrations.redis.celery import Enlistment
-    from .._integrations.serving import Request
-
-
-class Scope:
-    """The block of a transaction, which can last longer than the transaction.
-
-    It covers the code that has opened it, and the tasks that this code starts. They copy its context, so they
-    still find the scope after its end. A guest is any other thread or task that enlists an application.
-    """
-
-    def __init__(self) -> None:
-        self.enlistments: dict[object, "Enlistment"] = {}  # by Celery application
-        self.find_owner: Callable[[], "BaseTransaction | None"] = lambda: None  # a weak reference
-        self.joined: "Core | None" = None  # set if the block is that of `Client.join()`
-        self.is_closed = False
-
-    def open(self, is_guest: bool = False) -> None:
-        if not any(scope is self for scope, _ in _SCOPES.get()):
-            _SCOPES.set((*_list_open(), (self, is_guest)))
-
-    def close(self) -> None:
-        """Call this also in the context that has opened it."""
-        self.is_closed = True
-        _SCOPES.set(tuple(each for each in _SCOPES.get() if each[0] is not self))
+# For each copy, a function that says which of "transaction", "joined" and "run" surround the caller. Later
+# versions must keep this name and these words.
+_COPIES: list[Callable[[], set[str]]] = vars(sys).setdefault("assent_copies_v1", [])
 
 
-_SCOPES: contextvars.ContextVar[tuple[tuple[Scope, bool], ...]] = contextvars.ContextVar("assent.scopes",
-                                                                                         default=())
-# The blocks around the code that has given this thread its work, innermost first. Celery's tasks ignore them.
-INHERITED: contextvars.ContextVar[tuple[Scope, ...]] = contextvars.ContextVar("assent.inherited", default=())
-REQUEST: contextvars.ContextVar["Request | None"] = contextvars.ContextVar("assent.request", default=None)
-
-
-def _list_open() -> list[tuple[Scope, bool]]:
-    return [(scope, is_guest) for scope, is_guest in _SCOPES.get() if not scope.is_closed]
-
-
-def list_scopes() -> list[Scope]:
-    """The innermost comes first. A closed one means that the caller has outlived its block."""
-    return [scope for scope, is_guest in reversed(_SCOPES.get()) if not (is_guest and scope.is_closed)]
-
-
-def _list_surrounding() -> list[Scope]:
-    """A guest may be a pool's thread that works for somebody else by now."""
-    return [*(scope for scope, is_guest in reversed(_SCOPES.get()) if not is_guest), *INHERITED.get()]
-
-
-def list_heritage() -> tuple[Scope, ...]:
-    """Return a thread's `INHERITED`. Work that follows a commit, as in a hook, is outside of that block."""
-    return tuple(scope for scope in _list_surrounding()
-                 if scope.is_closed or not ((owner := scope.find_owner()) and owner.is_committed))
-
-
-def forget_ended() -> None:
-    """Call this when a request begins. A server may give it the context of the connection's last request."""
-    _SCOPES.set(tuple(_list_open()))
-    INHERITED.set(tuple(scope for scope in INHERITED.get() if not scope.is_closed))
-
-
-def find_joined() -> "Core | None":
+def find_joined() -> Core | None:
     """Return the transaction that the current request has joined, even if it is over."""
-    return next((scope.joined for scope in _list_surrounding() if scope.joined), None)
+    return next((scope.joined for scope in list_surrounding() if scope.joined), None)
 
 
-def refuse_lock() -> None:
-    if find_joined():
-        raise UsageError("client.lock() cannot be used in a joined transaction, because it would release the "
-                         "lock before the caller commits. Lock a row, or take the lock in the caller")
+def list_cores() -> list[Core]:
+    """Return this process's transactions, innermost first, even those that are over."""
+    owners = (scope.find_owner() for scope in list_surrounding())
+    return [owner._core for owner in owners if owner and not owner._core.is_inherited()]
 
 
-def find_transaction() -> "BaseTransaction | None":
-    """Return the innermost transaction. Code that follows a commit inside its block is outside of it."""
-    for scope in _list_surrounding():
-        owner = scope.find_owner()
-        if owner and owner._core.is_inherited():
-            continue
-        if owner and owner.is_open:
-            return owner
-        if not owner or scope.is_closed or scope.joined or not owner._core.is_kept:
-            raise UsageError("the transaction in which this code began is over, so its work would commit "
-                             "alone. Wait for it inside the block, or start it after the block")
-    return None
+def _describe_surroundings() -> set[str]:
+    kinds = {"transaction": any(core.is_open for core in list_cores()), "joined": find_joined(),
+             "run": RUNS.get()}
+    return {kind for kind, is_present in kinds.items() if is_present}
+
+
+_COPIES.append(_describe_surroundings)
+
+
+def is_in_other_copy(*kinds: str) -> bool:
+    return len(_COPIES) > 1 and any(describe().intersection(kinds) for describe in _COPIES
+                                    if describe is not _describe_surroundings)
+
+
+def refuse_other_copy(what: str, *kinds: str) -> None:
+    if is_in_other_copy(*kinds):
+        raise UsageError(f"{what} is inside a block of another copy of the package assent, and cannot take "
+                         "part in it. Load the package only once in this process")

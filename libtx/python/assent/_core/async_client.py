@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 from .._native.arguments import lock_arguments
 from .._native.libtx import encode
 from .._native.rows import Parameter, Rows
-from .ambient import refuse_lock
+from .._rules.runs import sending_own_sql
 from .backend import Outcome
 from .base import BaseClient, BaseLock, BaseTransaction
+from .locks import make_holder
 from .transaction import Core
 
 if TYPE_CHECKING:
@@ -82,7 +83,8 @@ class AsyncTransaction(BaseTransaction):
                 self._core.interrupt()
             try:
                 for name in self._unawaited:
-                    self._core.veto(f"rolled back, because a call never ran. Write `await t.{name}(...)`")
+                    self._core.gate.forbid_commit("rolled back, because a call never ran. Write "
+                                                  f"`await t.{name}(...)`")
                 await function(argument)
             finally:
                 self._mutex.release()
@@ -185,23 +187,24 @@ class AsyncClient(BaseClient):
         is_read = False
         snapshot = self._backend.make_snapshot(_tasks())
         try:
-            await snapshot.open(connections)
+            with sending_own_sql():
+                await snapshot.open(connections)
             yield
             is_read = True
         finally:
-            await _tasks().protect(snapshot.close(is_read))
+            with sending_own_sql():
+                await _tasks().protect(snapshot.close(is_read))
 
     @contextlib.asynccontextmanager
     async def lock(self, name: str, *, wait_ms: int | None, shared: bool = False) -> AsyncIterator[AsyncLock]:
         """See `Client.lock()`. The lock belongs to the task, and a cancellation ends the wait for it."""
-        refuse_lock()
         arguments = lock_arguments(name, shared, wait_ms)
-        holder = self._backend.make_holder(_tasks())
+        holder = make_holder(self._backend, _tasks())
         try:
             await holder.acquire(*arguments)
             yield AsyncLock(holder)
         finally:
-            await holder.release()
+            await holder.release(_tasks())
 
     async def outcome(self, transaction_id: str) -> Outcome:
         """See `Client.outcome()`."""

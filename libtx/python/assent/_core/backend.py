@@ -2,14 +2,12 @@
 
 import abc
 import enum
-import time
 from collections.abc import Mapping
 
 from .._native.runtime import Runtime
 from .._native.stats import Stats
+from .holder import Holder
 from .transaction import Core
-
-WATCH_SLICE_MS = 500  # so that signals, a cancellation and the end of the lock's block are noticed
 
 
 class Outcome(enum.Enum):
@@ -19,32 +17,6 @@ class Outcome(enum.Enum):
     ABORTED = 1
     PENDING = 2
     FORGOTTEN = 3
-
-
-class Holder(abc.ABC):
-    """The owner of a named lock that outlives transactions. `release()` follows even a failed `acquire()`."""
-
-    token: int
-
-    @abc.abstractmethod
-    async def acquire(self, name: bytes, shared: int, wait_ms: int) -> None:
-        """The arguments are those of tx_lock_acquire()."""
-
-    @abc.abstractmethod
-    async def watch_briefly(self, runtime: Runtime, wait_ms: int) -> None:
-        """Raise `LockLost` as soon as the lock is lost, or return after `wait_ms`."""
-
-    @abc.abstractmethod
-    async def release(self) -> None:
-        pass
-
-    async def watch(self, runtime: Runtime, wait_ms: int | None) -> None:
-        deadline = float("inf") if wait_ms is None else time.monotonic() + wait_ms / 1000
-        while True:
-            left_ms = max(deadline - time.monotonic(), 0) * 1000
-            await self.watch_briefly(runtime, round(min(left_ms, WATCH_SLICE_MS)))
-            if left_ms <= WATCH_SLICE_MS:
-                return
 
 
 class Snapshot(abc.ABC):

@@ -11,9 +11,10 @@ from .._native.arguments import (callers_argument, flag_option, script_name, swi
 from .._native.libtx import TxClientOptions, encode, encode_foreign
 from .._native.runtime import Runtime
 from .._native.stats import Stats
-from .ambient import find_joined
-from .backend import Backend, Holder
+from .ambient import find_joined, refuse_other_copy
+from .backend import Backend
 from .calls import Call
+from .holder import Holder
 from .real.session import Session
 from .transaction import Core
 
@@ -55,8 +56,9 @@ class BaseClient:
         return Session(options)
 
     def _make_core(self, runtime: Runtime, name: str | None, wait: bool) -> Core:
+        refuse_other_copy("the transaction", "joined", "run")
         core = self._backend.make_transaction(runtime, name, bool(wait))
-        core.parent = find_joined()
+        core.backend, core.parent = self._backend, find_joined()
         return core
 
     def _make_joined_core(self, runtime: Runtime, context: str, callers: Iterable[str] | None,

@@ -1,19 +1,30 @@
 """A request to a service that joins the transaction."""
 
 import abc
-from typing import TYPE_CHECKING, Self
+from typing import Any, Protocol, Self
 
 from .._native.libtx import TX_EPROTO, encode_foreign
 from .._rules.causes import describe, is_transport_error
 from ..errors import Error, Hazard, Heuristic
-from .ambient import find_transaction
-
-if TYPE_CHECKING:
-    from .transaction import Core
 
 CONTEXT_HEADER = "Assent-Context"
 VOTE_HEADER = "Assent-Vote"
 GATEWAY_STATUSES = 502, 503, 504
+
+
+class Caller(Protocol):
+    """The transaction that makes a call."""
+
+    calls_mutex: Any
+    has_loose_work: bool
+    is_open: bool
+    losses: list[object]
+
+    def check_open(self) -> None: ...
+
+    def check_process(self) -> None: ...
+
+    def is_inherited(self) -> bool: ...
 
 
 class Call(abc.ABC):
@@ -21,7 +32,7 @@ class Call(abc.ABC):
 
     context: str
 
-    def __init__(self, core: "Core") -> None:
+    def __init__(self, core: Caller) -> None:
         self._core = core
         self._is_answered = False
 
@@ -74,9 +85,3 @@ class Call(abc.ABC):
             self._note_lost(f"the response has status {status} and no vote", response)
         else:
             self.accept(vote)
-
-
-def open_call(service: str) -> Call | None:
-    """Return None outside of a transaction."""
-    transaction = find_transaction()
-    return transaction.call(service) if transaction else None

@@ -8,10 +8,11 @@ from .._native.arguments import lock_arguments
 from .._native.libtx import encode
 from .._native.rows import Parameter, Rows
 from .._native.runtime import find_runtime, run_now
+from .._rules.runs import sending_own_sql
 from ..errors import Error
-from .ambient import refuse_lock
 from .backend import Outcome
 from .base import BaseClient, BaseLock, BaseTransaction
+from .locks import make_holder
 from .transaction import Core
 
 
@@ -222,31 +223,33 @@ class Client(BaseClient):
         is_read = False
         snapshot = self._backend.make_snapshot(find_runtime())
         try:
-            run_now(snapshot.open(connections))
+            with sending_own_sql():
+                run_now(snapshot.open(connections))
             yield
             is_read = True
         finally:
-            run_now(snapshot.close(is_read))
+            with sending_own_sql():
+                run_now(snapshot.close(is_read))
 
     @contextlib.contextmanager
     def lock(self, name: str, *, wait_ms: int | None, shared: bool = False) -> Iterator[Lock]:
         """Hold a named lock for a `with` block, which may span many transactions.
 
         Raises `Locked` if others still hold it after `wait_ms`. None has no limit, and Ctrl-C has to wait too.
+        Inside a transaction, the lock also lasts until that ends, and its timeout limits the wait.
 
         >>> with client.lock("interest", wait_ms=5000) as lock, client.transaction() as t:
         ...     t.require(lock)
         ...     t.execute("bank_a", "UPDATE accounts SET balance = balance * 1.01").affected
         100
         """
-        refuse_lock()
         arguments = lock_arguments(name, shared, wait_ms)
-        holder = self._backend.make_holder(find_runtime())
+        holder = make_holder(self._backend, runtime := find_runtime())
         try:
             run_now(holder.acquire(*arguments))
             yield Lock(holder)
         finally:
-            run_now(holder.release())
+            run_now(holder.release(runtime))
 
     def outcome(self, transaction_id: str) -> Outcome:
         """Look up a transaction, typically after `InDoubt`. Another process may have begun it.

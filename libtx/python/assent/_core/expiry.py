@@ -5,17 +5,13 @@ from collections.abc import Callable
 
 from .._drivers.watchdog import call_later
 from .._native.runtime import Runtime
-from .._native.system import read_clock_ns
+from .._native.system import read_clock_ms
 
 # make manual: python_timeout, from libtx/client/options.toml
 DEFAULT_TIMEOUT_MS = 60000
 # end
 GRACE_MS = 1000  # A block whose wait for a lock ends at the timeout keeps its connections.
 POLL_MS = 5
-
-
-def _now_ms() -> int:
-    return read_clock_ns() // 1_000_000
 
 
 class Expiry:
@@ -30,12 +26,16 @@ class Expiry:
         self._cancel: Callable[[], object] | None = None
 
     def start(self, expire: Callable[[str], bool]) -> None:
-        self._pid, self._start_ms, self._expire = os.getpid(), _now_ms(), expire
+        self._pid, self._start_ms, self._expire = os.getpid(), read_clock_ms(), expire
         self._set_timer(self._timeout_ms + GRACE_MS)
+
+    def read_left_ms(self) -> int:
+        """Before the start, the whole timeout is left."""
+        return self._timeout_ms - (read_clock_ms() - self._start_ms if self._expire else 0)
 
     def explain(self) -> str | None:
         """Return None before the timeout."""
-        if (age_ms := _now_ms() - self._start_ms) <= self._timeout_ms:
+        if (age_ms := read_clock_ms() - self._start_ms) <= self._timeout_ms:
             return None
         return (f"rolled back: the transaction is {age_ms} ms old, and its timeout is {self._timeout_ms} ms; "
                 "shorten it, or raise transaction_timeout_ms")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from .._native.libtx import TxnStatement
 from .._native.rows import Parameter, encode_parameters, make_statement
-from .._rules.savepoints import Savepoints
+from .._rules.savepoints import Savepoints, always
 from ..errors import UsageError
 
 # These keep a batch within libtx's limits for the size of a message and the number of its values.
@@ -29,34 +29,25 @@ def make_command(resource: str, name: str, parameters: Sequence[Parameter]) -> C
     return Command(resource, name, [each or b"" for each in arguments])
 
 
-def _always() -> bool:
-    return True
-
-
 class Outbox:
     def __init__(self, savepoints: Savepoints) -> None:
         self._savepoints = savepoints
         self.resources: set[str] = set()
-        # A framework replaces this. The result says at the commit whether work from this moment has survived.
-        self.watch_savepoints: Callable[[], Callable[[], bool]] = lambda: _always
-        self.bypasses: set[Callable[[], bool]] = set()  # those results, for work that was not kept here
         self._mutex = threading.RLock()  # A pipeline does not hold the transaction's mutex.
         self._is_closed = False
         self._entries: list[tuple[Command, Callable[[], bool]]] = []
         self._databases: dict[str, int] = {}
+
+    def __len__(self) -> int:
+        return len(self._entries)
 
     def note_database(self, resource: str, number: int) -> None:
         if self._databases.setdefault(resource, number) != number:
             raise UsageError(f"{resource}: this client uses Redis's database {number}, but another one in the "
                              f"transaction uses {self._databases[resource]}. Each needs a resource of its own")
 
-    def note_bypass(self, would_commit: Callable[[], bool] = _always) -> None:
-        """Call this for work that takes effect in its branch at once, where no savepoint can undo it."""
-        has_survived = self.watch_savepoints()
-        self.bypasses.add(lambda: has_survived() or not would_commit())
-
     def add(self, command: Command) -> None:
-        has_survived = _always if self._is_closed else self.watch_savepoints()
+        has_survived = always if self._is_closed else self._savepoints.watch_framework()
         with self._mutex:
             if not self._is_closed:
                 self._savepoints.note_work(has_survived)

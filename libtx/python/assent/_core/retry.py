@@ -7,53 +7,35 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import Any, ParamSpec, TypeVar, cast, overload
 
-from .._drivers.sentry import PsycopgSentry
+from .._drivers import wrap_imported_drivers
 from .._native.runtime import Runtime, find_runtime, run_now
-from .._rules.causes import is_temporary_exception
-from .._rules.runs import RUNS, Run, find_open_blocks
-from ..errors import Error, RolledBack, UsageError
+from .._rules.facts import DEFAULT_ATTEMPTS, FIRST_PAUSE_MS, MAX_PAUSE_MS
+from .._rules.runs import RUNS, Run, find_open_blocks, may_repeat
+from ..errors import UsageError
+from .ambient import is_in_other_copy
 from .async_client import _tasks
+from .plugins import RUN_WATCHERS
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-FIRST_PAUSE_MS = 20
-MAX_PAUSE_MS = 1000
 
 _log = logging.getLogger("assent")
 _random = random.SystemRandom()  # It leaves the program's seeded generator alone, and differs after fork().
 
 
-def _may_repeat(run: Run, failure: Exception) -> bool:
-    # A context admits one join. Beside a caller's transaction, a joined one is its service's, in a test.
-    cores = [core for core in run.cores if not core.is_joined]
-    if run.cores and not cores:
-        return False
-    if not all(core.is_undone for core in cores) or any(failure is each for each in run.exhausted):
-        return False
-    if run.has_older_work:
-        failure.add_note("assent.retry has not run the function again, because the rollback has also undone "
-                         "statements from before the call. Move them into the function, or commit them first")
-        return False
-    if isinstance(failure, Error):
-        # Its transaction may have run in another thread, which may have committed others unseen.
-        is_unseen = not run.cores and (isinstance(failure, RolledBack) or failure.transaction_id is not None)
-        return failure.retryable and not is_unseen
-    is_temporary = is_temporary_exception(failure) or any(core.is_loss(failure) for core in cores)
-    return is_temporary and any(failure is each for each in run.escaped)
-
-
 async def _repeat(call: Callable[[], Awaitable[T]], attempts: int, runtime: Runtime) -> T:
-    if find_open_blocks():  # The function may write in that transaction, and nothing would undo its first run.
+    # The function may write in an open transaction, and nothing would undo its first run.
+    if find_open_blocks() or is_in_other_copy("transaction"):
         return await call()
-    PsycopgSentry.wrap_driver()  # It fills Run.begun.
-    outer, attempt, pause_ms = RUNS.get(), 1, FIRST_PAUSE_MS
+    for watch in wrap_imported_drivers, *RUN_WATCHERS:
+        watch()
+    outer, run, attempt, pause_ms = RUNS.get(), None, 1, FIRST_PAUSE_MS
     while True:
-        token = RUNS.set((*outer, run := Run(is_repetition=attempt > 1)))
+        token = RUNS.set((*outer, run := Run(previous=run)))
         try:
             return await call()
         except Exception as failure:
-            if not _may_repeat(run, failure):
+            if not may_repeat(run, failure):
                 raise
             if attempt == attempts:
                 for each in outer:
@@ -61,7 +43,7 @@ async def _repeat(call: Callable[[], Awaitable[T]], attempts: int, runtime: Runt
                 raise
             await runtime.wait([], _random.randint(pause_ms // 2, pause_ms))
             run.is_replaced = True
-            if not _may_repeat(run, failure):  # One of its tasks has begun a transaction meanwhile.
+            if not may_repeat(run, failure):  # One of its tasks has begun a transaction meanwhile.
                 run.is_replaced = False
                 raise
             _log.info("attempt %d of %d is rolled back, so the next one begins: %r", attempt, attempts, failure)
@@ -99,20 +81,20 @@ def _wrap(function: Callable[P, T], attempts: int) -> Callable[P, T]:
     if inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
         raise TypeError(f"cannot retry the generator {function!r}, whose caller has used its values already. "
                         "Move the transaction into a function of its own")
-    PsycopgSentry.wrap_driver()  # It must see the statements before the first call.
+    wrap_imported_drivers()  # They must report the statements before the first call.
     is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
     return cast(Callable[P, T], repeat_async) if is_async else repeat
 
 
 @overload
-def retry(function: Callable[P, T], /, *, attempts: int = 5) -> Callable[P, T]: ...
+def retry(function: Callable[P, T], /, *, attempts: int = DEFAULT_ATTEMPTS) -> Callable[P, T]: ...
 
 
 @overload
-def retry(*, attempts: int = 5) -> Callable[[Callable[P, T]], Callable[P, T]]: ...
+def retry(*, attempts: int = DEFAULT_ATTEMPTS) -> Callable[[Callable[P, T]], Callable[P, T]]: ...
 
 
-def retry(function: Callable[P, T] | None = None, /, *, attempts: int = 5) -> Any:
+def retry(function: Callable[P, T] | None = None, /, *, attempts: int = DEFAULT_ATTEMPTS) -> Any:
     """Run a plain or async function again, after a short pause, if its transaction has failed temporarily.
 
     It passes the exception on after `attempts` runs in all, or if any transaction of the run may have

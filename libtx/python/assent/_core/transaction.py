@@ -5,14 +5,14 @@ import abc
 import contextlib
 import logging
 import os
+import weakref
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from .._drivers import make_sentry
 from .._drivers.link import Link
 from .._drivers.sentry import Sentry
 from .._drivers.suspects import Suspects
-from .._integrations.redis import find_sender
 from .._native.arguments import lock_arguments
 from .._native.libtx import TxnStatement, encode, encode_foreign
 from .._native.rows import Parameter, Rows, make_statement
@@ -21,26 +21,21 @@ from .._native.tracing import Span, start_span
 from .._rules.causes import Cause, describe, read_cause
 from .._rules.gate import ENDING, Gate
 from .._rules.order import CommitOrder
-from .._rules.runs import note_begin, note_exception
-from ..errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, UsageError
-from .ambient import Scope
+from .._rules.runs import note_begin, note_enlisted, note_exception, notice_commits, sending_own_sql
+from .._rules.savepoints import Wrote
+from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, LockLost, RolledBack,
+                      UsageError)
 from .calls import Call
 from .expiry import Expiry
+from .holder import Holder
 from .outbox import Command, Outbox, make_command
-
-if TYPE_CHECKING:
-    from .backend import Holder
+from .plugins import find_sender
+from .scope import Scope
 
 T = TypeVar("T")
 
 _FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
 _FAILURES = {RolledBack: "rolled_back", InDoubt: "in_doubt", Heuristic: "heuristic", Hazard: "hazard"}
-_UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.export(), t.enlist() or a call to "
-                   "a service was rolled back, and their branches have no savepoints. Move that call after the "
-                   "nested block")
-_LEFT_BEHIND = ("rolled back, because a connection has returned to a savepoint from before t.execute(), "
-                "t.export(), a call to a service or a Redis command, which it cannot undo. Move that call "
-                "after the savepoint's end")
 _STRAYED = ("the transaction is %s, but another statement ran on the connection while it ended. That one may "
             "have committed alone, or be lost. Check the data, and wait for other threads inside the block")
 _log = logging.getLogger("assent")
@@ -51,10 +46,13 @@ class Core(abc.ABC):
 
     # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
     is_real = True
+    _is_left_to_framework = False  # The framework has yet to commit.
 
     def __init__(self, runtime: Runtime, name: str | None, wait: bool, timeout_ms: int) -> None:
         self.runtime = runtime
         self.wait = wait
+        self.backend: object = None  # the client's
+        self.find_caller: Callable[[], object] = lambda: None  # the thread or task that has opened the block
         self.is_open = False
         self.is_committed = False
         self.is_completed = False
@@ -66,14 +64,13 @@ class Core(abc.ABC):
         self.scope = Scope()
         self.sentries: list[Sentry] = []
         self.suspects = Suspects()
-        self._expiry = Expiry(runtime, timeout_ms)
+        self.expiry = Expiry(runtime, timeout_ms)
         self._name = name
         self._pid: int | None = None  # None until it begins
         self._id: str | None = None  # None until somebody needs it
         self._is_busy = False
         self._is_ended = False
         self._deadlock: Error | None = None  # set by the rollback of a victim
-        self._veto: str | None = None  # why the commit must roll back, although libtx may know no reason
         self._span: Span | None = None
 
         # As a caller
@@ -113,8 +110,9 @@ class Core(abc.ABC):
         pass
 
     @abc.abstractmethod
-    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
-        pass
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool,
+                       must_ask: bool = False) -> dict[str, tuple[Rows, Wrote]]:
+        """`must_ask`: have the agents find out whether the statements write."""
 
     @abc.abstractmethod
     def _export(self, resource: bytes) -> str:
@@ -133,7 +131,7 @@ class Core(abc.ABC):
         pass
 
     @abc.abstractmethod
-    async def _require(self, holder: "Holder") -> None:
+    async def _require(self, holder: Holder) -> None:
         pass
 
     @abc.abstractmethod
@@ -142,7 +140,7 @@ class Core(abc.ABC):
 
     @abc.abstractmethod
     async def _conclude(self, commit: bool) -> None:
-        """Commit or vote unless there is a veto, or roll back. Record the outcome, even if this raises."""
+        """Commit or vote unless the gate objects, or roll back. Record the outcome, even if this raises."""
 
     @abc.abstractmethod
     async def _free(self) -> None:
@@ -153,7 +151,7 @@ class Core(abc.ABC):
             for statements, is_last in self.outbox.make_rounds(commands):
                 await self._execute(statements, is_last)
         except UsageError as cause:
-            self.veto(f"rolled back: {cause}")
+            self.gate.forbid_commit(f"rolled back: {cause}")
         except Error:  # The transaction can only roll back now, and its commit reports why.
             pass
 
@@ -171,11 +169,11 @@ class Core(abc.ABC):
             raise UsageError("a transaction serves one `with` block; call client.transaction() again")
         self._pid = os.getpid()
         try:
-            note_begin(self)
+            self._note_begin()
             if self.parent:
                 self._call_parent(self.parent)
             await self._begin()
-            self._expiry.start(self._expire)
+            self.expiry.start(self._expire)
             self.scope.open(is_guest=self.is_open)  # A framework has announced it, maybe in another thread.
             self.is_open = True
             if self._name is not None:
@@ -183,12 +181,17 @@ class Core(abc.ABC):
         except BaseException as failure:
             self.is_open, self._id, self._is_ended = False, "", True
             self.scope.close()
-            await self._expiry.stop()
+            await self.expiry.stop()
             await self._free()
             if isinstance(failure, Error):
                 failure.vote = self._vote
             self._fail_parent(failure)
             raise
+
+    def _note_begin(self) -> None:
+        note_begin(self)
+        if self.find_caller() is None:
+            self.find_caller = weakref.ref(self.runtime.current())
 
     def _expire(self, why: str) -> bool:
         """Return False if a call is under way, and so a connection is left for later."""
@@ -214,6 +217,7 @@ class Core(abc.ABC):
         finally:
             if self._parent_call:
                 self._fail_parent(self._deadlock or exception or self.verdict)
+            await self._release_locks()
         # Any exception means "rolled back", so the program may replace only that verdict with its own.
         if isinstance(exception, Exception) and not isinstance(self.verdict, RolledBack):
             self._raise_outcome_instead(exception)
@@ -240,22 +244,21 @@ class Core(abc.ABC):
             ENDING.set(self.gate)
             if commit:
                 self._start_span()
-            if commit and not all(has_survived() for has_survived in list(self.outbox.bypasses)):
-                self.veto(_UNDONE_IN_PART)
-            if commit and self.gate.savepoints.has_leftovers():
-                self.veto(_LEFT_BEHIND)
-            if commit and not self._veto and not self.gate.make_error():
+                await self._gather_evidence()
+            if commit and self.gate.check_commit():
                 for resource in self.order.choose_last():
                     self._commit_last(resource.encode())
                 await self._empty_outbox()
             if refusal := await self._stop_statements():
-                self.veto(refusal.text)
+                self.gate.forbid_commit(refusal.text)
             if commit and self.parent:
                 self.parent._written_by_parts |= self._list_written()
-            await self._conclude(commit)
+            with sending_own_sql():
+                await self._conclude(commit)
             self._heed_blind_spots(links := self._list_links())
-            if commit and self._veto and self.verdict is None:
-                self.verdict = refusal or self._choose_grounds()[1].mark(RolledBack(self._veto))
+            self._close_dirty(links)
+            if commit and self.gate.objection and self.verdict is None:
+                self.verdict = refusal or self._choose_grounds()[1].mark(RolledBack(self.gate.objection))
                 self.verdict.transaction_id = self._read_id() or None
             await self._close()
             self._heed_strays(links)
@@ -271,9 +274,43 @@ class Core(abc.ABC):
         if self.verdict:
             raise self.verdict
 
+    async def _gather_evidence(self) -> None:
+        """Ask the servers what the gate must know before a commit."""
+        try:
+            for sentry in self.sentries:
+                await sentry.finish_probes()
+            for holder in self.gate.locks.list_holders():
+                self.wait = True  # The lock's next owner must see the commit.
+                await self._check_lock(holder)
+        except GeneratorExit:
+            raise
+        except BaseException:  # Without this rollback, the enlisted connections would be closed.
+            await self._conclude(commit=False)
+            raise
+
+    async def _check_lock(self, holder: Holder) -> None:
+        try:
+            await holder.watch_briefly(self.runtime, 0)
+        except LockLost as loss:
+            self.gate.forbid_commit(f"rolled back: {loss.text}", Cause(retryable=True))
+        except Error:  # Without a leader, nobody else can get the lock either.
+            pass
+
+    async def _release_locks(self) -> None:
+        if not self.gate.locks.is_closed and (holders := self.gate.locks.close()):
+            async with contextlib.AsyncExitStack() as stack:
+                for holder in holders:
+                    stack.push_async_callback(holder.release, self.runtime)
+
+    def _close_dirty(self, links: list[Link]) -> None:
+        """Keep a session's locks and settings from its next user, if we have refused their clean-up."""
+        for link in links:
+            if link.resource in self.gate.dirty:
+                link.close()
+
     async def _stop_statements(self) -> RolledBack | None:
         """Return the gate's objection to a commit."""
-        await self._expiry.stop()
+        await self.expiry.stop()
         self.gate.is_ending = True
         for sentry in self.sentries:
             await sentry.settle(self.runtime)
@@ -313,15 +350,16 @@ class Core(abc.ABC):
 
     def announce(self) -> None:
         """Open the block of a framework, which calls `enter()` at the first use, or else `end_unbegun()`."""
-        note_begin(self)
+        self._note_begin()
         self.scope.open()
         self.is_open = True
 
-    def end_unbegun(self, commit: bool) -> None:
+    async def end_unbegun(self, commit: bool) -> None:
         self._pid, self._id = os.getpid(), ""
         self.is_open, self._is_ended = False, True
         self.is_committed = self.is_completed = commit
         self.scope.close()
+        await self._release_locks()
         note_begin(self)
 
     async def abandon(self) -> None:
@@ -336,13 +374,16 @@ class Core(abc.ABC):
         self.outbox.close()
         if self._id is None:
             self._id = self._read_id()
-        await self._expiry.stop()
+        await self.expiry.stop()
         try:
-            await self._free()
+            with sending_own_sql():
+                await self._free()
         finally:
             for sentry in self.sentries:
                 sentry.withdraw()
             self.sentries = []
+            if not self._is_left_to_framework:
+                await self._release_locks()
 
     @property
     def is_kept(self) -> bool:
@@ -399,8 +440,7 @@ class Core(abc.ABC):
             self.check_open()
             self.gate.check_open()
             call = self._open_call(service)
-            self.outbox.note_bypass()
-            self.gate.savepoints.note_work()
+            self.gate.note_call()
         return call
 
     def is_loss(self, exception: BaseException) -> bool:
@@ -428,7 +468,8 @@ class Core(abc.ABC):
         self.refuse(describe(exception), exception)
 
     def _choose_grounds(self) -> tuple[str, Cause]:
-        why, cause = self._grounds or (self._veto or "its transaction was rolled back", Cause())
+        why, cause = self._grounds or (self.gate.objection or "its transaction was rolled back",
+                                       self.gate.cause or Cause())
         return why, cause._replace(retryable=False) if self.has_loose_work else cause
 
     def _call_parent(self, parent: "Core") -> None:
@@ -448,7 +489,7 @@ class Core(abc.ABC):
             if resource in core._written_by_parts or (core is not self and resource in core._list_written()):
                 why = (f"{resource}: this request has written there in another block, and a new branch cannot "
                        "see that before the caller commits. Do all work on this resource in one block")
-                self.veto(f"rolled back: {why}")
+                self.gate.forbid_commit(f"rolled back: {why}")
                 raise UsageError(why)
             core = core.parent
 
@@ -472,7 +513,8 @@ class Core(abc.ABC):
             self.parent._grounds = self.parent._grounds or (why, cause)
             self.parent.has_loose_work |= self.has_loose_work
             self.parent._refusing_parts.append(self)
-            self.parent.veto(f"rolled back, because a transaction inside the joined one has failed: {why}")
+            self.parent.gate.forbid_commit(
+                f"rolled back, because a transaction inside the joined one has failed: {why}")
 
     def _hear_refusing_parts(self) -> None:
         """Their votes list what may still be prepared. Call it after the grounds are set, so those stay."""
@@ -499,8 +541,7 @@ class Core(abc.ABC):
         self._check_idle()
         self.gate.check_open()
         context = self._export(name)
-        self.outbox.note_bypass()
-        self.gate.savepoints.note_work()
+        self.gate.note_call()
         return context
 
     def commit_last(self, resource: str) -> None:
@@ -520,7 +561,7 @@ class Core(abc.ABC):
         if sentry := next((each for each in self.sentries if each.resource == resource), None):
             sentry.admit(sql)
         else:  # SQLite, in a test
-            self.gate.check(resource, str(sql), is_postgresql=False, has_escapes=False)
+            self.gate.check_statement(resource, str(sql), is_postgresql=False, has_escapes=False)
         self.order.note_statement(resource, sql)
 
     async def enlist(self, resource: str, connection: object, is_managed: bool = False,
@@ -537,15 +578,19 @@ class Core(abc.ABC):
             self.outbox.resources.add(resource)
         else:
             self._refuse_blind_branch(resource)
-            await self._alone(self._enlist, resource, connection, is_managed, is_begun)
+            notice_commits()
+            with sending_own_sql():
+                await self._alone(self._enlist, resource, connection, is_managed, is_begun)
             self.order.used.add(resource)
             if not is_managed:
-                self.outbox.note_bypass()
+                self.gate.savepoints.note_bypass()
             if sentry:
+                note_enlisted(sentry.connection)
                 self.sentries.append(sentry)
                 if self.is_real:
                     sentry.link, sentry.suspects = self._list_links()[-1], self.suspects
                 sentry.post()
+                await sentry.try_patches()
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
                       last: bool) -> dict[str, Rows]:
@@ -554,30 +599,29 @@ class Core(abc.ABC):
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
         queued = {n: make_command(n, *statements[n]) for n in made if self._must_queue(n, statements[n][0])}
         if not self.outbox.resources.issuperset(queued):
-            self.outbox.note_bypass()
-        results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last))
+            self.gate.savepoints.note_bypass()
+        results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued}, bool(last),
+                                    self.gate.savepoints.is_any_open())
         self.order.used.update(results)
-        for name in results:
-            self.outbox.note_bypass(self.gate.savepoints.note_remote(name, statements[name][0]))
+        for name, (_, wrote) in results.items():
+            self.gate.note_remote(name, statements[name][0], wrote)
         for command in queued.values():
             self.outbox.add(command)
-        return {name: results.get(name, Rows()) for name in made}
+        return {name: results[name][0] if name in results else Rows() for name in made}
 
     async def lock(self, name: str, shared: bool, wait_ms: int | None) -> None:
         self._check_idle()
-        with self._vetoing():
-            await self._alone(self._lock, *lock_arguments(name, shared, wait_ms))
+        with self._requesting_lock():
+            arguments = lock_arguments(name, shared, wait_ms)
+            if not self.gate.locks.covers((self.backend, arguments[0]), name, shared):
+                await self._alone(self._lock, *arguments)
 
     async def require(self, lock: object) -> None:
         self._check_idle()
-        with self._vetoing():
+        with self._requesting_lock():
             if (holder := getattr(lock, "_holder", None)) is None:
                 raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
-            await self._alone(self._require, holder)
-
-    def veto(self, why: str) -> None:
-        """Turn the commit into a rollback, which raises `RolledBack` with this text."""
-        self._veto = self._veto or why
+            await self._alone(self._require, holder.lend_to(self.gate))
 
     def is_inherited(self) -> bool:
         return self._pid is not None and self._pid != os.getpid()
@@ -611,10 +655,10 @@ class Core(abc.ABC):
             self._is_busy = False
 
     @contextlib.contextmanager
-    def _vetoing(self) -> Iterator[None]:
+    def _requesting_lock(self) -> Iterator[None]:
         """Forbid the commit if a lock's arguments are rejected. libtx does so for the errors that it sees."""
         try:
             yield
         except (UsageError, TypeError, ValueError) as cause:
-            self.veto(f"rolled back, because a request for a lock failed: {cause}")
+            self.gate.forbid_commit(f"rolled back, because a request for a lock failed: {cause}")
             raise

@@ -7,11 +7,15 @@ from typing import Any
 from .._native.runtime import Runtime
 from .._rules.gate import Gate
 from .asyncpg import AsyncpgLink
+from .asyncpg_sentry import AsyncpgSentry
 from .link import Link, Purpose
 from .mariadb import AiomysqlLink, MysqlclientLink, PymysqlLink
+from .mariadb_sentry import AiomysqlSentry, MariadbSentry, MysqlclientSentry
 from .psycopg import AsyncPsycopgLink, PsycopgLink
 from .psycopg2 import Psycopg2Link
-from .sentry import AsyncpgSentry, MariadbSentry, Psycopg2Sentry, PsycopgSentry, Sentry
+from .psycopg2_sentry import Psycopg2Sentry
+from .psycopg_sentry import PsycopgSentry
+from .sentry import Sentry
 
 # The module and class of each kind of connection.
 LINKS: dict[tuple[str, str], tuple[type[Link], type[Sentry]]] = {
@@ -21,9 +25,15 @@ LINKS: dict[tuple[str, str], tuple[type[Link], type[Sentry]]] = {
     ("asyncpg", "Connection"): (AsyncpgLink, AsyncpgSentry),
     ("asyncpg.pool", "PoolConnectionProxy"): (AsyncpgLink, AsyncpgSentry),
     ("pymysql.connections", "Connection"): (PymysqlLink, MariadbSentry),
-    ("MySQLdb.connections", "Connection"): (MysqlclientLink, MariadbSentry),
-    ("aiomysql", "Connection"): (AiomysqlLink, MariadbSentry),
+    ("MySQLdb.connections", "Connection"): (MysqlclientLink, MysqlclientSentry),
+    ("aiomysql", "Connection"): (AiomysqlLink, AiomysqlSentry),
 }
+
+
+def wrap_imported_drivers() -> None:
+    for (module, name), (_, sentry_class) in LINKS.items():
+        if connection_class := getattr(sys.modules.get(module), name, None):
+            sentry_class.wrap_driver(connection_class)
 
 
 @functools.lru_cache
@@ -55,6 +65,10 @@ def find_link_class(resource: str, connection: Any, is_async: bool) -> type[Link
 def make_link(resource: str, connection: object, purpose: Purpose, runtime: Runtime) -> Link:
     """Raises `TypeError` or `UsageError` if the connection is unfit, and leaves it as it was."""
     return find_link_class(resource, connection, runtime.is_async)(resource, connection, purpose, runtime)
+
+
+def find_sentry_class(connection: Any) -> type[Sentry] | None:
+    return driver[1] if (driver := _find_driver(connection.__class__)) else None
 
 
 def make_sentry(gate: Gate, resource: str, connection: Any) -> Sentry | None:

@@ -1,7 +1,6 @@
 """asyncpg: a connection, or a pool's proxy for one."""
 
 import contextlib
-import functools
 import struct
 import sys
 import weakref
@@ -13,18 +12,13 @@ from .._native.runtime import Runtime
 from .asyncpg_session import SESSIONS, call_muted, find_session
 from .coroutine_link import CoroutineLink
 from .link import Purpose, failed, succeeded, unwrap
+from .patches import find_library
 
 PATIENCE_SECONDS = 30  # for a cancelled statement, and for the link's own BEGIN and ROLLBACK
 
 # PostgreSQL's manual, "COPY", "Binary Format": the signature, the flags, and the length of an extension.
 COPY_HEADER = struct.Struct("!11sii")
 COPY_ROW = struct.Struct("!hi")  # the number of values, and the length of the first one
-
-
-@functools.cache
-def _checks_timeout_last() -> bool:
-    major, minor, *_ = sys.modules["asyncpg"].__version__.split(".")
-    return (int(major), int(minor)) < (0, 32)
 
 
 def _read_first_value(copy: bytes) -> bytes | None:
@@ -100,7 +94,7 @@ class AsyncpgLink(CoroutineLink):
     async def _probe(self) -> bool:
         """asyncpg waits for a cancelled statement, and then refuses a new one if another is running."""
         try:
-            if _checks_timeout_last():
+            if find_library("asyncpg").predates("0.32"):  # It checks the timeout last.
                 await self._copy("SELECT ''", timeout=0)  # sends nothing
             else:
                 await self.connection.execute("SHOW transaction_isolation")  # takes no snapshot

@@ -8,6 +8,8 @@ import weakref
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from .patches import find_library
+
 FETCHING_METHODS = "executemany", "fetch", "fetchrow", "fetchval", "fetchmany"
 COPYING_METHODS = "copy_from_query", "copy_from_table", "copy_to_table", "copy_records_to_table"
 
@@ -36,7 +38,7 @@ def find_session(connection: Any) -> Session:
     return session
 
 
-def find_settings(target: Any) -> object:
+def find_connection(target: Any) -> Any:
     """Takes a connection or a prepared statement, which has no public attribute for its connection.
 
     Returns None if that is closed.
@@ -44,8 +46,17 @@ def find_settings(target: Any) -> object:
     connection_class = sys.modules["asyncpg"].Connection
     for each in [target] if issubclass(type(target), connection_class) else gc.get_referents(target):
         if issubclass(type(each), connection_class) and not each.is_closed():
-            return each.get_settings()
+            return each
     return None
+
+
+def find_settings(target: Any) -> object:
+    return connection.get_settings() if (connection := find_connection(target)) else None
+
+
+def list_present(*methods: str) -> list[str]:
+    """Leave out those that this version is known to lack."""
+    return [name for name in methods if name != "fetchmany" or not find_library("asyncpg").predates("0.30")]
 
 
 async def call_muted(session: Session, sql: str, method: Callable[[], Awaitable[None]]) -> None:
@@ -58,7 +69,6 @@ async def call_muted(session: Session, sql: str, method: Callable[[], Awaitable[
 
 
 def _count(method: Any) -> Any:
-    @functools.wraps(method)
     async def call(self: Any, /, *arguments: Any, **options: Any) -> Any:
         if (session := SESSIONS.get(find_settings(self))) is None:
             return await method(self, *arguments, **options)
@@ -77,7 +87,6 @@ def _count(method: Any) -> Any:
 
 
 def _unsettle(method: Any) -> Any:
-    @functools.wraps(method)
     def call(self: Any, /, *arguments: Any, **options: Any) -> Any:
         if session := SESSIONS.get(find_settings(self)):
             session.is_settled = False
@@ -88,8 +97,9 @@ def _unsettle(method: Any) -> Any:
 
 @functools.cache
 def _count_calls() -> None:
-    for owner in sys.modules["asyncpg"].Connection, sys.modules["asyncpg.prepared_stmt"].PreparedStatement:
-        owner.cursor = _unsettle(owner.cursor)
-        for name in "execute", "prepare", *FETCHING_METHODS, *COPYING_METHODS:
-            if hasattr(owner, name):
-                setattr(owner, name, _count(getattr(owner, name)))
+    library, connection = find_library("asyncpg"), sys.modules["asyncpg"].Connection
+    for owner in connection, sys.modules["asyncpg.prepared_stmt"].PreparedStatement:
+        library.wrap(owner, "cursor", _unsettle)
+        own_methods = ("execute", "prepare", *COPYING_METHODS) if owner is connection else ()
+        for name in list_present(*FETCHING_METHODS, *own_methods):
+            library.wrap(owner, name, _count)

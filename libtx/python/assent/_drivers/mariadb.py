@@ -11,10 +11,11 @@ from .._native.runtime import Runtime
 from .._native.system import POLLIN, poll
 from .coroutine_link import CoroutineLink
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
-from .sentry import MariadbSentry, note_refusal
+from .mariadb_sentry import SERVER_STATUS_IN_TRANS, MariadbSentry
+from .patches import find_library
+from .sentry import note_refusal
 from .watchdog import Watch, shut_down
 
-SERVER_STATUS_IN_TRANS = 1
 CLIENT_ERRORS = range(2000, 3000)
 SERVER_IS_GONE = 2006, 2013  # CR_SERVER_GONE_ERROR, CR_SERVER_LOST
 
@@ -25,11 +26,13 @@ class MariadbLink(Link):
     kind = TX_MYSQL  # also fits MariaDB, at the price of one question per session
     abilities = TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION
     package: ClassVar[str]
+    library_name: ClassVar[str]
     converters: ClassVar[str] = "decoders"  # the connection's attribute
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         super().__init__(resource, conn := unwrap(connection, "thread_id"), purpose, runtime)
         self.driver_error = sys.modules[self.package].Error
+        self._library = find_library(self.library_name)
         self._cursor_class = sys.modules[f"{self.package}.cursors"].Cursor
         self._replaced: dict[str, Any] = {}  # the connection's own attributes; None: it uses its class's
         if not self._is_open():
@@ -59,7 +62,7 @@ class MariadbLink(Link):
 
     def _replace(self, name: str, method: object) -> None:
         self._replaced[name] = vars(self.connection).get(name)
-        setattr(self.connection, name, method)
+        self._library.replace(self.connection, name, method)
 
     def _restore(self, name: str) -> None:
         if name in self._replaced:
@@ -76,7 +79,7 @@ class MariadbLink(Link):
 
     @contextlib.contextmanager
     def _without_converters(self) -> Iterator[None]:
-        kept = getattr(self.connection, self.converters)
+        kept = self._library.read(self.connection, self.converters)
         try:
             setattr(self.connection, self.converters, {})
             yield
@@ -98,7 +101,7 @@ class MariadbLink(Link):
 
 
 class PymysqlLink(MariadbLink):
-    package = "pymysql"
+    package = library_name = "pymysql"
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
         """No public method sends a statement without reading its result."""
@@ -120,13 +123,13 @@ class PymysqlLink(MariadbLink):
 
         close, driver_error = self.connection.close, self.driver_error
         if self._is_open():
-            self.connection.close = close_quietly
+            self._library.replace(self.connection, "close", close_quietly)
             close()
 
 
 class MysqlclientLink(PymysqlLink):
     abilities = TX_RAISES_ERRORS | TX_ANNOUNCES
-    package = "MySQLdb"
+    package, library_name = "MySQLdb", "mysqlclient"
     converters = "converter"
 
     def _is_open(self) -> bool:
@@ -201,7 +204,7 @@ class MysqlclientLink(PymysqlLink):
 
 
 class AiomysqlLink(CoroutineLink, MariadbLink):
-    package = "aiomysql"
+    package = library_name = "aiomysql"
 
     def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
         import asyncio
@@ -215,7 +218,7 @@ class AiomysqlLink(CoroutineLink, MariadbLink):
         """aiomysql does not notice two statements at once, and could give libtx the other one's reply."""
         async def locked_query(*arguments: object, **options: object) -> object:
             if sentry := MariadbSentry.find(self.connection):
-                sentry.admit("")  # It might get the lock only after the block has ended.
+                sentry.check_not_ending()  # It might get the lock only after the block has ended.
             async with self._query_lock:
                 return await query(*arguments, **options)
 

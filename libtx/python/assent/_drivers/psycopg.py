@@ -15,11 +15,12 @@ from .._rules.gate import POOL_REMEDY, REMEDY
 from .._rules.runs import is_older_than_run, note_adoption
 from .libpq import LibpqLink
 from .link import Purpose, failed, find_bound, lost, succeeded, unwrap
-from .sentry import PsycopgSentry, note_refusal
+from .patches import find_library
+from .psycopg_sentry import PsycopgSentry, is_in_own_block
+from .sentry import PQTRANS_ACTIVE, PQTRANS_IDLE, PQTRANS_INTRANS, note_refusal
 from .watchdog import shut_down
 
 # From libpq-fe.h
-PQTRANS_IDLE, PQTRANS_ACTIVE, PQTRANS_INTRANS = range(3)
 PGRES_COMMAND_OK, PGRES_TUPLES_OK, PGRES_FATAL_ERROR, PGRES_SINGLE_TUPLE, PGRES_TUPLES_CHUNK = 1, 2, 7, 9, 12
 PG_DIAG_SQLSTATE, PG_DIAG_MESSAGE_PRIMARY = b"CM"
 
@@ -46,7 +47,7 @@ def _guard_close() -> Container[object]:
             original(self)
 
     original = (owner := sys.modules["psycopg"].Connection).close
-    owner.close = functools.update_wrapper(close, original)
+    find_library("psycopg").wrap(owner, "close", lambda _: close)
     return find_bound(original)
 
 
@@ -98,7 +99,8 @@ class PsycopgLink(LibpqLink):
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
         self.driver_error = sys.modules["psycopg"].Error
         self._pgconn = conn.pgconn
-        self._lock = conn.lock
+        self._library = find_library("psycopg")
+        self._lock = self._library.read(conn, "lock")
         self._lock_attempts: list[bool] = []
         if conn.closed:
             self.refuse("the connection is closed")
@@ -139,7 +141,9 @@ class PsycopgLink(LibpqLink):
         conn = self.connection
         has_modes = (conn.isolation_level, conn.read_only, conn.deferrable) != (None, None, None)
         if self._status == PQTRANS_INTRANS:
-            await self._refuse_own_block()
+            if await is_in_own_block(conn):
+                self.refuse("the connection is inside its own transaction(), which would commit it alone. "
+                            "Enlist it first")
             if self.purpose is Purpose.OWN and is_older_than_run(conn) and not await self._has_only_read():
                 note_adoption(self.resource, conn)
             self.flags = TXN_ADOPT
@@ -155,7 +159,8 @@ class PsycopgLink(LibpqLink):
             self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)
         self._is_guarded = True
-        vars(conn).update({name: functools.partial(self._forbid, name) for name in ENDING_METHODS})
+        for name in ENDING_METHODS:
+            self._library.replace(conn, name, functools.partial(self._forbid, name))
         _lent[id(conn)] = self
 
     async def _has_only_read(self) -> bool:
@@ -168,15 +173,6 @@ class PsycopgLink(LibpqLink):
             return bool(cursor.rowcount == 1)
         except self.driver_error:  # libtx reports the state at its next request.
             return False
-
-    async def _refuse_own_block(self) -> None:
-        """psycopg shows such a block only in the reason that it gives for refusing a change."""
-        try:
-            await self._set_autocommit(self.connection.autocommit)
-        except self.driver_error as refusal:
-            if "transaction()" in str(refusal):
-                self.refuse("the connection is inside its own transaction(), which would commit it alone. "
-                            "Enlist it first")
 
     def _forbid(self, name: str, xid: object = None) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:

@@ -3,22 +3,26 @@
 import contextlib
 from typing import Any
 
+from .._native.libtx import TX_POSTGRESQL
+from .._rules.facts import READ_ONLY_NUMBERS, READ_ONLY_SQLSTATES
+from .._rules.runs import sending_own_sql
 from ..errors import Error, RolledBack
 from .link import Link
 
-READ_ONLY_SQL_TRANSACTION = "25006"
-# ER_OPTION_PREVENTS_STATEMENT and ER_READ_ONLY_MODE. A READ ONLY transaction has another number.
-READ_ONLY_SERVER = 1290, 1836
-# PostgreSQL has one code for both cases. A new connection must not lift the program's own setting.
-IS_SERVER_READ_ONLY = (
+# This number and PostgreSQL's one code also stand for the program's own READ ONLY, which a new connection must
+# not lift. So the server is asked.
+ER_READ_ONLY_TRANSACTION = 1792
+IS_POSTGRESQL_READ_ONLY = (
     "SELECT 1 FROM pg_catalog.pg_settings WHERE name = 'default_transaction_read_only' AND "
     "(pg_catalog.pg_is_in_recovery() OR setting = 'on' AND source NOT IN ('session', 'client'))")
+IS_MARIADB_READ_ONLY = ("SHOW GLOBAL VARIABLES "
+                        "WHERE Variable_name IN ('tx_read_only', 'transaction_read_only') AND Value = 'ON'")
 
 
-def _is_server_read_only(connection: Any) -> bool:
-    with contextlib.suppress(Exception):  # A connection that cannot answer is of no use either.
+def _is_server_read_only(connection: Any, kind: int) -> bool:
+    with contextlib.suppress(Exception), sending_own_sql():  # One that cannot answer is of no use either.
         with contextlib.closing(connection.cursor()) as cursor:
-            cursor.execute(IS_SERVER_READ_ONLY)
+            cursor.execute(IS_POSTGRESQL_READ_ONLY if kind == TX_POSTGRESQL else IS_MARIADB_READ_ONLY)
             rows = cursor.fetchall()
         connection.rollback()
         return bool(rows)
@@ -33,10 +37,10 @@ class Suspects:
         self._doubtful: dict[str, Link] = {}
 
     def note_codes(self, link: Link, sqlstate: str | None, number: int | None) -> None:
-        if number in READ_ONLY_SERVER:
-            self._unfit[link.resource] = link
-        elif sqlstate == READ_ONLY_SQL_TRANSACTION and not number:
+        if number == ER_READ_ONLY_TRANSACTION or (not number and sqlstate in READ_ONLY_SQLSTATES):
             self._doubtful[link.resource] = link
+        elif number in READ_ONLY_NUMBERS:
+            self._unfit[link.resource] = link
 
     def note_error(self, link: Link, error: Error) -> None:
         """libtx blames the link. Without a database's code, the fault may be the server's identity."""
@@ -52,7 +56,7 @@ class Suspects:
         link, doubtful = self._unfit.pop(resource, None), self._doubtful.pop(resource, None)
         if dbapi_connection is None:  # It is back in its pool, and may have another user.
             return False
-        if link is None and _is_server_read_only(dbapi_connection):
+        if link is None and doubtful and _is_server_read_only(dbapi_connection, doubtful.kind):
             link = doubtful
         if link:
             link.close()

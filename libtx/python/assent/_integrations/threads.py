@@ -10,7 +10,11 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from .._core.ambient import INHERITED, REQUEST, Scope, list_heritage
+from .._core.scope import INHERITED, Scope, list_heritage
+from .._drivers.patches import find_library
+from .request import REQUEST
+
+_IS_SUBMITTING = contextvars.ContextVar("assent.is_submitting", default=False)
 
 
 def _bind(function: Callable[..., Any], scopes: tuple[Scope, ...]) -> Callable[..., Any]:
@@ -26,33 +30,54 @@ def _bind(function: Callable[..., Any], scopes: tuple[Scope, ...]) -> Callable[.
     return run
 
 
-@functools.cache
-def follow_threads() -> None:
-    from concurrent.futures import ThreadPoolExecutor
-
-    start, submit = threading.Thread.start, ThreadPoolExecutor.submit
-    is_submitting = contextvars.ContextVar("assent.is_submitting", default=False)
-
-    @functools.wraps(start)
+def _wrap_start(start: Callable[[threading.Thread], None]) -> Callable[[threading.Thread], None]:
     def start_inside(thread: threading.Thread) -> None:
         def run_once() -> None:
             vars(thread).pop("run", None)  # It refers to the thread.
             run()
 
-        if not is_submitting.get() and (scopes := list_heritage()):
+        if not _IS_SUBMITTING.get() and (scopes := list_heritage()):
             run = _bind(thread.run, scopes)
             vars(thread)["run"] = run_once
         start(thread)
 
-    @functools.wraps(submit)
+    return start_inside
+
+
+def _wrap_submit(submit: Callable[..., Any]) -> Callable[..., Any]:
     def submit_inside(pool: Any, function: Any, /, *arguments: object, **options: object) -> Any:
         if not (scopes := list_heritage()):
             return submit(pool, function, *arguments, **options)
-        token = is_submitting.set(True)  # Only the function inherits, not a thread that the pool adds for it.
+        token = _IS_SUBMITTING.set(True)  # Only the function inherits, not a thread that the pool adds for it.
         try:
             return submit(pool, _bind(function, scopes), *arguments, **options)
         finally:
-            is_submitting.reset(token)
+            _IS_SUBMITTING.reset(token)
 
-    setattr(threading.Thread, "start", start_inside)
-    setattr(ThreadPoolExecutor, "submit", submit_inside)
+    return submit_inside
+
+
+def _try_inheriting() -> bool:
+    from concurrent.futures import ThreadPoolExecutor
+
+    (scope := Scope()).open()
+    found: list[tuple[Scope, ...]] = []
+    (thread := threading.Thread(target=lambda: found.append(INHERITED.get()))).start()
+    thread.join()
+    with ThreadPoolExecutor(1) as pool:
+        found += [pool.submit(INHERITED.get).result(), *pool.map(INHERITED.get, [()])]
+    return found == [(scope,)] * 3
+
+
+@functools.cache
+def _install() -> None:
+    from concurrent.futures import ThreadPoolExecutor
+
+    find_library("python").wrap(threading.Thread, "start", _wrap_start)
+    find_library("python").wrap(ThreadPoolExecutor, "submit", _wrap_submit)
+
+
+def follow_threads() -> None:
+    _install()
+    find_library("python").probe("follow a transaction into a thread",
+                                 lambda: contextvars.Context().run(_try_inheriting))

@@ -5,10 +5,10 @@ import re
 import sys
 from collections.abc import Iterable
 
+from .._rules.facts import MAX_NAME_BYTES
 from ..errors import UsageError
 from .libtx import encode
 
-MAX_NAME_BYTES = 63
 MAX_TIMEOUT_MS = 2**32 - 1
 MAX_WAIT_MS = 2**31 - 1
 TX_WAIT_FOREVER = -1

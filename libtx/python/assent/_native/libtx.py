@@ -94,6 +94,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),
     "tx_conn_new": (c_int, _OUT, c_int, c_uint, c_uint64, c_void_p, _ERROR),
     "tx_conn_free": (None, c_void_p),
+    "tx_conn_note_result": (None, c_void_p, c_char_p, c_int),
     "tx_conn_note_write": (None, c_void_p),
     "tx_conn_announce": (c_char_p, c_void_p, c_char_p),
     "tx_conn_note_warning": (None, c_void_p),
@@ -153,13 +154,16 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_rows_value": (c_void_p, c_void_p, c_int, c_int),
     "txn_rows_length": (c_size_t, c_void_p, c_int, c_int),
     "txn_rows_affected": (c_longlong, c_void_p),
+    "txn_rows_wrote": (c_int, c_void_p),
+    "txn_watch_writes": (None, c_void_p, c_int),
     "txn_rows_free": (None, c_void_p),
 }
 # These never wait, so they keep the interpreter's lock. Getting it back from other threads costs far more.
 BRIEF = ("tx_conn_note_write", "tx_conn_take_events", "tx_result_of", "tx_set_owner", "txn_start", "txn_enlist",
          "txn_start_commit", "txn_reply", "txn_fd", "txn_id", "txn_set_name", "txn_rows_count",
          "txn_rows_columns", "txn_rows_name", "txn_rows_value", "txn_rows_length", "txn_rows_affected",
-         "txn_rows_free", "tx_conn_announce", "tx_call_context", "txn_vote_text", "txn_trace")
+         "txn_rows_free", "tx_conn_announce", "tx_call_context", "txn_vote_text", "txn_trace",
+         "txn_rows_wrote", "txn_watch_writes")
 
 
 @functools.cache

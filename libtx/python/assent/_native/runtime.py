@@ -51,10 +51,12 @@ class Runtime(abc.ABC):
         """Return when one of these is ready or the time is over. It may return earlier."""
 
     @abc.abstractmethod
-    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
+    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None,
+                   caller: object = None) -> T:
         """Call a function that blocks. Even if the caller is cancelled, this waits for the function's end.
 
         `interrupt` makes that end come sooner. It gets the caller's `owner()`, and is called repeatedly.
+        `caller` is the greenlet or task that owns the function's locks, if not the running one.
         """
 
     async def call_detached(self, function: Callable[[], T]) -> T:
@@ -84,7 +86,8 @@ class Threads(BlockingRuntime):
     async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
         poll(cast("Sequence[tuple[int, int]]", awaited), timeout_ms)
 
-    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
+    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None,
+                   caller: object = None) -> T:
         return function()
 
     def current(self) -> object:
@@ -141,11 +144,16 @@ class Cooperative(Runtime):
     _numbers = itertools.count(1)
 
     def owner(self) -> int:
-        return self._owners.setdefault(self.current(), next(self._numbers))
+        return self._find_number(self.current())
 
-    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
+    def _find_number(self, caller: object) -> int:
+        return self._owners.setdefault(caller, next(self._numbers))
+
+    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None,
+                   caller: object = None) -> T:
         cancel: BaseException | None = None
-        with contextlib.closing(Operation(function, owner := self.owner())) as operation:
+        owner = self.owner() if caller is None else self._find_number(caller)
+        with contextlib.closing(Operation(function, owner)) as operation:
             while not operation.is_done:
                 if cancel and interrupt:
                     interrupt(owner)

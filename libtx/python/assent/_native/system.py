@@ -47,6 +47,10 @@ else:
     read_clock_ns = functools.partial(time.clock_gettime_ns, time.CLOCK_MONOTONIC)
 
 
+def read_clock_ms() -> int:
+    return read_clock_ns() // 1_000_000
+
+
 def open_socket_pair() -> list[int]:
     return [end.detach() for end in socket.socketpair()]
 

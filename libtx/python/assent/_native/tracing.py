@@ -16,8 +16,8 @@ _log = logging.getLogger("assent")
 
 @functools.lru_cache(maxsize=1)
 def _get_tracer(provider: Any) -> Any:
-    from .. import __version__
-    return provider.get_tracer("assent", __version__)
+    package = sys.modules[__name__.rsplit(".", 2)[0]]
+    return provider.get_tracer("assent", package.__version__)
 
 
 class Span:

@@ -2,8 +2,8 @@
 
 from typing import NamedTuple
 
-from .._native.libtx import libtx
-from ..errors import Error, LibraryError, RolledBack
+from ..errors import Error, RolledBack
+from .facts import TEMPORARY_NUMBERS, TEMPORARY_SQLSTATES
 
 _MARIADB_DRIVERS = {"pymysql", "MySQLdb"}  # aiomysql raises PyMySQL's exceptions
 _POSTGRESQL_DRIVERS = {"psycopg", "psycopg2", "asyncpg"}
@@ -11,10 +11,7 @@ _FRAMEWORKS = {"django", "sqlalchemy"}
 _LOSSES = "OperationalError", "ConnectionTimeout"
 CONNECTION_FAILURE = "08006"
 MAX_WRAPPERS = 8
-# Those of tx_is_temporary(), for a machine without libtx. A test compares the two.
-TEMPORARY_CODES = {"08000", "08001", "08003", "08006", "25P03", "40001", "40P01", "53300", "55P03", "57P01",
-                   "57P02", "57P03", "57P05", 1020, 1040, 1053, 1152, 1205, 1213, 1402, 1613, 1614, 1927, 2002,
-                   2003, 2006, 2013, 2055, 3058, 3101, 3169, 3572, 4031}
+TEMPORARY_CODES = TEMPORARY_SQLSTATES | TEMPORARY_NUMBERS
 
 
 class Cause(NamedTuple):
@@ -88,12 +85,7 @@ def describe(exception: BaseException) -> str:
 
 
 def is_temporary(sqlstate: str | None, number: int | None) -> bool:
-    if not (sqlstate or number):
-        return False
-    try:
-        return bool(libtx().tx_is_temporary(sqlstate and sqlstate.encode(), number or 0))
-    except LibraryError:  # assent.testing works without libtx
-        return (number or sqlstate) in TEMPORARY_CODES
+    return (number or sqlstate) in TEMPORARY_CODES
 
 
 def blame(error: Error, resource: str, sqlstate: str | None, number: int | None) -> Error:

@@ -1,33 +1,62 @@
-"""Decides whether a block's statements may still reach a database."""
+"""Hears what happens in a transaction, and decides whether its statements and its commit may go on."""
 
 import contextvars
+from typing import Any
 
 from ..errors import RolledBack
-from .savepoints import Savepoints
-from .sql import ends_transaction, is_ordinary, only_begins
+from .causes import Cause
+from .locks import KeptLocks
+from .savepoints import Savepoints, Wrote
+from .sql import (changes_session, ends_transaction, find_hidden, find_savepoint_commands, is_clean_up,
+                  is_ordinary, may_clean_up, only_begins)
+
+ER_SP_DOES_NOT_EXIST = 1305  # also for a savepoint
+ER_XAER_RMFAIL = 1399
 
 REMEDY = "Leave the block to commit, or raise an exception to roll back"
 POOL_REMEDY = "If a pool has made this call, return the connection to it only after the block"
+_HIDDEN_END = "a procedure, a compound statement or a prepared statement"
+_UNDONE_IN_PART = ("rolled back, because a savepoint around t.execute(), t.export(), t.enlist() or a call to "
+                   "a service was rolled back, and their branches have no savepoints. Move that call after the "
+                   "nested block")
+_LEFT_BEHIND = ("rolled back, because a connection has returned to a savepoint from before t.execute(), "
+                "t.export(), a call to a service or a Redis command, which it cannot undo. Move that call "
+                "after the savepoint's end")
+_DROPPED = ("rolled back, because a statement has missed a savepoint. One that a procedure or a compound "
+            "statement has set may not last beyond it. Set the savepoint with a statement of its own")
 
 # Set in the thread or task that ends the gate's transaction, whose SQL passes unchecked.
 ENDING: contextvars.ContextVar["Gate | None"] = contextvars.ContextVar("assent.ending", default=None)
 
 
 class Gate:
-    """Once it is shut, it refuses every statement, and the transaction can only roll back."""
+    """`forbid_commit()` lets the statements go on. `shut()` also refuses them, except for a clean-up."""
 
     is_ending = False  # the commit or rollback has begun
-    _reason: tuple[str, str | None] | None = None
+    objection: str | None = None  # why the commit must roll back, although the backend may know no reason
+    cause: Cause | None = None  # of the objection
+    _reason: tuple[str, str | None] | None = None  # why it is shut
 
     def __init__(self) -> None:
         self.savepoints = Savepoints()
+        self.locks: KeptLocks[Any] = KeptLocks()
+        self.unbranched: set[str] = set()  # resources whose server would execute a whole COMMIT or ROLLBACK
+        self.dirty: set[str] = set()  # resources whose sessions the program could not clean up
+        self._changed: set[str] = set()  # resources whose sessions may need a clean-up
+
+    # Verdicts
+
+    def forbid_commit(self, reason: str, cause: Cause | None = None) -> None:
+        """Turn the commit into a rollback, which raises `RolledBack`. The first reason stays."""
+        if self.objection is None:
+            self.objection, self.cause = reason, cause
 
     def shut(self, why: str, resource: str | None = None) -> None:
         """The first reason stays."""
         self._reason = self._reason or (why, resource)
 
     def make_error(self) -> RolledBack | None:
-        """Return None while it is open."""
+        """Return None unless it is shut."""
         if self._reason is None:
             return None
         error = RolledBack(self._reason[0])
@@ -38,14 +67,57 @@ class Gate:
         if error := self.make_error():
             raise error
 
-    def check(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None) -> None:
-        """Raise `RolledBack` if the statement must not be sent. The sentry refuses MariaDB's BEGIN."""
-        if self._reason is None and is_ordinary(sql):
-            return
+    def check_commit(self) -> bool:
+        """Return True if nothing forbids it."""
+        if self.savepoints.has_bypassed():
+            self.forbid_commit(_UNDONE_IN_PART)
+        if self.savepoints.has_leftovers():
+            self.forbid_commit(_LEFT_BEHIND)
+        return self.objection is None and self._reason is None
+
+    # A connection's statements
+
+    def check_statement(self, resource: str, sql: str, is_postgresql: bool,
+                        has_escapes: bool | None = None) -> None:
+        """Raise `RolledBack` if it must not be sent. The sentry refuses MariaDB's BEGIN."""
+        if self._reason is None:
+            if changes_session(sql, is_postgresql):
+                self._changed.add(resource)
+            if is_ordinary(sql):
+                return
         if ends_transaction(sql, is_postgresql, has_escapes) and (is_postgresql or not only_begins(sql)):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
+        elif self._reason is None:
+            self.savepoints.note_local(resource, sql, is_postgresql, has_escapes,
+                                       is_branch=resource not in self.unbranched)
+        elif is_clean_up(sql, is_postgresql, has_escapes):
+            return
+        elif resource in self._changed and may_clean_up(sql, is_postgresql):
+            self.dirty.add(resource)
         self.check_open()
-        self.savepoints.note_local(resource, sql, is_postgresql, has_escapes)
+
+    def note_result(self, resource: str, sql: str | None, is_postgresql: bool, number: int | None,
+                    message: str) -> None:
+        """Only a failure matters. `sql` is None for a later result of an earlier text."""
+        # The server refuses a hidden ROLLBACK, but keeps the work. A deadlock leaves another state.
+        if number == ER_XAER_RMFAIL and "ACTIVE" in message and (sql is None or find_hidden(sql)):
+            self.note_own_end(resource, _HIDDEN_END)
+        if number == ER_SP_DOES_NOT_EXIST and self.savepoints.has_dropped_hidden(resource):
+            self.forbid_commit(f"{resource}: {_DROPPED}")
+        if sql is None:
+            return
+        self.savepoints.note_failure(resource, sql, is_postgresql)
+        if self._reason and resource in self._changed and is_clean_up(sql, is_postgresql):
+            if not any(find_savepoint_commands(sql, is_postgresql)):
+                self.dirty.add(resource)
+
+    def note_release(self, resource: str, number: int | None) -> bool:
+        """Take the result of a probe's release. Return False for an error that is the program's business."""
+        if number not in (None, ER_SP_DOES_NOT_EXIST):
+            return False
+        if self.savepoints.note_release(resource, is_gone=number is not None):
+            self.note_own_end(resource, _HIDDEN_END)
+        return True
 
     def note_own_end(self, resource: str | None, means: str) -> None:
         prefix = f"{resource}: " if resource else ""
@@ -56,3 +128,12 @@ class Gate:
         prefix = f"{resource}: " if resource else ""
         self.shut(f"{prefix}rolled back, because a method of the connection tried to end the transaction. "
                   f"{REMEDY}. To undo only a part, use a savepoint. {POOL_REMEDY}", resource)
+
+    # Work outside of the connections
+
+    def note_remote(self, resource: str, sql: str, wrote: Wrote) -> None:
+        self.savepoints.note_remote(resource, sql, wrote)
+
+    def note_call(self) -> None:
+        """A service has got a context, from a call or an export."""
+        self.savepoints.note_branch_work()

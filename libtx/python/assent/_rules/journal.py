@@ -8,6 +8,7 @@ class Journal:
 
     def __init__(self) -> None:
         self._survivals: list[bool] = []
+        self._alive: list[int] = []  # the positions of the survivors, so that no return visits an entry twice
 
     @property
     def position(self) -> int:
@@ -15,10 +16,19 @@ class Journal:
 
     def watch(self) -> Callable[[], bool]:
         """The result says whether work from this moment has survived."""
-        position = self.position
+        self._alive.append(position := self.position)
         self._survivals.append(True)
         return lambda: self._survivals[position]
 
-    def undo(self, position: int) -> None:
-        for each in range(position, self.position):
-            self._survivals[each] = False
+    def has_work_since(self, position: int) -> bool:
+        return bool(self._alive) and self._alive[-1] >= position
+
+    def undo(self, position: int, end: int | None = None) -> None:
+        """Work from `end` on stays."""
+        later = []
+        while self.has_work_since(position):
+            if end is not None and self._alive[-1] >= end:
+                later.append(self._alive.pop())
+            else:
+                self._survivals[self._alive.pop()] = False
+        self._alive += reversed(later)

@@ -1,9 +1,6 @@
 """Chooses which of a framework's databases commit last, so that their locks protect the others."""
 
-import re
-
-# A false match, as in a string, only makes the databases commit one after the other.
-_LOCKING = re.compile(r"FOR\s+(?:NO\s+)?(?:KEY\s+)?(?:UPDATE|SHARE)|LOCK\s+(?:TABLE|IN)\s|_XACT_LOCK")
+from .sql import locks_rows
 
 
 class CommitOrder:
@@ -16,7 +13,7 @@ class CommitOrder:
         self._locking: set[str] = set()
 
     def note_statement(self, resource: str, sql: object) -> None:
-        if resource not in self._locking and _LOCKING.search(str(sql).upper()):
+        if resource not in self._locking and locks_rows(str(sql)):  # A false match only costs time.
             self._locking.add(resource)
 
     def choose_last(self) -> list[str]:

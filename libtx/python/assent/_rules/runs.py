@@ -1,41 +1,116 @@
-"""Records which transactions belong to a run of a function that `retry()` may repeat."""
+"""Records what a run of a function has done, and decides whether `retry()` may repeat it."""
 
+import contextlib
 import contextvars
 import weakref
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+from typing import Any, Protocol
 
-from ..errors import UsageError
+from ..errors import Error, RolledBack, UsageError
+from .causes import is_temporary_exception
+from .gate import Gate
+from .sql import Effect, find_effect
 
-if TYPE_CHECKING:
-    from .._core.transaction import Core
+_NOT_REPEATED = "assent.retry has not run the function again, because "
+
+
+class Block(Protocol):
+    """A transaction of Assent."""
+
+    gate: Gate
+    is_open: bool
+
+    @property
+    def is_joined(self) -> bool: ...
+
+    @property
+    def is_undone(self) -> bool: ...
+
+    def is_loss(self, exception: BaseException) -> bool: ...
+
+
+class Driver(Protocol):
+    """Reads the state of a connection that is not enlisted."""
+
+    @property
+    def is_postgresql(self) -> bool: ...
+
+    def is_in_transaction(self, connection: Any) -> bool: ...
+
+    def is_autocommit(self, connection: Any) -> bool: ...
 
 
 class Run:
     """One call of the function, with the tasks that it starts."""
 
-    def __init__(self, is_repetition: bool) -> None:
-        self.is_repetition = is_repetition
+    def __init__(self, previous: "Run | None") -> None:
+        self.is_repetition = previous is not None
         self.begun: weakref.WeakSet[object] = weakref.WeakSet()  # connections whose transactions it has begun
         self.has_older_work = False  # work from before the run: a rollback undoes it, and no retry redoes it
-        self.cores: list["Core"] = []
+        self.blocks: list[Block] = []
         self.escaped: list[BaseException] = []  # exceptions that have left a block
         self.exhausted: list[BaseException] = []  # exceptions for which an inner helper has used all attempts
         self.is_replaced = False
 
+        # Writes outside of Assent's transactions. A strong reference could keep a connection's locks alive.
+        self.has_committed_outside = False
+        self.uncommitted: dict[weakref.ref[Any], Driver] = {}  # the connections whose transactions have some
+        self.spoiled: weakref.WeakSet[object] = weakref.WeakSet()  # those that have an earlier run's
+        if previous:
+            self.spoiled |= {*previous.spoiled, *filter(None, (each() for each in previous.uncommitted))}
+
+    def notice_commits(self) -> None:
+        """A transaction has committed if it is over and nobody has seen its rollback."""
+        for reference, driver in list(self.uncommitted.items()):
+            if (connection := reference()) is None or not driver.is_in_transaction(connection):
+                self.has_committed_outside = True
+                self.uncommitted.pop(reference, None)
+
 
 RUNS: contextvars.ContextVar[tuple[Run, ...]] = contextvars.ContextVar("assent.runs", default=())
-_BLOCKS: contextvars.ContextVar[tuple["weakref.ref[Core]", ...]] = contextvars.ContextVar("assent.blocks",
-                                                                                          default=())
+_IGNORED: contextvars.ContextVar[tuple[Run, ...]] = contextvars.ContextVar("assent.ignored", default=())
+_BLOCKS: contextvars.ContextVar[tuple["weakref.ref[Block]", ...]] = contextvars.ContextVar("assent.blocks",
+                                                                                           default=())
 
 
-def find_open_blocks() -> list["Core"]:
-    return [core for reference in _BLOCKS.get() if (core := reference()) and core.is_open]
+def may_repeat(run: Run, failure: Exception) -> bool:
+    if not _is_temporary(run, failure):
+        return False
+    run.notice_commits()
+    if run.has_older_work:
+        failure.add_note(_NOT_REPEATED + "the rollback has also undone statements from before the call. Move "
+                         "them into the function, or commit them first")
+    elif run.has_committed_outside:
+        failure.add_note(_NOT_REPEATED + "a statement outside of its transaction may have committed. Move that "
+                         "into the transaction, or out of the function")
+    return not (run.has_older_work or run.has_committed_outside)
 
 
-def note_begin(core: "Core") -> None:
-    _BLOCKS.set(tuple(map(weakref.ref, [*find_open_blocks(), core])))
+def _is_temporary(run: Run, failure: Exception) -> bool:
+    # A context admits one join. Beside a caller's transaction, a joined one is its service's, in a test.
+    blocks = [block for block in run.blocks if not block.is_joined]
+    if run.blocks and not blocks:
+        return False
+    if not all(block.is_undone for block in blocks) or any(failure is each for each in run.exhausted):
+        return False
+    if isinstance(failure, Error):
+        # Its transaction may have run in another thread, which may have committed others unseen.
+        is_unseen = not run.blocks and (isinstance(failure, RolledBack) or failure.transaction_id is not None)
+        return failure.retryable and not is_unseen
+    is_temporary = is_temporary_exception(failure) or any(block.is_loss(failure) for block in blocks)
+    return is_temporary and any(failure is each for each in run.escaped)
+
+
+# Assent's transactions
+
+def find_open_blocks() -> list[Block]:
+    return [block for reference in _BLOCKS.get() if (block := reference()) and block.is_open]
+
+
+def note_begin(block: Block) -> None:
+    _BLOCKS.set(tuple(map(weakref.ref, [*find_open_blocks(), block])))
     for run in RUNS.get():
-        run.cores.append(core)  # first, because the helper sets the flag before it reads the list
+        run.blocks.append(block)  # first, because the helper sets the flag before it reads the list
         if run.is_replaced:
             raise UsageError("this task is left from a failed run that assent.retry has repeated, so its work "
                              "would be done twice. Wait for all tasks inside the retried function")
@@ -60,3 +135,64 @@ def note_adoption(resource: str, connection: object) -> None:
 def note_exception(exception: BaseException) -> None:
     for run in RUNS.get():
         run.escaped.append(exception)
+
+
+# Connections that are not enlisted
+
+def list_watching() -> tuple[Run, ...]:
+    """Return the runs that must hear of the caller's statements."""
+    return () if (runs := RUNS.get()) is _IGNORED.get() else runs
+
+
+@contextlib.contextmanager
+def _ignoring() -> Iterator[None]:
+    outer = _IGNORED.get()
+    try:
+        _IGNORED.set(RUNS.get())
+        yield
+    finally:
+        _IGNORED.set(outer)
+
+
+def sending_own_sql() -> contextlib.AbstractContextManager[None]:
+    """Keep the package's own statements from counting as the program's."""
+    return _ignoring() if RUNS.get() else contextlib.nullcontext()
+
+
+def notice_commits() -> None:
+    """Call this before a connection may begin another transaction."""
+    for run in list_watching():
+        run.notice_commits()
+
+
+def note_outside(sql: str | None, connection: object, driver: Driver) -> None:
+    """Call this before the statement is sent. Raises if that would repeat an earlier run's write."""
+    notice_commits()
+    effect = find_effect(sql, driver.is_postgresql)
+    if Effect.WRITES in effect:
+        for run in list_watching():
+            if connection in run.spoiled:
+                raise UsageError("the connection has a write of a failed run of assent.retry, which would "
+                                 "commit twice. Enlist the connection before its first statement, or call its "
+                                 "rollback() at the start of the function")
+            run.uncommitted[weakref.ref(connection)] = driver
+        if driver.is_autocommit(connection) and not driver.is_in_transaction(connection):
+            effect |= Effect.COMMITS
+    if effect & (Effect.COMMITS | Effect.ROLLS_BACK):
+        note_end(connection, is_committed=Effect.COMMITS in effect)
+
+
+def note_end(connection: object, is_committed: bool) -> None:
+    """Call this before the connection commits or rolls back."""
+    notice_commits()
+    for run in list_watching():
+        was_written = run.uncommitted.pop(weakref.ref(connection), None) is not None
+        run.has_committed_outside |= was_written and is_committed
+        if not is_committed:
+            run.spoiled.discard(connection)
+
+
+def note_enlisted(connection: object) -> None:
+    """The block has adopted the connection's writes."""
+    for run in list_watching():
+        run.uncommitted = {key: driver for key, driver in run.uncommitted.items() if key() is not connection}

@@ -1,10 +1,45 @@
-"""Follows the savepoints in SQL, to find the work elsewhere that a ROLLBACK TO has left behind."""
+"""Follows savepoints, to find the work elsewhere that a return to one has left behind."""
 
 import collections
-from collections.abc import Callable
+import enum
+import functools
+from collections.abc import Callable, Iterator
+from typing import NamedTuple, Protocol
 
 from .journal import Journal
-from .sql import find_savepoint_commands, only_reads
+from .sql import Hidden, find_hidden, find_savepoint_commands, is_one_statement, only_reads
+
+# If a text has returned to an older savepoint, the server has dropped this one, and the release fails.
+SET_PROBE, RELEASE_PROBE = b"SAVEPOINT assent_probe", b"RELEASE SAVEPOINT assent_probe"
+
+
+class Wrote(enum.IntEnum):
+    """An agent's answer, with the values of `enum txn_wrote`."""
+
+    UNKNOWN = 0
+    NOTHING = 1
+    SOMETHING = 2
+
+
+class Framework(Protocol):
+    """Its nested blocks are savepoints too, even before it has sent them to any database."""
+
+    def has_savepoint(self) -> bool: ...
+
+    def watch_savepoints(self) -> Callable[[], bool]:
+        """The result says at the commit whether work from this moment has survived."""
+
+
+class Probe(NamedTuple):
+    """The positions between which a hidden return would strand work."""
+
+    start: int
+    end: int
+    is_for_end: bool  # The server would not refuse the text's whole COMMIT or ROLLBACK.
+
+
+def always() -> bool:
+    return True
 
 
 class _Stack:
@@ -12,48 +47,159 @@ class _Stack:
 
     def __init__(self, journal: Journal) -> None:
         self.journal = journal
-        self._open: list[tuple[str, int]] = []
+        self.open: list[tuple[str, int]] = []
+        self._indexes: dict[str, list[int]] = {}  # in `open`, by name
         self._released = "", 0  # the last one, which still exists if its RELEASE has failed
 
-    def apply(self, verb: str, name: str) -> None:
+    def _truncate(self, length: int) -> None:
+        while len(self.open) > length:
+            name, _ = self.open.pop()
+            if indexes := self._indexes.get(name):
+                indexes.pop()
+
+    def apply(self, verb: str, name: str) -> bool:
+        """Return False if it names an unknown savepoint."""
         if verb == "SAVEPOINT":
-            return self._open.append((name, self.journal.position))
-        at = next((i for i in reversed(range(len(self._open))) if self._open[i][0] == name), None)
-        if at is not None:
-            del self._open[at + 1:]
-            if verb == "RELEASE":
-                self._released = self._open.pop()
-            else:
-                self.journal.undo(self._open[at][1])
-        elif verb == "ROLLBACK":  # An unknown savepoint may precede everything.
-            self.journal.undo(self._released[1] if self._released[0] == name else 0)
+            self._indexes.setdefault(name, []).append(len(self.open))
+            self.open.append((name, self.journal.position))
+        elif not (indexes := self._indexes.get(name)):
+            return False
+        elif verb == "RELEASE":
+            self._released = self.open[indexes[-1]]
+            self._truncate(indexes[-1])
+        else:
+            self._truncate(indexes[-1] + 1)
+            self.journal.undo(self.open[-1][1])
+        return True
+
+    def return_to_unknown(self, name: str) -> None:
+        """Such a savepoint may precede everything."""
+        self.journal.undo(self._released[1] if self._released[0] == name else 0)
+
+    def forget(self, name: str) -> None:
+        self._indexes.pop(name, None)
+        self._released = "", 0
+
+
+class _Connection(_Stack):
+    first_hidden: int | None = None  # the position of the first text that may have set a savepoint unseen
+    wanted_probe: Probe | None = None  # for the text that is about to be sent
+    probe: Probe | None = None  # It is set, and not released yet.
+    has_dropped_hidden = False  # A probe's release has also released what its text had set.
+
+    def find_oldest(self) -> int | None:
+        positions = [position for _, position in self.open[:1]]
+        return min(positions if self.first_hidden is None else [*positions, self.first_hidden], default=None)
 
 
 class Savepoints:
     def __init__(self) -> None:
+        self.framework: Framework | None = None
+        self.bypasses: list[Callable[[], bool]] = []  # False: a framework's nested block has stranded this work
         self._journal = journal = Journal()
-        self._local: dict[str, _Stack] = collections.defaultdict(lambda: _Stack(journal))
-        self._remote: dict[str, _Stack] = collections.defaultdict(lambda: _Stack(Journal()))
+        self._local: dict[str, _Connection] = collections.defaultdict(lambda: _Connection(journal))
+        self._remote: dict[str, _Stack] = {}
         self._work: list[tuple[Callable[[], bool], Callable[[], bool]]] = []
 
-    def note_local(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None) -> None:
-        for command in find_savepoint_commands(sql, is_postgresql, has_escapes):
-            self._local[resource].apply(*command)
+    def is_any_open(self) -> bool:
+        return (any(each.find_oldest() is not None for each in self._local.values())
+                or (self.framework is not None and self.framework.has_savepoint()))
 
-    def note_remote(self, resource: str, sql: str) -> Callable[[], bool]:
-        """The result says whether the statement has left a write. Its branch's own savepoints can undo it."""
-        def would_commit() -> bool:
-            return not command and has_survived() and not only_reads(sql)
+    def watch_framework(self) -> Callable[[], bool]:
+        return self.framework.watch_savepoints() if self.framework else always
 
-        stack = self._remote[resource]
-        if command := next(find_savepoint_commands(sql, is_postgresql="`" not in sql), None):
-            stack.apply(*command)
-        has_survived = stack.journal.watch()
+    def watch_connections(self) -> Callable[[], bool]:
+        return self._journal.watch()
+
+    # A connection's statements
+
+    def note_local(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None = None,
+                   is_branch: bool = True) -> None:
+        """`is_branch`: the server refuses a whole COMMIT or ROLLBACK."""
+        if not is_postgresql and (hidden := find_hidden(sql, has_escapes)):
+            self._note_hidden(self._local[resource], hidden, is_branch)
+        for verb, name in find_savepoint_commands(sql, is_postgresql, has_escapes):
+            if not self._local[resource].apply(verb, name) and verb == "ROLLBACK":
+                self._local[resource].return_to_unknown(name)
+
+    def _note_hidden(self, connection: _Connection, hidden: Hidden, is_branch: bool) -> None:
+        position, oldest = self._journal.position, connection.find_oldest()
+        start, is_for_end = position if oldest is None else oldest, hidden is Hidden.END and not is_branch
+        if is_for_end or (hidden >= Hidden.RETURN and self._journal.has_work_since(start)):
+            connection.wanted_probe = connection.wanted_probe or Probe(start, position, is_for_end)
+        if connection.first_hidden is None:
+            connection.first_hidden = position
+
+    def note_failure(self, resource: str, sql: str, is_postgresql: bool) -> None:
+        """The text may have failed before its SAVEPOINT, so that name may still mean an older one."""
+        for verb, name in find_savepoint_commands(sql, is_postgresql):
+            if verb == "SAVEPOINT":
+                self._local[resource].forget(name)
+
+    def list_probes(self, resource: str, sql: str | None) -> Iterator[bytes]:
+        """Yield what must precede a text that `note_local()` has seen. None stands for the commit."""
+        if (connection := self._local.get(resource)) is None:
+            return
+        wanted, connection.wanted_probe = connection.wanted_probe, None
+        if connection.probe and (sql is None or find_hidden(sql) or any(find_savepoint_commands(sql, False))):
+            yield RELEASE_PROBE
+        if wanted and sql is not None:
+            yield SET_PROBE
+            connection.probe = wanted
+
+    def note_release(self, resource: str, is_gone: bool) -> bool:
+        """Take the answer to RELEASE_PROBE. Return True if the text has ended the whole transaction."""
+        connection = self._local[resource]
+        probe, connection.probe = connection.probe, None
+        connection.has_dropped_hidden = True
+        if probe and is_gone:
+            self._journal.undo(probe.start, probe.end)
+        return probe is not None and is_gone and probe.is_for_end
+
+    def has_dropped_hidden(self, resource: str) -> bool:
+        return self._local[resource].has_dropped_hidden
+
+    # Work outside of the connections
+
+    def note_remote(self, resource: str, sql: str, wrote: Wrote) -> None:
+        if (stack := self._remote.get(resource)) is None:
+            stack = self._remote[resource] = _Stack(Journal())
+        is_postgresql = "`" not in sql
+        commands = list(find_savepoint_commands(sql, is_postgresql))
+        if commands and is_one_statement(sql, is_postgresql):
+            stack.apply(*commands[0])
+            return
+        if commands or find_hidden(sql):  # Any name may mean a later savepoint now, so trust no return to it.
+            stack = self._remote[resource] = _Stack(stack.journal)
+        if wrote is not Wrote.NOTHING:
+            self.note_branch_work(functools.partial(_has_left_write, stack.journal.watch(), sql, wrote))
+
+    def note_branch_work(self, would_commit: Callable[[], bool] = always) -> None:
+        """It takes effect in its branch at once, where no savepoint of this transaction can undo it."""
+        self.note_bypass(would_commit)
         self.note_work(would_commit)
-        return would_commit
 
-    def note_work(self, would_commit: Callable[[], bool] = lambda: True) -> None:
+    def note_bypass(self, would_commit: Callable[[], bool] = always) -> None:
+        """A framework's nested block cannot undo this work."""
+        if self.framework:
+            has_survived = self.framework.watch_savepoints()
+            self.bypasses.append(lambda: has_survived() or not would_commit())
+
+    def note_work(self, would_commit: Callable[[], bool]) -> None:
+        """A connection's savepoint cannot undo this work."""
         self._work.append((would_commit, self._journal.watch()))
 
+    def has_bypassed(self) -> bool:
+        return not all(is_fine() for is_fine in list(self.bypasses))
+
     def has_leftovers(self) -> bool:
+        """A probe without an answer counts as a return."""
+        for resource, connection in list(self._local.items()):
+            if connection.probe:
+                self.note_release(resource, is_gone=True)
         return any(not has_survived() and would_commit() for would_commit, has_survived in self._work)
+
+
+def _has_left_write(has_survived: Callable[[], bool], sql: str, wrote: Wrote) -> bool:
+    """The remote branch's own savepoints can undo it."""
+    return has_survived() and (wrote is Wrote.SOMETHING or not only_reads(sql))

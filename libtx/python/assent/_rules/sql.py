@@ -1,25 +1,50 @@
-"""Finds SQL that would end the transaction, that uses a savepoint, or that only reads."""
+"""Reads SQL: whether it ends the transaction, what it does to savepoints, and whether it may write."""
 
+import enum
 import functools
 import re
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
+
+from .facts import HARMLESS
 
 _KEYWORD = re.compile(r"commit|rollback|abort|end|prepare|begin|start|xa", re.I)
 _SAVEPOINT_KEYWORD = re.compile(r"savepoint|release|rollback", re.I)
+_HIDING_KEYWORD = re.compile(r"savepoint|rollback|commit|call|execute", re.I)
 _ORDINARY = re.compile(r"\s*(?:select|insert|update|delete|with)\b", re.I)
 _COMMENT_MARK = re.compile(r"/\*|\*/")
 _LETTER = r"[^\x00-@\[-^`{-\x7f]"  # also the underscore, and all that is not ASCII
 _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
-# MariaDB's compound statements: how they start, and the words after which an inner statement can start.
-_COMPOUNDS = {"BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}
-_OPENERS = {"ATOMIC", "BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", "SQLEXCEPTION"}
-_HARMLESS_CALLS = set("""
-    COUNT SUM MIN MAX AVG COALESCE SELECT DISTINCT FROM JOIN ON USING WHERE HAVING BY AND OR NOT IN EXISTS
-    ANY ALL BETWEEN LIKE CASE WHEN THEN ELSE UNION AS OVER FILTER VALUES ROW ARRAY CAST EXTRACT NUMERIC
-    DECIMAL CHAR VARCHAR NULLIF GREATEST LEAST ABS ROUND FLOOR CEIL NOW DATE DATE_TRUNC TO_CHAR LOWER UPPER
-    LENGTH TRIM SUBSTRING CONCAT STRING_AGG ARRAY_AGG JSON_AGG ROW_NUMBER RANK
-""".split())
-_OPERATORS = set("(,+-*/%<>=|&^~![")
+# These two may also match in a string.
+_LOCKING = re.compile(r"FOR\s+(?:NO\s+)?(?:KEY\s+)?(?:UPDATE|SHARE)|LOCK\s+(?:TABLE|IN)\s|_XACT_LOCK")
+_SESSION_LOCK = re.compile(r"advisory_lock|get_lock", re.I)
+
+_COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
+_HARMLESS = {word.upper() for word in HARMLESS}
+_UNLOCKS = {"PG_ADVISORY_UNLOCK", "PG_ADVISORY_UNLOCK_SHARED", "PG_ADVISORY_UNLOCK_ALL", "RELEASE_LOCK",
+            "RELEASE_ALL_LOCKS"}
+# Drivers, pools and frameworks call these to set a session up, reset it or end it. They write no data.
+_SESSION_CALLS = _HARMLESS | _UNLOCKS | {
+    "VERSION", "DATABASE", "CURRENT_SCHEMA", "CURRENT_SETTING", "SET_CONFIG", "CONVERT_TZ", "TO_REGTYPE",
+    "PG_BACKEND_PID", "CONNECTION_ID", "HASHTEXT", "PG_TERMINATE_BACKEND", "PG_CANCEL_BACKEND"}
+_CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
+
+
+class Hidden(enum.IntEnum):
+    """The most that a text of MariaDB or MySQL may do without showing it."""
+
+    NOTHING = 0
+    SAVEPOINT = 1  # It may set or release one.
+    RETURN = 2  # It may also return to one.
+    END = 3  # It also has a whole COMMIT or ROLLBACK, which may never run.
+
+
+class Effect(enum.Flag):
+    """What a text does on a connection outside of Assent's transactions."""
+
+    NONE = 0
+    WRITES = enum.auto()
+    COMMITS = enum.auto()
+    ROLLS_BACK = enum.auto()
 
 
 def _quoted(quote: str, has_escapes: bool) -> str:
@@ -65,13 +90,33 @@ def _split(text: str, token: re.Pattern[str]) -> Iterator[list[str]]:
     yield words
 
 
+def _begins(words: list[str]) -> bool:
+    return words in (["BEGIN"], ["BEGIN", "WORK"]) or words[:2] == ["START", "TRANSACTION"]
+
+
+def _is_compound(words: list[str]) -> bool:
+    """A colon follows a label."""
+    return (words[0] in _COMPOUNDS and not _begins(words)) or words[1:2] == [":"]
+
+
+def _list_statements(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> Iterator[list[str]]:
+    """In MariaDB, the rest of the text counts as a part of its first compound statement."""
+    token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
+    for words in (statements := filter(None, _split(text, token))):
+        while not is_postgresql and words[:2] == ["SET", "STATEMENT"] and "FOR" in words[:-1]:
+            words = words[words.index("FOR") + 1:]
+        if not is_postgresql and _is_compound(words):
+            words += [word for further in statements for word in (";", *further)]
+        yield words
+
+
 def _commits_or_rolls_back(words: list[str]) -> bool:
     return words[:1] == ["COMMIT"] or (words[:1] == ["ROLLBACK"] and "TO" not in words[1:3])
 
 
 def _ends_on_postgresql(statements: Iterator[list[str]]) -> bool:
     is_in_body = False  # of a function, which END closes
-    for words in filter(None, statements):
+    for words in statements:
         if is_in_body:
             is_in_body = words[0] != "END"
         elif words[0] == "CREATE":
@@ -82,21 +127,9 @@ def _ends_on_postgresql(statements: Iterator[list[str]]) -> bool:
     return False
 
 
-def _begins(words: list[str]) -> bool:
-    return words in (["BEGIN"], ["BEGIN", "WORK"]) or words[:2] == ["START", "TRANSACTION"]
-
-
 def _ends_on_mariadb(statements: Iterator[list[str]]) -> bool:
-    is_compound = False
-    for words in filter(None, statements):
-        if _commits_or_rolls_back(words) or _begins(words) or (words[0] == "XA" and words[1:2] != ["RECOVER"]):
-            return True
-        is_compound |= words[0] in _COMPOUNDS
-        # Before the END of a CASE expression, the word is a column's name.
-        if is_compound and any(word in _OPENERS and _commits_or_rolls_back(words[i:i + 3])
-                               and "END" not in words[i:] for i, word in enumerate(words, 1)):
-            return True
-    return False
+    return any(_commits_or_rolls_back(words) or _begins(words)
+               or (words[0] == "XA" and words[1:2] != ["RECOVER"]) for words in statements)
 
 
 def is_ordinary(text: str) -> bool:
@@ -112,46 +145,154 @@ def ends_transaction(text: str, is_postgresql: bool, has_escapes: bool | None = 
     """`has_escapes`: a backslash escapes in a plain string. None stands for the server's default."""
     if not _may_have(_KEYWORD, text):
         return False
-    token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
-    return (_ends_on_postgresql if is_postgresql else _ends_on_mariadb)(_split(text, token))
+    statements = _list_statements(text, is_postgresql, has_escapes)
+    return _ends_on_postgresql(statements) if is_postgresql else _ends_on_mariadb(statements)
 
 
 def only_begins(text: str) -> bool:
     """True for MariaDB's BEGIN without other statements. A program loses nothing if that is refused."""
     if not _may_have(_KEYWORD, text):
         return False
-    statements = filter(None, _split(text, _compile_token(False, True)))
+    statements = _list_statements(text, is_postgresql=False)
     return _begins(next(statements, [])) and not any(statements)
+
+
+# Savepoints
+
+def _read_savepoint_command(words: list[str], is_postgresql: bool) -> tuple[str, str] | None:
+    verb, *rest = words
+    if verb == "ROLLBACK" and "TO" in rest[:2]:
+        rest = rest[rest.index("TO") + 1:]
+    elif verb not in ("SAVEPOINT", "RELEASE"):
+        return None
+    name = "".join(rest[1:] if len(rest) > 1 and rest[0] == "SAVEPOINT" else rest)
+    if name.startswith(('"', "`")):
+        name = name[1:-1].swapcase() if is_postgresql else name[1:-1].upper()
+    return (verb, name) if name else None
 
 
 def find_savepoint_commands(text: str, is_postgresql: bool,
                             has_escapes: bool | None = None) -> Iterator[tuple[str, str]]:
     """Yield SAVEPOINT, RELEASE or ROLLBACK, and a key that is equal for all spellings of the name."""
-    if not _may_have(_SAVEPOINT_KEYWORD, text):
-        return
-    token = _compile_token(is_postgresql, not is_postgresql if has_escapes is None else has_escapes)
-    for verb, *rest in filter(None, _split(text, token)):
-        if verb == "ROLLBACK" and "TO" in rest[:2]:
-            rest = rest[rest.index("TO") + 1:]
-        elif verb not in ("SAVEPOINT", "RELEASE"):
-            continue
-        name = "".join(rest[1:] if len(rest) > 1 and rest[0] == "SAVEPOINT" else rest)
-        if name.startswith(('"', "`")):
-            name = name[1:-1].swapcase() if is_postgresql else name[1:-1].upper()
-        if name:
-            yield verb, name
+    if _may_have(_SAVEPOINT_KEYWORD, text):
+        for words in _list_statements(text, is_postgresql, has_escapes):
+            if command := _read_savepoint_command(words, is_postgresql):
+                yield command
 
 
-def _is_read(statements: list[list[str]]) -> bool:
-    if len(statements) != 1 or (words := statements[0])[0] not in ("SELECT", "WITH", "SHOW") or "INTO" in words:
-        return False
-    if words[0] == "WITH" and ("UPDATE" in words or "DELETE" in words):
-        return False
-    return all(word in _OPERATORS or (word in _HARMLESS_CALLS and before != ".")
+def is_one_statement(text: str, is_postgresql: bool) -> bool:
+    return len(list(_list_statements(text, is_postgresql))) == 1
+
+
+def _find_hidden(words: list[str]) -> Hidden:
+    if not _is_compound(words):
+        return Hidden.RETURN if words[0] in ("CALL", "EXECUTE") else Hidden.NOTHING
+    if any(_commits_or_rolls_back(words[i:i + 3]) for i in range(len(words))):
+        return Hidden.END
+    if not {"ROLLBACK", "CALL", "EXECUTE"}.isdisjoint(words):
+        return Hidden.RETURN
+    return Hidden.SAVEPOINT if "SAVEPOINT" in words else Hidden.NOTHING
+
+
+def find_hidden(text: str, has_escapes: bool | None = None) -> Hidden:
+    """PostgreSQL's functions and blocks cannot touch their caller's savepoints, so this is for MariaDB."""
+    if not _may_have(_HIDING_KEYWORD, text):
+        return Hidden.NOTHING
+    return max(map(_find_hidden, _list_statements(text, False, has_escapes)), default=Hidden.NOTHING)
+
+
+# Reads and writes
+
+def _calls_only(words: list[str], allowed: Container[str]) -> bool:
+    return all(word in allowed and before != "."
                for before, word, after in zip(words, words[1:], words[2:]) if after == "(")
+
+
+def _is_read(words: list[str], allowed: Container[str] = _HARMLESS) -> bool:
+    if words[0] not in ("SELECT", "WITH", "SHOW") or "INTO" in words:
+        return False
+    return not (words[0] == "WITH" and ("UPDATE" in words or "DELETE" in words)) and _calls_only(words, allowed)
 
 
 def only_reads(text: str) -> bool:
     """A remote resource's kind is unknown, so this must hold by the rules of both."""
-    return all(_is_read(list(filter(None, _split(text, _compile_token(is_postgresql, not is_postgresql)))))
-               for is_postgresql in (True, False))
+    readings = (list(_list_statements(text, is_postgresql)) for is_postgresql in (True, False))
+    return all(len(statements) == 1 and _is_read(statements[0]) for statements in readings)
+
+
+def locks_rows(text: str) -> bool:
+    return bool(_LOCKING.search(text.upper()))
+
+
+def changes_old_rows(text: str, is_postgresql: bool) -> bool:
+    """False only for what certainly needs no lock on an existing row. A locking read does not count here."""
+    return not all(_is_passive(words, is_postgresql) or (words[0] == "INSERT" and "UPDATE" not in words)
+                   for words in _list_statements(text, is_postgresql))
+
+
+def returns_rows(text: str, is_postgresql: bool) -> bool:
+    return any("SELECT" in words or "RETURNING" in words for words in _list_statements(text, is_postgresql))
+
+
+# The state of a session
+
+def _calls_only_for_session(words: list[str]) -> bool:
+    """It is a read, but may also call the functions for a session's state."""
+    pairs = zip(["", *words], words)
+    plain = [word for before, word in pairs if "PG_CATALOG" != word and (before, word) != ("PG_CATALOG", ".")]
+    return _is_read(["SELECT", *plain[1:]] if words[0] in ("DO", "SET") else plain or words, _SESSION_CALLS)
+
+
+def _is_clean_up(words: list[str], is_postgresql: bool) -> bool:
+    if words[0] == "SET":
+        is_wider = not {"AUTOCOMMIT", "GLOBAL", "PASSWORD", "PERSIST"}.isdisjoint(words)
+        return not is_wider and _calls_only_for_session(words)
+    if words[0] == "SELECT" or (words[0] == "DO" and not is_postgresql):
+        return not _UNLOCKS.isdisjoint(words) and _calls_only_for_session(words)
+    return (words[0] in ("DEALLOCATE", "CLOSE", "UNLISTEN", "DISCARD") or words[:2] == ["DROP", "TEMPORARY"]
+            or (words[0] == "RESET" and is_postgresql)
+            or (words[0] != "SAVEPOINT" and _read_savepoint_command(words, is_postgresql) is not None))
+
+
+def is_clean_up(text: str, is_postgresql: bool, has_escapes: bool | None = None) -> bool:
+    """True if it only gives up a session's locks, settings or savepoints, and so certainly writes no data."""
+    statements = list(_list_statements(text, is_postgresql, has_escapes))
+    return bool(statements) and all(_is_clean_up(words, is_postgresql) for words in statements)
+
+
+def may_clean_up(text: str, is_postgresql: bool) -> bool:
+    """False for plain work on rows."""
+    return not all(words[0] in _CHANGES or _is_read(words) for words in _list_statements(text, is_postgresql))
+
+
+def changes_session(text: str, is_postgresql: bool) -> bool:
+    """True if it may leave something in the session that a rollback does not undo."""
+    if ("lock" in text or "LOCK" in text) and _SESSION_LOCK.search(text):
+        return True
+    return not (is_postgresql or is_ordinary(text)) and any(
+        words[0] == "SET" or words[:2] == ["CREATE", "TEMPORARY"] for words in _list_statements(text, False))
+
+
+def _is_passive(words: list[str], is_postgresql: bool) -> bool:
+    if words[0] in ("SELECT", "WITH", "SHOW", "SET") or (words[0] == "DO" and not is_postgresql):
+        return _calls_only_for_session(words)
+    return (words[0] in ("START", "SAVEPOINT", "COMMIT", "ROLLBACK", "USE", "LISTEN", "KILL")
+            or _begins(words) or (is_postgresql and words[0] in ("BEGIN", "END"))
+            or _is_clean_up(words, is_postgresql))
+
+
+def find_effect(text: str | None, is_postgresql: bool) -> Effect:
+    """None stands for a call without SQL, such as a driver's method for COPY."""
+    if text is None:
+        return Effect.WRITES
+    statements = list(_list_statements(text, is_postgresql))
+    if statements in ([["ROLLBACK"]], [["ROLLBACK", "WORK"]]):
+        return Effect.ROLLS_BACK
+    effect = Effect.COMMITS if ends_transaction(text, is_postgresql) else Effect.NONE
+    for words in statements:
+        if not _is_passive(words, is_postgresql):  # In MariaDB, most other statements commit implicitly.
+            is_undoable = is_postgresql or words[0] in _CHANGES or words[0] in ("SELECT", "WITH")
+            effect |= Effect.WRITES if is_undoable else Effect.WRITES | Effect.COMMITS
+        elif words[0] == "SET" and "AUTOCOMMIT" in words:
+            effect |= Effect.COMMITS
+    return effect

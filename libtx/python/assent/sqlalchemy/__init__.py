@@ -8,11 +8,11 @@ from sqlalchemy.engine import Engine
 from sqlalchemy.orm import Session, scoped_session
 
 from .. import AsyncClient, AsyncTransaction, Client, Transaction, UsageError
-from .._integrations.serving import Request, find_request
+from .._integrations.request import Request, find_request
 from .._integrations.sqlalchemy import hooks  # noqa: F401
 from .._integrations.sqlalchemy.bridge import AsyncBridge, Bridge
 from .._integrations.sqlalchemy.engines import read_engines
-from .._integrations.sqlalchemy.sharing import adopt_engines
+from .._integrations.sqlalchemy.sharing import adopt_engines, open_share
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
@@ -94,7 +94,7 @@ def _find_request(engines: Mapping[Any, Any], is_async: bool) -> Request | None:
         if request.core.runtime.is_async != is_async:
             raise UsageError(f"the block needs assent.{'AsyncClient' if is_async else 'Client'}, but the "
                              "request has joined with the other kind. Give the middleware the same client")
-        request.open_share().add(adopt_engines(engines, is_async))
+        open_share(request).add(adopt_engines(engines, is_async))
     return request
 
 

@@ -2,14 +2,15 @@
 
 from collections.abc import Mapping
 
-from .._core.backend import Backend, Holder, Outcome, Snapshot
+from .._core.backend import Backend, Outcome, Snapshot
 from .._core.expiry import DEFAULT_TIMEOUT_MS
+from .._core.holder import Holder
 from .._core.transaction import Core
 from .._drivers.link import Purpose
-from .._native.arguments import MAX_NAME_BYTES
 from .._native.libtx import TxClientOptions, encode
 from .._native.runtime import Runtime
 from .._native.stats import Stats
+from .._rules.facts import MAX_NAME_BYTES
 from ..errors import UsageError
 from ._branches import Branch, Failed, give_back_all, open_branch
 from ._core import Ledger, StandInCore, check_resource

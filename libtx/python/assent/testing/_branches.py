@@ -2,14 +2,13 @@
 
 import abc
 import contextlib
-import inspect
 import sys
 import uuid
 from typing import Any, NoReturn
 
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
-from .._drivers.sentry import note_refusal
+from .._drivers.sentry import finish, note_refusal
 from .._native.libtx import TXN_ADOPT, TXN_BEGUN, TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TX_SAW_COMMIT
 from .._native.runtime import IDLE_WAIT_MS, Runtime
 from .._rules.causes import blame, read_codes
@@ -19,12 +18,16 @@ ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766
 NO_SAVEPOINT = "25P01", "3B001", 1305
 IN_FAILED_TRANSACTION = "25P02"
 READ_MARK = "SELECT current_setting('assent.testing', true)"
-FIND_WRITE = "SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock'"
+FIND_WRITE = ("SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock' "
+              "AND txid_current_if_assigned() IS NOT NULL")  # An UPDATE of no row assigns none.
 COUNT_WRITES = ("SELECT SUM(variable_value) FROM {}.session_status "
                 "WHERE variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')")
-COPY_ROLLBACKS = ("SHOW SESSION STATUS "  # MySQL's table lacks this counter
-                  "WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0")
-HIDDEN_ROLLBACK = "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint"
+COPY_ROLLBACKS = ("SHOW SESSION STATUS WHERE CASE Variable_name "  # MySQL's table lacks these counters
+                  "WHEN 'Com_begin' THEN @assent_begins := Value + 0 "
+                  "WHEN 'Com_commit' THEN @assent_commits := Value + 0 "
+                  "WHEN 'Com_rollback' THEN @assent_rollbacks := Value + 0 END < 0")
+HIDDEN_ROLLBACK = ("the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a "
+                   "savepoint")
 
 
 class Failed(Exception):
@@ -63,7 +66,7 @@ class Branch(abc.ABC):
         self._mark = f"assent_{uuid.uuid4().hex}"  # it disappears with the transaction
 
     @abc.abstractmethod
-    async def _run(self, sql: str) -> object:
+    async def run(self, sql: str) -> object:
         pass
 
     @abc.abstractmethod
@@ -92,7 +95,7 @@ class Branch(abc.ABC):
 
     async def _use_savepoint(self, command: str) -> None:
         try:
-            await self._run(f"{command} SAVEPOINT {self._mark}")
+            await self.run(f"{command} SAVEPOINT {self._mark}")
         except Failed as cause:
             if (cause.number or cause.sqlstate) in NO_SAVEPOINT or "no such savepoint" in str(cause):
                 raise Ended(self.resource) from None
@@ -109,7 +112,7 @@ class LinkBranch(Branch):
         self._is_xa = not (self._is_postgresql or self._is_snapshot)
         self._is_open = self._is_committing = False
 
-    async def _run(self, sql: str) -> bytes | None:
+    async def run(self, sql: str) -> bytes | None:
         link = self.link
         try:
             reply = link.send(sql.encode(), not sql.startswith("SELECT"), IDLE_WAIT_MS)
@@ -130,11 +133,11 @@ class LinkBranch(Branch):
 
     async def _is_in_mysql_transaction(self) -> bool:
         """MySQL lacks @@in_transaction, but refuses to set some variables in a transaction."""
-        self._is_mariadb = b"MariaDB" in (await self._run("SELECT @@version") or b"")
+        self._is_mariadb = b"MariaDB" in (await self.run("SELECT @@version") or b"")
         if self._is_mariadb:
-            return await self._run("SELECT @@in_transaction") != b"0"
+            return await self.run("SELECT @@in_transaction") != b"0"
         try:
-            await self._run("SET SESSION session_track_gtids = @@SESSION.session_track_gtids")
+            await self.run("SET SESSION session_track_gtids = @@SESSION.session_track_gtids")
         except Failed as cause:
             if cause.number == ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION:
                 return True
@@ -143,11 +146,11 @@ class LinkBranch(Branch):
 
     async def _count_writes(self) -> bytes | None:
         schema = "information_schema" if self._is_mariadb else "performance_schema"
-        return await self._run(COUNT_WRITES.format(schema))
+        return await self.run(COUNT_WRITES.format(schema))
 
     async def _count_rollbacks(self) -> bytes | None:
-        await self._run(COPY_ROLLBACKS)
-        return await self._run("SELECT @assent_tried")
+        await self.run(COPY_ROLLBACKS)
+        return await self.run("SELECT @assent_begins + @assent_commits + @assent_rollbacks")
 
     async def begin(self) -> None:
         self.link.tx_conn.resource = self.resource
@@ -159,20 +162,20 @@ class LinkBranch(Branch):
             self.link.refuse("the connection is in a transaction already; end that first")
         self._is_open = True
         if self._is_snapshot and self._is_postgresql:
-            await self._run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-            await self._run("SELECT ''::text")  # takes the snapshot
+            await self.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            await self.run("SELECT ''::text")  # takes the snapshot
         elif self._is_snapshot:
-            await self._run("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-            await self._run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+            await self.run("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            await self.run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
         elif self._is_xa:  # so that the server refuses what it refuses in a real branch, such as DDL
-            await self._run(f"XA START '{self._mark}'")
+            await self.run(f"XA START '{self._mark}'")
             self._rollbacks = await self._count_rollbacks()
             self._writes = await self._count_writes()
         else:
             if not self.link.flags & (TXN_ADOPT | TXN_BEGUN):
-                await self._run("BEGIN")
+                await self.run("BEGIN")
             # PostgreSQL would refuse SET TRANSACTION after a savepoint. Only a commit keeps the first value.
-            await self._run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}")
+            await self.run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}")
 
     async def seize(self) -> bool:
         return await self.link.seize()
@@ -182,16 +185,16 @@ class LinkBranch(Branch):
             self.has_written = await self._count_writes() != self._writes
             if await self._count_rollbacks() != self._rollbacks:
                 raise Failed(self.resource, HIDDEN_ROLLBACK)
-            await self._run(f"XA END '{self._mark}'")
-        elif await self._run(READ_MARK) != self._mark.encode():
+            await self.run(f"XA END '{self._mark}'")
+        elif await self.run(READ_MARK) != self._mark.encode():
             raise Ended(self.resource)
         else:
-            await self._run("SET CONSTRAINTS ALL IMMEDIATE")
-            self.has_written = await self._run(FIND_WRITE) is not None
+            await self.run("SET CONSTRAINTS ALL IMMEDIATE")
+            self.has_written = await self.run(FIND_WRITE) is not None
 
     async def commit(self) -> None:
         self._is_committing = True
-        await self._run(f"XA COMMIT '{self._mark}' ONE PHASE" if self._is_xa else "COMMIT")
+        await self.run(f"XA COMMIT '{self._mark}' ONE PHASE" if self._is_xa else "COMMIT")
         self._is_open = False
 
     async def roll_back(self) -> None:
@@ -208,12 +211,12 @@ class LinkBranch(Branch):
         has_left = False
         with contextlib.suppress(Failed):  # The branch has failed, or has voted.
             if self._is_xa:
-                await self._run(f"XA END '{self._mark}'")
+                await self.run(f"XA END '{self._mark}'")
             elif not (self._is_snapshot or self._is_committing):
-                has_left = await self._run(READ_MARK) != self._mark.encode()
-        await self._run(f"XA ROLLBACK '{self._mark}'" if self._is_xa else "ROLLBACK")
+                has_left = await self.run(READ_MARK) != self._mark.encode()
+        await self.run(f"XA ROLLBACK '{self._mark}'" if self._is_xa else "ROLLBACK")
         self._is_open = False
-        if self._is_postgresql and await self._run(READ_MARK) == f"{self._mark}_kept".encode():
+        if self._is_postgresql and await self.run(READ_MARK) == f"{self._mark}_kept".encode():
             raise Ended(self.resource, Heuristic)
         if has_left:
             raise Ended(self.resource)
@@ -242,10 +245,7 @@ class SavepointBranch(Branch):
         if other := self._lent.get(id(self._connection)):
             raise UsageError(f"{resource}: the connection is enlisted already, for {other}")
 
-    async def _run(self, sql: str) -> None:
-        async def finish(result: Any) -> Any:
-            return await result if inspect.isawaitable(result) else result
-
+    async def run(self, sql: str) -> None:
         try:
             if hasattr(self._connection, "execute"):
                 await finish(self._connection.execute(sql))
@@ -267,7 +267,7 @@ class SavepointBranch(Branch):
 
     async def _begin_outer(self) -> None:
         """MariaDB and MySQL accept a savepoint outside of a transaction, and forget it."""
-        await self._run(f"SAVEPOINT {self._mark}")
+        await self.run(f"SAVEPOINT {self._mark}")
         await self._use_savepoint("RELEASE")
 
     async def begin(self) -> None:
@@ -278,10 +278,10 @@ class SavepointBranch(Branch):
             hint = "With join=True, enlist an open connection on which the test has begun a transaction"
             why = "the connection commits each statement" if isinstance(cause, Ended) else cause.__cause__
             raise UsageError(f"{self.resource}: {why}. {hint}") from None
-        await self._run(f"SAVEPOINT {self._mark}")
+        await self.run(f"SAVEPOINT {self._mark}")
         self._is_open = True
         if self._is_snapshot and self._is_postgresql:
-            await self._run("SET TRANSACTION READ ONLY")
+            await self.run("SET TRANSACTION READ ONLY")
         with contextlib.suppress(AttributeError):  # The methods of a class in C cannot be replaced.
             if hasattr(self._connection, "commit"):
                 self._connection.commit = lambda: self._forbid("commit")
@@ -290,9 +290,9 @@ class SavepointBranch(Branch):
 
     async def vote(self) -> None:
         if self._is_postgresql:  # The rollback defers the constraints again.
-            await self._run("SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote")
+            await self.run("SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote")
         else:
-            await self._run("SELECT 1")
+            await self.run("SELECT 1")
 
     async def commit(self) -> None:
         await self._use_savepoint("RELEASE")
@@ -332,13 +332,13 @@ class SqliteBranch(SavepointBranch):
         except sys.modules["sqlite3"].ProgrammingError:
             raise UsageError(f"{self.resource}: the connection is closed") from None
         if is_idle:  # Releasing the outermost savepoint would commit.
-            await self._run("BEGIN")
+            await self.run("BEGIN")
         await super().begin()
         self._changes = self._connection.total_changes
         if self._is_snapshot:
             self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
             self._may_write_again = not self._connection.execute("PRAGMA query_only").fetchone()[0]
-            await self._run("PRAGMA query_only = ON")
+            await self.run("PRAGMA query_only = ON")
 
     async def vote(self) -> None:
         await super().vote()
@@ -349,7 +349,7 @@ class SqliteBranch(SavepointBranch):
     async def commit(self) -> None:
         await super().commit()
         if not self._join:
-            await self._run("COMMIT")
+            await self.run("COMMIT")
 
     async def roll_back(self) -> None:
         try:
@@ -357,9 +357,9 @@ class SqliteBranch(SavepointBranch):
                 await super().roll_back()
         finally:
             if self._may_write_again:
-                await self._run("PRAGMA query_only = OFF")
+                await self.run("PRAGMA query_only = OFF")
             if not self._join:
-                await self._run("ROLLBACK")
+                await self.run("ROLLBACK")
 
 
 def _make_branch(resource: str, connection: object, purpose: Purpose, runtime: Runtime, join: bool) -> Branch:

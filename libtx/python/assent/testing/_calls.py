@@ -2,15 +2,12 @@
 
 import uuid
 import weakref
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
-from .._core.calls import Call
+from .._core.calls import Call, Caller
 from .._native.libtx import TX_EPROTO
 from .._rules.causes import Cause
 from ..errors import Error, Refused, RolledBack, from_code
-
-if TYPE_CHECKING:
-    from ._core import StandInCore
 
 _calls: "weakref.WeakValueDictionary[str, StandInCall]" = weakref.WeakValueDictionary()  # by context
 
@@ -22,8 +19,15 @@ def find_call(context: bytes) -> "StandInCall":
     return call
 
 
+class StandInCaller(Caller, Protocol):
+    def fail(self, error: Error) -> Error: ...
+
+    def find_root(self) -> Any:
+        """Return the transaction that decides."""
+
+
 class StandInCall(Call):
-    def __init__(self, caller: "StandInCore", service: str) -> None:
+    def __init__(self, caller: StandInCaller, service: str) -> None:
         super().__init__(caller)
         self.caller = caller
         self.service = service

@@ -10,24 +10,29 @@ import uuid
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from .._core.backend import Holder, Outcome
+from .._core.backend import Outcome
 from .._core.calls import Call
+from .._core.holder import Holder
 from .._core.outbox import Command
 from .._core.transaction import Core
+from .._drivers import find_sentry_class
 from .._drivers.link import Link, Purpose
+from .._drivers.sentry import Sentry
 from .._native.arguments import check_name
 from .._native.libtx import TxnStatement, encode
 from .._native.rows import Rows
 from .._native.runtime import Runtime
 from .._native.stats import Stats
 from .._rules.causes import Cause, read_cause
+from .._rules.facts import MAX_BRANCHES
+from .._rules.savepoints import Wrote
 from ..errors import (Deadlock, Error, Hazard, Heuristic, InDoubt, Locked, NotFound, Refused, RolledBack,
                       UsageError)
 from ._branches import Branch, Ended, Failed, LinkBranch, SavepointBranch, give_back_all, open_branch
 from ._calls import StandInCall, find_call
 from ._locks import Owner, StandInHolder
+from ._prepare import Obstacles
 
-MAX_BRANCHES = 64
 LATENCY_BOUNDS_US = (100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
                      1_000_000, 2_500_000, 5_000_000, 10_000_000, 30_000_000, math.inf)
 
@@ -115,7 +120,7 @@ class StandInCore(Core):
         self._branches: list[Branch] = []  # the program's own connections
         self._managed: list[str] = []
         self.last: set[str] = set()  # the resources that commit after the others
-        self._is_left_to_framework = False
+        self._obstacles: list[Obstacles] = []
         self._owners = [Owner(runtime)]  # its own, then those of required locks
         self._commands: list[Command] = []  # from the start of the commit until Redis has them
         self._contexts = 0
@@ -140,7 +145,10 @@ class StandInCore(Core):
         except Error as error:
             self._vote = call.make_vote((RolledBack, error.text, Cause()))
             raise
-        self._joined_call, self._root = call, call.caller._root or call.caller
+        self._joined_call, self._root = call, call.caller.find_root()
+
+    def find_root(self) -> "StandInCore":
+        return self._root or self
 
     def _read_id(self) -> str:
         if self._root:
@@ -183,8 +191,24 @@ class StandInCore(Core):
             branch = await open_branch(resource, connection, Purpose.OWN, self.runtime, self._join)
             self._branches.append(branch)
         self._resources[resource] = connection
+        if is_managed or self._join:
+            self.gate.unbranched.add(resource)
+        if (driver := find_sentry_class(connection)) and driver.is_postgresql:
+            await self._watch_obstacles(resource, connection, driver, is_managed, is_begun)
 
-    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+    async def _watch_obstacles(self, resource: str, connection: object, driver: type[Sentry], is_managed: bool,
+                               is_begun: bool) -> None:
+        is_own_transaction = not self._join
+        if is_managed:
+            is_own_transaction = is_begun or not driver.is_in_transaction(connection)
+            if not driver.is_in_transaction(connection) and driver.is_autocommit(connection):
+                return
+        run = None if is_managed or self._join else self._branches[-1].run
+        self._obstacles.append(obstacles := Obstacles(resource, connection, self.gate.savepoints, run))
+        await obstacles.start(is_own_transaction)
+
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool,
+                       must_ask: bool = False) -> dict[str, tuple[Rows, Wrote]]:
         for statement in statements.values():
             if self._resources.get(resource := check_resource(statement.resource)) is not None:
                 raise UsageError(f"{resource} is enlisted with a connection; execute the statement on that")
@@ -204,7 +228,7 @@ class StandInCore(Core):
             for resource in dict.fromkeys(command.resource for command in commands):
                 self._resources[self._check_new(encode("the resource", resource))] = None
         except Error as cause:
-            self.veto(f"rolled back: {cause}")
+            self.gate.forbid_commit(f"rolled back: {cause}")
         self._commands = commands
 
     async def _run_commands(self) -> None:
@@ -254,7 +278,7 @@ class StandInCore(Core):
             self._deadlock = self.fail(error)
             raise
         except BaseException as mishap:
-            self.veto(f"rolled back, because a request for a lock failed: {mishap!r}")
+            self.gate.forbid_commit(f"rolled back, because a request for a lock failed: {mishap!r}")
             raise
         self._is_logged = True
 
@@ -278,15 +302,16 @@ class StandInCore(Core):
         _outcomes[self._key] = Outcome.ABORTED
         for branch in self._branches:
             if not await branch.seize():
-                self.veto(f"{branch.resource}: rolled back, because the connection was busy at the commit")
+                self.gate.forbid_commit(
+                    f"{branch.resource}: rolled back, because the connection was busy at the commit")
         if self._joined_call and self._root:
-            return await self._cast_vote(self._joined_call, self._root, commit and not self._veto)
-        if not commit or self._veto:
+            return await self._cast_vote(self._joined_call, self._root, commit and not self.gate.objection)
+        if not commit or self.gate.objection:
             self._ledger.count("rolled_back")
             await self._roll_back(self._branches)
             return
-        self._is_logged |= len(self._resources) > 1
         self.verdict = await self._collect_votes()
+        self._is_logged |= len(self._resources) > 1
         failure = None if self.verdict else self._ledger.take_failure()
         if failure and failure.is_committed and self._managed:
             self.verdict = UsageError(f"{self._managed[0]}: assent.testing cannot commit a connection of "
@@ -314,14 +339,25 @@ class StandInCore(Core):
         for call in self._calls:
             if not call.is_accepted:
                 return call.explain_missing_vote(self._read_id())
-        if why := self._expiry.explain():
+        if why := self.expiry.explain():
             return RolledBack(why, self._read_id())
-        for branch in self._branches:
-            try:
+        try:
+            for branch in self._branches:
                 await branch.vote()
-            except Failed as cause:
-                return cause.explain(cause.outcome, "", self._read_id())
+            await self._vote_on_obstacles()
+        except Failed as cause:
+            return cause.explain(cause.outcome, "", self._read_id())
         return None
+
+    async def _vote_on_obstacles(self) -> None:
+        """The real client prepares the branches that have written, unless it can commit one in one phase."""
+        linked = {branch.resource: branch for branch in self._branches if isinstance(branch, LinkBranch)}
+        writers = {resource for resource, branch in linked.items() if branch.has_written}
+        writers |= self._list_written() - linked.keys()
+        writers |= {resource for resource, connection in self._resources.items() if connection is None}
+        must_prepare = len(writers) > 1 or self.is_joined or self._is_logged
+        for obstacles in self._obstacles:
+            await obstacles.vote(must_prepare and obstacles.resource in writers)
 
     async def _cast_vote(self, call: StandInCall, root: "StandInCore", is_wanted: bool) -> None:
         if is_wanted:
@@ -415,6 +451,8 @@ class StandInCore(Core):
 
     async def _free(self) -> None:
         try:
+            while self._obstacles:
+                self._obstacles.pop().close()
             await give_back_all(self._branches, self.is_kept)
         finally:
             while self._owners:

@@ -6,11 +6,11 @@ import re
 import threading
 import time
 
-from .._core.backend import Holder
+from .._core.holder import RELEASED, Holder
 from .._native.runtime import Runtime
+from .._rules.facts import MAX_LOCK_NAME_BYTES
 from ..errors import Deadlock, Locked, UsageError
 
-MAX_LOCK_NAME_BYTES = 127
 POLL_MS = 5
 
 _mutex = threading.RLock()  # never held during a wait
@@ -50,11 +50,11 @@ class Owner:
                     return True
         return False
 
-    async def take(self, name: bytes, is_shared: bool, wait_ms: float) -> int:
+    async def take(self, name: bytes, is_shared: bool, wait_ms: float, caller: object = None) -> int:
         """Return the token. A negative `wait_ms` has no limit."""
         check_label("the lock's name", name, MAX_LOCK_NAME_BYTES)
         deadline = math.inf if wait_ms < 0 else time.monotonic() + wait_ms / 1000
-        self._caller = caller = self._runtime.current()
+        self._caller = caller = self._runtime.current() if caller is None else caller
         try:
             while True:
                 with _mutex:
@@ -97,15 +97,15 @@ class StandInHolder(Holder):
 
     def check_held(self) -> None:
         if self._is_released:
-            raise UsageError("the lock is released, because its block has ended")
+            raise UsageError(RELEASED)
 
-    async def acquire(self, name: bytes, shared: int, wait_ms: int) -> None:
-        self.token = await self.owner.take(name, bool(shared), wait_ms)
+    async def acquire(self, name: bytes, shared: int, wait_ms: int, caller: object = None) -> None:
+        self.token = await self.owner.take(name, bool(shared), wait_ms, caller)
 
     async def watch_briefly(self, runtime: Runtime, wait_ms: int) -> None:
         self.check_held()
         await runtime.wait([], wait_ms)
 
-    async def release(self) -> None:
+    async def release(self, runtime: Runtime) -> None:
         self._is_released = True
         self.owner.release()

@@ -9,7 +9,8 @@ from ..._native.libtx import TX_INTERFACE, TxClientOptions, call, libtx
 from ..._native.runtime import THREADS, Runtime, run_now
 from ..._native.stats import Stats, read_stats
 from ...errors import UsageError
-from ..backend import Backend, Holder, Outcome, Snapshot
+from ..backend import Backend, Outcome, Snapshot
+from ..holder import Holder
 from ..transaction import Core
 from .lock import LibtxHolder
 from .snapshot import LibtxSnapshot

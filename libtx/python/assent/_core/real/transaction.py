@@ -13,9 +13,10 @@ from ..._native.libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DE
 from ..._native.rows import Rows, read_rows
 from ..._native.runtime import Runtime
 from ..._rules.causes import Cause
+from ..._rules.savepoints import Wrote
 from ...errors import Error, InDoubt, UsageError
-from ..backend import Holder
 from ..calls import Call
+from ..holder import Holder
 from ..transaction import Core
 from .lock import LibtxHolder
 from .steps import Steps
@@ -36,6 +37,7 @@ def _read_cause(function: Any, pointer: ctypes.c_void_p) -> Cause:
 class LibtxCall(Call):
     def __init__(self, core: Core, transaction: ctypes.c_void_p, service: bytes | None) -> None:
         super().__init__(core)
+        self._caller = core
         self._pointer, error = ctypes.c_void_p(), TxError()
         if libtx().txn_call(transaction, service, self._pointer, error):
             raise error.to_exception()
@@ -44,7 +46,7 @@ class LibtxCall(Call):
     def _take_vote(self, vote: bytes) -> None:
         error = TxError()
         if libtx().txn_accept(self._pointer, vote, error):
-            raise _read_cause(libtx().tx_call_cause, self._pointer).mark(error.to_exception(self._core._id))
+            raise _read_cause(libtx().tx_call_cause, self._pointer).mark(error.to_exception(self._caller._id))
 
     def _record_loss(self, why: bytes) -> None:
         libtx().tx_call_note_lost(self._pointer, why)
@@ -104,12 +106,15 @@ class LibtxCore(Core):
             if any(refusals):
                 await self._steps.give_back(link, is_clean=True)
 
-    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool,
+                       must_ask: bool = False) -> dict[str, tuple[Rows, Wrote]]:
         try:
+            self._libtx.txn_watch_writes(self._pointer, must_ask)
             array = (TxnStatement * len(statements))(*statements.values())
             await self._work(self._libtx.txn_exec_all_typed, self._libtx.txn_start_exec,
                              array, len(array), last)
-            return {name: read_rows(statement.rows[0]) for name, statement in statements.items()}
+            return {name: (read_rows(each.rows[0]), Wrote(self._libtx.txn_rows_wrote(each.rows[0])))
+                    for name, each in statements.items()}
         finally:
             if self._steps.is_done:  # Otherwise libtx may still write them.
                 for statement in statements.values():
@@ -163,7 +168,7 @@ class LibtxCore(Core):
         try:
             await self._steps.run(start, interrupt=self._libtx.txn_interrupt)
         except BaseException as mishap:  # The program cannot tell whether the call has taken effect.
-            self.veto(f"rolled back, because a call was interrupted by {mishap!r}")
+            self.gate.forbid_commit(f"rolled back, because a call was interrupted by {mishap!r}")
             raise
         if self._steps.result.code:
             raise self._explain(self._steps.result)
@@ -187,9 +192,10 @@ class LibtxCore(Core):
 
     async def _conclude(self, commit: bool) -> None:
         if busy := await self._steps.seize_all():
-            self.veto(f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
-                      "threads and tasks, and read or close every stream, inside the block")
-        if commit and not self._veto:
+            self.gate.forbid_commit(
+                f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
+                "threads and tasks, and read or close every stream, inside the block")
+        if commit and not self.gate.objection:
             writers = self._list_written()
             for link in self._steps.links:
                 if link.resource in writers and not link.tx_conn.is_watched:

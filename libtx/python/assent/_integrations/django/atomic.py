@@ -13,9 +13,10 @@ from django.db import Error as DjangoError, connections
 from django.db.transaction import TransactionManagementError
 from django.utils.asyncio import async_unsafe
 
-from ... import Error, Hazard, RolledBack, Transaction, UsageError
+from ..._core.client import Transaction
 from ..._rules.causes import blame, read_codes
 from ..._rules.journal import Journal
+from ...errors import Error, Hazard, RolledBack, UsageError
 from .database import Database, is_in_test_case, is_in_transaction
 from .settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
 from .transaction import NO_END, LazyTransaction
@@ -79,8 +80,9 @@ def _explain(alias: str, cause: Exception, may_have_committed: bool) -> Error:
 class _Work:
     """The outermost block and all that is inside. Each inner block covers every database of the transaction."""
 
-    def __init__(self, transaction: Transaction, journal: Journal) -> None:
-        self.journal = journal
+    def __init__(self, transaction: Transaction) -> None:
+        transaction._core.gate.savepoints.framework = self
+        self.journal = Journal()
         self.transaction = transaction
         self.databases: dict[str, Database] = {}
         self.inner: list[_InnerBlock] = []
@@ -96,6 +98,12 @@ class _Work:
             self.transaction._core.order.resources.append(database.resource)
             for _ in self.inner:
                 database.enter_savepoint()
+
+    def has_savepoint(self) -> bool:
+        return any(database.has_savepoint for database in self.databases.values())
+
+    def watch_savepoints(self) -> Callable[[], bool]:
+        return self.journal.watch()
 
     def is_rollback_wanted(self) -> bool:
         return any(database.is_rollback_wanted for database in self.databases.values())
@@ -134,8 +142,8 @@ class _Work:
             return self.watch_parts(block)
         self.journal.undo(block.position)
         if kept:
-            self.transaction._core.veto("rolled back, because an inner atomic() could release only some of its "
-                                        f"savepoints: {failure}")
+            self.transaction._core.gate.forbid_commit(
+                f"rolled back, because an inner atomic() could release only some of its savepoints: {failure}")
         if failure:
             raise failure
 
@@ -155,9 +163,9 @@ class _Work:
                     hook[1]()
             hooks[:] = [hook for hook in hooks if not isinstance(hook[1], _Marker)]
         if any(0 < marker.left < marker.parts for marker in self.markers):
-            self.transaction._core.veto("rolled back, because Django's own atomic() undid only one database's "
-                                        "part of an assent.django.atomic() inside it. Use "
-                                        "assent.django.atomic() for both blocks")
+            self.transaction._core.gate.forbid_commit(
+                "rolled back, because Django's own atomic() undid only one database's part of an "
+                "assent.django.atomic() inside it. Use assent.django.atomic() for both blocks")
 
     # The end
 
@@ -234,7 +242,7 @@ class _Work:
     def commit_one_by_one(self) -> None:
         """The testing client leaves the connections to Django."""
         core = self.transaction._core
-        has_committed = bool(core.outbox.bypasses)
+        has_committed = bool(core.gate.savepoints.bypasses)
         failure = None
         last = core.order.choose_last()
         for alias, database in sorted(self.databases.items(), key=lambda each: each[1].resource in last):
@@ -285,8 +293,7 @@ class atomic:
         aliases = list(dict.fromkeys(connections[alias].alias for alias in self._aliases))
         work: _Work | None = getattr(_current, "work", None)
         if work is None:
-            journal = Journal()
-            work = _Work(LazyTransaction(get_client(), self._name, journal.watch), journal)
+            work = _Work(LazyTransaction(get_client(), self._name))
             try:
                 work.add(aliases)
             except BaseException:
@@ -316,8 +323,8 @@ def open_joined(transaction: Transaction) -> Callable[[BaseException | None], No
         _current.work = None
         work.leave(exception)
 
-    core, work = transaction._core, _Work(transaction, Journal())
-    core.refusal, core.outbox.watch_savepoints = NO_END, work.journal.watch
+    core, work = transaction._core, _Work(transaction)
+    core.refusal = NO_END
     try:
         work.add(list(dict.fromkeys(
             wrapper.alias for wrapper in connections.all()
@@ -328,11 +335,6 @@ def open_joined(transaction: Transaction) -> Callable[[BaseException | None], No
     core.order.resources.reverse()  # as with ATOMIC_REQUESTS
     _current.work = work
     return leave
-
-
-def is_in_block(wrapper: object) -> bool:
-    work: _Work | None = getattr(_current, "work", None)
-    return work is not None and any(database.wrapper is wrapper for database in work.databases.values())
 
 
 def commit_last(alias: str) -> None:

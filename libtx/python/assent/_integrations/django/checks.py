@@ -11,8 +11,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 from django.urls import get_resolver
 
-from ... import Error
-from ..._native.arguments import MAX_NAME_BYTES
+from ..._rules.facts import MAX_NAME_BYTES
+from ...errors import Error
 from .atomic import MIDDLEWARE, decorated_aliases
 from .requests import check_middleware, find_request_aliases
 from .settings import USE_TESTING_CLIENT, VENDORS, find_resource, make_client, read_settings

@@ -10,18 +10,22 @@ from typing import Any
 
 from django.db import DatabaseError, ProgrammingError, connections, transaction
 
-from ... import Transaction, UsageError
-from ..._drivers.replacing import replacing
+from ..._core.client import Transaction
+from ..._drivers.patches import find_library
 from ..._native.system import POLLIN, poll
 from ..._rules.journal import Journal
-from .hooks import IS_OWN_HOOK
+from ...errors import UsageError
+from .guards import COVERED, IS_OWN_HOOK
 from .settings import find_resource
 
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
 _BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
+_FLAGS = ("in_atomic_block", "commit_on_exit", "autocommit", "closed_in_transaction", "errors_occurred",
+          "execute_wrappers")
 _OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
 
 _log = logging.getLogger("assent")
+_django = find_library("django")
 _savepoint_numbers = itertools.count(1)
 
 
@@ -48,6 +52,12 @@ def _make_watching_class(wrapper_class: Any) -> type:
 
     return type(wrapper_class.__name__, (wrapper_class,),
                 {"connection": _FirstUse(), "validate_no_broken_transaction": validate_no_broken_transaction})
+
+
+def _has_block_state(wrapper: Any) -> bool:
+    """Setting an attribute that Django no longer reads would go unnoticed."""
+    names = {"connection", *_BLOCK_STATE, *_FLAGS} - ({"atomic_blocks"} if _django.predates("4.1") else set())
+    return names.issubset(vars(wrapper))
 
 
 def is_in_transaction(wrapper: Any, connection: Any) -> bool:
@@ -77,6 +87,7 @@ class Database:
 
     def __init__(self, alias: str, owner: Transaction, journal: Journal) -> None:
         self.wrapper = wrapper = connections[alias]
+        _django.probe("find the state of a connection's atomic blocks", lambda: _has_block_state(wrapper))
         self.is_active = False
         self.resource = find_resource(alias)
         self._owner = owner
@@ -94,6 +105,8 @@ class Database:
         self._hooks = contextlib.ExitStack()
         wrapper.execute_wrappers.insert(0, self._watch_statement)  # Django removes others from the end.
         self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
+        COVERED.add(id(wrapper))
+        self._hooks.callback(COVERED.discard, id(wrapper))
         self._intercept("connect", self._guard_connect)
         self._intercept("rollback", self._watch_rollback)
         self._intercept("set_rollback", self._watch_set_rollback)
@@ -105,6 +118,10 @@ class Database:
     @property
     def needs_rollback(self) -> bool:
         return bool(self.wrapper.needs_rollback or self.wrapper.closed_in_transaction)
+
+    @property
+    def has_savepoint(self) -> bool:
+        return len(self.wrapper.savepoint_ids) > self._earlier_blocks + int(self._is_in_test)
 
     @property
     def has_foreign_block(self) -> bool:
@@ -142,13 +159,15 @@ class Database:
 
     def _intercept(self, name: str, method: Callable[..., object]) -> None:
         """Until `close()`, the method gets the wrapper's own one and its arguments."""
-        replacement = functools.partial(method, getattr(self.wrapper, name))
-        self._hooks.enter_context(replacing(self.wrapper, name, replacement))
+        replacement = functools.partial(method, _django.read_method(self.wrapper, name))
+        self._hooks.enter_context(_django.replacing(self.wrapper, name, replacement))
 
     def _watch_statement(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
         self.wrapper.connection  # This can be the first use, on a cursor from before the block.
         if self.is_active:
             self._owner._core.admit(self.resource, sql)
+        elif hasattr(self.wrapper, "assent_database"):
+            _django.refuse("it cannot notice a connection's first use")
         return execute(sql, *arguments)
 
     def _watch_rollback(self, original: Callable[[], None]) -> None:

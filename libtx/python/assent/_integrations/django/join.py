@@ -1,34 +1,31 @@
 """Lets a site take part in its callers' transactions."""
 
-import functools
-import sys
 from collections.abc import Callable
 from typing import Any
 
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, markcoroutinefunction, sync_to_async
 from django.conf import settings
-from django.core.signals import got_request_exception
 from django.db import connections
-from django.db.backends.base.base import BaseDatabaseWrapper
-from django.dispatch import receiver
 from django.http import HttpResponse
 
-from ... import Denied, Error, UsageError
-from ..._core.ambient import forget_ended
 from ..._core.calls import CONTEXT_HEADER, VOTE_HEADER
-from ..serving import STREAMED, Request, Service, find_request
-from .atomic import is_in_block, open_joined
-from .settings import VENDORS, get_client
+from ..._core.scope import forget_ended
+from ...errors import Denied, Error
+from ..request import STREAMED, Request
+from ..service import Service
+from .atomic import open_joined
+from .guards import note_exception
+from .settings import get_client
 
 _CONTEXT = "HTTP_" + CONTEXT_HEADER.upper().replace("-", "_")
 
-_validate = BaseDatabaseWrapper.validate_no_broken_transaction
-
 
 class _DjangoRequest(Request):
+    covers_django = True
+
     def __init__(self, http: Any) -> None:
         service = Service(get_client(), None, getattr(settings, "ASSENT", {}).get("CALLERS"))
-        super().__init__(service, http.META[_CONTEXT], f"{http.method} {http.path}")
+        super().__init__(service.join(http.META[_CONTEXT], f"{http.method} {http.path}"))
 
     def _enter(self) -> None:
         super()._enter()
@@ -119,30 +116,4 @@ class JoinMiddleware:
         return _serve(self._get_response, request)
 
     def process_exception(self, request: Any, exception: Exception) -> None:
-        _note_exception()
-
-
-@receiver(got_request_exception)
-def _note_exception(**_: object) -> None:
-    """Django turns it into a response before the middleware sees it."""
-    if (request := find_request()) and (exception := sys.exception()):
-        request.note_failure(exception)
-
-
-@functools.wraps(_validate)
-def _refuse_escape(wrapper: Any) -> None:
-    """Django calls this before each statement."""
-    if (request := find_request()) and not is_in_block(wrapper):
-        request.check_open(wrapper.alias)
-        if not isinstance(request, _DjangoRequest):
-            remedy = "Django's queries take part only under assent.django.JoinMiddleware"
-        elif wrapper.vendor not in VENDORS or not wrapper.settings_dict["AUTOCOMMIT"]:
-            remedy = "Use PostgreSQL, MariaDB or MySQL, with AUTOCOMMIT on"
-        else:
-            remedy = "Run it in the request's own thread, as sync_to_async() does by default"
-        raise UsageError(f"{wrapper.alias}: the statement is not sent, because it would commit without the "
-                         f"request's caller. {remedy}")
-    _validate(wrapper)
-
-
-BaseDatabaseWrapper.validate_no_broken_transaction = _refuse_escape
+        note_exception()

@@ -10,6 +10,7 @@ from django.core.exceptions import ImproperlyConfigured, MiddlewareNotUsed
 from django.core.handlers.base import BaseHandler
 from django.db import connections, transaction
 
+from ..._drivers.patches import find_library
 from .atomic import MIDDLEWARE, atomic
 
 
@@ -45,15 +46,21 @@ def _wrap_view(view: Callable[..., Any]) -> Callable[..., Any]:
     return run
 
 
-@functools.cache
-def _install() -> None:
-    original = BaseHandler.make_view_atomic
+def _marks_exempt_views() -> bool:
+    return "a" in getattr(transaction.non_atomic_requests("a")(lambda: None), "_non_atomic_requests")
 
-    @functools.wraps(original)
+
+def _wrap_views(original: Callable[..., Any]) -> Callable[..., Any]:
     def make_view_atomic(handler: Any, view: Callable[..., Any]) -> Any:
         return original(handler, _wrap_view(view) if MIDDLEWARE in settings.MIDDLEWARE else view)
 
-    BaseHandler.make_view_atomic = make_view_atomic
+    return make_view_atomic
+
+
+@functools.cache
+def _install() -> None:
+    find_library("django").probe("read the mark of non_atomic_requests()", _marks_exempt_views)
+    find_library("django").wrap(BaseHandler, "make_view_atomic", _wrap_views)
 
 
 class AtomicRequestsMiddleware:

@@ -11,8 +11,9 @@ from django.db import connections
 from django.dispatch import receiver
 from django.utils.module_loading import import_string
 
-from ... import Client, UsageError
+from ..._core.client import Client
 from ..._native.arguments import callers_argument
+from ...errors import UsageError
 
 VENDORS = "postgresql", "mysql"
 USE_TESTING_CLIENT = 'ASSENT = {"CLIENT": "assent.testing.Client"}'

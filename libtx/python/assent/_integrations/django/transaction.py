@@ -1,10 +1,9 @@
 """The `Transaction` of a block. It begins at its first use, so a block without work needs no coordinator."""
 
 import contextlib
-from collections.abc import Callable
 from typing import Any
 
-from ... import Client, Transaction
+from ..._core.client import Client, Transaction
 from ..._native.runtime import run_now
 
 NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to commit. To roll back, raise an "
@@ -12,9 +11,8 @@ NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to c
 
 
 class LazyTransaction(Transaction):
-    def __init__(self, client: Client, name: str | None,
-                 watch_savepoints: Callable[[], Callable[[], bool]]) -> None:
-        self._client, self._name, self._watch_savepoints = client, name, watch_savepoints
+    def __init__(self, client: Client, name: str | None) -> None:
+        self._client, self._name = client, name
         self._is_waiting = True
         self._renew()
 
@@ -22,7 +20,6 @@ class LazyTransaction(Transaction):
         plain = self._client.transaction(self._name)
         super().__init__(plain._core, plain._mutex)
         self._core.refusal = NO_END
-        self._core.outbox.watch_savepoints = self._watch_savepoints
         self._core.announce()
 
     def _exclusive(self) -> contextlib.AbstractContextManager[Any]:
@@ -34,6 +31,7 @@ class LazyTransaction(Transaction):
                     mutex, failed = self._mutex, self._core
                     self._renew()  # for the next use
                     self._mutex, self._core.gate, self._core.order = mutex, failed.gate, failed.order
+                    self._core.outbox = failed.outbox
                     raise
                 self._is_waiting = False
         return self._mutex
@@ -41,6 +39,6 @@ class LazyTransaction(Transaction):
     def _end(self, commit: bool) -> None:
         if self._is_waiting:
             self._is_waiting = False
-            self._core.end_unbegun(commit)
+            run_now(self._core.end_unbegun(commit))
         else:
             super()._end(commit)

@@ -5,44 +5,89 @@ Passing a producer would not do, because chains and chords do not hand it on to 
 
 import contextlib
 import functools
+import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from ..._core.ambient import list_scopes
 from ..._core.outbox import Command
-from ..._drivers.replacing import replacing
+from ..._core.scope import list_scopes
+from ..._core.transaction import Core
+from ..._drivers.patches import Library, find_library
 from ...errors import UsageError
 from .pipeline import enlist_pipeline
 
-if TYPE_CHECKING:
-    from ..._core.transaction import Core
+_DIVERT_TASK = "divert a task into the transaction"
+_DIVERT_MESSAGE = "divert a message for Redis into the transaction"
 
 
 class Enlistment(NamedTuple):
-    core: "Core"
+    core: Core
     resource: str
 
 
 def _find_enlistment(app: object) -> Enlistment | None:
     """Return the innermost one that has not committed. If it is over, the caller must refuse the task."""
     for scope in list_scopes():
-        found = scope.enlistments.get(app)
+        found: Enlistment | None = scope.enlistments.get(app)
         if found and not (found.core.is_committed or found.core.is_inherited()):
             return found
     return None
 
 
-def _divert_publishing(channel: Any, core: "Core", resource: str) -> Callable[..., object]:
+def _confirm(core: Core, library: Library, claim: str, is_true: bool) -> None:
+    """If it is false, the task may be on its way already, so no retry must repeat it."""
+    if not is_true:
+        core.has_loose_work = True
+        core.gate.forbid_commit(f"rolled back, because this version of {library.name} cannot {claim}")
+    library.confirm(claim, is_true)
+
+
+def _send_through(publish: Callable[..., object], send: Callable[..., object], producer: Any) -> bool:
+    """Return True if the message has gone to `publish`."""
+    def note(*arguments: object, **options: object) -> object:
+        calls.append(arguments)
+        return publish(*arguments, **options)
+
+    calls: list[object] = []
+    channel = producer.channel  # The caller has it to itself.
+    # The caller's producer may be in a batch(), which would send the message by itself.
+    own = type(producer)(channel, producer.exchange, producer.routing_key, producer.serializer,
+                         auto_declare=False, compression=producer.compression)
+    with find_library("kombu").replacing(channel, "basic_publish", note):
+        send(own)
+    return bool(calls)
+
+
+def _try_diverting() -> bool:
+    """Send a task of a new application, whose broker is in memory."""
+    def send(producer: Any, *arguments: object, **options: object) -> None:
+        results.append(_send_through(lambda *_, **__: None, lambda own: original(own, *arguments, **options),
+                                     producer))
+
+    results: list[bool] = []
+    with sys.modules["celery"].Celery("assent", set_as_current=False, fixups=[]) as app:
+        original = find_library("celery").read_method(app.amqp, "send_task_message")
+        find_library("celery").replace(app.amqp, "send_task_message", send)
+        with sys.modules["kombu"].Connection("memory://") as connection:
+            app.send_task("assent.probe", producer=connection.Producer(), ignore_result=True)
+    return results == [True]
+
+
+def _divert_publishing(channel: Any, core: Core, resource: str) -> Callable[..., object]:
     """Only the message waits. Kombu's routes are written at once, because it declares each only once."""
-    publish = functools.partial(type(channel).basic_publish, channel)
+    kombu = find_library("kombu")
+    publish = functools.partial(kombu.read_method(type(channel), "basic_publish"), channel)
 
     def publish_to_redis(*arguments: object, **options: object) -> None:
         with channel.conn_or_acquire() as client:
             pipeline = client.pipeline()
             enlist_pipeline(core, resource, pipeline)
             pipeline.smembers = client.smembers  # reads an exchange's routes
-            with replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
+            with kombu.replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
+                n_before = len(core.outbox)
                 publish(*arguments, **options)
+                if kombu.needs_proof(_DIVERT_MESSAGE):
+                    _confirm(core, kombu, _DIVERT_MESSAGE, len(core.outbox) > n_before)
 
     def publish_in_test(*arguments: object, **options: object) -> None:
         core.outbox.add(Command(resource, "", [], functools.partial(publish, *arguments, **options)))
@@ -60,13 +105,16 @@ class _Sender:
 
     def __init__(self, app: Any) -> None:
         self._app = app
-        self._send = app.amqp.send_task_message
+        self._send = find_library("celery").read_method(app.amqp, "send_task_message")
 
     def __call__(self, producer: Any, name: str, message: Any, *arguments: object, **options: object) -> object:
-        send = functools.partial(self._send, producer, name, message, *arguments, **options)
+        def send_once(own_producer: Any) -> None:
+            """Another attempt would take a new channel, which sends at once."""
+            results.append(self._send(own_producer, name, message, *arguments, **options | {"retry": False}))
+
         enlistment = _find_enlistment(self._app)
         if enlistment is None or self._is_retry(message):
-            return send()
+            return self._send(producer, name, message, *arguments, **options)
         core, resource = enlistment
         if core.is_prepared:
             raise UsageError(f"{resource}: the task is not sent, because the service's caller has not "
@@ -74,9 +122,10 @@ class _Sender:
         if not core.is_open:
             raise UsageError(f"{resource}: the task is not sent, because the transaction has ended without a "
                              "commit. Send it after the block, from code that did not start inside the block")
-        channel = producer.channel  # The caller has it to itself.
-        with replacing(channel, "basic_publish", _divert_publishing(channel, core, resource)):
-            return send(retry=False)  # Another attempt would take a new channel, which sends at once.
+        results: list[object] = []
+        is_diverted = _send_through(_divert_publishing(producer.channel, core, resource), send_once, producer)
+        _confirm(core, find_library("kombu"), _DIVERT_TASK, is_diverted)
+        return results[0]
 
     def _is_retry(self, message: Any) -> bool:
         """Task.retry() sends the running task again and then raises. The rollback must not lose that task."""
@@ -84,10 +133,12 @@ class _Sender:
         return running is not None and bool(running.request.id == message.properties["correlation_id"])
 
 
-def enlist_app(core: "Core", resource: str, app: Any) -> None:
+def enlist_app(core: Core, resource: str, app: Any) -> None:
     app = app.amqp.app  # `celery.current_app` is only a proxy.
     if not isinstance(app.amqp.send_task_message, _Sender):
-        app.amqp.send_task_message = _Sender(app)
+        for name in "celery", "kombu":
+            find_library(name).probe(_DIVERT_TASK, _try_diverting)
+        find_library("celery").replace(app.amqp, "send_task_message", _Sender(app))
     core.scope.enlistments[app] = Enlistment(core, resource)
     if core.parent:  # A task that follows the block must not overtake the caller's commit either.
         core.parent.scope.enlistments.setdefault(app, Enlistment(core, resource))

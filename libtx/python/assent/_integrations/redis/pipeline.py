@@ -2,20 +2,19 @@
 
 import functools
 import inspect
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from ..._core.outbox import Command
+from ..._core.transaction import Core
+from ..._drivers.patches import find_library
 from ...errors import UsageError
 from .rq import guard_queues
-
-if TYPE_CHECKING:
-    from ..._core.transaction import Core
 
 
 class _Diversion:
     """Its methods replace those of one pipeline for good, so that no late command is lost unnoticed."""
 
-    def __init__(self, core: "Core", resource: str, pipeline: Any) -> None:
+    def __init__(self, core: Core, resource: str, pipeline: Any) -> None:
         self.core = core
         self.resource = resource
         self.pipeline = pipeline
@@ -23,11 +22,12 @@ class _Diversion:
 
     def install(self) -> None:
         pipeline = self.pipeline
-        pipeline.pipeline_execute_command = self.queue
-        pipeline.immediate_execute_command = pipeline.watch = self.refuse_watch
-        pipeline.execute = self.refuse_execute
-        pipeline.multi = lambda: None  # The branch is atomic anyway, and RQ 1 calls this for every job.
-        pipeline.pipeline = lambda *_, **__: pipeline
+        methods = {"pipeline_execute_command": self.queue, "immediate_execute_command": self.refuse_watch,
+                   "watch": self.refuse_watch, "execute": self.refuse_execute,
+                   "multi": lambda: None,  # The branch is atomic anyway, and RQ 1 calls this for every job.
+                   "pipeline": lambda *_, **__: pipeline}
+        for name, method in methods.items():
+            find_library("redis").replace(pipeline, name, method)
 
     def make_command(self, words: tuple[Any, ...]) -> Command:
         name, *subcommand = (words[0] if isinstance(words[0], str) else words[0].decode()).split()
@@ -63,7 +63,16 @@ def _find_resource(pipeline: object) -> str | None:
     return diversion.resource if (diversion := _find_diversion(pipeline)) else None
 
 
-def enlist_pipeline(core: "Core", resource: str, pipeline: Any) -> None:
+def _try_diverting(pipeline: Any) -> bool:
+    """Give a command to a new pipeline, which sends nothing without execute()."""
+    spare, seen = type(pipeline).pipeline(pipeline), []
+    spare.ping()
+    find_library("redis").replace(spare, "pipeline_execute_command", lambda *words, **_: seen.append(words))
+    spare.ping()
+    return seen == [words for words, _ in spare.command_stack] == [("PING",)]
+
+
+def enlist_pipeline(core: Core, resource: str, pipeline: Any) -> None:
     """Raises before it changes anything."""
     if inspect.iscoroutinefunction(pipeline.reset) and not core.runtime.is_async:
         raise TypeError(f"{resource}: expected a synchronous pipeline, not one of redis.asyncio. Use "
@@ -71,10 +80,12 @@ def enlist_pipeline(core: "Core", resource: str, pipeline: Any) -> None:
     if (earlier := _find_diversion(pipeline)) and earlier.core.is_open:
         if (earlier.core, earlier.resource) != (core, resource):
             raise UsageError(f"{resource}: the pipeline is enlisted already, for {earlier.resource}")
+    library = find_library("redis")
+    library.probe("divert a pipeline's commands", lambda: _try_diverting(pipeline))
     diversion = _Diversion(core, resource, pipeline)
-    if pipeline.watching:
+    if library.read(pipeline, "watching"):
         diversion.refuse_watch()
-    adopted = [diversion.make_command(words) for words, _ in pipeline.command_stack]
+    adopted = [diversion.make_command(words) for words, _ in library.read(pipeline, "command_stack")]
     core.outbox.note_database(resource, int(pipeline.connection_pool.connection_kwargs.get("db") or 0))
     guard_queues(_find_resource)
     diversion.install()

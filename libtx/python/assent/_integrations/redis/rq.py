@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from ..._drivers.patches import find_library
 from ...errors import UsageError
 
 FindResource = Callable[[object], str | None]
@@ -15,8 +16,8 @@ FindResource = Callable[[object], str | None]
 
 def _guard(method: Callable[..., object], find_resource: FindResource) -> Callable[..., object]:
     names = list(inspect.signature(method).parameters)
+    find_library("rq").confirm("find a job's pipeline", {"job", "pipeline"}.issubset(names))
 
-    @functools.wraps(method)
     def guarded(*arguments: object, **options: object) -> object:
         given = dict(zip(names, arguments), **options)
         # A scheduled job meets its limit only when it falls due.
@@ -32,8 +33,8 @@ def _guard(method: Callable[..., object], find_resource: FindResource) -> Callab
 
 @functools.cache
 def _install(queue_class: Any, find_resource: FindResource) -> None:
-    queue_class.enqueue_job = _guard(queue_class.enqueue_job, find_resource)
-    queue_class.schedule_job = _guard(queue_class.schedule_job, find_resource)
+    for name in "enqueue_job", "schedule_job":
+        find_library("rq").wrap(queue_class, name, lambda method: _guard(method, find_resource))
 
 
 @functools.cache

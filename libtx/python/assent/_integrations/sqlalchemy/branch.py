@@ -2,16 +2,16 @@
 
 import contextlib
 import itertools
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable
+from typing import Any
 
 from sqlalchemy.engine import Engine
 
-from ... import RolledBack, UsageError
+from ..._rules.sharing import PASSED, Sharing
+from ...errors import RolledBack, UsageError
+from ..request import Request
 from .connections import (HARMLESS, explaining_early_listeners, find_driver_connection, is_autocommit, is_lost,
                           settle)
-
-if TYPE_CHECKING:
-    from .sharing import Share
 
 # The execution options that are modes of the connection, and the dialect's methods that set them.
 SETTERS = {"isolation_level": "set_isolation_level", "postgresql_readonly": "set_readonly",
@@ -32,10 +32,12 @@ class Branch:
 
     closed = False
 
-    def __init__(self, share: "Share", resource: str, engine: Engine, connection: Any) -> None:
+    def __init__(self, request: Request, finish: Callable[[Any], None], resource: str, engine: Engine,
+                 connection: Any) -> None:
         self.resource, self.dialect, self.connection = resource, engine.dialect, connection
         self.conn, self.info = connection.dbapi_connection, connection.info
-        self._request = share.request
+        self.sharing = Sharing(engine.dialect.name == "postgresql")
+        self._request = request
         self._modes: dict[str, Any] = {}
         self._numbers = itertools.count(1)
         self._outermost: str | None = None
@@ -44,7 +46,7 @@ class Branch:
         self._writers: list[str] = []  # in the order of the writes that remain; "" is one under AUTOCOMMIT
         self._damage: str | None = None
         try:
-            self._begin(share, engine)
+            self._begin(finish, engine)
         except BaseException as failure:
             connection.invalidate()
             if isinstance(failure, self.dialect.dbapi.Error):
@@ -55,7 +57,7 @@ class Branch:
     def invalidated(self) -> bool:
         return not self.connection.is_valid
 
-    def _begin(self, share: "Share", engine: Engine) -> None:
+    def _begin(self, finish: Callable[[Any], None], engine: Engine) -> None:
         self.is_autocommit = is_autocommit(self)
         for mode, value in engine.get_execution_options().items():
             if mode in SETTERS and hasattr(self.dialect, SETTERS[mode]) and value != "AUTOCOMMIT":
@@ -66,7 +68,7 @@ class Branch:
         if is_begun:  # SQLAlchemy's adapter begins at its first statement, and cannot do that inside a branch.
             self._execute(HARMLESS)
         with explaining_early_listeners(self.resource, self):
-            share.finish(self._request.transaction._enlist_managed(self.resource, conn, is_begun))
+            finish(self._request.transaction._enlist_managed(self.resource, conn, is_begun))
 
     def _execute(self, sql: str) -> None:
         self._request.core.admit(self.resource, sql)
@@ -107,6 +109,10 @@ class Branch:
     def note_write(self, savepoint: str) -> None:
         if self._writers[-1:] != [savepoint]:
             self._writers.append(savepoint)
+
+    def refuse_passed(self) -> None:
+        self._damage = self._damage or PASSED
+        self.check_alive()
 
     def check_alone(self, savepoint: str) -> bool:
         """Return False, and forbid the vote, if a rollback would also undo the writes of somebody else."""

@@ -11,9 +11,11 @@ from sqlalchemy import event, util
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 
-from ... import AsyncTransaction, RolledBack, Transaction, UsageError
-from ..._drivers.replacing import replacing
+from ..._core.async_client import AsyncTransaction
+from ..._core.client import Transaction
+from ..._drivers.patches import find_library
 from ..._rules.journal import Journal
+from ...errors import RolledBack, UsageError
 from .connections import (begin_adapter, choose_commit, explaining_early_listeners, find_driver_connection,
                           is_autocommit, is_lost, is_mariadb, release, settle)
 from .engines import find_resource
@@ -24,6 +26,7 @@ MAX_FLUSHES = 100  # like SQLAlchemy's commit, for listeners that keep making ch
 _NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to commit, or raise an exception "
            "to roll back; session.flush() sends pending changes")
 _Stage = enum.Enum("_Stage", "WORKING COMMITTING COMMITTED ROLLED_BACK")
+_library = find_library("sqlalchemy")
 _log = logging.getLogger("assent")
 
 
@@ -50,7 +53,7 @@ class Bridge:
         self.released: set[object] = set()  # the session's nested transactions that have committed
         self.journal = Journal()  # for Connection.begin_nested(), which the session does not see
         self.positions: dict[Connection, list[int]] = {}  # of the open savepoints
-        transaction._core.outbox.watch_savepoints = self.watch_savepoints
+        transaction._core.gate.savepoints.framework = self
         self.stage = _Stage.WORKING
         self.failure: BaseException | None = None  # why the session rolls back
         self.held: BaseException | None = None  # has interrupted a commit that succeeded all the same
@@ -84,8 +87,7 @@ class Bridge:
         if self.is_real and (is_mariadb(connection) or is_autocommit(connection)):
             self.after_begin(connection)
             # If a later listener fails, the session returns the connection to its pool without any event.
-            connection.close = roll_back_and_close
-            self.listeners.callback(delattr, connection, "close")
+            self.listeners.enter_context(_library.replacing(connection, "close", roll_back_and_close))
 
     def after_begin(self, connection: Connection) -> None:
         if not self.watch.follow(connection) or self.watch.is_guest(connection):
@@ -109,14 +111,14 @@ class Bridge:
                              "atomic() would commit. End that transaction first, or bind the session to the "
                              "engine. In a test that rolls back, use a client of assent.testing")
         self.has_autocommit |= self.is_real and is_autocommit(connection)
-        is_begun = self.is_real and begin_adapter(connection)
+        is_begun = begin_adapter(connection)
         conn = find_driver_connection(connection)
         with explaining_early_listeners(resource, connection):
             self.finish(self.transaction._enlist_managed(resource, conn, is_begun))
         self.branches[resource] = connection
         for name in "commit", "rollback":
             guard = functools.partial(self.guard_end, resource, connection.connection.dbapi_connection, name)
-            self.listeners.enter_context(replacing(connection.connection, name, guard))
+            self.listeners.enter_context(_library.replacing(connection.connection, name, guard))
 
     def guard_end(self, resource: str, dbapi_connection: object, name: str) -> None:
         """SQLAlchemy's own calls follow an event, which has ended the transaction."""
@@ -156,6 +158,9 @@ class Bridge:
         return resource, self.branches[resource]
 
     # Savepoints, for the work outside of the session
+
+    def has_savepoint(self) -> bool:
+        return bool(self.session.in_nested_transaction())
 
     def watch_savepoints(self) -> Callable[[], bool]:
         """It watches for commits, because SQLAlchemy has no event for some of its rollbacks."""
@@ -205,8 +210,8 @@ class Bridge:
         if not self.is_real:
             self.commit_others_first(connection)
         elif connection in self.connections and (stand_in := choose_commit(connection)):
-            connection.connection.commit = lambda: stand_in(connection)
-            self.listeners.callback(vars(connection.connection).pop, "commit", None)
+            self.listeners.enter_context(
+                _library.replacing(connection.connection, "commit", lambda: stand_in(connection)))
 
     def commit_others_first(self, connection: Connection) -> None:
         """The testing client leaves the commits to the session, which takes them in any order."""

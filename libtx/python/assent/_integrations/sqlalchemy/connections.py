@@ -4,10 +4,10 @@ import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import sqlalchemy
 from sqlalchemy.engine import Connection
 
-from ... import Error, UsageError
+from ..._drivers.patches import find_library
+from ...errors import Error, UsageError
 
 ER_XAER_OUTSIDE = 1400
 HARMLESS = "SHOW transaction_isolation"  # takes no snapshot, so SET TRANSACTION can follow
@@ -98,7 +98,7 @@ def _commit_or_invalidate(connection: Connection) -> None:
 
 def release(connection: Connection) -> None:
     """Close it, even if a cancellation has interrupted that before."""
-    if sqlalchemy.__version__.startswith("1.") and not (connection.closed or connection.invalidated):
+    if find_library("sqlalchemy").predates("2.0") and not (connection.closed or connection.invalidated):
         if find_driver_connection(connection) is None:  # The pool has dropped it, but still counts it.
             connection.invalidate()
     connection.close()

@@ -5,7 +5,8 @@ from typing import Any
 
 from sqlalchemy.engine import Connection, Engine
 
-from ... import UsageError
+from ..._drivers.patches import find_library
+from ...errors import UsageError
 
 _MODES = "isolation_level", "postgresql_readonly", "postgresql_deferrable"
 
@@ -52,8 +53,8 @@ class Guest:
         self.owner = owner
         self.is_joining = False  # the session is adding it to a transaction or savepoint
         self.connection = type(owner)(engine, _Borrowed(owner))
-        self.connection.begin_nested = self._begin_nested
-        self.connection.execution_options = set_options
+        find_library("sqlalchemy").replace(self.connection, "begin_nested", self._begin_nested)
+        find_library("sqlalchemy").replace(self.connection, "execution_options", set_options)
 
     def _begin_nested(self) -> Any:
         return _OwnersSavepoint() if self.is_joining else self.owner.begin_nested()

@@ -3,7 +3,7 @@
 from sqlalchemy import event
 from sqlalchemy.orm import Session
 
-from ..serving import refuse_hook
+from ..request import refuse_hook
 
 
 def _refuse_listeners(session: Session) -> None:

@@ -1,18 +1,56 @@
 """What SQLAlchemy takes for a driver's connection in a joined request."""
 
+import contextlib
 import functools
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
+from sqlalchemy import util
+
+from ..._native.runtime import run_now
+from ..._native.system import read_clock_ms
 from ..._rules.sql import find_savepoint_commands, only_reads
+from ..request import Request
 from .branch import Branch
-
-if TYPE_CHECKING:
-    from .sharing import Share
 
 # Other methods count as writes, unless their SQL shows that they only read.
 _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "character_set_name", "get_",
             "escape", "literal")
+POLL_MS = 2
+
+
+class Turns:
+    """Threads and tasks with sessions of their own take turns, also with the vote.
+
+    Under asyncio, the methods run in SQLAlchemy's greenlets.
+    """
+
+    def __init__(self, request: Request) -> None:
+        self.request = request
+        self.runtime = request.core.runtime
+        self._mutex: Any = self.runtime.make_mutex()
+
+    def finish(self, result: Any) -> None:
+        """Finish a call of a method that is a coroutine under asyncio."""
+        if self.runtime.is_async:
+            util.await_only(result)
+
+    def pause(self) -> None:
+        (util.await_only if self.runtime.is_async else run_now)(self.runtime.wait([], POLL_MS))
+
+    @contextlib.contextmanager
+    def exclusive(self) -> Iterator[None]:
+        self.finish(self._mutex.acquire())
+        try:
+            yield
+        finally:
+            self._mutex.release()
+
+    @contextlib.contextmanager
+    def using(self, resource: str) -> Iterator[None]:
+        with self.exclusive():
+            self.request.check_open(resource)
+            yield
 
 
 class Lease:
@@ -21,13 +59,14 @@ class Lease:
     It takes no other attributes, because a driver's settings such as `autocommit` would have no effect.
     """
 
-    __slots__ = "modes", "_share", "_branch", "_conn", "_savepoint", "__weakref__"
+    __slots__ = "modes", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
 
-    def __init__(self, share: "Share", branch: Branch) -> None:
+    def __init__(self, turns: Turns, branch: Branch) -> None:
         self.modes: dict[str, Any] = {}  # by execution option
-        self._share, self._branch = share, branch
+        self._turns, self._branch = turns, branch
         self._conn = branch.conn
         self._savepoint: str | None = None
+        self._user = object()  # stands for the lease without keeping it alive
 
     def __getattr__(self, name: str) -> Any:
         if name in ("connection", "dbapi_connection"):  # Version 1.4 asks, to see through the pool's wrapper.
@@ -41,23 +80,40 @@ class Lease:
         return functools.partial(self._call, value, name.startswith("execute"))
 
     def _call(self, method: Callable[..., object], takes_sql: bool, /, *arguments: Any, **options: Any) -> Any:
-        branch, request = self._branch, self._share.request
+        sharing, caller = self._branch.sharing, self._turns.runtime.current()
         sql = arguments[0] if takes_sql and arguments and isinstance(arguments[0], str) else ""
-        with self._share.using(branch.resource):
-            branch.check_usable()
-            branch.check_modes(self.modes)
-            try:
-                if not (sql and only_reads(sql)):
-                    self._prepare_write(sql)
-                request.core.admit(branch.resource, sql)
-                return method(*arguments, **options)
-            except Exception as error:
-                request.note_failure(error)
-                raise
+        while True:
+            with self._turns.using(self._branch.resource):
+                self._branch.check_usable()
+                if not sharing.must_wait(self._user, caller, sql, read_clock_ms()):
+                    return self._send(sql, caller, lambda: method(*arguments, **options))
+            self._turns.pause()
+
+    def _send(self, sql: str, caller: object, call: Callable[[], object]) -> Any:
+        branch, request = self._branch, self._turns.request
+        branch.check_modes(self.modes)
+        if not branch.sharing.admit(self._user, caller, sql, read_clock_ms()):
+            branch.refuse_passed()
+        try:
+            if not (sql and only_reads(sql)):
+                self._prepare_write(sql)
+            request.core.admit(branch.resource, sql)
+            return call()
+        except Exception as error:
+            request.note_failure(error)
+            raise
+        finally:
+            branch.sharing.note_progress(self._user, read_clock_ms())
+            if self._is_autocommit():
+                branch.sharing.end(self._user)
+
+    def _is_autocommit(self) -> bool:
+        level = self.modes.get("isolation_level")
+        return bool(level == "AUTOCOMMIT" if level else self._branch.is_autocommit)
 
     def _prepare_write(self, sql: str) -> None:
-        branch, level = self._branch, self.modes.get("isolation_level")
-        if self._savepoint is None and not (level == "AUTOCOMMIT" if level else branch.is_autocommit):
+        branch = self._branch
+        if self._savepoint is None and not self._is_autocommit():
             self._savepoint = branch.begin()
         verbs = {verb for verb, _ in find_savepoint_commands(sql, branch.dialect.name == "postgresql")}
         if "ROLLBACK" in verbs and not branch.check_alone(self._savepoint or ""):
@@ -65,32 +121,35 @@ class Lease:
         branch.note_write(self._savepoint or "")
 
     def cursor(self, *arguments: Any, **options: Any) -> Any:
-        self._share.request.check_open(self._branch.resource)
+        self._turns.request.check_open(self._branch.resource)
         self._branch.check_alive()
         return _Cursor(self, self._conn.cursor(*arguments, **options))
 
     def commit(self) -> None:
         if self._savepoint:
-            with self._share.using(self._branch.resource):
+            with self._turns.using(self._branch.resource):
                 self._branch.check_alive()
                 self._branch.commit(self._savepoint)
                 self._savepoint = None
+        self._branch.sharing.end(self._user)
 
     def rollback(self) -> None:
         """After the handler's end, the unfinished transaction has forbidden the vote already."""
         if self._savepoint:
-            with self._share.exclusive():
-                if not self._share.request.is_stopped:
+            with self._turns.exclusive():
+                if not self._turns.request.is_stopped:
                     self._branch.roll_back(self._savepoint)
                 self._savepoint = None
+        self._branch.sharing.end(self._user)
 
     def close(self) -> None:
         if self._savepoint:
             self._branch.abandon(self._savepoint)
             self._savepoint = None
+        self._branch.sharing.end(self._user)
 
     def invalidate(self, conn: object, record: object, exception: BaseException | None) -> None:
-        if not (self._share.request.is_stopped or self._branch.invalidated):
+        if not (self._turns.request.is_stopped or self._branch.invalidated):
             self._branch.connection.invalidate(exception)
 
 

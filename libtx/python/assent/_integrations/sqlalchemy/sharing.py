@@ -6,7 +6,7 @@ wraps that method, and hands out leases on the branch. It also refuses the write
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from typing import Any
 
@@ -14,15 +14,17 @@ from sqlalchemy import util
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.pool import NullPool
 
-from ... import UsageError
+from ..._drivers.patches import find_library
 from ..._rules.sql import only_reads
-from ..serving import Request, find_request
+from ...errors import UsageError
+from ..request import Request, find_request
 from .branch import SETTERS, Branch
 from .engines import find_resource, read_engines
-from .lease import Lease
+from .lease import Lease, Turns
 from .watch import enable_events, listens_to_connections
 
-_connect = Engine.raw_connection
+_library = find_library("sqlalchemy")
+_connect = _library.read_method(Engine, "raw_connection")
 _is_connecting: ContextVar[bool] = ContextVar("assent.is_connecting", default=False)
 
 
@@ -38,16 +40,13 @@ def adopt_engines(engines: Mapping[Any, Any], is_async: bool) -> dict[str, Engin
     return named
 
 
-class Share:
-    """A request's branches. Under asyncio, its methods run in SQLAlchemy's greenlets."""
+class Share(Turns):
+    """A request's branches."""
 
-    def __init__(self, request: Request, engines: Mapping[str, Engine]) -> None:
-        self.request = request
+    def __init__(self, request: Request) -> None:
+        super().__init__(request)
         self.engines: dict[str, Engine] = {}
-        self._is_async = request.core.runtime.is_async
         self._branches: dict[str, Branch] = {}
-        self._mutex: Any = request.core.runtime.make_mutex()
-        self.add(engines)
 
     def add(self, engines: Mapping[str, Engine]) -> None:
         for resource, engine in engines.items():
@@ -57,34 +56,15 @@ class Share:
             elif known.pool is not engine.pool:
                 raise UsageError(f"{resource}: the middleware has another engine under this name. Use that one")
 
-    def finish(self, result: Any) -> None:
-        """Finish a call of a method that is a coroutine under asyncio."""
-        if self._is_async:
-            util.await_only(result)
-
     async def run_async(self, work: Callable[[], None]) -> None:
         await util.greenlet_spawn(work)
-
-    @contextlib.contextmanager
-    def exclusive(self) -> Iterator[None]:
-        self.finish(self._mutex.acquire())
-        try:
-            yield
-        finally:
-            self._mutex.release()
-
-    @contextlib.contextmanager
-    def using(self, resource: str) -> Iterator[None]:
-        """Threads and tasks with sessions of their own take turns, also with the vote."""
-        with self.exclusive():
-            self.request.check_open(resource)
-            yield
 
     def lend(self, resource: str, engine: Engine) -> Any:
         """Return what `raw_connection()` would. Only a pool can make that kind of object."""
         with self.using(resource):
             if (branch := self._branches.get(resource)) is None:
-                branch = self._branches[resource] = Branch(self, resource, engine, _connect_unwatched(engine))
+                branch = self._branches[resource] = Branch(self.request, self.finish, resource, engine,
+                                                           _connect_unwatched(engine))
         lease = Lease(self, branch)
         pool = NullPool(lambda: lease, reset_on_return=None, events=[(lease.invalidate, "invalidate")])
         pooled = pool.connect()
@@ -104,6 +84,16 @@ class Share:
                 stack.callback(branch.release)
 
 
+def open_share(request: Request) -> Share:
+    if not isinstance(request.share, Share):
+        request.share = Share(request)
+    return request.share
+
+
+def _find_resource(request: Request, engine: Engine) -> str | None:
+    return find_resource(request.share.engines, engine) if isinstance(request.share, Share) else None
+
+
 def _connect_unwatched(engine: Engine, *arguments: Any, **options: Any) -> Any:
     """The dialect's first connection runs statements of its own."""
     token = _is_connecting.set(True)
@@ -113,12 +103,11 @@ def _connect_unwatched(engine: Engine, *arguments: Any, **options: Any) -> Any:
         _is_connecting.reset(token)
 
 
-@functools.wraps(_connect)
 def _raw_connection(engine: Engine, *arguments: Any, **options: Any) -> Any:
     if (request := find_request()) is None:
         return _connect(engine, *arguments, **options)
-    if request.share and (resource := find_resource(request.share.engines, engine)):
-        return request.share.lend(resource, engine)
+    if resource := _find_resource(request, engine):
+        return open_share(request).lend(resource, engine)
     enable_events(engine)
     return _connect_unwatched(engine, *arguments, **options)
 
@@ -126,7 +115,7 @@ def _raw_connection(engine: Engine, *arguments: Any, **options: Any) -> Any:
 @functools.cache
 def watch_engines() -> None:
     """Until a request joins, engines pay nothing for this module."""
-    Engine.raw_connection = _raw_connection
+    _library.wrap(Engine, "raw_connection", lambda _: _raw_connection)
 
 
 @functools.cache
@@ -140,7 +129,7 @@ def _divert_modes(dialect: Any) -> None:
 
     for mode, name in SETTERS.items():
         if hasattr(dialect, name):
-            setattr(dialect, name, functools.partial(set_mode, mode, getattr(dialect, name)))
+            _library.replace(dialect, name, functools.partial(set_mode, mode, getattr(dialect, name)))
 
 
 @listens_to_connections("before_cursor_execute")
@@ -149,7 +138,7 @@ def _refuse_escape(connection: Connection, cursor: object, statement: str, *_: o
         return
     if isinstance(connection.connection.dbapi_connection, Lease) or only_reads(statement):
         return
-    if not (resource := request.share and find_resource(request.share.engines, connection.engine)):
+    if not (resource := _find_resource(request, connection.engine)):
         raise UsageError(f"the engine for the database {connection.engine.url.database!r} has no resource "
                          "name, so its write would commit without the request's caller. Add it to the "
                          "`engines` of the middleware, or name it in assent.sqlalchemy.atomic()")

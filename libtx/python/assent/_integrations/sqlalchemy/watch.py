@@ -8,27 +8,54 @@ of a block, the session's get_bind() and connection() go through this module.
 import contextlib
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
-from sqlalchemy import event, exc
+from sqlalchemy import create_engine, event, exc
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
+from sqlalchemy.pool import NullPool
 
-from ... import UsageError
+from ..._drivers.patches import find_library
+from ...errors import UsageError
 from .copies import Guest, check_sharing
 
-if TYPE_CHECKING:
-    from .bridge import Bridge
-
+_library = find_library("sqlalchemy")
 _watches: dict[Session | Connection, "Watch"] = {}
 # Set while a session connects to this engine.
 _connecting: ContextVar[tuple["Watch", Engine] | None] = ContextVar("connecting", default=None)
 
 
+class Listener(Protocol):
+    """The bridge."""
+
+    def can_connect(self) -> bool: ...
+
+    def check_alive(self) -> None: ...
+
+    def find_resource(self, engine: Engine) -> str | None: ...
+
+    def find_other_copy(self, engine: Engine) -> tuple[str, Connection] | None: ...
+
+    def on_begin(self, connection: Connection) -> None: ...
+
+    def after_begin(self, connection: Connection) -> None: ...
+
+    def before_statement(self, connection: Connection, statement: str) -> None: ...
+
+    def on_savepoint(self, connection: Connection) -> None: ...
+
+    def on_savepoint_end(self, connection: Connection, is_undone: bool) -> None: ...
+
+    def on_commit(self, connection: Connection) -> None: ...
+
+    def on_rollback(self) -> None: ...
+
+
 class Watch:
     """Calls the bridge before the program's listeners for `begin`, if there are any, and for `after_begin`."""
 
-    def __init__(self, bridge: "Bridge", session: Session) -> None:
+    def __init__(self, bridge: Listener, session: Session) -> None:
+        _library.probe("hear of a connection's statements and commit", _hears_connections)
         self.bridge = bridge
         self._session = session
         self._get_bind = session.get_bind
@@ -40,19 +67,14 @@ class Watch:
 
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
-        attributes = vars(self._session)
-        methods = {"get_bind": self._watch_get_bind, "connection": self._watch_connection}
-        replaced = {name: attributes[name] for name in methods if name in attributes}
-        try:
-            _watches[self._session] = self
-            attributes.update(methods)
-            yield
-        finally:
-            for watched in self._session, *self._followed:
-                _watches.pop(watched, None)
-            for name in methods:
-                attributes.pop(name, None)
-            attributes.update(replaced)
+        with (_library.replacing(self._session, "get_bind", self._watch_get_bind),
+              _library.replacing(self._session, "connection", self._watch_connection)):
+            try:
+                _watches[self._session] = self
+                yield
+            finally:
+                for watched in self._session, *self._followed:
+                    _watches.pop(watched, None)
 
     def follow(self, connection: Connection) -> bool:
         """Report the connection's commit and rollback from now on. Return False if that is so already."""
@@ -151,6 +173,21 @@ def enable_events(engine: Engine) -> None:
 
 def _do_nothing(engine: Engine) -> None:
     pass
+
+
+def _hears_connections() -> bool:
+    """Commit on an engine that gets its events only after it has connected, as a session's engine may."""
+    from unittest import mock  # slow to import
+
+    with (engine := create_engine("sqlite://", poolclass=NullPool)).connect() as connection:
+        try:
+            _watches[connection] = watch = mock.Mock()
+            with connection.begin():
+                enable_events(engine)
+                connection.exec_driver_sql("SELECT 1")
+        finally:
+            del _watches[connection]
+    return bool(watch.bridge.before_statement.called and watch.bridge.on_commit.called)
 
 
 def listens_to_connections(name: str) -> Callable[[Callable[..., None]], None]:

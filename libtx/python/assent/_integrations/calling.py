@@ -1,15 +1,39 @@
-"""The services to which a hook may send a context."""
+"""What the hooks for outgoing requests share: the current transaction, and the services that may join it."""
 
 import urllib.parse
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from .._core.calls import Call, open_call
+from .._core.ambient import refuse_other_copy
+from .._core.base import BaseTransaction
+from .._core.calls import Call
+from .._core.scope import list_surrounding
 from .._native.arguments import check_name
 from ..errors import UsageError
 from .threads import follow_threads
 
 _DEFAULT_PORTS = {"http": 80, "https": 443}
+
+
+def find_transaction() -> BaseTransaction | None:
+    """Return the innermost transaction. Code that follows a commit inside its block is outside of it."""
+    refuse_other_copy("the call to a service", "transaction", "joined")
+    for scope in list_surrounding():
+        owner: BaseTransaction | None = scope.find_owner()
+        if owner and owner._core.is_inherited():
+            continue
+        if owner and owner.is_open:
+            return owner
+        if not owner or scope.is_closed or scope.joined or not owner._core.is_kept:
+            raise UsageError("the transaction in which this code began is over, so its work would commit "
+                             "alone. Wait for it inside the block, or start it after the block")
+    return None
+
+
+def open_call(service: str) -> Call | None:
+    """Return None outside of a transaction."""
+    transaction = find_transaction()
+    return transaction.call(service) if transaction else None
 
 
 class _Address(NamedTuple):

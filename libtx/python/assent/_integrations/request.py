@@ -2,24 +2,18 @@
 
 import contextlib
 import contextvars
-import sys
 import threading
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import AsyncIterator, Callable, Iterator
+from typing import Any, Protocol
 
-from .._core.ambient import REQUEST, find_joined
-from .._core.async_client import AsyncClient, _tasks
-from .._core.client import Client
-from .._native.arguments import callers_argument
+from .._core.ambient import find_joined
+from .._core.async_client import _tasks
 from .._rules.causes import describe, is_temporary_exception
 from ..errors import Error, RolledBack, UsageError
-from .threads import follow_threads
-
-if TYPE_CHECKING:
-    from .sqlalchemy.sharing import Share
 
 STREAMED = ("the response is streamed, but the vote must precede it. Return the whole body at once, or call "
             "this endpoint outside of a transaction")
+REQUEST: contextvars.ContextVar["Request | None"] = contextvars.ContextVar("assent.request", default=None)
 
 
 def find_request() -> "Request | None":
@@ -38,29 +32,14 @@ def refuse_hook(hook: str) -> None:
     raise UsageError(why)
 
 
-def _guard_frameworks() -> None:
-    """The handler may use an ORM that its middleware knows nothing about."""
-    if "django.db" in sys.modules:
-        from .. import django  # noqa: F401
-    if "sqlalchemy" in sys.modules:
-        from .sqlalchemy.sharing import watch_engines
-        watch_engines()
+class Connections(Protocol):
+    """A request's connections of SQLAlchemy."""
 
+    def stop(self) -> None: ...
 
-class Service:
-    """The options of a middleware."""
+    def release(self) -> None: ...
 
-    def __init__(self, client: Client | AsyncClient, engines: Mapping[Any, Any] | None,
-                 callers: Sequence[str] | None) -> None:
-        if not isinstance(client, Client | AsyncClient):
-            raise TypeError(f"expected assent.Client or assent.AsyncClient, not {type(client).__name__}")
-        follow_threads()
-        self.client = client
-        self.callers = None if (names := callers_argument(callers)) is None else names.decode().split(",")
-        self.engines: Mapping[str, Any] = {}
-        if engines:
-            from .sqlalchemy.sharing import adopt_engines
-            self.engines = adopt_engines(engines, isinstance(client, AsyncClient))
+    async def run_async(self, work: Callable[[], None]) -> None: ...
 
 
 class Request:
@@ -69,17 +48,16 @@ class Request:
     Afterwards `vote` is for the response. If `error` is set, the response must not report success.
     """
 
-    share: "Share | None" = None  # its connections of SQLAlchemy
+    share: Connections | None = None
+    covers_django = False
     failure: BaseException | None = None  # an exception that the handler may have turned into its response
     error: Error | None = None
     has_joined = False
     is_stopped = False  # the handler has returned
 
-    def __init__(self, service: Service, context: str, name: str) -> None:
-        _guard_frameworks()
-        self.transaction: Any = service.client.join(context, callers=service.callers, name=name)
-        self.core = self.transaction._core
-        self._engines = service.engines
+    def __init__(self, transaction: Any) -> None:
+        self.transaction = transaction
+        self.core = transaction._core
         self._refusal: str | None = None
         self._is_vote_void = False
 
@@ -102,11 +80,6 @@ class Request:
             raise UsageError(f"{what}: the statement is not sent, because its request has voted and it would "
                              "commit alone. Wait for other tasks and threads inside the handler")
 
-    def open_share(self) -> "Share":
-        from .sqlalchemy.sharing import Share
-        self.share = self.share or Share(self, self._engines)
-        return self.share
-
     # The start and the end
 
     def _enter(self) -> None:
@@ -118,8 +91,6 @@ class Request:
     @contextlib.contextmanager
     def _serving(self) -> Iterator[None]:
         self.has_joined = True
-        if self._engines:
-            self.open_share()
         token = REQUEST.set(self)
         try:
             yield

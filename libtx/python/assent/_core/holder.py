@@ -1,0 +1,40 @@
+"""What holds a client's lock in a backend."""
+
+import abc
+import time
+
+from .._native.runtime import Runtime
+from .._rules.gate import Gate
+
+RELEASED = "the lock is released, because its block has ended"
+WATCH_SLICE_MS = 500  # so that signals, a cancellation and the end of the lock's block are noticed
+
+
+class Holder(abc.ABC):
+    """The owner of a named lock that outlives transactions. `release()` follows even a failed `acquire()`."""
+
+    token: int
+
+    @abc.abstractmethod
+    async def acquire(self, name: bytes, shared: int, wait_ms: int, caller: object = None) -> None:
+        """See tx_lock_acquire(). For deadlocks, the lock counts as that of `caller`, if there is one."""
+
+    @abc.abstractmethod
+    async def watch_briefly(self, runtime: Runtime, wait_ms: int) -> None:
+        """Raise `LockLost` as soon as the lock is lost, or return after `wait_ms`."""
+
+    @abc.abstractmethod
+    async def release(self, runtime: Runtime) -> None:
+        pass
+
+    def lend_to(self, gate: Gate) -> "Holder":
+        """Return the backend's own holder, which the gate's transaction is going to require."""
+        return self
+
+    async def watch(self, runtime: Runtime, wait_ms: int | None) -> None:
+        deadline = float("inf") if wait_ms is None else time.monotonic() + wait_ms / 1000
+        while True:
+            left_ms = max(deadline - time.monotonic(), 0) * 1000
+            await self.watch_briefly(runtime, round(min(left_ms, WATCH_SLICE_MS)))
+            if left_ms <= WATCH_SLICE_MS:
+                return

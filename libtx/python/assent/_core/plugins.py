@@ -1,0 +1,17 @@
+"""What the integrations add to the core, which cannot import them."""
+
+import sys
+from collections.abc import Callable
+from typing import Any, TypeAlias
+
+Enlist: TypeAlias = Callable[[Any, str, Any], None]  # takes the `Core`, the resource, and what to enlist
+
+SENDERS: dict[tuple[str, str], Enlist] = {}  # by the module and class of what sends commands to Redis
+RUN_WATCHERS: list[Callable[[], None]] = []  # Each makes a framework report its statements to `retry()`.
+
+
+def find_sender(given: object) -> Enlist | None:
+    for (module, name), enlist in SENDERS.items():
+        if issubclass(given.__class__, getattr(sys.modules.get(module), name, ())):
+            return enlist
+    return None

@@ -1,0 +1,60 @@
+"""The blocks that surround the calling thread or task."""
+
+import contextvars
+from collections.abc import Callable
+from typing import Any
+
+
+class Scope:
+    """The block of a transaction, which can last longer than the transaction.
+
+    It covers the code that has opened it, and the tasks that this code starts. They copy its context, so they
+    still find the scope after its end. A guest is any other thread or task that enlists an application.
+    """
+
+    def __init__(self) -> None:
+        self.enlistments: dict[object, Any] = {}  # by Celery application
+        self.find_owner: Callable[[], Any] = lambda: None  # a weak reference to the `Transaction`
+        self.joined: Any = None  # the `Core`, if the block is that of `Client.join()`
+        self.is_closed = False
+
+    def open(self, is_guest: bool = False) -> None:
+        if not any(scope is self for scope, _ in _SCOPES.get()):
+            _SCOPES.set((*_list_open(), (self, is_guest)))
+
+    def close(self) -> None:
+        """Call this also in the context that has opened it."""
+        self.is_closed = True
+        _SCOPES.set(tuple(each for each in _SCOPES.get() if each[0] is not self))
+
+
+_SCOPES: contextvars.ContextVar[tuple[tuple[Scope, bool], ...]] = contextvars.ContextVar("assent.scopes",
+                                                                                         default=())
+# The blocks around the code that has given this thread its work, innermost first. Celery's tasks ignore them.
+INHERITED: contextvars.ContextVar[tuple[Scope, ...]] = contextvars.ContextVar("assent.inherited", default=())
+
+
+def _list_open() -> list[tuple[Scope, bool]]:
+    return [(scope, is_guest) for scope, is_guest in _SCOPES.get() if not scope.is_closed]
+
+
+def list_scopes() -> list[Scope]:
+    """The innermost comes first. A closed one means that the caller has outlived its block."""
+    return [scope for scope, is_guest in reversed(_SCOPES.get()) if not (is_guest and scope.is_closed)]
+
+
+def list_surrounding() -> list[Scope]:
+    """A guest may be a pool's thread that works for somebody else by now."""
+    return [*(scope for scope, is_guest in reversed(_SCOPES.get()) if not is_guest), *INHERITED.get()]
+
+
+def list_heritage() -> tuple[Scope, ...]:
+    """Return a thread's `INHERITED`. Work that follows a commit, as in a hook, is outside of that block."""
+    return tuple(scope for scope in list_surrounding()
+                 if scope.is_closed or not ((owner := scope.find_owner()) and owner.is_committed))
+
+
+def forget_ended() -> None:
+    """Call this when a request begins. A server may give it the context of the connection's last request."""
+    _SCOPES.set(tuple(_list_open()))
+    INHERITED.set(tuple(scope for scope in INHERITED.get() if not scope.is_closed))

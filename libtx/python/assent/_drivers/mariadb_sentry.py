@@ -1,0 +1,141 @@
+"""The sentries of PyMySQL, mysqlclient and aiomysql."""
+
+import contextlib
+import functools
+import re
+import weakref
+from collections.abc import Iterator
+from typing import Any, ClassVar
+
+from .._native.libtx import libtx
+from .._rules.causes import describe, read_cause, read_codes
+from .._rules.gate import ER_XAER_RMFAIL
+from .._rules.runs import list_watching
+from .._rules.savepoints import RELEASE_PROBE
+from .._rules.sql import only_begins
+from .link import find_bound
+from .patches import find_library
+from .sentry import WRITING_SQL, Sentry, finish, read_sql, watch_end, wrap_class
+
+SERVER_STATUS_IN_TRANS, SERVER_STATUS_NO_BACKSLASH_ESCAPES = 1, 512
+LONE_SAVEPOINT = re.compile(r"SAVEPOINT [\w`]{1,80}")
+HEAD_LENGTH = 1000  # of a statement, with room for a leading comment
+UNKNOWN_ROWS = 2**64 - 1
+
+
+@functools.cache
+def _wrap_connections(kind: type["MariadbSentry"], owner: Any) -> None:
+    library = find_library(kind.library_name)
+    kind.bypassing.update(find_bound(library.read_method(owner, "query")))
+    wrap_class(kind, library, owner)
+    for name in "begin", "commit", "autocommit", "rollback":
+        watch_end(library, owner, name, is_committed=name != "rollback")
+
+
+class MariadbSentry(Sentry):
+    library_name = "pymysql"
+    is_postgresql = False
+    plain_method = "thread_id"
+    sql_methods: ClassVar[tuple[str, ...]] = ("query",)
+    reading_methods = ("next_result",)
+    bypassing: ClassVar[weakref.WeakSet[object]] = weakref.WeakSet()  # The program has their unwrapped query().
+    _head = ""  # of the latest statement
+    _preface: object = object()  # the latest one. A blocking driver sends it through the wrapper.
+
+    @classmethod
+    def wrap_driver(cls, connection_class: type) -> None:
+        _wrap_connections(cls, connection_class)
+
+    @classmethod
+    def is_in_transaction(cls, connection: Any) -> bool:
+        """The drivers miss some changes of the status, so this relies on seeing each commit."""
+        status = getattr(connection, "server_status", 0)
+        return bool(status & SERVER_STATUS_IN_TRANS) or not cls.is_autocommit(connection)
+
+    @classmethod
+    def is_autocommit(cls, connection: Any) -> bool:
+        return bool(connection.get_autocommit())
+
+    @classmethod
+    def note_unwatched(cls, target: Any, method: str, sql: Any) -> None:
+        if list_watching() and method in cls.sql_methods:
+            cls.report_outside(target, sql)
+
+    def admit(self, sql: Any) -> None:
+        if sql is not self._preface:
+            super().admit(sql)
+
+    def announce(self, sql: Any) -> Iterator[bytes]:
+        """BEGIN gets the error that it would get in a branch. Under `assent.testing`, it could commit."""
+        if sql is self._preface:
+            return
+        if only_begins(text := read_sql(sql, self.connection)):
+            raise self.connection.OperationalError(
+                ER_XAER_RMFAIL, f"XAER_RMFAIL: {self.resource} is in a transaction already. Use a savepoint")
+        if self.link and not LONE_SAVEPOINT.fullmatch(text):
+            whole = text.encode(errors="replace").replace(b"\0", b" ")
+            while preface := libtx().tx_conn_announce(self.link.tx_conn.address, whole):
+                yield preface
+        yield from self.gate.savepoints.list_probes(self.resource, text)
+        self._head = text[:HEAD_LENGTH]
+
+    @contextlib.contextmanager
+    def sending(self, preface: bytes) -> Iterator[None]:
+        self._preface = preface
+        try:
+            yield
+        except Exception as error:
+            number = read_codes(error)[1]
+            if not (preface is RELEASE_PROBE and number and self.gate.note_release(self.resource, number)):
+                raise
+        else:
+            if preface is RELEASE_PROBE:
+                self.gate.note_release(self.resource, None)
+        if preface is RELEASE_PROBE:
+            self.gate.check_open()
+
+    def send(self, preface: bytes) -> Any:
+        return self.connection.query(preface)
+
+    async def finish_probes(self) -> None:
+        """If another task's statement is running, the probe stays without an answer."""
+        for preface in () if self.running else self.gate.savepoints.list_probes(self.resource, None):
+            try:
+                with self.sending(preface):
+                    await finish(self.send(preface))
+            except Exception as error:
+                self.gate.forbid_commit(f"{self.resource}: rolled back: {describe(error)}",
+                                        read_cause(error)._replace(resource=self.resource))
+
+    def note_result(self, target: Any, method: str, sql: Any, result: Any) -> Any:
+        if method == "query" and not self.has_written and WRITING_SQL.match(self._head):
+            self.has_written = 0 < target.affected_rows() < UNKNOWN_ROWS
+        return result
+
+    def note_error(self, sql: Any, error: Exception) -> None:
+        if sql is not self._preface:
+            super().note_error(sql, error)
+
+    def _has_escapes(self) -> bool:
+        return not self.connection.server_status & SERVER_STATUS_NO_BACKSLASH_ESCAPES
+
+
+class AiomysqlSentry(MariadbSentry):
+    library_name = "aiomysql"
+
+
+class MysqlclientSentry(MariadbSentry):
+    library_name = "mysqlclient"
+    sql_methods = "query", "send_query"
+
+    @classmethod
+    def is_autocommit(cls, connection: Any) -> bool:
+        """A closed connection cannot tell."""
+        return not connection.open or super().is_autocommit(connection)
+
+    def send(self, preface: bytes) -> None:
+        self.connection.query(preface)
+        self.connection.store_result()
+
+    def _has_escapes(self) -> bool:
+        return len(self.connection.escape_string("\\")) > 1  # It hides the status.

@@ -1,0 +1,123 @@
+"""The sentry of psycopg 3."""
+
+import functools
+import re
+import sys
+import weakref
+from typing import Any, ClassVar
+
+from .._rules.runs import RUNS, list_watching, note_end, notice_commits
+from .patches import find_library
+from .sentry import PQTRANS_IDLE, SENTRIES, Sentry, watch_end, wrap_class
+
+PLAIN_READ = re.compile(r"\s*SELECT\b(?!.*(;\s*\S|set_config|pg_notify))", re.I | re.S)
+
+
+async def is_in_own_block(connection: Any) -> bool:
+    """psycopg shows a transaction() only in the reason that it gives for refusing a change."""
+    try:
+        if isinstance(connection, sys.modules["psycopg"].AsyncConnection):
+            await connection.set_autocommit(connection.autocommit)
+        else:
+            connection.autocommit = connection.autocommit
+    except sys.modules["psycopg"].Error as refusal:
+        return "transaction()" in str(refusal)
+    return False
+
+
+def _note_block(block: Any, verb: str) -> None:
+    if (sentry := SENTRIES.get(id(block.connection))) and block.savepoint_name:
+        name = block.savepoint_name.replace('"', '""')
+        sentry.gate.savepoints.note_local(sentry.resource, f'{verb} "{name}"', is_postgresql=True)
+
+
+def _watch_entry(original: Any) -> Any:
+    def enter(block: Any) -> Any:
+        notice_commits()
+        result = original(block)
+        _note_block(block, "SAVEPOINT")
+        return result
+
+    return enter
+
+
+def _watch_async_entry(original: Any) -> Any:
+    async def enter(block: Any) -> Any:
+        notice_commits()
+        result = await original(block)
+        _note_block(block, "SAVEPOINT")
+        return result
+
+    return enter
+
+
+def _watch_exit(original: Any) -> Any:
+    def leave(block: Any, kind: object, *details: object) -> Any:
+        if kind or block.force_rollback:
+            _note_block(block, "ROLLBACK TO")
+            if list_watching() and not block.savepoint_name:
+                note_end(block.connection, is_committed=False)
+        _note_block(block, "RELEASE")
+        return original(block, kind, *details)
+
+    return leave
+
+
+@functools.cache
+def _wrap_driver() -> None:
+    library, psycopg = find_library("psycopg"), sys.modules["psycopg"]
+    for name in "Cursor", "AsyncCursor", "ServerCursor", "AsyncServerCursor":
+        wrap_class(PsycopgSentry, library, library.read(psycopg, name))
+    for name in "Connection", "AsyncConnection":
+        watch_end(library, library.read(psycopg, name), "rollback", is_committed=False)
+    # transaction() sends its SQL without a cursor.
+    plain, asynchronous = library.read(psycopg, "Transaction"), library.read(psycopg, "AsyncTransaction")
+    library.wrap(plain, "__enter__", _watch_entry)
+    library.wrap(plain, "__exit__", _watch_exit)
+    library.wrap(asynchronous, "__aenter__", _watch_async_entry)
+    library.wrap(asynchronous, "__aexit__", _watch_exit)
+
+
+class PsycopgSentry(Sentry):
+    library_name = "psycopg"
+    sql_methods = "execute", "executemany", "stream", "copy"
+    readers: ClassVar[weakref.WeakSet[object]] = weakref.WeakSet()  # Their transactions have only had SELECTs.
+
+    @classmethod
+    def wrap_driver(cls, connection_class: type) -> None:
+        _wrap_driver()
+
+    @classmethod
+    def find(cls, target: Any) -> Sentry | None:
+        conn = target.connection
+        for run in RUNS.get():
+            if conn.pgconn.transaction_status == PQTRANS_IDLE:
+                run.begun.add(conn)
+        return super().find(conn)
+
+    @classmethod
+    def note_unwatched(cls, target: Any, method: str, sql: Any) -> None:
+        super().note_unwatched(target, method, sql)
+        if not (isinstance(sql, str) and PLAIN_READ.match(sql)):
+            cls.readers.discard(target.connection)
+        elif target.connection.pgconn.transaction_status == PQTRANS_IDLE:
+            cls.readers.add(target.connection)
+
+    async def sees_calls(self) -> bool:
+        connection = self.connection
+        if not (await super().sees_calls() and await self.sees(lambda: connection.execute("SELECT 1"))):
+            return False
+        if not self.is_in_transaction(connection):  # Then transaction() would commit.
+            return True
+        if isinstance(connection, sys.modules["psycopg"].AsyncConnection):
+            async with connection.transaction():
+                return await self._sees_block()
+        with connection.transaction():
+            return await self._sees_block()
+
+    async def _sees_block(self) -> bool:
+        return self.gate.savepoints.is_any_open() and await is_in_own_block(self.connection)
+
+    def admit(self, sql: Any) -> None:
+        if not self.gate.is_ending:  # Otherwise the statement waits for the lock that the link holds.
+            super().admit(sql)

@@ -1,0 +1,81 @@
+"""Refuses what would not wait for the caller of a joined transaction: on_commit(), and stray statements."""
+
+import functools
+import sys
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Any
+
+from django.core.signals import got_request_exception
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.utils import CursorWrapper
+from django.dispatch import receiver
+
+from ..._core.ambient import find_joined
+from ..._core.scope import list_scopes
+from ..._drivers.patches import find_library
+from ...errors import UsageError
+from ..request import find_request, refuse_hook
+from .settings import VENDORS
+
+IS_OWN_HOOK: ContextVar[bool] = ContextVar("assent.is_own_hook", default=False)
+COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
+
+
+def _only_queues_task(hook: object) -> bool:
+    """True for a Celery task's delay() or apply_async(), if the transaction will queue that task."""
+    method = hook.func if isinstance(hook, functools.partial) else hook
+    app = getattr(getattr(method, "__self__", None), "app", None)
+    return (getattr(method, "__name__", "") in ("delay", "apply_async") and hasattr(app, "amqp")
+            and any(getattr(app, "amqp").app in scope.enlistments for scope in list_scopes()))
+
+
+def _check_hooks(on_commit: Callable[..., None]) -> Callable[..., None]:
+    def check(wrapper: Any, func: Callable[[], object], *arguments: object, **options: object) -> None:
+        if find_joined() is not None and not IS_OWN_HOOK.get():
+            if _only_queues_task(func):
+                func()
+                return
+            refuse_hook("on_commit()")
+        on_commit(wrapper, func, *arguments, **options)
+
+    return check
+
+
+def _refuse_escapes(validate: Callable[[Any], None]) -> Callable[[Any], None]:
+    def check(wrapper: Any) -> None:
+        if (request := find_request()) and id(wrapper) not in COVERED:
+            request.check_open(wrapper.alias)
+            if not request.covers_django:
+                remedy = "Django's queries take part only under assent.django.JoinMiddleware"
+            elif wrapper.vendor not in VENDORS or not wrapper.settings_dict["AUTOCOMMIT"]:
+                remedy = "Use PostgreSQL, MariaDB or MySQL, with AUTOCOMMIT on"
+            else:
+                remedy = "Run it in the request's own thread, as sync_to_async() does by default"
+            raise UsageError(f"{wrapper.alias}: the statement is not sent, because it would commit without the "
+                             f"request's caller. {remedy}")
+        validate(wrapper)
+
+    return check
+
+
+def _validates_each_statement() -> bool:
+    from unittest import mock  # slow to import
+
+    cursor = CursorWrapper(mock.Mock(), wrapper := mock.MagicMock(execute_wrappers=[]))
+    cursor.execute("SELECT 1")
+    cursor.executemany("SELECT %s", [[1]])
+    return bool(wrapper.validate_no_broken_transaction.call_count == 2)
+
+
+@receiver(got_request_exception)
+def note_exception(**_: object) -> None:
+    """Django turns it into a response before the middleware sees it."""
+    if (request := find_request()) and (exception := sys.exception()):
+        request.note_failure(exception)
+
+
+_django = find_library("django")
+_django.probe("see each statement", _validates_each_statement)
+_django.wrap(BaseDatabaseWrapper, "on_commit", _check_hooks)
+_django.wrap(BaseDatabaseWrapper, "validate_no_broken_transaction", _refuse_escapes)

@@ -1,0 +1,22 @@
+"""Tells the core about other libraries. None of them is imported unless the program has done so."""
+
+import sys
+
+from .._core.plugins import RUN_WATCHERS, SENDERS
+from .redis.celery import enlist_app
+from .redis.pipeline import enlist_pipeline
+
+
+def _watch_frameworks() -> None:
+    """psycopg2's plain cursor cannot be wrapped, so only a framework can report its statements."""
+    if "psycopg2" in sys.modules and "django.db" in sys.modules:
+        from .django.outside import watch_django
+        watch_django()
+    if "psycopg2" in sys.modules and "sqlalchemy" in sys.modules:
+        from .sqlalchemy.outside import watch_sqlalchemy
+        watch_sqlalchemy()
+
+
+SENDERS["redis.client", "Pipeline"] = SENDERS["redis.asyncio.client", "Pipeline"] = enlist_pipeline
+SENDERS["celery.app.base", "Celery"] = enlist_app
+RUN_WATCHERS.append(_watch_frameworks)

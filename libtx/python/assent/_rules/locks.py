@@ -1,0 +1,90 @@
+"""The client's locks that were taken inside a transaction. It keeps them until its end."""
+
+import threading
+from collections.abc import Hashable
+from typing import Generic, NamedTuple, TypeVar
+
+from ..errors import Deadlock, UsageError
+
+H = TypeVar("H")  # what holds a lock in the backend
+
+
+class User(NamedTuple):
+    """One block of `Client.lock()`."""
+
+    caller: object  # its thread, greenlet or task
+    is_shared: bool
+
+
+class Kept(Generic[H]):
+    holder: H | None = None  # None while its first user acquires it
+    is_required_elsewhere = False  # The program has chosen another transaction for it to protect.
+
+    def __init__(self, key: Hashable, user: User) -> None:
+        self.key = key
+        self.is_shared = user.is_shared
+        self.users = [user]
+
+
+def _refuse_upgrade(name: str) -> UsageError:
+    return UsageError(f'lock "{name}": the transaction keeps it shared until its end, so it cannot become '
+                      "exclusive. Take it exclusively the first time, or use t.lock() for both")
+
+
+class KeptLocks(Generic[H]):
+    """The blocks of one transaction share each lock, and exclude each other here."""
+
+    is_closed = False
+
+    def __init__(self) -> None:
+        self._mutex = threading.RLock()  # never held during a wait
+        self._locks: dict[Hashable, Kept[H]] = {}
+
+    def __contains__(self, key: Hashable) -> bool:
+        return key in self._locks
+
+    def list_holders(self) -> list[H]:
+        return [kept.holder for kept in list(self._locks.values()) if kept.holder is not None]
+
+    def count_requests(self) -> int:
+        return sum(kept.holder is None for kept in list(self._locks.values()))
+
+    def enter(self, key: Hashable, name: str, user: User, may_wait: bool) -> Kept[H] | None:
+        """Return None if the user must wait. If the result has no holder, the user must acquire one."""
+        with self._mutex:
+            if (kept := self._locks.get(key)) is None:
+                kept = self._locks[key] = Kept(key, user)
+                return kept
+            rivals = [each for each in kept.users if not (each.is_shared and user.is_shared)]
+            if may_wait and any(each.caller is user.caller for each in rivals):
+                raise Deadlock(f'lock "{name}": the caller holds it already, so the wait could never end')
+            if kept.holder is not None and kept.is_shared and not user.is_shared:
+                raise _refuse_upgrade(name)
+            if rivals or kept.holder is None:
+                return None
+            kept.users.append(user)
+            return kept
+
+    def covers(self, key: Hashable, name: str, is_shared: bool) -> bool:
+        """True if the transaction need not take this lock itself. It would wait for the kept one."""
+        if (kept := self._locks.get(key)) is None or kept.holder is None or kept.is_required_elsewhere:
+            return False
+        if kept.is_shared and not is_shared:
+            raise _refuse_upgrade(name)
+        return True
+
+    def leave(self, kept: Kept[H], user: User) -> H | None:
+        """Return the holder if it is time to release it."""
+        with self._mutex:
+            kept.users.remove(user)
+            if kept.users or not (self.is_closed or kept.holder is None):
+                return None
+            del self._locks[kept.key]
+            return kept.holder
+
+    def close(self) -> list[H]:
+        """The transaction has ended. Return the holders that no block uses any more."""
+        with self._mutex:
+            self.is_closed = True
+            unused = [self._locks.pop(key) for key, kept in list(self._locks.items()) if not kept.users]
+        return [kept.holder for kept in unused if kept.holder is not None]

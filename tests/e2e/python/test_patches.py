@@ -1,0 +1,132 @@
+"""A patch of another library works, or raises. A second copy of the package cannot let work escape."""
+
+import importlib.util
+import sys
+import types
+
+import assent
+import assent.httpx
+import assent.testing
+import django_site
+import httpx
+import jobs_celery
+import pytest
+import rq  # noqa: F401 (for its version)
+from assent._drivers.patches import Library, find_library
+from assent._integrations.django import guards, requests
+from assent._integrations.threads import follow_threads
+from assent._rules.facts import LIBRARIES
+from assent.django import atomic
+from banks import MOVED, UNCHANGED, balances
+from django.db import connections
+from engines import SYNC, open_banks, transfer
+from scene import DRIVERS, with_drivers
+
+site = django_site.site
+
+
+@pytest.fixture
+def untested(monkeypatch):
+    """Return a function that makes a library's version count as new."""
+    def forget(name):
+        monkeypatch.setattr(library := find_library(name), "is_tested", False)
+        monkeypatch.setattr(library, "_proven", set())
+        return library
+    return forget
+
+
+def test_the_installed_versions_are_the_tested_ones():
+    for driver in DRIVERS.values():
+        assert driver.module
+    assert [name for name in LIBRARIES if name in sys.modules and not Library(name).is_tested] == []
+    assert Library("python").is_tested and Library("mysqlclient").is_tested
+
+
+def test_versions(monkeypatch):
+    def load(version):
+        monkeypatch.setitem(sys.modules, "rq", types.SimpleNamespace(VERSION=version))
+        return Library("rq")
+
+    monkeypatch.setitem(LIBRARIES, "rq", type(LIBRARIES["rq"])("2.0", "2.9", "1.5", "it loses jobs"))
+    assert [load(each).is_tested for each in ("1.5", "2.9.7", "2.10", None)] == [False, True, False, False]
+    with pytest.raises(assent.LibraryError, match="rq 1.4: it loses jobs. Install a version from 2.0 to 2.9"):
+        load("1.4.1")
+    with pytest.raises(assent.LibraryError, match="rq 2.1: Library has no missing"):
+        load("2.1").wrap(Library, "missing", lambda original: original)
+
+
+@with_drivers()
+async def test_a_new_driver_proves_its_patches(s, untested):
+    library = untested(s.driver.name.removesuffix("_async"))
+    await s.assert_moves()
+    assert library._proven
+
+
+@with_drivers("pymysql")
+async def test_a_driver_that_bypasses_its_wrapper_is_refused(s, untested):
+    await s.assert_moves()
+    untested("pymysql")
+    s.conn.query = types.MethodType(type(s.conn).query.__wrapped__, s.conn)
+    with pytest.raises(assent.RolledBack, match="cannot see the statements"):
+        async with s.transaction() as t:
+            with pytest.raises(assent.LibraryError, match="Assent cannot use pymysql"):
+                await s.move(t)
+    assert s.balances() == MOVED
+
+
+@django_site.once
+def test_new_frameworks_and_queues_prove_their_patches(client, site, r, untested, monkeypatch):
+    libraries = [untested(name) for name in ("python", "sqlalchemy", "django", "redis", "celery", "kombu")]
+    amqp = jobs_celery.app.amqp
+    monkeypatch.setattr(amqp, "send_task_message", getattr(sender := amqp.send_task_message, "_send", sender))
+    follow_threads()
+    with atomic("default") as t:
+        django_site.add("default", 1, account=3)
+        t.enlist("jobs", jobs_celery.app)
+        jobs_celery.send_mail.delay("a")
+    with open_banks(SYNC[0], client) as banks:
+        banks.run(transfer)
+    assert all(library._proven for library in libraries)
+    assert (r.llen("celery"), balances()) == (1, MOVED)
+    assert guards._validates_each_statement() and requests._marks_exempt_views()
+
+
+@django_site.once
+def test_a_django_without_a_flag_is_refused(site, untested, monkeypatch):
+    untested("django")
+    monkeypatch.delattr(connections["default"], "commit_on_exit")
+    with pytest.raises(assent.LibraryError, match="state of a connection"), atomic("default"):
+        django_site.add("default", 1)
+    assert balances() == UNCHANGED
+
+
+def test_a_new_option_of_httpx_is_refused(untested):
+    untested("httpx")
+    httpx.Client(transport=assent.httpx.Transport({}), timeout=1).close()
+    with pytest.raises(assent.LibraryError, match="the option tunnel"):
+        httpx.Client(transport=assent.httpx.Transport({}), tunnel="a")
+
+
+def test_a_second_copy_does_not_act_beside_the_first(monkeypatch):
+    def work():
+        runs.append(1)
+        with second.transaction():
+            pass
+
+    spec = importlib.util.spec_from_file_location("vendored", assent.__file__)
+    monkeypatch.setitem(sys.modules, "vendored", copy := importlib.util.module_from_spec(spec))
+    spec.loader.exec_module(copy)
+    first, second, runs = assent.testing.Client(), importlib.import_module("vendored.testing").Client(), []
+    hook = importlib.import_module("vendored.httpx").Transport({"stock": "http://stock"},
+                                                               httpx.MockTransport(runs.append))
+    second.fail_next_commit(copy.Deadlock)
+    with first.transaction():
+        with pytest.raises(copy.UsageError, match="another copy"):
+            hook.handle_request(httpx.Request("POST", "http://stock/take"))
+        with pytest.raises(copy.UsageError, match="another copy"), second.lock("a", wait_ms=0):
+            pass
+        with pytest.raises(copy.Deadlock):
+            copy.retry(work)()
+    with pytest.raises(copy.UsageError, match="another copy"):
+        assent.retry(work)()
+    assert runs == [1, 1]
