@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { WATCH_COUNTERS = 6 };
+enum { WATCH_COUNTERS = 13 };
 
 struct rm_mariadb_watch rm_mariadb_watch_read(const struct rm_mariadb_result *r)
 {
@@ -19,10 +19,12 @@ struct rm_mariadb_watch rm_mariadb_watch_read(const struct rm_mariadb_result *r)
 
         if (strcmp(row[0], "Com_xa_start") == 0)
             w.is_valid = value != 0;
-        else if (strcmp(row[0], "Created_tmp_tables") == 0)
-            w.tmp_tables = value;
+        else if (strcmp(row[0], "Handler_savepoint_rollback") == 0)
+            w.returns = value;
+        else if (strncmp(row[0], "Com_", 4) == 0)
+            w.statements += value;
         else
-            w.changes += value;
+            w.rows += value;
     }
     return w;
 }
@@ -32,9 +34,9 @@ enum txn_wrote rm_mariadb_watch_compare(const struct rm_mariadb_dialect *d, stru
 {
     if (!before.is_valid || !after.is_valid)
         return TXN_WROTE_UNKNOWN;
-    if (before.changes == after.changes)
-        return TXN_WROTE_NOTHING;
-    if (d->has_coarse_counters && before.tmp_tables != after.tmp_tables)
-        return TXN_WROTE_UNKNOWN;
-    return TXN_WROTE_SOMETHING;
+    if (before.returns != after.returns)
+        return TXN_WROTE_SOMETHING;
+    if (d->has_coarse_counters && before.statements == after.statements)
+        return TXN_WROTE_NOTHING; /* any rows went into the server's own temporary tables */
+    return before.rows == after.rows ? TXN_WROTE_NOTHING : TXN_WROTE_SOMETHING;
 }

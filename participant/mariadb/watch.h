@@ -7,13 +7,17 @@
 
 #include "participant/mariadb/driver.h"
 
-#define RM_MARIADB_WATCH_SQL                                                            \
-    "SHOW SESSION STATUS WHERE Variable_name IN ('Com_xa_start', 'Created_tmp_tables'," \
+#define RM_MARIADB_WATCH_SQL                                                                         \
+    "SHOW SESSION STATUS WHERE Variable_name IN ('Com_xa_start', 'Com_delete', 'Com_delete_multi', " \
+    "'Com_insert',"                                                                                  \
+    " 'Com_insert_select', 'Com_replace', 'Com_replace_select', 'Com_update', 'Com_update_multi',"   \
     " 'Handler_delete', 'Handler_savepoint_rollback', 'Handler_update', 'Handler_write')"
 
 struct rm_mariadb_watch {
     bool is_valid; /* the server has shown all counters, and FLUSH STATUS has not reset them in this branch */
-    uint64_t changes, tmp_tables;
+    uint64_t rows; /* inserted, updated or deleted */
+    uint64_t statements; /* that can write, also inside stored code */
+    uint64_t returns;    /* to a savepoint */
 };
 
 /* Reads the result of RM_MARIADB_WATCH_SQL, which may be an error. */

@@ -177,8 +177,13 @@ TEST(test_postgresql_statement_works_as_usual)
 TEST(test_mariadb_counters)
 {
     txn *t = begin_watched();
+    txn_rows *rows;
 
-    expect(t, "bank_b", "SELECT COUNT(*) FROM accounts GROUP BY balance", world_is_mysql() ? UNKNOWN : NOTHING);
+    assert_int_equal(txn_exec(t, "bank_b", "SELECT debit(?)", 1, WORLD_ARGS("1"), &rows, &e), TX_OK);
+    assert_int_equal(txn_rows_wrote(rows), SOMETHING);
+    txn_rows_free(rows);
+    expect(t, "bank_b", "SELECT COUNT(*) FROM accounts GROUP BY balance", NOTHING);
+    expect(t, "bank_b", "SELECT debit(1) UNION SELECT 2", SOMETHING);
     execute(t, "bank_b", "SAVEPOINT s");
     expect(t, "bank_b", WRITE, SOMETHING);
     expect(t, "bank_b", "CALL go_back()", SOMETHING);
