@@ -348,7 +348,7 @@ static void role_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn
     } else if (c->base.op != NULL) {
         conn_start_operation(c);
     } else {
-        c->is_before_stale = c->rm->dialect->has_coarse_counters;
+        c->is_before_stale = c->is_before_stale || c->rm->dialect->has_coarse_counters;
         rm_conn_enter(&c->base, RM_CONN_IDLE);
     }
 }
@@ -418,6 +418,7 @@ static void level_replied(struct rm_mariadb_operation *op, struct rm_mariadb_con
 static void conn_forget_level(struct rm_mariadb_conn *c)
 {
     rm_conn_enter(&c->base, RM_CONN_CLEANING);
+    c->is_before_stale = true;
     c->own.replied = level_replied;
     c->op = &c->own;
     rm_mariadb_send(c, (const char *const[]){"COMMIT AND NO CHAIN NO RELEASE"}, 1, false);
@@ -425,7 +426,7 @@ static void conn_forget_level(struct rm_mariadb_conn *c)
 
 void rm_mariadb_conn_release(struct rm_mariadb_conn *c, bool clean)
 {
-    c->is_before_stale = c->rm->dialect->has_coarse_counters;
+    c->is_before_stale = true;
     rm_mariadb_conn_release_counted(c, clean);
 }
 

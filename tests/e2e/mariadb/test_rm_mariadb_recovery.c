@@ -299,6 +299,22 @@ static char *inspect(const char *gid)
     return json;
 }
 
+/* The search for lock waits runs a transaction, and leaves its connection without a reset. */
+TEST(test_own_commit_is_not_blamed_on_a_branch)
+{
+    char gid[GID_SIZE];
+
+    for (int i = 0; i < CONNECTIONS; i++) {
+        char *json = NULL;
+
+        seen.came = false;
+        ops->waits(rm, on_reported_json, &json);
+        turn_until(&seen.came);
+        free(json);
+        abandon(begin(gid, "DO 0"));
+    }
+}
+
 struct blocked {
     const char *gid;
     char *json;
