@@ -17,8 +17,10 @@ const READ_WRITES = {
     'SELECT @assent_writes',
   ],
 };
-const READ_ROLLBACKS = [
-  "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0",
+/** Counts the session's ROLLBACK, COMMIT and BEGIN statements, also those that the server has refused. */
+const READ_ENDS = [
+  'SET @assent_tried = 0',
+  "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Com_rollback', 'Com_commit', 'Com_begin'), @assent_tried := @assent_tried + Value, 0) < 0",
   'SELECT @assent_tried',
 ];
 /** No query shows a pending NOTIFY, but with these settings the server reports each one. */
@@ -66,7 +68,7 @@ export class Branch {
   readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
   readonly #script: Script;
   #earlierWrites?: string;
-  #earlierRollbacks?: string;
+  #earlierEnds?: string;
   #isWriter?: boolean;
   /** The program's first command tag that may have ended the transaction. */
   #endTag?: string;
@@ -103,7 +105,7 @@ export class Branch {
     }
     if (reply.warned) throw new UsageError(`${this.resource}: the connection is in a transaction already; end it, or pass join: true`);
     if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
-    this.#earlierRollbacks = await this.#readRollbacks();
+    this.#earlierEnds = await this.#readEnds();
     if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
     this.link.onStatement = sql => void (this.#isWriter ??= announcesWrite(sql ?? ''));
     this.link.tracesNotify = true;
@@ -120,18 +122,19 @@ export class Branch {
     return this.join ? undefined : (await this.#run(READ_WRITES[this.link.dialect])).text;
   }
 
-  async #readRollbacks(): Promise<string | undefined> {
-    return this.join || this.link.dialect !== 'mysql' ? undefined : (await this.#run(READ_ROLLBACKS)).text;
+  async #readEnds(): Promise<string | undefined> {
+    return this.join || this.link.dialect !== 'mysql' ? undefined : (await this.#run(READ_ENDS)).text;
   }
 
   async vote(): Promise<void> {
     this.hasWritten ||= this.link.hasWritten || (await this.#readWrites()) !== this.#earlierWrites;
     this.isReader = !this.#isWriter && !this.hasWritten;
-    const rollbacks = await this.#readRollbacks();
+    const ends = await this.#readEnds();
     const reply = await this.#run(this.#script.vote);
     if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
-    if (rollbacks !== this.#earlierRollbacks) {
-      throw this.#blame(RolledBackError, { kind: OK, text: "the server refused a procedure's ROLLBACK, and kept the work; use a savepoint" });
+    if (ends !== this.#earlierEnds) {
+      const text = "the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a savepoint";
+      throw this.#blame(RolledBackError, { kind: OK, text });
     }
     if (this.link.dialect !== 'postgresql' || this.join) return;
     // RESET ALL drops the mark too. The tag ROLLBACK also stands for a return to a savepoint.
