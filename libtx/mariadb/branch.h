@@ -12,7 +12,7 @@
  * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
- * - A handler can hide from the caller that the server has refused a ROLLBACK, COMMIT or BEGIN. So
+ * - A handler can hide from the caller that the server has refused a ROLLBACK or COMMIT. So
  *   SQL_STORE_ROLLBACKS precedes the first statement that may run stored code, and SQL_COMPARE_ROLLBACKS
  *   precedes the vote.
  * - Unless the dialect detaches, the session that prepared a branch must finish it. If that fails, libtx ends

@@ -22,7 +22,7 @@ enum mariadb_sql {
     SQL_BEGIN_WRITER,      /* reads no counters. Without compound statements it returns enum asked_column */
     SQL_STORE_WRITES,      /* keeps the session's count of writes in a variable */
     SQL_RECALL_WRITES,     /* returns it as enum asked_column; 0 if it is missing, which shows a writer */
-    SQL_STORE_ROLLBACKS,   /* keeps the session's count of ROLLBACK, COMMIT and BEGIN statements */
+    SQL_STORE_ROLLBACKS,   /* keeps the session's count of ROLLBACK and COMMIT statements */
     SQL_COMPARE_ROLLBACKS, /* returns enum asked_column; the first is 0 if that count has not changed */
     SQL_ASK,               /* returns enum asked_column */
     SQL_ASK_SESSION,       /* the same, with 0 for the counters */

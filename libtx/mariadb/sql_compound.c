@@ -11,12 +11,12 @@
  * log, so a failed statement undoes the whole transaction. */
 #define HAS_CHECKS "(@@unique_checks OR @@foreign_key_checks)"
 
-/* SELECT ROLLBACKS FROM_ENDS counts the session's ROLLBACK, COMMIT and BEGIN statements, including those that
- * the server has refused. */
+/* SELECT ROLLBACKS FROM_ENDS counts the session's ROLLBACK and COMMIT statements, including those that the
+ * server has refused. It leaves out BEGIN, because a program may catch that refusal and commit. */
 #define ROLLBACKS "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', 0, VARIABLE_VALUE))"
 #define FROM_ENDS                                                    \
     " FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN" \
-    " ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'HANDLER_ROLLBACK')"
+    " ('COM_COMMIT', 'COM_ROLLBACK', 'HANDLER_ROLLBACK')"
 
 /* SQL_STORE_ROLLBACKS precedes any statement that may turn the checks off. So it also stores UNDONE, for a
  * branch that began without reading the counters. If the checks are off already, it stores 0, which can only

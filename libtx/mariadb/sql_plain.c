@@ -22,12 +22,11 @@
 #define COPY_ROLLBACKS_TO(variable) \
     "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', " variable " := Value + 0, 0) < 0"
 #define LATEST_ROLLBACKS "@assent_rollbacks_now" /* not a part of the counts */
-/* The same for ROLLBACK, COMMIT and BEGIN, with three variables whose names begin with `prefix`. */
+/* The same for ROLLBACK and COMMIT, with two variables whose names begin with `prefix`. */
 #define COPY_ENDS_TO(prefix)                                                                        \
     "SHOW SESSION STATUS WHERE CASE Variable_name WHEN 'Com_rollback' THEN " prefix " := Value + 0" \
-    " WHEN 'Com_commit' THEN " prefix "_c := Value + 0 WHEN 'Com_begin' THEN " prefix               \
-    "_b := Value + 0 END < 0"
-#define ENDS(prefix) prefix " + " prefix "_c + " prefix "_b"
+    " WHEN 'Com_commit' THEN " prefix "_c := Value + 0 END < 0"
+#define ENDS(prefix) prefix " + " prefix "_c"
 #define PLUS_ROLLBACKS " + IFNULL(" ROLLBACKS ", 0)"
 #define ALL_COUNTS "SUM(VARIABLE_VALUE)" PLUS_ROLLBACKS ", " UNDONE PLUS_ROLLBACKS
 

@@ -140,7 +140,7 @@ static bool statement_mentions(const char *s, const char *const *words)
 
 bool mariadb_statement_may_hide_rollback(const char *sql)
 {
-    static const char *const simple[] = {"SET", "RELEASE", "ROLLBACK", "SHOW", "GET", "DO", NULL};
+    static const char *const simple[] = {"SET", "RELEASE", "ROLLBACK", "COMMIT", "SHOW", "GET", "DO", NULL};
     static const char *const signs[] = {
         "CALL", "EXECUTE", "HANDLER", "EXCEPTION", "XA", "UNIQUE_CHECKS", "FOREIGN_KEY_CHECKS", NULL};
 

@@ -268,27 +268,41 @@ TEST(test_hidden_write_beside_a_notify_never_commits)
 /* The server refuses each of these in a branch. */
 TEST(test_handler_hides_an_end)
 {
-    static const char *const ends[] = {"ROLLBACK", "COMMIT", "START TRANSACTION"};
+    static const char *const ends[] = {"ROLLBACK", "COMMIT"};
 
-    for (size_t i = 0; i < 3 * 2 * (world_dialect()->has_compounds ? 2 : 1); i++) {
+    for (size_t i = 0; i < 2 * 2 * (world_dialect()->has_compounds ? 2 : 1); i++) {
         bool runs = i % 2 == 1;
         char body[160], sql[200];
         txn *t;
 
         snprintf(body, sizeof body,
                  "DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; IF %d THEN %s; END IF; END", runs,
-                 ends[i / 2 % 3]);
+                 ends[i / 2 % 2]);
         world_sql(kit.bank[1], "DROP PROCEDURE IF EXISTS settle; CREATE PROCEDURE settle() BEGIN %s", body);
         snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s", body);
         t = begin();
         work(WRITE);
-        work(i < 3 * 2 ? "CALL settle()" : sql);
+        work(i < 2 * 2 ? "CALL settle()" : sql);
         assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
         assert_int_equal(step_run(t, &e), runs ? TX_EROLLBACK : TX_OK);
         assert_true(!runs || strstr(e.msg, "a handler hid that") != NULL);
         txn_free(t);
         assert_rows(!runs);
     }
+}
+
+TEST(test_program_may_go_on_after_a_refusal_that_it_sees)
+{
+    static const char *const refused[] = {"COMMIT", "BEGIN", "START TRANSACTION"};
+    struct step_reply r;
+    txn *t = begin();
+
+    work(WRITE);
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        step_work(&conn, refused[i], &r);
+        assert_int_equal(r.reply.number, 1399);
+    }
+    assert_commits(t, 1);
 }
 
 TEST(test_unannounced_write_is_not_lost)
