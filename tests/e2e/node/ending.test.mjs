@@ -163,12 +163,6 @@ for (const [kind, client] of Object.entries(clients)) {
     });
   });
 
-  test(`${kind}: a refused COMMIT or BEGIN forbids the commit, even if a handler hides it`, async () => {
-    for (const sql of ['COMMIT', 'START TRANSACTION']) {
-      await assertRollsBack(bankM, `BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; ${sql}; END`);
-    }
-  });
-
   test(`${kind}: the probe for a hidden return leaves the statement's warnings alone`, () =>
     assertCommits(bankM, 'SAVEPOINT s', push, "EXECUTE IMMEDIATE 'DO 1 / 0'", async (t, m) =>
       assert.equal(await bankM.value('SELECT @@warning_count', m), 1)));

@@ -17,10 +17,10 @@ const READ_WRITES = {
     'SELECT @assent_writes',
   ],
 };
-/** Counts the session's ROLLBACK, COMMIT and BEGIN statements, also those that the server has refused. */
+/** Counts the session's ROLLBACK and COMMIT statements, also those that the server has refused. */
 const READ_ENDS = [
   'SET @assent_tried = 0',
-  "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Com_rollback', 'Com_commit', 'Com_begin'), @assent_tried := @assent_tried + Value, 0) < 0",
+  "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Com_rollback', 'Com_commit'), @assent_tried := @assent_tried + Value, 0) < 0",
   'SELECT @assent_tried',
 ];
 /** No query shows a pending NOTIFY, but with these settings the server reports each one. */

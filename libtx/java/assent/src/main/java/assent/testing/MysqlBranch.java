@@ -7,7 +7,7 @@ import java.util.Optional;
 /** An XA transaction of MariaDB or MySQL, so that the server refuses the same statements as in a real branch. */
 final class MysqlBranch extends LocalBranch {
     private static final String WRITES = "'Handler_write', 'Handler_update', 'Handler_delete'";
-    private static final String ENDS = "'Com_rollback', 'Com_commit', 'Com_begin'";
+    private static final String ENDS = "'Com_rollback', 'Com_commit'";
 
     private final String xid = "'" + mark + "'";
     private String writesBefore;

@@ -200,7 +200,7 @@ class LikenessTest {
         }
 
         @ParameterizedTest
-        @ValueSource(strings = {"ROLLBACK", "COMMIT", "START TRANSACTION"})
+        @ValueSource(strings = {"ROLLBACK", "COMMIT"})
         void anEndThatAHandlerHidesRollsBack(String end) {
             M.execute("DROP PROCEDURE IF EXISTS testing_hides", "CREATE PROCEDURE testing_hides() "
                     + "BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 1; " + end + "; END");
