@@ -138,8 +138,8 @@ func (s statements) run(ctx context.Context, statement *rules.Statement,
 		return nil, err
 	}
 	noteResult := func(err error) error {
-		if observer, ok := g.tx.txn.(seam.Observer); ok && err == nil && g.kind == seam.PostgreSQL {
-			err = observer.NoteTexts(ctx, g.link, statement.Texts)
+		if err == nil && statement.Notifies() {
+			err = g.tx.txn.NoteNotify(ctx, g.link)
 		}
 		return g.tx.gate.NoteResult(statement, err, g.link.IsIdle())
 	}

@@ -3,13 +3,14 @@ package assenttest
 import (
 	"context"
 	"errors"
+	"strconv"
 
 	"assent/internal/seam"
 )
 
 var (
 	errEnded     = errors.New("the program has ended the connection's own transaction; leave COMMIT and ROLLBACK to Transact")
-	errHidden    = errors.New("the server refused a procedure's ROLLBACK, and kept the work; use a savepoint")
+	errHidden    = errors.New("the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a savepoint")
 	errCommitted = errors.New("the program has committed the connection's own transaction; leave that to Transact")
 )
 
@@ -23,7 +24,7 @@ type branch struct {
 	began        string // PostgreSQL: startTime
 	isVoter      bool   // it has written, or has locked rows on PostgreSQL; known after the vote
 	writes       string // the result of readWrites at the begin
-	rollbacks    string // the result of readRollbacks at the begin
+	ends         int    // the result of countEnds at the begin
 	rank         rank
 }
 
@@ -64,7 +65,7 @@ func (b *branch) begin(ctx context.Context) error {
 		b.began, err = b.readLast(ctx, "SHOW assent.began")
 	}
 	if err == nil {
-		b.rollbacks, err = b.readRollbacks(ctx)
+		b.ends, err = b.countEnds(ctx)
 	}
 	if err == nil && !b.isPostgreSQL {
 		b.writes, err = b.readWrites(ctx)
@@ -72,24 +73,31 @@ func (b *branch) begin(ctx context.Context) error {
 	return err
 }
 
-// readWrites returns a text that changes when the branch first writes. Only SHOW has the counters in both MariaDB
-// and MySQL.
+// readWrites returns a text that changes when the branch first writes.
 func (b *branch) readWrites(ctx context.Context) (string, error) {
 	queries := []string{"SELECT pg_current_xact_id_if_assigned()::text" + fromOwnLocks + "mode = 'RowExclusiveLock'"}
 	if !b.isPostgreSQL {
-		queries = []string{"SELECT @assent_writes := 0", "SHOW SESSION STATUS WHERE IF(Variable_name IN ('Handler_write'," +
-			" 'Handler_update', 'Handler_delete'), @assent_writes := @assent_writes + Value, 0) < 0", "SELECT @assent_writes"}
+		queries = sumCounters("'Handler_write', 'Handler_update', 'Handler_delete'")
 	}
 	return b.readLast(ctx, queries...)
 }
 
-// readRollbacks returns a text that changes when MariaDB or MySQL refuses a ROLLBACK.
-func (b *branch) readRollbacks(ctx context.Context) (string, error) {
+// countEnds returns how many ROLLBACK and COMMIT a session of MariaDB or MySQL has seen, also refused ones.
+func (b *branch) countEnds(ctx context.Context) (int, error) {
 	if b.isPostgreSQL {
-		return "", nil
+		return 0, nil
 	}
-	return b.readLast(ctx, "SHOW SESSION STATUS WHERE IF(Variable_name = 'Com_rollback', @assent_tried := Value + 0, 0) < 0",
-		"SELECT @assent_tried")
+	count, err := b.readLast(ctx, sumCounters("'Com_rollback', 'Com_commit'")...)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(count)
+}
+
+// sumCounters returns the queries for a sum of the session's counters. Only SHOW has them in both MariaDB and MySQL.
+func sumCounters(names string) []string {
+	return []string{"SELECT @assent_sum := 0", "SHOW SESSION STATUS WHERE IF(Variable_name IN (" + names +
+		"), @assent_sum := @assent_sum + Value, 0) < 0", "SELECT CAST(@assent_sum AS SIGNED)"}
 }
 
 func (b *branch) readLast(ctx context.Context, queries ...string) (string, error) {
@@ -133,9 +141,9 @@ func (b *branch) vote(isWriter bool) error {
 			return err
 		}
 	}
-	if rollbacks, err := b.readRollbacks(context.Background()); err != nil {
+	if ends, err := b.countEnds(context.Background()); err != nil {
 		return err
-	} else if rollbacks != b.rollbacks {
+	} else if ends != b.ends {
 		return errHidden
 	}
 	return b.run(context.Background(), "SET CONSTRAINTS ALL IMMEDIATE", "XA END '"+b.mark+"'")

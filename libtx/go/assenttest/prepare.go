@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"assent"
-	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -38,14 +37,9 @@ func (o obstacle) Error() string {
 
 func (obstacle) SQLState() string { return sqlstateNotSupported }
 
-// NoteTexts makes the transaction a seam.Observer. A return to a savepoint undoes the setting, like the notification.
-func (t *txn) NoteTexts(ctx context.Context, link seam.Link, texts []string) error {
-	for _, text := range texts {
-		if rules.Notifies(text) {
-			return link.Run(ctx, "SET LOCAL assent.notified = on", true).Err
-		}
-	}
-	return nil
+// NoteNotify uses a setting, because a return to a savepoint undoes that like the notification.
+func (t *txn) NoteNotify(ctx context.Context, link seam.Link) error {
+	return link.Run(ctx, "SET LOCAL assent.notified = on", true).Err
 }
 
 // isTwoPhase reports whether the real client would prepare the voters.

@@ -243,6 +243,11 @@ func (t *txn) NoteTag(link seam.Link, tag string) {
 	t.withPeer(link, func(p *peer) { C.tx_conn_note_result(p.session.handle, lend(tag), 0) })
 }
 
+func (t *txn) NoteNotify(_ context.Context, link seam.Link) error {
+	t.NoteTag(link, "NOTIFY")
+	return nil
+}
+
 func (t *txn) Announce(link seam.Link, text string) (first string) {
 	t.withPeer(link, func(p *peer) { first = C.GoString(C.tx_conn_announce(p.session.handle, lend(text))) })
 	return first

@@ -173,6 +173,16 @@ func (s *Statement) Has(verb Verb) bool {
 	return false
 }
 
+// Notifies reports whether one of the texts has PostgreSQL's NOTIFY or LISTEN, which PREPARE TRANSACTION refuses.
+func (s *Statement) Notifies() bool {
+	for _, text := range s.Texts {
+		if !s.IsMySQL && notifies(text) {
+			return true
+		}
+	}
+	return false
+}
+
 // isControl reports whether the statement does nothing but set, release or return to one savepoint.
 func (s *Statement) isControl() bool {
 	return len(s.Texts) == 1 && len(s.Effects) == 1 && isSavepointControl(s.Texts[0], s.IsMySQL)

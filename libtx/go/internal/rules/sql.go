@@ -304,8 +304,8 @@ func touchesSession(text string, isMySQL bool) bool {
 	return (lexer{rest: text, isMySQL: isMySQL}).mentions("GET_LOCK", "pg_advisory_lock", "pg_try_advisory_lock")
 }
 
-// Notifies reports whether the text has PostgreSQL send or await a notification.
-func Notifies(text string) bool {
+// notifies reports whether the text has PostgreSQL send or await a notification.
+func notifies(text string) bool {
 	for l := (lexer{rest: text}); l.rest != ""; l.skipStatement("") {
 		if l.accept("NOTIFY", "LISTEN") {
 			return true

@@ -201,14 +201,8 @@ type Backend interface {
 // A Recorder is a backend that only records remote statements, so their resources need no server.
 type Recorder interface{ OnlyRecords() }
 
-// An Observer is a Txn that must see the program's SQL for PostgreSQL.
-type Observer interface {
-	// NoteTexts follows a call that has succeeded. It may use the link.
-	NoteTexts(ctx context.Context, link Link, texts []string) error
-}
-
-// A Txn is a backend's transaction. Check, Announce, NoteTag and a Call's methods may be called at any time, the others
-// one at a time.
+// A Txn is a backend's transaction. Check, Announce, NoteTag, NoteNotify and a Call's methods may be called at any time,
+// the others one at a time.
 type Txn interface {
 	// Enlist takes over the link, even if it fails: the transaction must release it.
 	Enlist(ctx context.Context, resource string, link Link) (Kind, error)
@@ -227,6 +221,9 @@ type Txn interface {
 
 	// NoteTag is tx_conn_note_result().
 	NoteTag(link Link, tag string)
+
+	// NoteNotify follows a NOTIFY or LISTEN that has succeeded. It may use the link.
+	NoteNotify(ctx context.Context, link Link) error
 
 	// Announce is tx_conn_announce(). It returns "" for NULL.
 	Announce(link Link, text string) string

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"assent"
+	"assent/assenttest"
 	"assent/internal/rules"
 )
 
@@ -139,6 +140,22 @@ func TestTransactionGoesOnAfterBegin(t *testing.T) {
 		}
 		s.expectTransfers(1)
 	})
+}
+
+func TestEndsInCompoundStatements(t *testing.T) {
+	const swallow = "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; "
+	s := newScene(t, "mysql")
+	for _, s.client = range []*assent.Client{s.client, assenttest.New(t).Client} {
+		for text, want := range map[string]error{swallow + "COMMIT; END": assent.ErrRolledBack,
+			"IF 0 THEN COMMIT; END IF": nil} {
+			is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+				must(conn.ExecContext(ctx, text))
+				equal(t, second(conn.ExecContext(ctx, "BEGIN")) != nil, true)
+				return nil
+			}), want)
+		}
+	}
+	s.expectTransfers(2)
 }
 
 func TestUnseenCommitIsNoRollbackAfterALoss(t *testing.T) {
