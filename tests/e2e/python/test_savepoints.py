@@ -1,5 +1,6 @@
 """A savepoint of SQL or of a driver cannot undo work outside of its connection."""
 
+import asyncio
 import contextlib
 import itertools
 import json
@@ -185,3 +186,20 @@ def test_remote_statements_that_leave_nothing_behind(site, statements):
             for each in statements:
                 t.execute("bank_b", each)
     assert django_site.gains() == [1, 0, 0]
+
+
+@with_drivers("psycopg_async", "asyncpg")
+async def test_tasks_that_share_a_bare_connection_lose_no_update(s):
+    """The drivers refuse it themselves, as in their own transactions."""
+    async def withdraw():
+        async with s.conn.transaction():
+            balance = await s.sql(f"{READ} FOR UPDATE")
+            await s.sql(f"UPDATE accounts SET balance = {balance - 1} WHERE id = 1")
+
+    with pytest.raises(s.driver.errors):
+        async with s.transaction() as t:
+            await s.enlist(t)
+            for failure in await asyncio.gather(*(withdraw() for _ in range(10)), return_exceptions=True):
+                if failure:
+                    raise failure
+    assert s.balances() == UNCHANGED
