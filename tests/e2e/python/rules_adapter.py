@@ -34,6 +34,13 @@ def finish(work):
     raise AssertionError("a blocking step was suspended")
 
 
+async def as_stranger(work, is_async):
+    if is_async:
+        return await asyncio.create_task(work, context=contextvars.Context())
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        return contextvars.Context().run(thread.submit, finish, work).result()
+
+
 def classify(error):
     if isinstance(error, ProgramError):
         return "program"
@@ -84,6 +91,17 @@ class Plain:
         self.pools = {resource: Pool(driver, port) for resource, port in ports.items()}
         self.numbers = itertools.count(1)
 
+    async def open(self, client):
+        self.client = client
+
+    async def introduce(self, resource, conn):
+        """A retry heeds only the connections that have been enlisted before."""
+        async def enlist():
+            async with entered(self.client.transaction()) as t:
+                await done(t.enlist(resource, conn))
+
+        await as_stranger(enlist(), self.is_async)
+
     @contextlib.asynccontextmanager
     async def transaction(self, client, context=None):
         async with contextlib.AsyncExitStack() as borrowed:
@@ -107,6 +125,7 @@ class Plain:
         if transaction:
             return await self.send(await self.find(transaction, resource), text, is_query)
         async with self.pools[resource].borrow() as conn:
+            await self.introduce(resource, conn)
             return await self.send(conn, text, is_query)
 
     @contextlib.asynccontextmanager
@@ -144,6 +163,11 @@ class Sessions:
         self.engines = {resource: sqlalchemy.create_engine(f"{scheme}://app@127.0.0.1:{port}/bank",
                                                            pool_size=16, max_overflow=0, connect_args=arguments)
                         for resource, port in ports.items()}
+
+    async def open(self, client):
+        """A retry heeds only the engines that Assent has been given."""
+        async with self.transaction(client):
+            pass
 
     @contextlib.asynccontextmanager
     async def transaction(self, client, context=None):
@@ -189,12 +213,6 @@ class Program:
     async def run(self, steps):
         for name, *arguments in steps:
             await getattr(self, f"do_{name}")(*arguments)
-
-    async def as_stranger(self, work):
-        if self.databases.is_async:
-            return await asyncio.create_task(work, context=contextvars.Context())
-        with concurrent.futures.ThreadPoolExecutor(1) as thread:
-            return contextvars.Context().run(thread.submit, finish, work).result()
 
     async def do_transaction(self, steps, context=None, joined=None):
         async with self.databases.transaction(self.client, context) as transaction:
@@ -253,7 +271,7 @@ class Program:
             except assent.Locked:
                 return "locked"
 
-        self.seen.append(await self.as_stranger(probe()))
+        self.seen.append(await as_stranger(probe(), self.databases.is_async))
 
     async def do_together(self, lists):
         """Neither a bare connection nor a session can serve several tasks at once."""
@@ -278,7 +296,7 @@ class Program:
             return joined[0].vote
 
         with TRANSACTION.get()[0].call("service") as call:
-            call.accept(await self.as_stranger(serve(call.context)))
+            call.accept(await as_stranger(serve(call.context), self.databases.is_async))
 
 
 async def serve(name):
@@ -287,6 +305,7 @@ async def serve(name):
                  Plain(DRIVERS[name], settings["ports"]))
     package, options = (assent.testing, {"unsafe_outside_tests": True}) if settings["testing"] else (assent, {})
     async with entered((package.AsyncClient if databases.is_async else package.Client)(**options)) as client:
+        await databases.open(client)
         print("{}", flush=True)
         for line in sys.stdin:
             VALUE.set(None)

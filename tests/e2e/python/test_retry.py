@@ -3,7 +3,6 @@
 import asyncio
 import concurrent.futures
 import contextlib
-import contextvars
 
 import assent
 import assent.testing
@@ -56,7 +55,7 @@ def test_a_serialization_failure_at_the_commit(client, a, b, connect):
             for conn, change in (a, -amount), (b, amount):
                 sql(conn, "UPDATE accounts SET balance = balance + %s WHERE id = 1", change)
             if rivals:
-                contextvars.Context().run(skew, b, rivals.pop())  # as another process would
+                skew(b, rivals.pop())
         return amount
 
     before = client.stats().aborted
@@ -161,6 +160,8 @@ async def test_a_drivers_own_transaction_stops_it_unless_rolled_back(s, end, n_r
             await s.partner.sql(s.other, CONFLICT)
 
     runs = []
+    async with s.transaction() as t:
+        await s.enlist(t)
     with pytest.raises(psycopg.errors.SerializationFailure):
         await work()
     assert (len(runs), s.balances()) == (n_runs, [990 if n_runs == 1 else 1000, 1000])
@@ -172,9 +173,25 @@ def test_an_open_write_is_not_done_twice(fake, a):
         sql(a, DEBIT)
         commit(fake, assent.Deadlock)
 
+    with fake.transaction() as t:
+        t.enlist("bank_a", a)
     assert count_runs(work, assent.UsageError) == 2
     a.commit()
     assert balances() == [990, 1000]
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("is_enlisted, n_runs", [(False, 3), (True, 1)])
+def test_a_write_outside_counts_once_its_connection_is_enlisted(fake, a, is_enlisted, n_runs):
+    def work():
+        sql(a, DEBIT)
+        a.commit()
+        fake.fail_next_commit(assent.Deadlock)
+        with fake.transaction() as t:
+            if is_enlisted:
+                t.enlist("bank_a", a)
+
+    assert count_runs(work, assent.Deadlock) == n_runs
 
 
 @pytest.mark.parametrize("end, n_runs", [("commit", 1), ("rollback", 3)])
@@ -185,6 +202,8 @@ def test_it_sees_sqlalchemys_own_transactions(fake, orm, end, n_runs):
             getattr(session, end)()
         commit(fake, assent.Deadlock)
 
+    with Session(orm.engine_a) as session, atomic(fake, session, {"bank_a": orm.engine_a}):
+        pass
     orm.engine_a.dispose()
     assert count_runs(work, assent.Deadlock) == n_runs
 
@@ -197,6 +216,8 @@ def test_it_sees_djangos_own_statements(site, fake, alias):
             django_site.add(alias, 1)
             django.db.transaction.set_rollback(True, alias)
 
+    with django_atomic(alias):
+        pass
     for before, n_runs in (undo, 3), (lambda: django_site.add(alias, 1), 1):
         assert count_runs(lambda: (before(), commit(fake, assent.Deadlock)), assent.Deadlock) == n_runs
 

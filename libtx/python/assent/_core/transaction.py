@@ -21,7 +21,7 @@ from .._native.tracing import Span, start_span
 from .._rules.causes import Cause, describe, read_cause
 from .._rules.gate import ENDING, Gate
 from .._rules.order import CommitOrder
-from .._rules.runs import note_begin, note_enlisted, note_exception, notice_commits, sending_own_sql
+from .._rules.runs import note_begin, note_exception, notice_commits, sending_own_sql
 from .._rules.savepoints import Wrote
 from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, LockLost, RolledBack,
                       UsageError)
@@ -585,7 +585,7 @@ class Core(abc.ABC):
             if not is_managed:
                 self.gate.savepoints.note_bypass()
             if sentry:
-                note_enlisted(sentry.connection)
+                sentry.report_enlisted()
                 self.sentries.append(sentry)
                 if self.is_real:
                     sentry.link, sentry.suspects = self._list_links()[-1], self.suspects

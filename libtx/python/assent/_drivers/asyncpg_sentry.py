@@ -4,7 +4,7 @@ import functools
 import sys
 from typing import Any, ClassVar
 
-from .._rules.runs import list_watching
+from .._rules.runs import list_watching, note_enlisted
 from .asyncpg_session import COPYING_METHODS, FETCHING_METHODS, find_connection, find_settings, list_present
 from .patches import find_library
 from .sentry import WRITING_SQL, WRITING_TAG, Sentry, wrap_class
@@ -49,6 +49,10 @@ class AsyncpgSentry(Sentry):
             return
         if (connection := find_connection(target)) and connection.get_settings() not in cls.posted:
             cls.report_outside(connection, None if method in COPYING_METHODS else sql)
+
+    def report_enlisted(self) -> None:
+        if connection := find_connection(self.connection):  # behind a pool's proxy
+            note_enlisted(connection)
 
     def post(self) -> None:
         super().post()

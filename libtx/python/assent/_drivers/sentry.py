@@ -15,7 +15,7 @@ from .._native.libtx import libtx
 from .._native.runtime import Runtime
 from .._rules.causes import read_codes
 from .._rules.gate import ENDING, Gate
-from .._rules.runs import list_watching, note_end, note_outside
+from .._rules.runs import list_watching, note_end, note_enlisted, note_outside
 from ..errors import Error, LibraryError, UsageError
 from .link import Link, unwrap
 from .patches import Library, find_library
@@ -201,6 +201,9 @@ class Sentry(abc.ABC):
             note_outside(None if sql is None else read_sql(sql, connection), connection, cls)
 
     # The connection
+
+    def report_enlisted(self) -> None:
+        note_enlisted(self.connection)
 
     def post(self) -> None:
         SENTRIES[id(self.connection)] = self

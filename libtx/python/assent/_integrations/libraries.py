@@ -8,11 +8,10 @@ from .redis.pipeline import enlist_pipeline
 
 
 def _watch_frameworks() -> None:
-    """psycopg2's plain cursor cannot be wrapped, so only a framework can report its statements."""
-    if "psycopg2" in sys.modules and "django.db" in sys.modules:
+    if "django.db" in sys.modules:
         from .django.outside import watch_django
         watch_django()
-    if "psycopg2" in sys.modules and "sqlalchemy" in sys.modules:
+    if "sqlalchemy" in sys.modules:
         from .sqlalchemy.outside import watch_sqlalchemy
         watch_sqlalchemy()
 

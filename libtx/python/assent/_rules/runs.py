@@ -40,6 +40,30 @@ class Driver(Protocol):
     def is_autocommit(self, connection: Any) -> bool: ...
 
 
+class Source:
+    """A connection, an engine or an alias. Its writes stop a retry only if the program has given it to us.
+
+    Others are for work that belongs to each run, such as a log.
+    """
+
+    is_given = False
+    origin: "Source | None" = None  # a connection's engine or alias
+
+    def is_known(self) -> bool:
+        return self.is_given or (self.origin is not None and self.origin.is_given)
+
+
+_sources: weakref.WeakKeyDictionary[Any, Source] = weakref.WeakKeyDictionary()
+_aliases: dict[str, Source] = {}
+
+
+def find_source(thing: object) -> Source:
+    """A string is an alias of Django."""
+    if isinstance(thing, str):
+        return _aliases.setdefault(thing, Source())
+    return _sources.get(thing) or _sources.setdefault(thing, Source())
+
+
 class Run:
     """One call of the function, with the tasks that it starts."""
 
@@ -53,17 +77,17 @@ class Run:
         self.is_replaced = False
 
         # Writes outside of Assent's transactions. A strong reference could keep a connection's locks alive.
-        self.has_committed_outside = False
-        self.uncommitted: dict[weakref.ref[Any], Driver] = {}  # the connections whose transactions have some
+        self.committed: set[Source] = set()
+        self.uncommitted: dict[weakref.ref[Any], tuple[Driver, Source]] = {}  # by connection
         self.spoiled: weakref.WeakSet[object] = weakref.WeakSet()  # those that have an earlier run's
         if previous:
             self.spoiled |= {*previous.spoiled, *filter(None, (each() for each in previous.uncommitted))}
 
     def notice_commits(self) -> None:
         """A transaction has committed if it is over and nobody has seen its rollback."""
-        for reference, driver in list(self.uncommitted.items()):
+        for reference, (driver, source) in list(self.uncommitted.items()):
             if (connection := reference()) is None or not driver.is_in_transaction(connection):
-                self.has_committed_outside = True
+                self.committed.add(source)
                 self.uncommitted.pop(reference, None)
 
 
@@ -77,13 +101,14 @@ def may_repeat(run: Run, failure: Exception) -> bool:
     if not _is_temporary(run, failure):
         return False
     run.notice_commits()
+    has_committed = any(source.is_known() for source in list(run.committed))
     if run.has_older_work:
         failure.add_note(_NOT_REPEATED + "the rollback has also undone statements from before the call. Move "
                          "them into the function, or commit them first")
-    elif run.has_committed_outside:
+    elif has_committed:
         failure.add_note(_NOT_REPEATED + "a statement outside of its transaction may have committed. Move that "
                          "into the transaction, or out of the function")
-    return not (run.has_older_work or run.has_committed_outside)
+    return not (run.has_older_work or has_committed)
 
 
 def _is_temporary(run: Run, failure: Exception) -> bool:
@@ -170,12 +195,13 @@ def note_outside(sql: str | None, connection: object, driver: Driver) -> None:
     notice_commits()
     effect = find_effect(sql, driver.is_postgresql)
     if Effect.WRITES in effect:
+        source = find_source(connection)
         for run in list_watching():
-            if connection in run.spoiled:
+            if connection in run.spoiled and source.is_known():
                 raise UsageError("the connection has a write of a failed run of assent.retry, which would "
                                  "commit twice. Enlist the connection before its first statement, or call its "
                                  "rollback() at the start of the function")
-            run.uncommitted[weakref.ref(connection)] = driver
+            run.uncommitted[weakref.ref(connection)] = driver, source
         if driver.is_autocommit(connection) and not driver.is_in_transaction(connection):
             effect |= Effect.COMMITS
     if effect & (Effect.COMMITS | Effect.ROLLS_BACK):
@@ -186,13 +212,14 @@ def note_end(connection: object, is_committed: bool) -> None:
     """Call this before the connection commits or rolls back."""
     notice_commits()
     for run in list_watching():
-        was_written = run.uncommitted.pop(weakref.ref(connection), None) is not None
-        run.has_committed_outside |= was_written and is_committed
+        if run.uncommitted.pop(weakref.ref(connection), None) and is_committed:
+            run.committed.add(find_source(connection))
         if not is_committed:
             run.spoiled.discard(connection)
 
 
 def note_enlisted(connection: object) -> None:
     """The block has adopted the connection's writes."""
+    find_source(connection).is_given = True
     for run in list_watching():
-        run.uncommitted = {key: driver for key, driver in run.uncommitted.items() if key() is not connection}
+        run.uncommitted.pop(weakref.ref(connection), None)

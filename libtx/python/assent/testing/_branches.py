@@ -23,11 +23,9 @@ FIND_WRITE = ("SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND mode =
 COUNT_WRITES = ("SELECT SUM(variable_value) FROM {}.session_status "
                 "WHERE variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')")
 COPY_ROLLBACKS = ("SHOW SESSION STATUS WHERE CASE Variable_name "  # MySQL's table lacks these counters
-                  "WHEN 'Com_begin' THEN @assent_begins := Value + 0 "
                   "WHEN 'Com_commit' THEN @assent_commits := Value + 0 "
                   "WHEN 'Com_rollback' THEN @assent_rollbacks := Value + 0 END < 0")
-HIDDEN_ROLLBACK = ("the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a "
-                   "savepoint")
+HIDDEN_ROLLBACK = "the server refused a procedure's ROLLBACK or COMMIT, and a handler hid that; use a savepoint"
 
 
 class Failed(Exception):
@@ -150,7 +148,7 @@ class LinkBranch(Branch):
 
     async def _count_rollbacks(self) -> bytes | None:
         await self.run(COPY_ROLLBACKS)
-        return await self.run("SELECT @assent_begins + @assent_commits + @assent_rollbacks")
+        return await self.run("SELECT @assent_commits + @assent_rollbacks")
 
     async def begin(self) -> None:
         self.link.tx_conn.resource = self.resource

@@ -14,6 +14,7 @@ from ..._core.client import Transaction
 from ..._drivers.patches import find_library
 from ..._native.system import POLLIN, poll
 from ..._rules.journal import Journal
+from ..._rules.runs import find_source
 from ...errors import UsageError
 from .guards import COVERED, IS_OWN_HOOK
 from .settings import find_resource
@@ -88,6 +89,7 @@ class Database:
     def __init__(self, alias: str, owner: Transaction, journal: Journal) -> None:
         self.wrapper = wrapper = connections[alias]
         _django.probe("find the state of a connection's atomic blocks", lambda: _has_block_state(wrapper))
+        find_source(wrapper.alias).is_given = True
         self.is_active = False
         self.resource = find_resource(alias)
         self._owner = owner

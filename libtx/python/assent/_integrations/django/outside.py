@@ -1,4 +1,7 @@
-"""Reports Django's statements on psycopg2 to `retry()`. Its execute wrappers would cover only one thread."""
+"""Reports each statement's alias to `retry()`, and the statement too if psycopg2's plain cursor hides it.
+
+Django's execute wrappers would cover only one thread.
+"""
 
 import functools
 import sys
@@ -10,17 +13,21 @@ from django.db.backends.utils import CursorWrapper
 
 from ..._drivers.patches import find_library
 from ..._drivers.psycopg2_sentry import Psycopg2Sentry
-from ..._rules.runs import list_watching, note_end
+from ..._rules.runs import find_source, list_watching, note_end
+from .settings import VENDORS
 
 
 def _is_psycopg2(connection: object) -> bool:
-    return isinstance(connection, sys.modules["psycopg2.extensions"].connection)
+    return isinstance(connection, getattr(sys.modules.get("psycopg2.extensions"), "connection", ()))
 
 
 def _watch_statements(execute: Callable[..., object]) -> Callable[..., object]:
     def run(cursor: Any, sql: object, *arguments: object, **options: object) -> object:
-        if list_watching() and _is_psycopg2(connection := cursor.db.connection):
-            Psycopg2Sentry.report_outside(connection, sql)  # A procedure's name counts as a write.
+        # SQLite's connections allow no weak reference.
+        if list_watching() and cursor.db.vendor in VENDORS and (connection := cursor.db.connection) is not None:
+            find_source(connection).origin = find_source(cursor.db.alias)
+            if _is_psycopg2(connection):
+                Psycopg2Sentry.report_outside(connection, sql)  # A procedure's name counts as a write.
         return execute(cursor, sql, *arguments, **options)
 
     return run

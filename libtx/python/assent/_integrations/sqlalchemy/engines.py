@@ -5,6 +5,8 @@ from typing import Any
 
 from sqlalchemy.engine import Engine
 
+from ..._rules.runs import find_source
+
 
 def read_engines(engines: Mapping[Any, Any]) -> dict[str, Engine]:
     """A test's fixture may give connections, which stand for their engines."""
@@ -16,6 +18,7 @@ def read_engines(engines: Mapping[Any, Any]) -> dict[str, Engine]:
                             "resource names to engines")
         if resource is not None:
             named[resource] = engine
+            find_source(engine.dialect).is_given = True  # The engine's copies share it.
     return named
 
 

@@ -1,19 +1,30 @@
-"""Reports SQLAlchemy's statements on psycopg2 to `retry()`. Events of engines would slow all others down."""
+"""Reports each statement's engine to `retry()`, and the statement too if psycopg2's plain cursor hides it.
 
+It listens to the dialects, whose events cost less than those of engines.
+"""
+
+import contextlib
 import functools
 from collections.abc import Callable
 from typing import Any
 
 from sqlalchemy import event
 from sqlalchemy.dialects.postgresql.psycopg2 import PGDialect_psycopg2
+from sqlalchemy.engine import Dialect
 
 from ..._drivers.patches import find_library
 from ..._drivers.psycopg2_sentry import Psycopg2Sentry
-from ..._rules.runs import list_watching, note_end
+from ..._rules.runs import find_source, list_watching, note_end
 
 
-def _report(cursor: Any, statement: str, *_: object) -> None:
-    if list_watching():
+def _report(cursor: Any, statement: str, *arguments: Any) -> None:
+    if not list_watching() or (context := arguments[-1]) is None:
+        return
+    if context.dialect.name in ("postgresql", "mysql", "mariadb"):
+        pooled = context.root_connection.connection  # Version 1.4 sets its dialect up on a bare one.
+        with contextlib.suppress(TypeError):  # An unknown driver's connection may allow no weak reference.
+            find_source(getattr(pooled, "driver_connection", pooled)).origin = find_source(context.dialect)
+    if isinstance(context.dialect, PGDialect_psycopg2):
         Psycopg2Sentry.report_outside(cursor.connection, statement)
 
 
@@ -30,4 +41,4 @@ def _watch_rollbacks(do_rollback: Callable[[Any, Any], None]) -> Callable[[Any, 
 def watch_sqlalchemy() -> None:
     find_library("sqlalchemy").wrap(PGDialect_psycopg2, "do_rollback", _watch_rollbacks)
     for name in "do_execute", "do_executemany", "do_execute_no_params":
-        event.listen(PGDialect_psycopg2, name, _report)
+        event.listen(Dialect, name, _report)
