@@ -127,7 +127,7 @@ def test_a_remote_text_may_move_a_savepoint():
 
 
 @pytest.mark.parametrize("text, hidden", [
-    ("IF 1 THEN ROLLBACK; END IF", Hidden.END), ("l: LOOP DO 1; COMMIT; END LOOP", Hidden.END),
+    ("IF 1 THEN ROLLBACK; END IF", Hidden.END), ("l: LOOP DO 1; COMMIT; END LOOP", Hidden.COMMIT),
     ("BEGIN NOT ATOMIC DO 1; ROLLBACK TO a; END", Hidden.RETURN), ("DO 1; call p()", Hidden.RETURN),
     ("SET STATEMENT sql_mode = '' FOR EXECUTE s", Hidden.RETURN),
     ("BEGIN NOT ATOMIC DO 1; SAVEPOINT a; END", Hidden.SAVEPOINT),

@@ -7,7 +7,7 @@ from ..errors import RolledBack
 from .causes import Cause
 from .locks import KeptLocks
 from .savepoints import Savepoints, Wrote
-from .sql import (changes_session, ends_transaction, find_hidden, find_savepoint_commands, is_clean_up,
+from .sql import (Hidden, changes_session, ends_transaction, find_hidden, find_savepoint_commands, is_clean_up,
                   is_ordinary, may_clean_up, only_begins)
 
 ER_SP_DOES_NOT_EXIST = 1305  # also for a savepoint
@@ -87,6 +87,8 @@ class Gate:
                 return
         if ends_transaction(sql, is_postgresql, has_escapes) and (is_postgresql or not only_begins(sql)):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
+        elif resource in self.unbranched and not is_postgresql and find_hidden(sql) is Hidden.COMMIT:
+            self.note_own_end(resource, _HIDDEN_END)  # Nothing could undo it afterwards.
         elif self._reason is None:
             self.savepoints.note_local(resource, sql, is_postgresql, has_escapes,
                                        is_branch=resource not in self.unbranched)

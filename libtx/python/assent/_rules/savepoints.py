@@ -35,7 +35,7 @@ class Probe(NamedTuple):
 
     start: int
     end: int
-    is_for_end: bool  # The server would not refuse the text's whole COMMIT or ROLLBACK.
+    is_for_end: bool  # The server would not refuse the text's whole ROLLBACK.
 
 
 def always() -> bool:

@@ -35,7 +35,8 @@ class Hidden(enum.IntEnum):
     NOTHING = 0
     SAVEPOINT = 1  # It may set or release one.
     RETURN = 2  # It may also return to one.
-    END = 3  # It also has a whole COMMIT or ROLLBACK, which may never run.
+    END = 3  # It also has a whole ROLLBACK, which may never run.
+    COMMIT = 4  # It also has a COMMIT.
 
 
 class Effect(enum.Flag):
@@ -188,7 +189,7 @@ def _find_hidden(words: list[str]) -> Hidden:
     if not _is_compound(words):
         return Hidden.RETURN if words[0] in ("CALL", "EXECUTE") else Hidden.NOTHING
     if any(_commits_or_rolls_back(words[i:i + 3]) for i in range(len(words))):
-        return Hidden.END
+        return Hidden.COMMIT if "COMMIT" in words else Hidden.END
     if not {"ROLLBACK", "CALL", "EXECUTE"}.isdisjoint(words):
         return Hidden.RETURN
     return Hidden.SAVEPOINT if "SAVEPOINT" in words else Hidden.NOTHING

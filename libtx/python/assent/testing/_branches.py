@@ -25,7 +25,8 @@ COUNT_WRITES = ("SELECT SUM(variable_value) FROM {}.session_status "
 COPY_ROLLBACKS = ("SHOW SESSION STATUS WHERE CASE Variable_name "  # MySQL's table lacks these counters
                   "WHEN 'Com_commit' THEN @assent_commits := Value + 0 "
                   "WHEN 'Com_rollback' THEN @assent_rollbacks := Value + 0 END < 0")
-HIDDEN_ROLLBACK = "the server refused a procedure's ROLLBACK or COMMIT, and a handler hid that; use a savepoint"
+HIDDEN_ROLLBACK = ("the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a "
+                   "savepoint")
 
 
 class Failed(Exception):
