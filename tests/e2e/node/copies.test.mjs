@@ -5,7 +5,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { attach, DeadlockError, outside, retry, RolledBackError, UsageError } from 'assent';
-import { add, assertChange, bankA, bankM, makeClient } from './banks.mjs';
+import { add, assertChange, bankA, bankM, makeClient, makeGate } from './banks.mjs';
 
 const ID = 65;
 const require = createRequire(import.meta.url);
@@ -57,6 +57,25 @@ test("a copy's retry() sees the other one's transactions and writes", async () =
     await assert.rejects(twin.retry(() => (runs++, before().then(conflict)), { attempts: 2 }), { code: '40001' });
     assert.equal(runs, expected);
   }
+});
+
+test('another version can leave a transaction, and begin its own after that one has ended', async () => {
+  const pool = stranger.attach('bank_a', bankA.makePool()), other = new stranger.Client(), ended = makeGate();
+  const deposit = async () => pool.query(add(ID, 1));
+  await assertChange([bankA], ID, [3], async () => {
+    const [late] = await client.transaction(async () => {
+      await assert.rejects(other.transaction(deposit), UsageError);
+      await stranger.outside(deposit);
+      return [ended.opened.then(async () => {
+        await assert.rejects(deposit(), UsageError);
+        await (await other.lock('late')).release();
+        await other.transaction(deposit);
+        await stranger.retry(() => other.transaction(deposit));
+      })];
+    });
+    ended.open();
+    await late;
+  }).finally(() => other.close());
 });
 
 test("a copy's errors are instances of the same classes", () => {

@@ -110,12 +110,53 @@ for (const [kind, on] of Object.entries({ real: client, testing: new TestingClie
       await outside(() => pass('own'));
       await outside(() => on.transaction(inner => inner.lock('own').then(() => inner.lock('own'))));
       await t.lock('own');
-      await pass('read', { shared: true });
-      await assert.rejects(pass('read'), { name: 'UsageError', message: /Take it exclusively/ });
       await t.lock('taken');
       await assert.rejects(pass('taken'), DeadlockError);
     });
     await until(() => isFree('own'));
+  });
+
+  test(`${kind}: a shared lock becomes exclusive once its readers have released it`, async () => {
+    for (const upgrade of [() => pass('read'), t => t.lock('read')]) {
+      await on.transaction(async t => {
+        const reader = await on.lock('read', { shared: true });
+        await assert.rejects(on.lock('read', { waitMs: 0 }), LockedError);
+        await Promise.all([upgrade(t), reader.release()]);
+        await assert.rejects(stranger.lock('read', { shared: true, waitMs: 0 }), LockedError);
+      });
+      await until(() => isFree('read'));
+    }
+  });
+
+  test(`${kind}: an inner transaction keeps the outer one's lock until its own end`, () => on.transaction(async () => {
+    await pass('lent');
+    const taken = makeGate(), mayEnd = makeGate();
+    const inner = outside(() => on.transaction(() => pass('lent').then(taken.open).then(() => mayEnd.opened)));
+    await taken.opened;
+    await assert.rejects(pass('lent', { waitMs: 0 }), LockedError).finally(mayEnd.open);
+    await inner;
+    await pass('lent');
+  }));
+
+  test(`${kind}: a transaction that outlives the one whose lock it has used rolls back`, async () => {
+    for (const take of [() => pass('deposit'), t => t.lock('deposit')]) {
+      const hasRead = makeGate();
+      const deposit = async (t, lock, onRead) => {
+        await lock(t);
+        const a = await t.connect('bank_a', bankA.pool), balance = await bankA.value('SELECT balance FROM accounts WHERE id = 20', a);
+        onRead?.();
+        await a.query(`UPDATE accounts SET balance = ${Number(balance) + 1} WHERE id = 20`);
+      };
+      await assertChange([bankA], 20, [1], async () => {
+        const [background] = await on.transaction(async t => {
+          await deposit(t, () => pass('deposit'));
+          const started = outside(() => on.transaction(inner => deposit(inner, take, hasRead.open)));
+          await hasRead.opened;
+          return [assert.rejects(started, { name: 'RolledBackError', retryable: true })];
+        });
+        await background;
+      });
+    }
   });
 
   test(`${kind}: a wait for a turn has the limit and the signal of any wait, and survives the transaction`, async () => {

@@ -1,11 +1,12 @@
 import { AssentError, UsageError } from '../errors';
+import type { Gate } from '../rules/gate';
 import { checkIsolation } from '../rules/isolation';
 import { unlessAborted } from './abort';
-import type { Backend, BackendLock, BackendTransaction, LockRequest, Outcome } from './backend';
-import { readScope, withoutScope } from './context';
+import type { Backend, BackendLock, LockRequest, Outcome } from './backend';
+import { readOwnScope, withoutScope } from './context';
 import { runHooks } from './hooks';
 import { checkJoinOptions, type Joined, type JoinOptions } from './join';
-import { findKept, takeTurn } from './keeper';
+import { findOuterLock, type Kept, takeTurn } from './keeper';
 import { Lock } from './lock';
 import { traceTransaction } from './retry';
 import type { FindSource } from './source';
@@ -57,7 +58,7 @@ export class BaseClient {
     checkIsolation(options.isolation);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
-    const outer = readScope().transaction;
+    const outer = readOwnScope().transaction;
     if (outer?.isJoined) return this.#include(outer, work, options);
     const isNested = outer?.gate.isOpen ?? false;
     let transaction!: Transaction;
@@ -99,7 +100,7 @@ export class BaseClient {
   async lock(name: string, options: LockOptions & { signal?: AbortSignal } = {}): Promise<Lock> {
     const request = makeLockRequest(name, options, 'signal');
     checkSignal(options.signal);
-    const { transaction } = readScope();
+    const { transaction } = readOwnScope();
     if (transaction?.isJoined && transaction.gate.isOpen) transaction.gate.refuse('client.lock()', HOW_TO_LOCK);
     const wait = new AbortController(), current = transaction?.gate.isOpen ? transaction : undefined;
     const taken = this.#count(() => {
@@ -119,21 +120,27 @@ export class BaseClient {
     }
   }
 
-  async #takeLock(request: LockRequest, signal: AbortSignal, current: Transaction | undefined): Promise<Lock> {
-    const readRest = startWait(request);
-    const acquire = async (keeper?: BackendTransaction) => this.#hold(await this.#backend.lock(readRest(), signal, keeper));
-    const kept = findKept(this.#backend, request.name) ?? current?.keeper.add(this.#backend, request.name);
-    if (!kept || !(await takeTurn(kept, request, signal))) return acquire();
-    const leave = async () => kept.leave()?.release();
-    try {
-      kept.checkMode(request.shared);
-      if (!kept.held) kept.keep(await acquire(current?.findBackend(this.#backend)), request.shared);
-      current?.keeper.used.add(kept.held!);
-      return this.#hold(kept.held!, leave);
-    } catch (error) {
-      await leave().catch(() => {});
-      throw error;
-    }
+  #takeLock(request: LockRequest, signal: AbortSignal, current: Transaction | undefined): Promise<Lock> {
+    const readRest = startWait(request), lender = findOuterLock(this.#backend, request.name, current?.keeper);
+    const findOwner = () => (current?.gate.isOpen ? current.findBackend(this.#backend) : undefined);
+    const acquire = async () => this.#hold(await this.#backend.lock(readRest(), signal, findOwner()));
+    const useKept = async (kept: Kept, take: () => Promise<Lock>, outer?: Gate) => {
+      if (!(await takeTurn(kept, readRest(), signal))) return take();
+      const leave = async () => kept.leave()?.release();
+      try {
+        if (outer) current?.keeper.lenders.add(outer);
+        if (!kept.covers(request.shared)) {
+          await kept.giveUp()?.release();
+          kept.keep(await take(), request.shared);
+        }
+        return this.#hold(kept.held!, leave);
+      } catch (error) {
+        await leave().catch(() => {});
+        throw error;
+      }
+    };
+    const borrow = lender ? () => useKept(lender.kept, acquire, lender.gate) : acquire;
+    return current ? useKept(current.keeper.findOrAdd(this.#backend, request.name), borrow) : borrow();
   }
 
   #hold(held: BackendLock | Lock, onRelease?: () => unknown): Lock {

@@ -11,7 +11,7 @@ export interface Trace {
   transaction?: Transaction;
 }
 
-/** Other versions of the package read `version`, `transaction`, and the `state` of each run. These must stay. */
+/** Other versions of the package read `version`, `transaction.isJoined`, each run's `state` and each trace's `isOpen`. These must stay. */
 export interface Scope {
   readonly version: string;
   readonly runs: Run[];
@@ -28,9 +28,18 @@ const scopes = shareWithAllVersions('scopes', () => new AsyncLocalStorage<Scope>
 
 /** It throws in a transaction or retry of another version, because this one could not take part in that. */
 export function readScope(): Scope {
+  return checkScope(({ transaction }) => !transaction);
+}
+
+/** The same for code that begins something of its own. It may do that after the end of another version's transaction. */
+export function readOwnScope(): Scope {
+  return checkScope(({ transaction, traces }) => !transaction || !(transaction.isJoined || traces.some(({ isOpen }) => isOpen)));
+}
+
+function checkScope(isFree: (foreign: Scope) => boolean): Scope {
   const scope = scopes.getStore() ?? NO_SCOPE;
   if (scope.version === VERSION) return scope;
-  if (!scope.transaction && scope.runs.every(({ state }) => state === 'over')) return { ...NO_SCOPE, transaction: scope.transaction };
+  if (isFree(scope) && scope.runs.every(({ state }) => state === 'over')) return { ...NO_SCOPE, transaction: scope.transaction === null ? null : undefined };
   throw new UsageError(`this code uses assent ${VERSION} in a transaction or retry() of assent ${scope.version}, and would commit by itself. ` +
     'Install only one version; `npm ls assent` lists them');
 }
@@ -46,7 +55,7 @@ export function withoutScope<T>(call: () => T): T {
 
 /** Runs `work` with another current transaction. An ORM's query starts in its `then()`, so that call is in the scope too. */
 export function withTransaction<T>(transaction: Transaction | null, work: () => T | PromiseLike<T>): Promise<T> {
-  return inScope({ ...readScope(), transaction }, () => new Promise<T>(resolve => resolve(work())));
+  return inScope({ ...checkScope(() => true), transaction }, () => new Promise<T>(resolve => resolve(work())));
 }
 
 /**

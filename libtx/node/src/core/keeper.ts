@@ -1,8 +1,9 @@
 /** The locks of `client.lock()` that one transaction keeps. */
 import { LockedError } from '../errors';
+import type { Gate } from '../rules/gate';
 import { KeptLock } from '../rules/locks';
 import type { Backend, LockRequest } from './backend';
-import { readScope } from './context';
+import { readOwnScope } from './context';
 import type { Lock } from './lock';
 
 export type Kept = KeptLock<Lock>;
@@ -12,17 +13,26 @@ export class Keeper {
   readonly #locks = new Map<Backend, Map<string, Kept>>();
   /** The turns that `t.lock()` has taken with the locks of transactions around this one. */
   readonly turns = new Set<Kept>();
-  /** The locks that its work has used. It commits only if they are still held. */
-  readonly used = new Set<Lock>();
+  /** The gates of the transactions around this one whose locks it has used. */
+  readonly lenders = new Set<Gate>();
   /** Its calls of `client.lock()` that are waiting. */
   readonly waits = new Map<AbortController, string>();
+
+  /** It commits only if these are still held. */
+  get held(): Lock[] {
+    return this.#list().flatMap(kept => kept.held ?? []);
+  }
+
+  #list(): Kept[] {
+    return [...this.#locks.values()].flatMap(byName => [...byName.values()]);
+  }
 
   find(backend: Backend, name: string): Kept | undefined {
     return this.#locks.get(backend)?.get(name);
   }
 
-  add(backend: Backend, name: string): Kept {
-    const kept = new KeptLock<Lock>(name);
+  findOrAdd(backend: Backend, name: string): Kept {
+    const kept = this.find(backend, name) ?? new KeptLock<Lock>();
     this.#locks.set(backend, (this.#locks.get(backend) ?? new Map<string, Kept>()).set(name, kept));
     return kept;
   }
@@ -35,24 +45,23 @@ export class Keeper {
 
   /** A failed release must not hide the transaction's outcome, and libtx goes on trying. */
   end(): Promise<unknown> | undefined {
-    const due = [...this.#locks.values()].flatMap(byName => Array.from(byName.values(), kept => kept.end()));
+    const due = this.#list().map(kept => kept.end());
     for (const kept of this.turns) due.push(kept.leave());
     return due.length > 0 ? Promise.allSettled(due.map(async lock => lock?.release())) : undefined;
   }
 }
 
-/** Also finds the lock from `outside()` and from an inner transaction, because the keeper's function may be waiting for them. */
-export function findKept(backend: Backend, name: string): Kept | undefined {
-  for (const { transaction } of readScope().traces) {
-    const kept = transaction?.gate.isOpen && transaction.keeper.find(backend, name);
-    if (kept) return kept;
+/** Finds the lock in the nearest transaction around the code but for `own`. Its function may be waiting for that code. */
+export function findOuterLock(backend: Backend, name: string, own: Keeper | undefined): { kept: Kept; gate: Gate } | undefined {
+  for (const { transaction } of [...readOwnScope().traces].reverse()) {
+    const kept = transaction?.gate.isOpen && transaction.keeper !== own && transaction.keeper.find(backend, name);
+    if (kept) return { kept, gate: transaction.gate };
   }
   return undefined;
 }
 
 /** Resolves with `false` if the keeping transaction has ended. `signal` must not have aborted yet. */
 export function takeTurn(kept: Kept, { name, shared, waitMs }: LockRequest, signal?: AbortSignal): Promise<boolean> {
-  kept.checkMode(shared);
   let timer: NodeJS.Timeout | undefined, onAbort: () => void;
   return new Promise<boolean>((resolve, reject: (error: Error) => void) => {
     const withdraw = kept.awaitTurn(shared, resolve);

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { UsageError } from '../errors';
 import { DEFAULT_ATTEMPTS, FIRST_PAUSE_MS, MAX_PAUSE_MS } from '../rules/facts';
 import { noteFailedTransaction, Run } from '../rules/runs';
-import { inScope, readScope, type Trace } from './context';
+import { inScope, readOwnScope, readScope, type Trace } from './context';
 import { checkOptions, checkSignal } from './values';
 
 export interface RetryOptions {
@@ -15,7 +15,7 @@ export interface RetryOptions {
 
 /** Runs a whole transaction, and records its end for each `retry()` around it. */
 export async function traceTransaction<T>(transact: (trace: Trace) => Promise<T>): Promise<T> {
-  const { version, runs, traces } = readScope(), trace: Trace = { isOpen: true };
+  const { version, runs, traces } = readOwnScope(), trace: Trace = { isOpen: true };
   if (runs.some(isReplaced)) {
     throw new UsageError('retry() has replaced the run that started this work, so a commit could apply it twice. Await it in the run');
   }
@@ -61,7 +61,7 @@ export async function retry<T>(work: () => T | PromiseLike<T>, options: RetryOpt
   const { attempts = DEFAULT_ATTEMPTS, signal } = options;
   if (!Number.isInteger(attempts) || attempts < 1) throw new UsageError(`attempts is ${attempts}; pass a whole number from 1 up`);
   checkSignal(signal);
-  const outer = readScope();
+  const outer = readOwnScope();
   if (outer.traces.some(isOpen)) return work(); // It may write in that transaction, and nothing would undo its first run.
   for (let attempt = 1, pauseMs = FIRST_PAUSE_MS; ; attempt++, pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
     const run = new Run();

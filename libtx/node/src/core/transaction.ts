@@ -8,7 +8,7 @@ import type { Backend, BackendTransaction, EndSpan, JoinRequest, LockRequest } f
 import { Call } from './call';
 import { withoutScope, withTransaction } from './context';
 import { Guard } from './guard';
-import { findKept, Keeper, type Kept, takeTurn } from './keeper';
+import { findOuterLock, Keeper, type Kept, takeTurn } from './keeper';
 import { allowUnhandled } from './leftovers';
 import { Lender } from './lender';
 import { type Link, LOST, OK } from './link';
@@ -30,6 +30,10 @@ export interface TransactionOptions {
 
 /** How long an abort or the time limit waits for an answer that is due. */
 const PATIENCE_MS = 2000;
+
+/** The inner transaction may have read the data before the outer one's commit. */
+const HOW_TO_BORROW = 'it has used a lock of the transaction that has started it, and that one has ended first. ' +
+  'Await it there, or start it in afterCommit()';
 
 /** What the function of `client.transaction()` works with. Await every call before that function returns. */
 export class Transaction {
@@ -181,8 +185,10 @@ export class Transaction {
   /** Takes a named lock until the transaction is finished. After any error but `LockedError` it cannot commit. */
   lock(name: string, options: LockOptions = {}): Promise<void> {
     return this.#protect('t.lock()', () => {
-      const request = makeLockRequest(name, options), kept = this.#keeper.find(this.#client, name) ?? findKept(this.#client, name);
-      return kept?.held ? this.#lockKept(kept, request) : this.#lock(request);
+      const request = makeLockRequest(name, options), own = this.#keeper.find(this.#client, name);
+      if (own?.held) return own.covers(request.shared) ? this.#require(own.held) : this.#lockKept(own, request);
+      const lender = findOuterLock(this.#client, name, this.#keeper);
+      return lender?.kept.held ? this.#lockKept(lender.kept, request, lender.gate) : this.#lock(request);
     });
   }
 
@@ -190,17 +196,18 @@ export class Transaction {
     return this.#takeTurn(() => (this.#operation = this.#backend.lock(request)));
   }
 
-  /** Uses a lock of `client.lock()` that this transaction, or one around it, keeps. A new request would wait for that. */
-  async #lockKept(kept: Kept, request: LockRequest): Promise<void> {
-    const readRest = startWait(request);
-    kept.checkMode(request.shared);
-    if (kept !== this.#keeper.find(this.#client, request.name) && !this.#keeper.turns.has(kept)) {
-      // Other inner transactions cannot see each other's work, so this one has its turn until its end.
-      if (!(await takeTurn(kept, request))) return this.#lock(readRest());
-      if (!this.#gate.isOpen) return kept.leave()?.release();
-      this.#keeper.turns.add(kept);
-    }
-    await this.#require(kept.held!);
+  /** Uses or replaces a lock of `client.lock()` that this transaction, or `lender`, keeps. A new request would wait for that. */
+  async #lockKept(kept: Kept, request: LockRequest, lender?: Gate): Promise<void> {
+    const readRest = startWait(request), { turns, lenders } = this.#keeper;
+    if (turns.has(kept)) return kept.covers(request.shared) ? undefined : this.#lock(request);
+    if (!(await takeTurn(kept, request))) return this.#lock(readRest());
+    if (lender) lenders.add(lender);
+    const held = kept.covers(request.shared) ? kept.held : undefined;
+    if (!held) await kept.giveUp()?.release().catch(() => {}); // libtx goes on trying.
+    // Other inner transactions cannot see each other's work, so this one has its turn until its end.
+    if (held && lender && this.#gate.isOpen) turns.add(kept);
+    else await kept.leave()?.release();
+    return held ? this.#require(held) : this.#lock(readRest());
   }
 
   /** @internal Returns its backend if it belongs to this client. */
@@ -295,6 +302,7 @@ export class Transaction {
         endSpan = this.#backend.startSpan?.();
         this.#guard.checkFinished(); // A running call is the better explanation.
         for (const [lender, resource] of this.#lenders) lender.checkFinished(resource);
+        if ([...this.#keeper.lenders].some(({ isOpen }) => !isOpen)) this.#gate.forbidCommit(HOW_TO_BORROW, undefined, true);
         const veto = this.#gate.checkCommit();
         if (veto) throw this.#label(veto);
       } catch (error) {
@@ -303,7 +311,7 @@ export class Transaction {
       }
       this.#gate.close();
       // A hook, and the next owner of a lock, must see the changes.
-      await this.#commit((wait ?? true) || this.#gate.history.hooks.length > 0 || this.#keeper.used.size > 0);
+      await this.#commit((wait ?? true) || this.#gate.history.hooks.length > 0 || this.#keeper.held.length > 0);
       endSpan?.();
       return value;
     } catch (error) {
@@ -353,7 +361,7 @@ export class Transaction {
   }
 
   #checkLocks(): void {
-    for (const lock of this.#keeper.used) {
+    for (const lock of this.#keeper.held) {
       void this.#guard.trackOwn(undefined, lock.check().catch((error: unknown) =>
         this.#gate.forbidCommit(`a lock of client.lock() may be lost: ${readMessage(error)}`, error, true)));
     }

@@ -2,7 +2,6 @@
  * Keeps a client's lock until the end of the transaction in which it was taken. Otherwise its next owner would read the
  * data before the commit. Meanwhile the transaction's own work takes turns with it.
  */
-import { UsageError } from '../errors';
 
 interface Waiter {
   readonly isShared: boolean;
@@ -20,16 +19,20 @@ export class KeptLock<Held> {
   /** First come, first served. */
   readonly #waiters = new Set<Waiter>();
 
-  constructor(readonly name: string) {}
-
   get held(): Held | undefined {
     return this.#held;
   }
 
-  /** An exclusive request would wait for the transaction's own end. */
-  checkMode(isShared: boolean): void {
-    if (!this.#held || isShared || !this.#isHeldShared) return;
-    throw new UsageError(`lock "${this.name}": the transaction keeps it shared until its end. Take it exclusively the first time`);
+  /** Whether the lock is held in a mode that serves this request. */
+  covers(isShared: boolean): boolean {
+    return !!this.#held && (isShared || !this.#isHeldShared);
+  }
+
+  /** Returns the lock that the holder of an exclusive turn must release, because its own request would wait for it. */
+  giveUp(): Held | undefined {
+    const held = this.#held;
+    this.#held = undefined;
+    return held;
   }
 
   /** Calls `onTurn` now or later, unless the result is called first. */
