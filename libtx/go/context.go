@@ -137,5 +137,6 @@ func (t *Tx) checkNesting() error {
 		return outer.reject("", invalid("a transaction is open already, and this one would commit without it; call the "+
 			"function directly if assent.FromContext(ctx) is not nil, or pass assent.Outside(ctx) for a separate transaction"))
 	}
+	t.enclosing = findEnclosingTx(outer, origin)
 	return nil
 }

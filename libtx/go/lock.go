@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"assent/internal/rules"
 	"assent/internal/seam"
 )
 
@@ -49,17 +50,24 @@ type Lock struct {
 // transaction's timeout. In a joined transaction it fails with ErrRefused.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (lock *Lock, err error) {
 	request := makeLockRequest(name, options)
-	switch t, origin := findOpenTx(ctx); {
+	t, origin := findOpenTx(ctx)
+	nearest := t
+	if t == nil {
+		nearest = findEnclosingTx(t, origin)
+	}
+	switch keeper := nearest.findKeeper(rules.LockKey{Client: c, Name: name}); {
 	case origin == seam.OtherCopy:
 		return nil, refuseOtherCopy(ctx)
 	case origin == seam.Unidentified:
 		return nil, invalid("lock %q: cannot find the transaction that must keep it, because the goroutine's profiler "+
 			"labels were replaced; pass the context from Client.Do, or use Tx.Lock", name)
-	case t == nil:
-		lock, err = c.takeLock(ctx, request)
-	case t.join != nil && t.turnstile.count(0):
+	case t != nil && t.join != nil && t.turnstile.count(0):
 		return nil, t.reject("", &Error{Code: ErrRefused, Message: "a joined transaction would release this lock before " +
 			"the caller commits; lock a row instead, or take the lock in the caller"})
+	case keeper != nil:
+		lock, err = keeper.keepLock(ctx, c, request)
+	case t == nil:
+		lock, err = c.takeLock(ctx, request)
 	default:
 		lock, err = t.keepLock(ctx, c, request)
 	}

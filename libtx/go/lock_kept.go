@@ -11,6 +11,26 @@ import (
 
 // This file has the locks of Client.Lock that a transaction keeps until its end.
 
+// findKeeper returns the nearest of t and the transactions that enclose it which keeps this lock, or nil. A new request
+// would wait for an enclosing one's end, while that waits for this code.
+func (t *Tx) findKeeper(key rules.LockKey) *Tx {
+	for t != nil && !t.locks.Has(key) {
+		t = t.enclosing
+	}
+	return t
+}
+
+// findEnclosingTx takes the result of findOpenTx. It returns the transaction whose function has made this call, or nil.
+func findEnclosingTx(t *Tx, origin seam.Origin) *Tx {
+	if origin == seam.LeftOnPurpose {
+		t, origin = findRunningTx()
+	}
+	if origin != seam.OwnGoroutine {
+		return nil
+	}
+	return t
+}
+
 // keepLock is Client.Lock inside the transaction.
 func (t *Tx) keepLock(ctx context.Context, c *Client, request seam.LockRequest) (*Lock, error) {
 	wait, cancel := context.WithCancel(ctx)
@@ -32,10 +52,8 @@ func (t *Tx) keepLock(ctx context.Context, c *Client, request seam.LockRequest) 
 func (t *Tx) awaitKeptLock(ctx context.Context, c *Client, request seam.LockRequest) (*Lock, error) {
 	for start := time.Now(); ctx.Err() == nil; {
 		rest := request.After(time.Since(start))
-		kept, changed, err := t.locks.Take(rules.LockKey{Client: c, Name: request.Name}, request.IsShared)
+		kept, changed := t.locks.Take(rules.LockKey{Client: c, Name: request.Name}, request.IsShared)
 		switch {
-		case err != nil:
-			return nil, err
 		case kept != nil:
 			return t.useKeptLock(ctx, c, kept, rest)
 		case changed == nil: // The transaction is over.
@@ -69,6 +87,9 @@ func (t *Tx) useKeptLock(ctx context.Context, c *Client, kept *rules.KeptLock[*L
 		return nil
 	}
 	if !kept.IsGranted {
+		if kept.Replaced != nil {
+			_ = kept.Replaced.Release() // After an error the client keeps trying.
+		}
 		request.Within = t.txn
 		lock, err := c.takeLock(ctx, request)
 		if err != nil {
@@ -82,14 +103,19 @@ func (t *Tx) useKeptLock(ctx context.Context, c *Client, kept *rules.KeptLock[*L
 
 // takeOverKeptLock precedes Tx.Lock, which would otherwise wait for a kept lock with the same name.
 func (t *Tx) takeOverKeptLock(ctx context.Context, request seam.LockRequest) error {
-	kept, mustRelease := t.locks.Find(rules.LockKey{Client: t.client, Name: request.Name}, request.IsShared)
+	key := rules.LockKey{Client: t.client, Name: request.Name}
+	keeper := t.findKeeper(key)
+	if keeper == nil {
+		return nil
+	}
+	kept, mustRelease := keeper.locks.Find(key, request.IsShared)
 	if kept == nil {
 		return nil
 	}
 	if mustRelease {
 		defer kept.Lock.Release()
 	}
-	return t.txn.RequireLock(ctx, kept.Lock.holder)
+	return kept.Lock.use(func(holder seam.Holder) error { return t.txn.RequireLock(ctx, holder) })
 }
 
 // checkKeptLocks sends no message. Requiring the locks would force a PREPARE, which refuses NOTIFY and temporary tables.

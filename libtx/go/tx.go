@@ -52,6 +52,7 @@ type Tx struct {
 	isInContext bool     // Client.Do or Client.Join runs it
 	join        *joining // nil unless Client.Join runs it
 	callers     []string // nil admits all
+	enclosing   *Tx      // the one whose function waits for this one on the same goroutine, or nil
 
 	gate  rules.Gate
 	locks rules.Locks[*Lock]

@@ -1,10 +1,6 @@
 package rules
 
-import (
-	"sync"
-
-	"assent/internal/fault"
-)
+import "sync"
 
 // Locks are the client's named locks that the program has taken inside one transaction. The transaction keeps each
 // until its own end, because the next owner would otherwise read before the commit. Its goroutines take turns on a kept
@@ -28,35 +24,38 @@ type KeptLock[L any] struct {
 	IsGranted bool // Lock is set
 	isShared  bool // at the coordinator
 
+	// Replaced is a shared lock without users, or the zero value. It would block the request for this exclusive one.
+	Replaced L
+
 	users       int  // the program's handles
 	isExclusive bool // for these users
 	changed     chan struct{}
 }
 
-// Take adds a user to a lock. If that is not granted yet, the caller must ask the coordinator, and then call Grant or
-// Leave. If the caller must wait, Take returns only a channel, and must be called again after its close. After the
-// transaction's end it returns nothing.
-func (l *Locks[L]) Take(key LockKey, isShared bool) (*KeptLock[L], <-chan struct{}, error) {
+// Take adds a user to a lock. If that is not granted yet, the caller must release Replaced, ask the coordinator, and
+// then call Grant or Leave. If the caller must wait, Take returns only a channel, and must be called again after its
+// close. After the transaction's end it returns nothing.
+func (l *Locks[L]) Take(key LockKey, isShared bool) (*KeptLock[L], <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.byKey[key]
 	switch {
 	case l.isOver:
-		return nil, nil, nil
+		return nil, nil
 	case k == nil:
 		if k = (&KeptLock[L]{LockKey: key, isShared: isShared, changed: make(chan struct{})}); l.byKey == nil {
 			l.byKey = map[LockKey]*KeptLock[L]{}
 		}
 		l.byKey[key] = k
-	case k.IsGranted && k.isShared && !isShared:
-		return nil, nil, fault.Newf(fault.Refused, "lock %q: the transaction keeps it as a shared lock until its end; "+
-			"take it without Shared the first time, or use Tx.Lock", key.Name)
 	case !k.IsGranted, k.users > 0 && (k.isExclusive || !isShared):
-		return nil, k.changed, nil
+		return nil, k.changed
+	case k.isShared && !isShared:
+		k = &KeptLock[L]{LockKey: key, Replaced: k.Lock, changed: make(chan struct{})}
+		l.byKey[key] = k
 	}
 	k.users++
 	k.isExclusive = !isShared
-	return k, nil, nil
+	return k, nil
 }
 
 func (k *KeptLock[L]) wakeWaiters() {
@@ -81,6 +80,13 @@ func (l *Locks[L]) Leave(k *KeptLock[L]) (mustRelease bool) {
 	}
 	k.wakeWaiters()
 	return k.IsGranted && k.users == 0 && l.isOver
+}
+
+// Has reports whether the transaction keeps this lock, or is asking for it.
+func (l *Locks[L]) Has(key LockKey) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byKey[key] != nil
 }
 
 // Find returns a granted lock that the transaction wants for itself, or nil. A shared one would block the request for an

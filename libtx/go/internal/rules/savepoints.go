@@ -132,6 +132,8 @@ func (h *history) noteEffects(b *branch, s *Statement, hasFailed bool) (lost err
 			if lost == nil {
 				lost = h.dropHooks(b, target)
 			}
+		} else if effect.Verb == CertainReturn && !hasFailed {
+			b.failure = target.failure
 		}
 	}
 	return lost

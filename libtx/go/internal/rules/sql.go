@@ -19,6 +19,7 @@ const (
 	Release
 	HiddenSavepoint // MariaDB and MySQL: a compound statement that may set a savepoint
 	HiddenReturn    // MariaDB and MySQL: a compound statement, CALL or EXECUTE that may also return to one
+	CertainReturn   // MariaDB: such a statement has returned to this savepoint, unless it has failed
 )
 
 // An Effect is a statement that controls the transaction.
@@ -41,6 +42,9 @@ func (l lexer) scan() (effects []Effect) {
 		}
 		effect := l.classify(first)
 		if l.isMySQL && l.opensBlock(first) {
+			if name, ok := l.findCertainReturn(first); ok {
+				effects = append(effects, Effect{CertainReturn, name})
+			}
 			effect = Effect{Verb: l.skipBlock()}
 		}
 		if effect.Verb != other {
@@ -65,6 +69,21 @@ func (l *lexer) skipSetStatement(first string) bool {
 func (l lexer) opensBlock(first string) bool {
 	return isOneOf(first, "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR", "DECLARE") || l.accept(":") ||
 		isOneOf(first, "BEGIN") && !l.accept("", ";", "WORK")
+}
+
+// findCertainReturn looks for a ROLLBACK TO that only ordinary statements precede in its block. No handler or condition
+// skips it.
+func (l lexer) findCertainReturn(opener string) (name string, ok bool) {
+	if !isOneOf(opener, "BEGIN") || !l.accept("NOT") || !l.accept("ATOMIC") {
+		return "", false
+	}
+	for first := l.next(); !isOneOf(first, "", "END") && !l.opensBlock(first); first = l.next() {
+		if effect := l.classify(first); effect.Verb != other {
+			return effect.Name, effect.Verb == RollbackTo
+		}
+		l.skipStatement(first)
+	}
+	return "", false
 }
 
 // skipBlock skips through the text's last END. That may include further statements, but never leaves a part of the

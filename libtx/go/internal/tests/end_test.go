@@ -198,6 +198,24 @@ func TestSavepointsUndoOnlyLaterErrors(t *testing.T) {
 	})
 }
 
+func TestBlockUndoesAnErrorIfItsReturnIsCertain(t *testing.T) {
+	s := newScene(t, "mysql")
+	for block, want := range map[string]error{
+		"BEGIN NOT ATOMIC DO 1; ROLLBACK TO s; END":                   nil,
+		"BEGIN NOT ATOMIC SAVEPOINT s; ROLLBACK TO s; END":            assent.ErrRolledBack,
+		"BEGIN NOT ATOMIC IF 0 THEN DO 1; ROLLBACK TO s; END IF; END": assent.ErrRolledBack,
+		"BEGIN NOT ATOMIC " + failing + "; ROLLBACK TO s; END":        assent.ErrRolledBack,
+	} {
+		is(t, s.transfer(ctx, func(_ *assent.Tx, conn *assent.Conn) error {
+			for _, statement := range []string{"SAVEPOINT s", failing, block} {
+				_, _ = conn.ExecContext(ctx, statement)
+			}
+			return nil
+		}), want)
+	}
+	s.expectTransfers(1)
+}
+
 func TestUndoneSavepointKeepsNoRemoteCall(t *testing.T) {
 	withClients(t, func(t *testing.T, s scene) {
 		for script, want := range map[string]error{

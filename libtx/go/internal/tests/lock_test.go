@@ -105,13 +105,18 @@ func withLockClients(t *testing.T, test func(t *testing.T, client *assent.Client
 	t.Run("fake", func(t *testing.T) { test(t, assenttest.New(t).Client) })
 }
 
-// tryLock asks as a stranger.
-func tryLock(client *assent.Client, name string, options ...assent.LockOption) error {
-	lock, err := client.Lock(assent.Outside(ctx), name, append(options, assent.MaxWait(0))...)
+// passLock takes a lock without waiting, and releases it.
+func passLock(ctx context.Context, client *assent.Client, name string, options ...assent.LockOption) error {
+	lock, err := client.Lock(ctx, name, append(options, assent.MaxWait(0))...)
 	if err != nil {
 		return err
 	}
 	return lock.Release()
+}
+
+// tryLock asks as a stranger.
+func tryLock(client *assent.Client, name string, options ...assent.LockOption) error {
+	return <-inBackground(func() error { return passLock(assent.Outside(ctx), client, name, options...) })
 }
 
 func TestKeptLock(t *testing.T) {
@@ -137,14 +142,35 @@ func TestKeptLock(t *testing.T) {
 func TestKeptSharedLock(t *testing.T) {
 	withLockClients(t, func(t *testing.T, client *assent.Client) {
 		is(t, client.Transact(ctx, func(tx *assent.Tx) error {
-			is(t, must(client.Lock(ctx, "upgraded", assent.Shared())).Release(), nil)
-			is(t, second(client.Lock(ctx, "upgraded")), assent.ErrRefused)
+			reader := must(client.Lock(ctx, "read", assent.Shared()))
+			is(t, passLock(ctx, client, "read"), assent.ErrLocked)
+			is(t, reader.Release(), nil)
+			is(t, passLock(ctx, client, "read"), nil)
+			is(t, tryLock(client, "read", assent.Shared()), assent.ErrLocked)
+
+			is(t, passLock(ctx, client, "upgraded", assent.Shared()), nil)
 			is(t, tryLock(client, "upgraded", assent.Shared()), nil)
 			is(t, tx.Lock(ctx, "upgraded"), nil)
 			is(t, tryLock(client, "upgraded", assent.Shared()), assent.ErrLocked)
 			is(t, second(client.Lock(ctx, "upgraded")), assent.ErrDeadlock)
 			return nil
 		}), nil)
+	})
+}
+
+func TestKeptLockServesTheCodeThatItsTransactionAwaits(t *testing.T) {
+	withLockClients(t, func(t *testing.T, client *assent.Client) {
+		is(t, client.Do(ctx, func(ctx context.Context) error {
+			is(t, passLock(ctx, client, "lent"), nil)
+			is(t, passLock(assent.Outside(ctx), client, "lent"), nil)
+			is(t, client.Do(assent.Outside(ctx), func(ctx context.Context) error {
+				is(t, passLock(ctx, client, "lent"), nil)
+				return assent.FromContext(ctx).Lock(ctx, "lent", assent.MaxWait(0))
+			}), nil)
+			is(t, tryLock(client, "lent"), assent.ErrLocked)
+			return nil
+		}), nil)
+		is(t, must(client.Lock(ctx, "lent")).Release(), nil)
 	})
 }
 
