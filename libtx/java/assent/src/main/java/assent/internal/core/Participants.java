@@ -181,7 +181,7 @@ final class Participants implements Owner {
     void expire() {
         if (!isEnding.getAndSet(true)) {
             gate.halt(explainTimeout());
-            branches.values().forEach(Branch::discard); // The program's clean-up will come too late.
+            branches.values().forEach(Branch::discardIfChanged); // The program's clean-up will come too late.
             txn.keepTrace(); // The program may still try to commit, and that has a span.
             settle(false, null);
         }

@@ -40,6 +40,7 @@ public final class Branch {
     // What the end must close, each with the handle whose close() does that too, or with this branch.
     private final Map<Leftover, Object> leftovers = new ConcurrentHashMap<>();
     private volatile boolean hasWritten;
+    private volatile boolean mayNeedCleanup;
 
     /** A statement, stream or COPY that the program may leave open. */
     interface Leftover {
@@ -115,6 +116,13 @@ public final class Branch {
     /** Keeps the connection from returning to its pool, because the program could not clean up its session. */
     public void discard() {
         link.discard();
+    }
+
+    /** The same, unless no statement can have left anything in the session. */
+    public void discardIfChanged() {
+        if (mayNeedCleanup) {
+            discard();
+        }
     }
 
     /**
@@ -256,6 +264,7 @@ public final class Branch {
 
     /** Runs a call that sends these scripts. */
     <T> T execute(List<Script> scripts, SqlCall<T> call) throws SQLException {
+        mayNeedCleanup = mayNeedCleanup || scripts.stream().anyMatch(Script::mayChangeSession);
         enter();
         try {
             int mark = owner.gate().mark();

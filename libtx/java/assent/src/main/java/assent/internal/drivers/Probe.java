@@ -65,7 +65,8 @@ final class Probe {
     /** The release also deletes the savepoints that the text has set. The program must not go on without them. */
     void noteFailure(SQLException error) {
         Link.Failed answer = hasReleased ? link.wire().findAnswer(error) : null;
-        if (lacksSavepoint(answer)) {
+        // A missing function has the same number.
+        if (lacksSavepoint(answer) && answer.message().contains("SAVEPOINT")) {
             forbidCommit("keep the savepoints that a procedure or block sets after remote work", answer);
         }
     }

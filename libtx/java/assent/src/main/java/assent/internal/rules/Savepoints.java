@@ -137,6 +137,7 @@ final class Savepoints {
                     connection.failure = hasFailed ? connection.failure : target.failure;
                 }
             }
+            case MUST_RETURN -> connection.failure = target == null || hasFailed ? connection.failure : target.failure;
             default -> stack.pushUnknown(markBefore);
         }
     }

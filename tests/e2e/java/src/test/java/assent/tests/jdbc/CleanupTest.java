@@ -66,6 +66,25 @@ class CleanupTest {
         }
     }
 
+    @Test
+    void aTimeoutKeepsASessionThatNeedsNoCleanup() throws Exception {
+        try (Rig rig = new Rig(Driver.PGJDBC)) {
+            String session;
+            try (Connection first = rig.source.getConnection()) {
+                session = rig.session(first);
+            }
+            rig.manager.setTransactionTimeout(1);
+            rig.manager.begin();
+            run(rig.source.getConnection(), Rig.DEBIT);
+            Stage.eventually("the timeout frees the connection",
+                    () -> rig.pool.getHikariPoolMXBean().getActiveConnections() == 0);
+            rig.assertCannotCommit();
+            try (Connection next = rig.source.getConnection()) {
+                assertThat(rig.session(next)).isEqualTo(session);
+            }
+        }
+    }
+
     @ParameterizedTest
     @EnumSource(Driver.class)
     void onAConnectionFromOutside(Driver driver) throws Exception {

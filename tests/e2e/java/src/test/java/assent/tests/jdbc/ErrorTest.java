@@ -125,6 +125,43 @@ class ErrorTest {
 
     @ParameterizedTest
     @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
+    void aBlockUndoesAnErrorIfItsReturnIsCertain(Driver driver) throws Exception {
+        try (Rig rig = new Rig(driver)) {
+            for (String body : List.of("SAVEPOINT s; ROLLBACK TO s", "IF 0 THEN DO 1; ROLLBACK TO s; END IF",
+                    DUPLICATE + "; ROLLBACK TO s", "DO 1; ROLLBACK TO s")) {
+                Connection connection = rig.beginTransfer();
+                connection.setSavepoint("s");
+                assertThatThrownBy(() -> run(connection, DUPLICATE)).isInstanceOf(SQLException.class);
+                catchThrowable(() -> run(connection, "BEGIN NOT ATOMIC " + body + "; END"));
+                if (body.startsWith("DO")) {
+                    rig.manager.commit();
+                } else {
+                    assertThat(rig.assertCannotCommit()).hasMessageContaining("ignored an error");
+                }
+            }
+            rig.assertMoved(1);
+        }
+    }
+
+    @Test
+    void aMissingFunctionIsNoMissingSavepoint() throws Exception {
+        try (Rig rig = new Rig(Driver.MARIADB)) {
+            rig.pool.setJdbcUrl(rig.bank.adminUrl());
+            Connection connection = rig.beginTransfer();
+            connection.setSavepoint();
+            rig.assent.transaction().execute("jobs", "INCR", "java-missing");
+            run(connection, "EXECUTE IMMEDIATE 'DO 1'");
+            Savepoint savepoint = connection.setSavepoint();
+            assertThat(catchThrowableOfType(SQLException.class, () -> run(connection, "DO missing()")).getErrorCode())
+                    .isEqualTo(1305);
+            connection.rollback(savepoint);
+            rig.manager.commit();
+            rig.assertMoved(1);
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
     void aProceduresReturnToASavepointCountsOnlyIfItRuns(Driver driver) throws Exception {
         driver.bank().execute("DROP PROCEDURE IF EXISTS jdbc_returns", "CREATE PROCEDURE jdbc_returns(must bool) "
                 + "BEGIN IF must THEN ROLLBACK TO s; END IF; SELECT 7; END");

@@ -15,6 +15,8 @@ public record Effect(Verb verb, String name) {
         RELEASE,
         /** A compound statement of MariaDB mentions this savepoint, and may set it. */
         MAY_SET,
+        /** A compound statement has returned to this savepoint, unless it has failed. */
+        MUST_RETURN,
         /** A procedure, a prepared statement or a compound one may set savepoints, and return to any. */
         MAY_RETURN
     }

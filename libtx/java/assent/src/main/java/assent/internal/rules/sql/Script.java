@@ -6,6 +6,7 @@ import assent.internal.rules.sql.Effect.Verb;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.regex.Pattern;
 
 /**
  * A string of the program's statements, and what it does to the transaction.
@@ -17,6 +18,7 @@ import java.util.Locale;
 public record Script(String text, List<Effect> effects, String onlyVerb, boolean notifies) {
     private static final Effect END = new Effect(Verb.END, "");
     private static final Effect HIDDEN = new Effect(Verb.MAY_RETURN, "");
+    private static final Pattern SESSION_LOCK = Pattern.compile("get_lock|advisory_lock", Pattern.CASE_INSENSITIVE);
 
     /** Reads a text that may have JDBC's escapes. */
     public static Script scan(String text, Syntax syntax) {
@@ -29,6 +31,7 @@ public record Script(String text, List<Effect> effects, String onlyVerb, boolean
                 continue;
             }
             if (lexer.isMySql() && beginsCompound(first, lexer.copy())) {
+                scanCertainReturn(first, lexer.copy(), effects);
                 scanCompound(lexer, effects);
                 onlyVerb = "";
             } else {
@@ -62,6 +65,11 @@ public record Script(String text, List<Effect> effects, String onlyVerb, boolean
     /** Returns whether this is one statement whose rows are those that it has written. */
     public boolean isWrite() {
         return isOneOf(onlyVerb, "INSERT", "UPDATE", "DELETE", "MERGE");
+    }
+
+    /** Returns whether a rollback may leave some of its effects in the session. */
+    public boolean mayChangeSession() {
+        return isWrite() ? SESSION_LOCK.matcher(text).find() : !isSavepointStatement() && !Reads.isRead(text);
     }
 
     /** Returns whether this is one statement for which MariaDB and MySQL need an implicit commit. */
@@ -98,6 +106,23 @@ public record Script(String text, List<Effect> effects, String onlyVerb, boolean
     private static boolean beginsCompound(String first, Lexer rest) {
         return isOneOf(first, "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR", "DECLARE", "<") || rest.accept(":")
                 || isOneOf(first, "BEGIN") && !rest.accept("", ";", "WORK", "}");
+    }
+
+    /** Looks for a ROLLBACK TO that only ordinary statements precede in its block. No handler or condition skips it. */
+    private static void scanCertainReturn(String opener, Lexer rest, List<Effect> effects) {
+        if (!isOneOf(opener, "BEGIN") || !rest.accept("NOT") || !rest.accept("ATOMIC")) {
+            return;
+        }
+        for (String first = rest.next(); !isOneOf(first, "", "END"); first = rest.next()) {
+            Effect effect = classify(first, rest.copy());
+            if (effect != null && effect.verb() == Verb.ROLLBACK_TO) {
+                effects.add(new Effect(Verb.MUST_RETURN, effect.name()));
+            }
+            if (effect != null || beginsCompound(first, rest.copy())) {
+                return;
+            }
+            skipStatement(first, rest);
+        }
     }
 
     /**
