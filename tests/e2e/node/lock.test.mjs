@@ -117,7 +117,8 @@ for (const [kind, on] of Object.entries({ real: client, testing: new TestingClie
   });
 
   test(`${kind}: a shared lock becomes exclusive once its readers have released it`, async () => {
-    for (const upgrade of [() => pass('read'), t => t.lock('read')]) {
+    const inside = () => outside(() => on.transaction(inner => pass('read', { shared: true }).then(() => inner.lock('read', { waitMs: 60_000 }))));
+    for (const upgrade of [() => pass('read'), t => t.lock('read'), () => inside().then(() => pass('read'))]) {
       await on.transaction(async t => {
         const reader = await on.lock('read', { shared: true });
         await assert.rejects(on.lock('read', { waitMs: 0 }), LockedError);

@@ -186,10 +186,14 @@ export class Transaction {
   lock(name: string, options: LockOptions = {}): Promise<void> {
     return this.#protect('t.lock()', () => {
       const request = makeLockRequest(name, options), own = this.#keeper.find(this.#client, name);
-      if (own?.held) return own.covers(request.shared) ? this.#require(own.held) : this.#lockKept(own, request);
-      const lender = findOuterLock(this.#client, name, this.#keeper);
-      return lender?.kept.held ? this.#lockKept(lender.kept, request, lender.gate) : this.#lock(request);
+      if (!own?.held) return this.#borrowOrLock(request);
+      return own.covers(request.shared) ? this.#require(own.held) : this.#lockKept(own, request);
     });
+  }
+
+  #borrowOrLock(request: LockRequest): Promise<void> {
+    const lender = findOuterLock(this.#client, request.name, this.#keeper);
+    return lender?.kept.held ? this.#lockKept(lender.kept, request, lender.gate) : this.#lock(request);
   }
 
   #lock(request: LockRequest): Promise<void> {
@@ -207,7 +211,8 @@ export class Transaction {
     // Other inner transactions cannot see each other's work, so this one has its turn until its end.
     if (held && lender && this.#gate.isOpen) turns.add(kept);
     else await kept.leave()?.release();
-    return held ? this.#require(held) : this.#lock(readRest());
+    if (held) return this.#require(held);
+    return lender ? this.#lock(readRest()) : this.#borrowOrLock(readRest());
   }
 
   /** @internal Returns its backend if it belongs to this client. */
