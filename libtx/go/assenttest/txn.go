@@ -251,8 +251,9 @@ func (t *txn) explain(failure Failure) error {
 
 func (t *txn) blame(code assent.Code, b *branch, what string, cause error) error {
 	sqlstate := findSQLState(cause)
+	isTemporary := rules.TemporarySQLstates[sqlstate] || cause != nil && rules.IsLoss(cause)
 	return &assent.Error{Code: code, Message: b.resource + ": " + what, Resource: b.resource, SQLState: sqlstate,
-		Retryable: code != assent.ErrHazard && rules.TemporarySQLstates[sqlstate], TransactionID: t.ID(), Err: cause}
+		Retryable: code != assent.ErrHazard && isTemporary, TransactionID: t.ID(), Err: cause}
 }
 
 func findSQLState(err error) string {

@@ -125,11 +125,23 @@ def test_a_kept_lock_may_outlive_its_transaction(package):
 
 
 @both_clients
-def test_a_kept_shared_lock_refuses_to_become_exclusive(package):
-    with package.Client() as client, client.transaction():
+@pytest.mark.parametrize("is_the_transactions", [False, True])
+def test_a_kept_shared_lock_can_become_exclusive(package, is_the_transactions):
+    def share():
         with client.lock("prices", wait_ms=0, shared=True):
             pass
-        with pytest.raises(assent.UsageError, match="keeps it shared"), client.lock("prices", wait_ms=None):
+
+    with package.Client() as client:
+        with client.transaction() as t:
+            share()
+            if is_the_transactions:
+                t.lock("prices", wait_ms=5000)
+            else:
+                with client.lock("prices", wait_ms=5000):
+                    pass
+            with pytest.raises(assent.Locked):
+                contextvars.Context().run(share)
+        with client.lock("prices", wait_ms=5000):
             pass
 
 

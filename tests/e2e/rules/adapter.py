@@ -18,8 +18,9 @@ class Broken(Exception):
 
 
 class Adapter:
-    def __init__(self, command, banks, is_testing):
-        self.banks, self.is_testing = banks, is_testing
+    def __init__(self, command, banks, is_testing, ignored):
+        """`ignored` has the letters of the resources whose rows do not count."""
+        self.banks, self.is_testing, self.ignored = banks, is_testing, ignored
         self._command, self._process = command, None
         self._results = {}  # the rows of each program, as they were at its end
 
@@ -40,6 +41,9 @@ class Adapter:
         ports = {self.banks.resources[at]: port for at, port in self.banks.ports.items() if at != REMOTE}
         self._ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports})
 
+    def drop_ignored(self, rows):
+        return [row for row in rows if row.partition(":")[0] not in self.ignored]
+
     def run(self, program, may_be_dirty=False):
         number = next(self.banks.numbers)
         steps = translate(program, self.banks.database, number, self.banks.resources, not self.is_testing)
@@ -51,7 +55,7 @@ class Adapter:
         self._results[number] = self.banks.read_rows(number)
         is_clean = may_be_dirty or not has_statement(program, "hold") or wait_for(
             lambda: not self.banks.has_session_lock(number), CLOSE_PATIENCE_S)
-        return Outcome(self._results[number], bool(answer["error"]), answer["runs"],
+        return Outcome(self.drop_ignored(self._results[number]), bool(answer["error"]), answer["runs"],
                        [each for each in answer["seen"] if each in ("locked", "free")],
                        f"{answer['error']}: {answer.get('message')}", not is_clean)
 

@@ -37,6 +37,7 @@ class Transaction:
     connection: object
     locks: set = dataclasses.field(default_factory=set)  # held until its end, like pg_advisory_xact_lock()
     last_failure: Failure | None = None
+    has_met_temporary: bool = False
 
 
 class Oracle:
@@ -97,13 +98,18 @@ class Oracle:
                 self._send(connection, "BEGIN")
                 self._run(steps)
                 self._note_stop()
+                self._note_caught(transaction.last_failure)
                 self._send(connection, "SELECT 1")  # It fails if PostgreSQL would turn COMMIT into ROLLBACK.
                 self._send(connection, "COMMIT")
                 self._commits += 1
             finally:
                 self._open.pop()
-        if transaction.last_failure and not self._banks.is_postgresql:
+
+    def _note_caught(self, failure):
+        if failure and not self._banks.is_postgresql:
             self._outcome.traits.add("caught-mariadb-error")
+        elif failure and self._open[-1].has_met_temporary:
+            self._outcome.traits.add("caught-temporary-error")
 
     def _do_sql(self, _, text):
         if self._open:
@@ -111,6 +117,7 @@ class Oracle:
                 return self._send(self._open[-1].connection, text)
             except Failure as failure:
                 self._open[-1].last_failure = failure
+                self._open[-1].has_met_temporary |= failure.is_temporary
                 raise
         self._note_stop()
         self._commits += not text.startswith("SELECT count")
@@ -157,7 +164,9 @@ class Oracle:
         finally:
             self._depth -= 1
 
-    _do_call = _do_nested
+    def _do_call(self, resource, steps):
+        self._outcome.traits.add("service-commits-at-vote")
+        self._do_nested(resource, steps)
 
     def _do_lock(self, name, steps):
         if self._open:

@@ -15,17 +15,13 @@ from adapter import Adapter, Broken
 from banks import Banks
 from generator import generate, remove_faults, shrink
 from plain import Oracle
-from steps import REMOTE, DoesNotApply
+from steps import REMOTE, SERVICE, DoesNotApply
 
 SUITE = tomllib.loads((Path(__file__).parent / "scenarios.toml").read_text())
 SELECTED = os.environ.get("ASSENT_TEST") or "*"
 FIRST_SEED, LAST_SEED = map(int, (os.environ.get("SEEDS") or "1-80").split("-"))
 MAX_SHRUNK = int(os.environ.get("SHRINK") or 3)  # failures of one adapter
 COMMON_REFUSALS = 5
-
-
-def drop_remote(rows, adapter):
-    return [row for row in rows if not (adapter.is_testing and row.startswith(f"{REMOTE}:"))]
 
 
 def describe(outcome):
@@ -37,14 +33,14 @@ def describe(outcome):
 def find_exceptions(name, traits):
     """Return those named exceptions that let this adapter refuse a program with these traits."""
     return {each for each, entry in SUITE["exceptions"].items()
-            if each in traits and name.split("-")[0] in entry["languages"]}
+            if each in traits and any(fnmatch.fnmatch(name, pattern) for pattern in entry["adapters"])}
 
 
 def check_scenario(name, adapter, scenario):
     """Return a complaint or None."""
     outcome = adapter.run(scenario["steps"])
     is_refused = outcome.has_failed and not outcome.rows
-    expected = (drop_remote(sorted(scenario["rows"]), adapter), scenario.get("runs", 0),
+    expected = (adapter.drop_ignored(sorted(scenario["rows"])), scenario.get("runs", 0),
                 scenario.get("probes", []), scenario.get("fails", False))
     if find_exceptions(name, [scenario.get("exception")]):
         is_right = is_refused
@@ -84,10 +80,10 @@ class Judge:
     def _compare(self, adapter, outcome, plain, is_second=False):
         if outcome.runs > plain.runs + is_second:
             return "wrong"
-        if outcome.rows == drop_remote(plain.rows, adapter) and outcome.has_failed == plain.has_failed:
+        if outcome.rows == adapter.drop_ignored(plain.rows) and outcome.has_failed == plain.has_failed:
             if outcome.has_failed or is_second or (outcome.probes, outcome.runs) == (plain.probes, plain.runs):
                 return "same"
-        stops = [drop_remote(rows, adapter) for rows in plain.stops]
+        stops = [adapter.drop_ignored(rows) for rows in plain.stops]
         return "refused" if outcome.has_failed and outcome.rows in stops else "wrong"
 
 
@@ -151,7 +147,10 @@ def play_kind(kind, entries, records):
     judge, matches = Judge(banks), []
     for (name, _, *command), is_testing in itertools.product(entries, [False, True]):
         name += "-testing" * is_testing
-        matches.append(match := Match(name, Adapter(command, banks, is_testing), judge))
+        ignored = {REMOTE} if is_testing else set()
+        if find_exceptions(name, ["service-commits-at-vote"]):
+            ignored.add(SERVICE)
+        matches.append(match := Match(name, Adapter(command, banks, is_testing, ignored), judge))
         match.play()
         group = records / (banks.database + "-testing" * is_testing)
         group.mkdir(parents=True, exist_ok=True)

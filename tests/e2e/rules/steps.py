@@ -4,7 +4,7 @@ import tomllib
 from pathlib import Path
 
 STATEMENTS = tomllib.loads((Path(__file__).parent / "statements.toml").read_text())
-REMOTE = "r"
+REMOTE, SERVICE = "r", "s"
 # For each step with inner steps: their position. `together` has a list of such lists there.
 BODIES = {"transaction": 1, "try": 1, "once": 1, "retry": 2, "nested": 2, "lock": 2, "call": 2}
 

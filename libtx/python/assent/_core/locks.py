@@ -47,6 +47,8 @@ class _Borrower(Holder):
             if read_clock_ms() >= deadline_ms:
                 raise Locked(f'lock "{label}": another block of this transaction holds it, or waits for it')
             await self._runtime.wait([], POLL_MS)
+        if self._kept and not shared and (weaker := self._locks.give_up_shared(key)):
+            await weaker.release(self._runtime)
         if not (self._kept and self._kept.holder):
             # A cancellation ends all waits of its caller, so only one at a time counts as the transaction's.
             if self._kept and core.runtime is self._runtime and self._locks.count_requests() == 1:

@@ -613,7 +613,10 @@ class Core(abc.ABC):
         self._check_idle()
         with self._requesting_lock():
             arguments = lock_arguments(name, shared, wait_ms)
-            if not self.gate.locks.covers((self.backend, arguments[0]), name, shared):
+            key = self.backend, arguments[0]
+            if not shared and (weaker := self.gate.locks.give_up_shared(key)):
+                await weaker.release(self.runtime)
+            if not self.gate.locks.covers(key, shared):
                 await self._alone(self._lock, *arguments)
 
     async def require(self, lock: object) -> None:

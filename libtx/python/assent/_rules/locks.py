@@ -4,7 +4,7 @@ import threading
 from collections.abc import Hashable
 from typing import Generic, NamedTuple, TypeVar
 
-from ..errors import Deadlock, UsageError
+from ..errors import Deadlock
 
 H = TypeVar("H")  # what holds a lock in the backend
 
@@ -24,11 +24,6 @@ class Kept(Generic[H]):
         self.key = key
         self.is_shared = user.is_shared
         self.users = [user]
-
-
-def _refuse_upgrade(name: str) -> UsageError:
-    return UsageError(f'lock "{name}": the transaction keeps it shared until its end, so it cannot become '
-                      "exclusive. Take it exclusively the first time, or use t.lock() for both")
 
 
 class KeptLocks(Generic[H]):
@@ -58,20 +53,27 @@ class KeptLocks(Generic[H]):
             rivals = [each for each in kept.users if not (each.is_shared and user.is_shared)]
             if may_wait and any(each.caller is user.caller for each in rivals):
                 raise Deadlock(f'lock "{name}": the caller holds it already, so the wait could never end')
-            if kept.holder is not None and kept.is_shared and not user.is_shared:
-                raise _refuse_upgrade(name)
             if rivals or kept.holder is None:
                 return None
             kept.users.append(user)
             return kept
 
-    def covers(self, key: Hashable, name: str, is_shared: bool) -> bool:
+    def give_up_shared(self, key: Hashable) -> H | None:
+        """Return the holder that an exclusive request must release first, because it would wait for it."""
+        with self._mutex:
+            kept = self._locks.get(key)
+            if kept is None or not kept.is_shared or any(user.is_shared for user in kept.users):
+                return None
+            holder, kept.holder, kept.is_shared = kept.holder, None, False
+            if not kept.users:
+                del self._locks[key]
+            return holder
+
+    def covers(self, key: Hashable, is_shared: bool) -> bool:
         """True if the transaction need not take this lock itself. It would wait for the kept one."""
         if (kept := self._locks.get(key)) is None or kept.holder is None or kept.is_required_elsewhere:
             return False
-        if kept.is_shared and not is_shared:
-            raise _refuse_upgrade(name)
-        return True
+        return is_shared or not kept.is_shared
 
     def leave(self, kept: Kept[H], user: User) -> H | None:
         """Return the holder if it is time to release it."""

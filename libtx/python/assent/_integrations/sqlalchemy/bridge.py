@@ -14,6 +14,7 @@ from sqlalchemy.orm import Session
 from ..._core.async_client import AsyncTransaction
 from ..._core.client import Transaction
 from ..._drivers.patches import find_library
+from ..._rules.causes import Cause
 from ..._rules.journal import Journal
 from ...errors import RolledBack, UsageError
 from .connections import (begin_adapter, choose_commit, explaining_early_listeners, find_driver_connection,
@@ -293,6 +294,10 @@ class Bridge:
         if not is_session_active:
             self.on_rollback()
         self.check_alive()
+        for resource, connection in () if self.is_real else self.branches.items():
+            if connection.invalidated or is_lost(connection):  # The session would commit the others first.
+                error = RolledBack(f"{resource}: the connection is lost", self.transaction.id)
+                raise Cause(resource, retryable=True).mark(error)
         self.stage = _Stage.COMMITTING
 
     def clean_up(self) -> None:
