@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import re
 
 import psycopg2
 import pymysql
@@ -11,6 +12,7 @@ from steps import has_statement, translate
 
 DRIVER_ERRORS = psycopg2.Error, pymysql.Error
 TEMPORARY_NUMBERS = {1205, 1317, 1927, 2006, 2013}
+HIDDEN_RETURN = re.compile(r"(IF|BEGIN|EXECUTE|CALL) .*(BACK TO s|return_to_s)")
 
 
 @dataclasses.dataclass
@@ -98,20 +100,17 @@ class Oracle:
                 self._send(connection, "BEGIN")
                 self._run(steps)
                 self._note_stop()
-                self._note_caught(transaction.last_failure)
+                if transaction.last_failure and not self._banks.is_postgresql:
+                    self._outcome.traits.add("caught-mariadb-error")
                 self._send(connection, "SELECT 1")  # It fails if PostgreSQL would turn COMMIT into ROLLBACK.
                 self._send(connection, "COMMIT")
                 self._commits += 1
             finally:
                 self._open.pop()
 
-    def _note_caught(self, failure):
-        if failure and not self._banks.is_postgresql:
-            self._outcome.traits.add("caught-mariadb-error")
-        elif failure and self._open[-1].has_met_temporary:
-            self._outcome.traits.add("caught-temporary-error")
-
     def _do_sql(self, _, text):
+        if self._depth and HIDDEN_RETURN.match(text):
+            self._outcome.traits.add("hidden-return-in-nested")
         if self._open:
             try:
                 return self._send(self._open[-1].connection, text)
@@ -144,6 +143,8 @@ class Oracle:
     def _do_try(self, steps):
         with contextlib.suppress(Failure):
             self._run(steps)
+        if self._open and self._open[-1].has_met_temporary:
+            self._outcome.traits.add("caught-temporary-error")
 
     def _do_fail(self):
         raise Failure("the program's own error")

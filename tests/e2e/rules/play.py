@@ -31,7 +31,7 @@ def describe(outcome):
 
 
 def find_exceptions(name, traits):
-    """Return those named exceptions that let this adapter refuse a program with these traits."""
+    """Return those named exceptions that apply to this adapter in a program with these traits."""
     return {each for each, entry in SUITE["exceptions"].items()
             if each in traits and any(fnmatch.fnmatch(name, pattern) for pattern in entry["adapters"])}
 
