@@ -9,12 +9,13 @@ import assent.testing
 import django.db
 import django_site
 import psycopg
+import psycopg_pool
 import pytest
 import sqlalchemy
 from assent.django import atomic as django_atomic
 from assent.sqlalchemy import atomic
-from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql, unseen_sql
-from drivers import done
+from banks import BANK_A, BANK_B, MOVED, UNCHANGED, balances, move, python, sql, unseen_sql
+from drivers import done, entered
 from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, READ, with_drivers
 from sqlalchemy.orm import Session
 from test_errors import skew
@@ -192,6 +193,48 @@ def test_a_write_outside_counts_once_its_connection_is_enlisted(fake, a, is_enli
                 t.enlist("bank_a", a)
 
     assert count_runs(work, assent.Deadlock) == n_runs
+
+
+@pytest.mark.parametrize("is_enlisted, n_runs", [(False, 3), (True, 1)])
+def test_one_enlisted_connection_stands_for_its_pool(fake, is_enlisted, n_runs):
+    def work():
+        with pool.connection() as second:
+            with pool.connection() as first:
+                sql(first, DEBIT)
+            fake.fail_next_commit(assent.Deadlock)
+            with fake.transaction() as t:
+                if is_enlisted:
+                    t.enlist("bank_a", second)
+
+    with psycopg_pool.ConnectionPool(BANK_A, min_size=2, open=True) as pool:
+        assert count_runs(work, assent.Deadlock) == n_runs
+
+
+@pytest.mark.parametrize("way, n_runs, balance", [("write", 1, 990), ("read", 3, 1000), ("undone", 3, 1000)])
+@with_drivers("psycopg", "psycopg_async")
+async def test_a_write_in_a_surrounding_block_of_psycopg_stops_it(s, way, n_runs, balance):
+    @assent.retry(attempts=3)
+    async def work():
+        runs.append(1)
+        async with entered(s.conn.transaction()) if way == "undone" else contextlib.nullcontext():
+            await s.sql(READ if way == "read" else DEBIT)
+            async with entered(s.conn.transaction()), s.transaction() as t:
+                await done(t.enlist("bank_b", s.other))
+                await s.partner.sql(s.other, CONFLICT)
+
+    runs = []
+    async with entered(s.conn.transaction()):
+        with pytest.raises(psycopg.errors.SerializationFailure):
+            await work()
+    assert (len(runs), s.balances()) == (n_runs, [balance, 1000])
+
+
+@pytest.mark.parametrize("alias, n_runs", [("default", 1), ("bank_b", 3)])
+def test_an_alias_with_a_resource_counts_before_its_first_block(site, fake, monkeypatch, alias, n_runs):
+    monkeypatch.setattr("assent._rules.runs._aliases", {})
+    django.db.connections[alias].close()
+    runs = count_runs(lambda: (django_site.add(alias, 1), commit(fake, assent.Deadlock)), assent.Deadlock)
+    assert runs == n_runs
 
 
 @pytest.mark.parametrize("end, n_runs", [("commit", 1), ("rollback", 3)])

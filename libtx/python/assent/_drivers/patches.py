@@ -48,6 +48,10 @@ class Library:
             self.refuse(f"{getattr(owner, '__name__', type(owner).__name__)} has no {name}")
         return getattr(owner, name)
 
+    def read_optional(self, owner: object, name: str) -> Any:
+        """Return None if it is not set. So a change of the name goes unnoticed, except by our tests."""
+        return getattr(owner, name, None)
+
     def read_method(self, owner: object, name: str) -> Any:
         if not callable(method := self.read(owner, name)):
             self.refuse(f"its {name} is not a method")

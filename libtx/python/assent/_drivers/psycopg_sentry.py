@@ -4,13 +4,16 @@ import functools
 import re
 import sys
 import weakref
+from collections.abc import Callable
 from typing import Any, ClassVar
 
-from .._rules.runs import RUNS, list_watching, note_end, notice_commits
+from .._rules.runs import RUNS, find_source, list_watching, note_end, note_savepoint, notice_commits
 from .patches import find_library
 from .sentry import PQTRANS_IDLE, SENTRIES, Sentry, watch_end, wrap_class
 
 PLAIN_READ = re.compile(r"\s*SELECT\b(?!.*(;\s*\S|set_config|pg_notify))", re.I | re.S)
+
+_returns: weakref.WeakKeyDictionary[Any, Callable[[], None]] = weakref.WeakKeyDictionary()  # by transaction()
 
 
 async def is_in_own_block(connection: Any) -> bool:
@@ -31,11 +34,23 @@ def _note_block(block: Any, verb: str) -> None:
         sentry.gate.savepoints.note_local(sentry.resource, f'{verb} "{name}"', is_postgresql=True)
 
 
+def _note_entry(block: Any) -> None:
+    _note_block(block, "SAVEPOINT")
+    if list_watching() and block.savepoint_name:
+        _returns[block] = note_savepoint(block.connection)
+
+
+def _note_pool(connection: Any) -> None:
+    """psycopg_pool sets the name while the program has the connection."""
+    if (pool := find_library("psycopg").read_optional(connection, "_pool")) is not None:
+        find_source(connection).pool = find_source(pool)
+
+
 def _watch_entry(original: Any) -> Any:
     def enter(block: Any) -> Any:
         notice_commits()
         result = original(block)
-        _note_block(block, "SAVEPOINT")
+        _note_entry(block)
         return result
 
     return enter
@@ -45,7 +60,7 @@ def _watch_async_entry(original: Any) -> Any:
     async def enter(block: Any) -> Any:
         notice_commits()
         result = await original(block)
-        _note_block(block, "SAVEPOINT")
+        _note_entry(block)
         return result
 
     return enter
@@ -53,8 +68,11 @@ def _watch_async_entry(original: Any) -> Any:
 
 def _watch_exit(original: Any) -> Any:
     def leave(block: Any, kind: object, *details: object) -> Any:
+        note_return = _returns.pop(block, None)
         if kind or block.force_rollback:
             _note_block(block, "ROLLBACK TO")
+            if note_return:
+                note_return()
             if list_watching() and not block.savepoint_name:
                 note_end(block.connection, is_committed=False)
         _note_block(block, "RELEASE")
@@ -88,6 +106,11 @@ class PsycopgSentry(Sentry):
         _wrap_driver()
 
     @classmethod
+    def will_commit(cls, connection: Any) -> bool:
+        """The block may be older than our wrappers."""
+        return bool(find_library("psycopg").read(connection, "_num_transactions"))
+
+    @classmethod
     def find(cls, target: Any) -> Sentry | None:
         conn = target.connection
         for run in RUNS.get():
@@ -102,6 +125,15 @@ class PsycopgSentry(Sentry):
             cls.readers.discard(target.connection)
         elif target.connection.pgconn.transaction_status == PQTRANS_IDLE:
             cls.readers.add(target.connection)
+
+    @classmethod
+    def report_outside(cls, connection: object, sql: Any) -> None:
+        _note_pool(connection)
+        super().report_outside(connection, sql)
+
+    def report_enlisted(self) -> None:
+        _note_pool(self.connection)
+        super().report_enlisted()
 
     async def sees_calls(self) -> bool:
         connection = self.connection

@@ -178,6 +178,11 @@ class Sentry(abc.ABC):
         return bool(connection.autocommit)
 
     @classmethod
+    def will_commit(cls, connection: Any) -> bool:
+        """True if it is in a block of the driver, whose end commits."""
+        return False
+
+    @classmethod
     def find(cls, target: Any) -> "Sentry | None":
         """Return the sentry that must admit a call of one of the target's methods."""
         sentry = SENTRIES.get(id(target))

@@ -3,7 +3,7 @@
 import contextlib
 import contextvars
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Protocol
 
 from ..errors import Error, RolledBack, UsageError
@@ -39,18 +39,21 @@ class Driver(Protocol):
 
     def is_autocommit(self, connection: Any) -> bool: ...
 
+    def will_commit(self, connection: Any) -> bool: ...
+
 
 class Source:
-    """A connection, an engine or an alias. Its writes stop a retry only if the program has given it to us.
+    """A connection, pool, engine or alias. Its writes stop a retry only if the program has given it to us.
 
     Others are for work that belongs to each run, such as a log.
     """
 
     is_given = False
     origin: "Source | None" = None  # a connection's engine or alias
+    pool: "Source | None" = None
 
     def is_known(self) -> bool:
-        return self.is_given or (self.origin is not None and self.origin.is_given)
+        return any(each is not None and each.is_given for each in (self, self.origin, self.pool))
 
 
 _sources: weakref.WeakKeyDictionary[Any, Source] = weakref.WeakKeyDictionary()
@@ -90,6 +93,11 @@ class Run:
                 self.committed.add(source)
                 self.uncommitted.pop(reference, None)
 
+    def has_write_in_outer_block(self) -> bool:
+        """True if a driver's own block around the run would commit the writes of all runs."""
+        return any((connection := reference()) is not None and driver.will_commit(connection)
+                   for reference, (driver, _) in list(self.uncommitted.items()))
+
 
 RUNS: contextvars.ContextVar[tuple[Run, ...]] = contextvars.ContextVar("assent.runs", default=())
 _IGNORED: contextvars.ContextVar[tuple[Run, ...]] = contextvars.ContextVar("assent.ignored", default=())
@@ -101,14 +109,18 @@ def may_repeat(run: Run, failure: Exception) -> bool:
     if not _is_temporary(run, failure):
         return False
     run.notice_commits()
-    has_committed = any(source.is_known() for source in list(run.committed))
     if run.has_older_work:
         failure.add_note(_NOT_REPEATED + "the rollback has also undone statements from before the call. Move "
                          "them into the function, or commit them first")
-    elif has_committed:
+    elif any(source.is_known() for source in list(run.committed)):
         failure.add_note(_NOT_REPEATED + "a statement outside of its transaction may have committed. Move that "
                          "into the transaction, or out of the function")
-    return not (run.has_older_work or has_committed)
+    elif run.has_write_in_outer_block():
+        failure.add_note(_NOT_REPEATED + "it has written in a connection's own transaction(), which would "
+                         "commit that twice. Move that block into the function")
+    else:
+        return True
+    return False
 
 
 def _is_temporary(run: Run, failure: Exception) -> bool:
@@ -218,8 +230,21 @@ def note_end(connection: object, is_committed: bool) -> None:
             run.spoiled.discard(connection)
 
 
+def note_savepoint(connection: object) -> Callable[[], None]:
+    """Return the function that reports a return to it."""
+    def note_return() -> None:
+        for run in without_writes:
+            run.uncommitted.pop(reference, None)
+
+    reference = weakref.ref(connection)
+    without_writes = [run for run in list_watching() if reference not in run.uncommitted]
+    return note_return
+
+
 def note_enlisted(connection: object) -> None:
     """The block has adopted the connection's writes."""
-    find_source(connection).is_given = True
+    (source := find_source(connection)).is_given = True
+    if source.pool:
+        source.pool.is_given = True
     for run in list_watching():
         run.uncommitted.pop(weakref.ref(connection), None)

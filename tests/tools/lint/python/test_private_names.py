@@ -12,7 +12,8 @@ PRIVATE = re.compile(r"_(?!_\w+__$)\w+")
 DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_asdict"}  # in Python's manual
 # Django's public decorator non_atomic_requests() leaves this mark on a view, and nothing public reads it.
 # If SQLAlchemy drops its flag, that costs only speed.
-EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events")}
+EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events"),
+              ("psycopg_sentry.py", "_num_transactions"), ("psycopg_sentry.py", "_pool")}
 MEMORY = {"from_address", "memmove", "pythonapi", "py_object"}  # ctypes' ways into an object
 
 

@@ -25,7 +25,8 @@ def _watch_statements(execute: Callable[..., object]) -> Callable[..., object]:
     def run(cursor: Any, sql: object, *arguments: object, **options: object) -> object:
         # SQLite's connections allow no weak reference.
         if list_watching() and cursor.db.vendor in VENDORS and (connection := cursor.db.connection) is not None:
-            find_source(connection).origin = find_source(cursor.db.alias)
+            find_source(connection).origin = alias = find_source(cursor.db.alias)
+            alias.is_given |= "ASSENT_RESOURCE" in cursor.db.settings_dict
             if _is_psycopg2(connection):
                 Psycopg2Sentry.report_outside(connection, sql)  # A procedure's name counts as a write.
         return execute(cursor, sql, *arguments, **options)
