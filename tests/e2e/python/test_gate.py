@@ -225,6 +225,49 @@ async def test_a_session_is_clean_or_closed_after_a_refusal(s, way):
     await s.assert_moves(s.conn if way == "known" else await s.connect())
 
 
+async def refuse_and_send(s, statement):
+    with pytest.raises(assent.RolledBack, match="tried to end"):
+        async with s.transaction() as t:
+            await s.move(t)
+            for each in "ROLLBACK", statement:
+                with contextlib.suppress(assent.RolledBack):
+                    await s.sql(each)
+
+
+@with_drivers("psycopg", "psycopg2", "asyncpg", "pymysql")
+async def test_a_setting_from_before_the_block_is_reset_or_its_session_closed(s):
+    if s.driver.is_mariadb:
+        await s.sql("USE information_schema")
+        with pytest.raises(assent.RolledBack):
+            async with s.transaction() as t:
+                await s.enlist(t)
+                try:
+                    await s.sql("ROLLBACK")
+                finally:
+                    await s.sql("USE bank")
+    for statement in READ, DEBIT, "SAVEPOINT a", "COMMIT", f"WITH a AS (SELECT 1) {DEBIT}":
+        await refuse_and_send(s, statement)
+    await s.assert_moves()
+    for statement in (["SELECT @tenant := 0", "CALL forget()"] if s.driver.is_mariadb else
+                      ["RESET search_path", "SET search_path = public", "ROLLBACK; RESET ALL", "UNLISTEN *",
+                       "SELECT set_config('search_path', 'public', false)"]):
+        s.conn = await s.connect()
+        await refuse_and_send(s, statement)
+        with pytest.raises(s.driver.errors):
+            await s.sql(READ)
+
+
+def test_sqlalchemys_pool_drops_a_session_that_was_not_cleaned_up(client, orm):
+    with Session(orm.engine_a) as session, pytest.raises(assent.RolledBack):
+        with atomic(client, session, {"bank_a": orm.engine_a}):
+            dirty = (connection := session.connection()).connection.driver_connection
+            try:
+                connection.exec_driver_sql("ROLLBACK")
+            finally:
+                connection.exec_driver_sql("RESET search_path")
+    assert dirty.closed and orm.engine_a.pool.checkedout() == 0
+
+
 @pytest.mark.parametrize("mode", ["", "NO_BACKSLASH_ESCAPES"])
 @with_drivers(*MARIADB)
 async def test_values_are_not_taken_for_sql(s, mode):

@@ -7,8 +7,8 @@ from ..errors import RolledBack
 from .causes import Cause
 from .locks import KeptLocks
 from .savepoints import Savepoints, Wrote
-from .sql import (Hidden, changes_session, ends_transaction, find_hidden, find_savepoint_commands, is_clean_up,
-                  is_ordinary, may_clean_up, only_begins)
+from .sql import (Hidden, ends_transaction, find_hidden, is_clean_up, is_ordinary, is_undone_by_rollback,
+                  may_clean_up, only_begins)
 
 ER_SP_DOES_NOT_EXIST = 1305  # also for a savepoint
 ER_XAER_RMFAIL = 1399
@@ -42,7 +42,6 @@ class Gate:
         self.locks: KeptLocks[Any] = KeptLocks()
         self.unbranched: set[str] = set()  # resources whose server would execute a whole COMMIT or ROLLBACK
         self.dirty: set[str] = set()  # resources whose sessions the program could not clean up
-        self._changed: set[str] = set()  # resources whose sessions may need a clean-up
 
     # Verdicts
 
@@ -80,11 +79,9 @@ class Gate:
     def check_statement(self, resource: str, sql: str, is_postgresql: bool,
                         has_escapes: bool | None = None) -> None:
         """Raise `RolledBack` if it must not be sent. The sentry refuses MariaDB's BEGIN."""
-        if self._reason is None:
-            if changes_session(sql, is_postgresql):
-                self._changed.add(resource)
-            if is_ordinary(sql):
-                return
+        was_shut = self._reason is not None
+        if not was_shut and is_ordinary(sql):
+            return
         if ends_transaction(sql, is_postgresql, has_escapes) and (is_postgresql or not only_begins(sql)):
             self.note_own_end(resource, "SQL such as COMMIT or ROLLBACK")
         elif resource in self.unbranched and not is_postgresql and find_hidden(sql) is Hidden.COMMIT:
@@ -93,8 +90,10 @@ class Gate:
             self.savepoints.note_local(resource, sql, is_postgresql, has_escapes,
                                        is_branch=resource not in self.unbranched)
         elif is_clean_up(sql, is_postgresql, has_escapes):
+            if is_undone_by_rollback(sql, is_postgresql):
+                self.dirty.add(resource)
             return
-        elif resource in self._changed and may_clean_up(sql, is_postgresql):
+        if was_shut and may_clean_up(sql, is_postgresql):  # A connection outlives asyncpg's refused reset().
             self.dirty.add(resource)
         self.check_open()
 
@@ -109,9 +108,8 @@ class Gate:
         if sql is None:
             return
         self.savepoints.note_failure(resource, sql, is_postgresql)
-        if self._reason and resource in self._changed and is_clean_up(sql, is_postgresql):
-            if not any(find_savepoint_commands(sql, is_postgresql)):
-                self.dirty.add(resource)
+        if self._reason and is_clean_up(sql, is_postgresql) and may_clean_up(sql, is_postgresql):
+            self.dirty.add(resource)
 
     def note_release(self, resource: str, number: int | None) -> bool:
         """Take the result of a probe's release. Return False for an error that is the program's business."""

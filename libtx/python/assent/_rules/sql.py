@@ -14,9 +14,8 @@ _ORDINARY = re.compile(r"\s*(?:select|insert|update|delete|with)\b", re.I)
 _COMMENT_MARK = re.compile(r"/\*|\*/")
 _LETTER = r"[^\x00-@\[-^`{-\x7f]"  # also the underscore, and all that is not ASCII
 _WORD = rf"{_LETTER}(?:{_LETTER}|[0-9$])*+"
-# These two may also match in a string.
+# It may also match in a string.
 _LOCKING = re.compile(r"FOR\s+(?:NO\s+)?(?:KEY\s+)?(?:UPDATE|SHARE)|LOCK\s+(?:TABLE|IN)\s|_XACT_LOCK")
-_SESSION_LOCK = re.compile(r"advisory_lock|get_lock", re.I)
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
 _HARMLESS = {word.upper() for word in HARMLESS}
@@ -27,6 +26,7 @@ _SESSION_CALLS = _HARMLESS | _UNLOCKS | {
     "VERSION", "DATABASE", "CURRENT_SCHEMA", "CURRENT_SETTING", "SET_CONFIG", "CONVERT_TZ", "TO_REGTYPE",
     "PG_BACKEND_PID", "CONNECTION_ID", "HASHTEXT", "PG_TERMINATE_BACKEND", "PG_CANCEL_BACKEND"}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
+_CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
 
 
 class Hidden(enum.IntEnum):
@@ -251,7 +251,7 @@ def _is_clean_up(words: list[str], is_postgresql: bool) -> bool:
     if words[0] == "SELECT" or (words[0] == "DO" and not is_postgresql):
         return not _UNLOCKS.isdisjoint(words) and _calls_only_for_session(words)
     return (words[0] in ("DEALLOCATE", "CLOSE", "UNLISTEN", "DISCARD") or words[:2] == ["DROP", "TEMPORARY"]
-            or (words[0] == "RESET" and is_postgresql)
+            or words[0] == ("RESET" if is_postgresql else "USE")
             or (words[0] != "SAVEPOINT" and _read_savepoint_command(words, is_postgresql) is not None))
 
 
@@ -261,23 +261,32 @@ def is_clean_up(text: str, is_postgresql: bool, has_escapes: bool | None = None)
     return bool(statements) and all(_is_clean_up(words, is_postgresql) for words in statements)
 
 
+def _is_plain(words: list[str], is_postgresql: bool) -> bool:
+    """True if it certainly leaves the session alone: it works on rows, or controls the transaction."""
+    if (":", "=") in zip(words, words[1:]):
+        return False
+    is_write = words[0] in (*_CHANGES, "MERGE") or (words[0] == "WITH" and not _CHANGES.isdisjoint(words))
+    if is_postgresql and words[0] == "SET":
+        return words[1:2] in (["LOCAL"], ["CONSTRAINTS"], ["TRANSACTION"])
+    is_control = words[0] in _CONTROLS or _begins(words) or words[:2] == ["PREPARE", "TRANSACTION"]
+    return is_write or is_control or _is_read(words)
+
+
 def may_clean_up(text: str, is_postgresql: bool) -> bool:
-    """False for plain work on rows."""
-    return not all(words[0] in _CHANGES or _is_read(words) for words in _list_statements(text, is_postgresql))
+    return not all(_is_plain(words, is_postgresql) for words in _list_statements(text, is_postgresql))
 
 
-def changes_session(text: str, is_postgresql: bool) -> bool:
-    """True if it may leave something in the session that a rollback does not undo."""
-    if ("lock" in text or "LOCK" in text) and _SESSION_LOCK.search(text):
-        return True
-    return not (is_postgresql or is_ordinary(text)) and any(
-        words[0] == "SET" or words[:2] == ["CREATE", "TEMPORARY"] for words in _list_statements(text, False))
+def is_undone_by_rollback(text: str, is_postgresql: bool) -> bool:
+    """True if a rollback takes this clean-up back. Only PostgreSQL's settings are transactional."""
+    return is_postgresql and any(
+        (words[0] in ("SET", "RESET", "UNLISTEN", "DISCARD") or "SET_CONFIG" in words)
+        and not _is_plain(words, is_postgresql) for words in _list_statements(text, is_postgresql))
 
 
 def _is_passive(words: list[str], is_postgresql: bool) -> bool:
     if words[0] in ("SELECT", "WITH", "SHOW", "SET") or (words[0] == "DO" and not is_postgresql):
         return _calls_only_for_session(words)
-    return (words[0] in ("START", "SAVEPOINT", "COMMIT", "ROLLBACK", "USE", "LISTEN", "KILL")
+    return (words[0] in ("START", "SAVEPOINT", "COMMIT", "ROLLBACK", "LISTEN", "KILL")
             or _begins(words) or (is_postgresql and words[0] in ("BEGIN", "END"))
             or _is_clean_up(words, is_postgresql))
 
