@@ -6,10 +6,12 @@ import types
 
 import assent
 import assent.httpx
+import assent.sqlalchemy
 import assent.testing
 import django_site
 import httpx
 import jobs_celery
+import psycopg
 import pytest
 import rq  # noqa: F401 (for its version)
 from assent._drivers.patches import Library, find_library
@@ -19,8 +21,10 @@ from assent._rules.facts import LIBRARIES
 from assent.django import atomic
 from banks import MOVED, UNCHANGED, balances
 from django.db import connections
+from drivers import done, entered
 from engines import SYNC, open_banks, transfer
 from scene import DRIVERS, with_drivers
+from sqlalchemy.orm import Session
 
 site = django_site.site
 
@@ -107,15 +111,42 @@ def test_a_new_option_of_httpx_is_refused(untested):
         httpx.Client(transport=assent.httpx.Transport({}), tunnel="a")
 
 
-def test_a_second_copy_does_not_act_beside_the_first(monkeypatch):
+@pytest.mark.parametrize("driver", [psycopg])
+def test_an_old_version_is_named(client, a, orm, monkeypatch):
+    monkeypatch.delattr(psycopg.Connection, "tpc_begin")
+    with client.transaction() as t, pytest.raises(assent.LibraryError, match=r"psycopg 3\.\d+: .* tpc_begin"):
+        t.enlist("bank_a", a)
+    monkeypatch.delattr(Session, "in_transaction")
+    with pytest.raises(assent.LibraryError, match=r"sqlalchemy \d\.\d+: .* in_transaction"):
+        with assent.sqlalchemy.atomic(client, Session(orm.engine_a), {"bank_a": orm.engine_a}):
+            pass
+
+
+@pytest.fixture
+def copy(monkeypatch):
+    spec = importlib.util.spec_from_file_location("vendored", assent.__file__)
+    monkeypatch.setitem(sys.modules, "vendored", copy := importlib.util.module_from_spec(spec))
+    spec.loader.exec_module(copy)
+    return copy
+
+
+@with_drivers()
+async def test_a_second_copy_does_not_enlist_the_firsts_connection(s, copy):
+    async with entered(s.driver.make_client(copy)) as second, s.transaction() as t:
+        await s.move(t)
+        with pytest.raises(copy.UsageError, match=f"enlisted already, for {s.resource}"):
+            async with entered(second.transaction()) as inner:
+                await s.enlist(inner)
+        await done(t.rollback())
+    await s.assert_moves()
+
+
+def test_a_second_copy_does_not_act_beside_the_first(copy):
     def work():
         runs.append(1)
         with second.transaction():
             pass
 
-    spec = importlib.util.spec_from_file_location("vendored", assent.__file__)
-    monkeypatch.setitem(sys.modules, "vendored", copy := importlib.util.module_from_spec(spec))
-    spec.loader.exec_module(copy)
     first, second, runs = assent.testing.Client(), importlib.import_module("vendored.testing").Client(), []
     hook = importlib.import_module("vendored.httpx").Transport({"stock": "http://stock"},
                                                                httpx.MockTransport(runs.append))

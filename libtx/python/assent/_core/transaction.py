@@ -578,6 +578,8 @@ class Core(abc.ABC):
             self.outbox.resources.add(resource)
         else:
             self._refuse_blind_branch(resource)
+            if sentry:
+                sentry.refuse_other_copy()
             notice_commits()
             with sending_own_sql():
                 await self._alone(self._enlist, resource, connection, is_managed, is_begun)

@@ -100,6 +100,7 @@ class PsycopgLink(LibpqLink):
         self.driver_error = sys.modules["psycopg"].Error
         self._pgconn = conn.pgconn
         self._library = find_library("psycopg")
+        self._library.read_method(conn, "tpc_begin")  # new in 3.1
         self._lock = self._library.read(conn, "lock")
         self._lock_attempts: list[bool] = []
         if conn.closed:

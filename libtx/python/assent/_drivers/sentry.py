@@ -8,6 +8,7 @@ import abc
 import contextlib
 import inspect
 import re
+import sys
 from collections.abc import Callable, Iterable
 from typing import Any, ClassVar
 
@@ -29,6 +30,9 @@ SEE_STATEMENTS = "see the statements of an enlisted connection"
 
 SENTRIES: dict[int, "Sentry"] = {}  # by the id() of the connection
 _wrapped: set[object] = set()  # classes
+# The SENTRIES of each copy of the package. Later versions must keep this name, the keys and `resource`.
+_ALL_SENTRIES: list[dict[int, "Sentry"]] = vars(sys).setdefault("assent_sentries_v1", [])
+_ALL_SENTRIES.append(SENTRIES)
 
 
 class Seen(Exception):
@@ -206,6 +210,13 @@ class Sentry(abc.ABC):
             note_outside(None if sql is None else read_sql(sql, connection), connection, cls)
 
     # The connection
+
+    def refuse_other_copy(self) -> None:
+        """It would adopt and commit the work of the other copy's transaction."""
+        for sentries in _ALL_SENTRIES:
+            if sentries is not SENTRIES and (other := sentries.get(id(self.connection))):
+                raise UsageError(f"{self.resource}: the connection is enlisted already, for {other.resource}, "
+                                 "by another copy of the package assent. Use another connection")
 
     def report_enlisted(self) -> None:
         note_enlisted(self.connection)

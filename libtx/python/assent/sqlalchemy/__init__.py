@@ -8,6 +8,7 @@ from sqlalchemy.engine import Engine
 from sqlalchemy.orm import Session, scoped_session
 
 from .. import AsyncClient, AsyncTransaction, Client, Transaction, UsageError
+from .._drivers.patches import find_library
 from .._integrations.request import Request, find_request
 from .._integrations.sqlalchemy import hooks  # noqa: F401
 from .._integrations.sqlalchemy.bridge import AsyncBridge, Bridge
@@ -110,5 +111,5 @@ def _find_session(given: Any, kind: type, scoped_kind: type) -> Any:
 def _check_session(session: Session) -> None:
     if session.twophase:
         raise UsageError("the session has twophase=True. Remove that, because Assent prepares the branches")
-    if session.in_transaction():
+    if find_library("sqlalchemy").read_method(session, "in_transaction")():  # new in 1.4
         raise UsageError("the session is in a transaction already; call its commit() or rollback() first")
