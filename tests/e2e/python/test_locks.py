@@ -145,6 +145,48 @@ def test_a_kept_shared_lock_can_become_exclusive(package, is_the_transactions):
             pass
 
 
+@both_clients
+@pytest.mark.parametrize("wait_ms, error", [(5000, assent.Deadlock), (0, assent.Locked)])
+def test_the_transactions_own_lock_is_not_asked_for_again(package, wait_ms, error):
+    with package.Client() as client, client.transaction() as t:
+        t.lock("own", shared=True)
+        with client.lock("own", wait_ms=wait_ms, shared=True):
+            pass
+        for is_shared in False, True:
+            with pytest.raises(error, match=r"Use t\.lock\(\)") as caught, client.transaction():
+                with client.lock("own", wait_ms=wait_ms, shared=is_shared):
+                    pass
+            assert not caught.value.retryable
+            t.lock("own")
+
+
+@both_clients
+def test_another_task_or_thread_waits_for_the_transactions_own_lock(package):
+    async def helper(client, wait_ms):
+        async with client.lock("own", wait_ms=wait_ms):
+            pass
+
+    async def main():
+        async with package.AsyncClient() as client:
+            async with client.transaction() as t:
+                await t.lock("own")
+                with pytest.raises(assent.Locked):
+                    await asyncio.create_task(helper(client, 100))
+                later = asyncio.create_task(helper(client, None))
+                await asyncio.sleep(0)
+            await later
+
+    def wait():
+        with client.lock("own", wait_ms=100):
+            pass
+
+    asyncio.run(main())
+    with package.Client() as client, client.transaction() as t:
+        t.lock("own", wait_ms=60_000)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, pytest.raises(assent.Locked):
+            pool.submit(contextvars.copy_context().run, wait).result()
+
+
 def test_a_lost_kept_lock_prevents_the_commit(client, a, b):
     with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
         with client.lock("job", wait_ms=None):

@@ -38,6 +38,8 @@ class _Borrower(Holder):
         key, label = (self._backend, name), name.decode(errors="replace")
         core = next((each for each in self._cores if key in each.gate.locks), self._cores[0])
         self._locks, self._user = core.gate.locks, User(self._runtime.current(), bool(shared))
+        awaited = [each for each in self._cores if each.is_open
+                   and each.gate.locks.check_own(key, label, self._user, each.find_caller(), wait_ms != 0)]
         # Transactions may now wait for each other in a cycle that nobody sees, so their timeout ends the wait.
         deadline_ms = read_clock_ms() + min(math.inf if wait_ms < 0 else wait_ms, core.expiry.read_left_ms())
         while not self._locks.is_closed:
@@ -51,7 +53,8 @@ class _Borrower(Holder):
             await weaker.release(self._runtime)
         if not (self._kept and self._kept.holder):
             # A cancellation ends all waits of its caller, so only one at a time counts as the transaction's.
-            if self._kept and core.runtime is self._runtime and self._locks.count_requests() == 1:
+            is_only_request = self._kept and self._locks.count_requests() == 1
+            if is_only_request and core.runtime is self._runtime and core not in awaited:
                 caller = core.find_caller()
             self._own = self._backend.make_holder(self._runtime)
             await self._own.acquire(name, shared, int(max(deadline_ms - read_clock_ms(), 0)), caller)

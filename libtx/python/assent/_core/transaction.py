@@ -20,6 +20,7 @@ from .._native.runtime import Runtime
 from .._native.tracing import Span, start_span
 from .._rules.causes import Cause, describe, read_cause
 from .._rules.gate import ENDING, Gate
+from .._rules.locks import User
 from .._rules.order import CommitOrder
 from .._rules.runs import note_begin, note_exception, notice_commits, sending_own_sql
 from .._rules.savepoints import Wrote
@@ -620,6 +621,7 @@ class Core(abc.ABC):
                 await weaker.release(self.runtime)
             if not self.gate.locks.covers(key, shared):
                 await self._alone(self._lock, *arguments)
+                self.gate.locks.note_own(key, User(self.runtime.current(), bool(shared)))
 
     async def require(self, lock: object) -> None:
         self._check_idle()

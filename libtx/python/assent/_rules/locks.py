@@ -4,7 +4,7 @@ import threading
 from collections.abc import Hashable
 from typing import Generic, NamedTuple, TypeVar
 
-from ..errors import Deadlock
+from ..errors import Deadlock, Locked
 
 H = TypeVar("H")  # what holds a lock in the backend
 
@@ -34,6 +34,7 @@ class KeptLocks(Generic[H]):
     def __init__(self) -> None:
         self._mutex = threading.RLock()  # never held during a wait
         self._locks: dict[Hashable, Kept[H]] = {}
+        self._own: dict[Hashable, list[User]] = {}  # the locks of `Transaction.lock()`
 
     def __contains__(self, key: Hashable) -> bool:
         return key in self._locks
@@ -43,6 +44,23 @@ class KeptLocks(Generic[H]):
 
     def count_requests(self) -> int:
         return sum(kept.holder is None for kept in list(self._locks.values()))
+
+    def note_own(self, key: Hashable, user: User) -> None:
+        """The transaction itself has taken the lock."""
+        with self._mutex:
+            if user not in (users := self._own.setdefault(key, [])):
+                users.append(user)
+
+    def check_own(self, key: Hashable, name: str, user: User, opener: object, may_wait: bool) -> bool:
+        """Return True if the user must wait for the transaction's end. Raise if that end needs the user."""
+        rivals = [each for each in self._own.get(key, ()) if not (each.is_shared and user.is_shared)]
+        if rivals and (user.caller is opener or any(each.caller is user.caller for each in rivals)):
+            error = (Deadlock if may_wait else Locked)(
+                f'lock "{name}": the caller\'s transaction holds it until its end, so client.lock() cannot get '
+                "it. Use t.lock() in both places, or client.lock() in both")
+            error.retryable = False
+            raise error
+        return bool(rivals)
 
     def enter(self, key: Hashable, name: str, user: User, may_wait: bool) -> Kept[H] | None:
         """Return None if the user must wait. If the result has no holder, the user must acquire one."""
