@@ -18,7 +18,7 @@ from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable
 from django.db import connections
 from django.test import override_settings
 from drivers import done, entered
-from scene import with_drivers
+from scene import DEBIT, LOCK_OTHER, with_drivers
 
 BALANCE = "SELECT balance FROM accounts WHERE id = 1"
 EMPTY = "UPDATE accounts SET balance = 0 WHERE id = 1"
@@ -452,3 +452,19 @@ def test_it_refuses_what_prepare_would(package, a, b, statement, why):
                 sql(a, "SELECT 1" if why else "ROLLBACK TO a")
     assert (balances(), getattr(a, "notices", [])) == (UNCHANGED if why else MOVED, [])
     assert not why or (caught.value.sqlstate, caught.value.retryable) == ("0A000", False)
+
+
+@pytest.mark.parametrize("on_a, on_b, why", [
+    (f"{DEBIT}; NOTIFY a", LOCK_OTHER, "NOTIFY"),
+    (f"{DEBIT}; NOTIFY a", "SELECT pg_advisory_xact_lock(2)", "NOTIFY"),
+    (f"{DEBIT}; NOTIFY a", f"SELECT count(*) FROM ({LOCK_OTHER} LIMIT 0) AS none", None),
+    ("CREATE TEMPORARY TABLE scratch (n int) ON COMMIT DROP", DEBIT, "temporary")])
+@pytest.mark.parametrize("package", [assent, assent.testing], ids=["real", "testing"])
+def test_a_branch_with_only_a_lock_or_a_temporary_table_is_prepared(package, a, b, on_a, on_b, why):
+    with package.Client() as client:
+        with pytest.raises(assent.RolledBack, match=why) if why else contextlib.nullcontext():
+            with client.transaction() as t:
+                for resource, conn, statement in ("bank_a", a, on_a), ("bank_b", b, on_b):
+                    t.enlist(resource, conn)
+                    sql(conn, statement)
+    assert balances() == (UNCHANGED if why else [990, 1000])

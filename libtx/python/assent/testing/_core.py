@@ -350,11 +350,13 @@ class StandInCore(Core):
         return None
 
     async def _vote_on_obstacles(self) -> None:
-        """The real client prepares the branches that have written, unless it can commit one in one phase."""
+        """The real client prepares the branches that have written or locked, unless there is only one."""
         linked = {branch.resource: branch for branch in self._branches if isinstance(branch, LinkBranch)}
         writers = {resource for resource, branch in linked.items() if branch.has_written}
         writers |= self._list_written() - linked.keys()
         writers |= {resource for resource, connection in self._resources.items() if connection is None}
+        writers |= {each.resource for each in self._obstacles
+                    if each.resource not in writers and await each.holds_anything()}
         must_prepare = len(writers) > 1 or self.is_joined or self._is_logged
         for obstacles in self._obstacles:
             await obstacles.vote(must_prepare and obstacles.resource in writers)

@@ -15,6 +15,10 @@ from ._branches import Failed
 FEATURE_NOT_SUPPORTED = "0A000"
 TRACE = "SET LOCAL trace_notify = on; SET LOCAL client_min_messages = debug1"
 STOP_TRACING = "SET LOCAL trace_notify = off; SET LOCAL client_min_messages = notice"
+# libtx prepares a branch that has an xid, as after FOR UPDATE, or a lock that keeps others waiting.
+FIND_HOLD = """SELECT 'holds' WHERE pg_catalog.txid_current_if_assigned() IS NOT NULL OR EXISTS (
+    SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() AND locktype <> 'virtualxid'
+        AND mode NOT IN ('AccessShareLock', 'SIReadLock', 'RowShareLock', 'RowExclusiveLock'))"""
 FIND_OBSTACLE = """SELECT CASE
     WHEN EXISTS (SELECT FROM pg_catalog.pg_locks l, pg_catalog.pg_my_temp_schema() AS own
                  WHERE l.pid = pg_catalog.pg_backend_pid() AND own <> 0
@@ -90,6 +94,9 @@ class Obstacles:
         self._listen()
         with contextlib.suppress(Failed):  # The program's next statement reports a lost connection.
             await self._run(TRACE)
+
+    async def holds_anything(self) -> bool:
+        return self._is_own_transaction and await self._run(FIND_HOLD) is not None
 
     async def vote(self, must_prepare: bool) -> None:
         if must_prepare and self._is_own_transaction:
