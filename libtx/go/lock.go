@@ -48,6 +48,9 @@ type Lock struct {
 // Inside a transaction, others get the lock only after that transaction's end, and its loss forbids the commit. The
 // transaction's own goroutines may take it again as soon as it is released. The wait ends with ErrLocked at the
 // transaction's timeout. In a joined transaction it fails with ErrRefused.
+//
+// A request for a lock that the transaction has taken with Tx.Lock waits for the transaction's end. On the goroutine of
+// its function it fails at once, with an ErrLocked that is not Retryable.
 func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (lock *Lock, err error) {
 	request := makeLockRequest(name, options)
 	t, origin := findOpenTx(ctx)
@@ -58,9 +61,6 @@ func (c *Client) Lock(ctx context.Context, name string, options ...LockOption) (
 	switch keeper := nearest.findKeeper(rules.LockKey{Client: c, Name: name}); {
 	case origin == seam.OtherCopy:
 		return nil, refuseOtherCopy(ctx)
-	case origin == seam.Unidentified:
-		return nil, invalid("lock %q: cannot find the transaction that must keep it, because the goroutine's profiler "+
-			"labels were replaced; pass the context from Client.Do, or use Tx.Lock", name)
 	case t != nil && t.join != nil && t.turnstile.count(0):
 		return nil, t.reject("", &Error{Code: ErrRefused, Message: "a joined transaction would release this lock before " +
 			"the caller commits; lock a row instead, or take the lock in the caller"})

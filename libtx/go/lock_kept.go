@@ -3,6 +3,7 @@ package assent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"assent/internal/rules"
@@ -90,8 +91,7 @@ func (t *Tx) useKeptLock(ctx context.Context, c *Client, kept *rules.KeptLock[*L
 		if kept.Replaced != nil {
 			_ = kept.Replaced.Release() // After an error the client keeps trying.
 		}
-		request.Within = t.txn
-		lock, err := c.takeLock(ctx, request)
+		lock, err := t.askForKeptLock(ctx, c, request)
 		if err != nil {
 			_ = release()
 			return nil, err
@@ -99,6 +99,22 @@ func (t *Tx) useKeptLock(ctx context.Context, c *Client, kept *rules.KeptLock[*L
 		t.locks.Grant(kept, lock)
 	}
 	return &Lock{client: c, token: kept.Lock.token, holder: kept.Lock.holder, release: release}, nil
+}
+
+// askForKeptLock waits in the transaction's name, so that libtx finds deadlocks. A wait for the transaction's own lock
+// is the exception: it may come from a goroutine that the function does not wait for.
+func (t *Tx) askForKeptLock(ctx context.Context, c *Client, request seam.LockRequest) (*Lock, error) {
+	if c != t.client || !t.locks.IsBlockedByOwn(request.Name, request.IsShared) {
+		request.Within = t.txn
+		return c.takeLock(ctx, request)
+	}
+	for running := findEnclosingTx(findRunningTx()); running != nil; running = running.enclosing {
+		if running == t {
+			return nil, &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q: this transaction holds it with Tx.Lock "+
+				"until its end; use Tx.Lock or Client.Lock in both places", request.Name)}
+		}
+	}
+	return c.takeLock(ctx, request)
 }
 
 // takeOverKeptLock precedes Tx.Lock, which would otherwise wait for a kept lock with the same name.

@@ -196,12 +196,18 @@ func (t *Tx) ID() string {
 // Lock holds a named lock until the transaction is finished. Call it before reading anything. The wait ends with
 // ErrLocked at the transaction's timeout.
 func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error {
-	return t.turnstile.Do(ctx, func(ctx context.Context) error {
+	return t.turnstile.Do(ctx, func(ctx context.Context) (err error) {
 		request := makeLockRequest(name, options)
+		t.locks.CountOwn(name, request.IsShared, 1)
+		defer func() {
+			if err != nil {
+				t.locks.CountOwn(name, request.IsShared, -1)
+			}
+		}()
 		if err := t.takeOverKeptLock(ctx, request); err != nil {
 			return err
 		}
-		err := t.txn.Lock(ctx, request)
+		err = t.txn.Lock(ctx, request)
 		if err != nil && !errors.Is(err, ErrLocked) && errors.Is(t.gate.CheckHalt(), errTooOld) {
 			return errTaken(name, errTooOld)
 		}

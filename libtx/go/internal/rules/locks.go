@@ -8,7 +8,13 @@ import "sync"
 type Locks[L any] struct {
 	mu     sync.Mutex
 	byKey  map[LockKey]*KeptLock[L]
+	own    map[ownLock]int // counts the calls of Tx.Lock that have not failed
 	isOver bool
+}
+
+type ownLock struct {
+	name     string
+	isShared bool
 }
 
 // A LockKey identifies a lock.
@@ -80,6 +86,23 @@ func (l *Locks[L]) Leave(k *KeptLock[L]) (mustRelease bool) {
 	}
 	k.wakeWaiters()
 	return k.IsGranted && k.users == 0 && l.isOver
+}
+
+// CountOwn takes 1 before the transaction asks for a lock of its own, and -1 if that has failed.
+func (l *Locks[L]) CountOwn(name string, isShared bool, change int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.own == nil {
+		l.own = map[ownLock]int{}
+	}
+	l.own[ownLock{name, isShared}] += change
+}
+
+// IsBlockedByOwn reports whether a request would wait for one of the transaction's own locks.
+func (l *Locks[L]) IsBlockedByOwn(name string, isShared bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.own[ownLock{name, false}] > 0 || !isShared && l.own[ownLock{name, true}] > 0
 }
 
 // Has reports whether the transaction keeps this lock, or is asking for it.

@@ -2,6 +2,7 @@ package tests
 
 import (
 	"context"
+	"runtime/pprof"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -152,7 +153,7 @@ func TestKeptSharedLock(t *testing.T) {
 			is(t, tryLock(client, "upgraded", assent.Shared()), nil)
 			is(t, tx.Lock(ctx, "upgraded"), nil)
 			is(t, tryLock(client, "upgraded", assent.Shared()), assent.ErrLocked)
-			is(t, second(client.Lock(ctx, "upgraded")), assent.ErrDeadlock)
+			is(t, second(client.Lock(ctx, "upgraded")), assent.ErrLocked)
 			return nil
 		}), nil)
 	})
@@ -241,4 +242,38 @@ func TestWaitForAKeptLock(t *testing.T) {
 	}, assent.Attempts(2))
 	is(t, err, assent.ErrLocked)
 	equal(t, runs, 2)
+}
+
+func TestRequestForTheTransactionsOwnLock(t *testing.T) {
+	withLockClients(t, func(t *testing.T, client *assent.Client) {
+		var background <-chan error
+		is(t, client.Do(ctx, func(inner context.Context) error {
+			is(t, assent.FromContext(inner).Lock(inner, "own"), nil)
+			is(t, <-inBackground(func() error {
+				return second(client.Lock(inner, "own", assent.MaxWait(50*time.Millisecond)))
+			}), assent.ErrLocked)
+			background = inBackground(func() error { return must(client.Lock(ctx, "own")).Release() })
+			return nil
+		}), nil)
+		is(t, <-background, nil)
+
+		runs, err := retry(ctx, func(ctx context.Context, _ int) error {
+			return client.Do(ctx, func(ctx context.Context) error {
+				is(t, assent.FromContext(ctx).Lock(ctx, "own"), nil)
+				return second(client.Lock(ctx, "own"))
+			})
+		}, assent.Attempts(2))
+		is(t, err, assent.ErrLocked)
+		equal(t, strings.Contains(err.Error(), "Tx.Lock"), true)
+		equal(t, runs, 1)
+	})
+}
+
+func TestLockAfterATracerHasReplacedTheLabels(t *testing.T) {
+	withLockClients(t, func(t *testing.T, client *assent.Client) {
+		is(t, client.Transact(ctx, func(*assent.Tx) (err error) {
+			pprof.Do(ctx, pprof.Labels("span", "1"), func(ctx context.Context) { err = passLock(ctx, client, "traced") })
+			return err
+		}), nil)
+	})
 }
