@@ -7,7 +7,7 @@ import {
   DeadlockError, HazardError, HeuristicError, InDoubtError, LockedError, NotFoundError, RefusedError, retry, RolledBackError, UsageError,
 } from 'assent';
 import { Client } from 'assent/testing';
-import { add, assertChange, bankA, bankB, bankM, connectRaw, makeGate } from './banks.mjs';
+import { add, assertChange, bankA, bankB, bankM, connectRaw, makeClient, makeGate } from './banks.mjs';
 
 const ID = 62;
 const banks = [bankM, bankA];
@@ -117,6 +117,19 @@ test('locks exclude, share, wait and outlast their release while they are requir
   });
   await waiter;
   await (await client.lock('x', { waitMs: 0 })).release();
+});
+
+test('a branch that has only made a temporary object cannot commit beside a writer', async () => {
+  for (const on of [client, makeClient()]) {
+    for (const sql of ['CREATE TEMP TABLE z (i int); DROP TABLE z', 'CREATE TEMP TABLE z (i int) ON COMMIT DROP']) {
+      const run = change => on.transaction(async t => {
+        await (await t.connect('bank_a', bankA.pool)).query(sql);
+        await (await t.connect('bank_b', bankB.pool)).query(change);
+      });
+      await assert.rejects(run(add(ID, 1)), { name: 'RolledBackError', sqlstate: '0A000' });
+      await run('SELECT 1');
+    }
+  }
 });
 
 test('a deadlock of locks has one victim', async () => {

@@ -214,7 +214,7 @@ class StandInTransaction implements BackendTransaction {
 
   /** A real commit prepares each branch that has written, unless it is the only one and the coordinators need no record. */
   #checkPreparable(): void {
-    const writers = [...this.#branches, ...this.#adopted].filter(branch => branch.hasWritten);
+    const writers = [...this.#branches, ...this.#adopted].filter(branch => branch.needsPrepare);
     const hasOthers = !!this.request || this.#calls.length > 0 || [...this.#roles.values()].some(role => role !== 'connection');
     if (this.#needsRecord || hasOthers || writers.length > 1) for (const branch of writers) branch.checkPreparable();
   }

@@ -17,6 +17,7 @@ const READ_WRITES = {
     'SELECT @assent_writes',
   ],
 };
+const HAS_XID = "SELECT 'yes' WHERE pg_current_xact_id_if_assigned() IS NOT NULL";
 /** Counts the session's ROLLBACK and COMMIT statements, also those that the server has refused. */
 const READ_ENDS = [
   'SET @assent_tried = 0',
@@ -65,6 +66,8 @@ export class Branch {
   isReader = false;
   /** Known after the vote. Unlike a writer that has only announced a write, it has changed rows. */
   hasWritten = false;
+  /** Known after the vote. A real commit prepares it beside another such branch. On PostgreSQL, DDL or a row lock is enough. */
+  needsPrepare = false;
   readonly #mark = `assent_${randomUUID().replaceAll('-', '')}`;
   readonly #script: Script;
   #earlierWrites?: string;
@@ -129,6 +132,7 @@ export class Branch {
   async vote(): Promise<void> {
     this.hasWritten ||= this.link.hasWritten || (await this.#readWrites()) !== this.#earlierWrites;
     this.isReader = !this.#isWriter && !this.hasWritten;
+    this.needsPrepare = this.hasWritten;
     const ends = await this.#readEnds();
     const reply = await this.#run(this.#script.vote);
     if (reply.kind !== OK) throw this.#blame(RolledBackError, reply);
@@ -140,7 +144,8 @@ export class Branch {
     // RESET ALL drops the mark too. The tag ROLLBACK also stands for a return to a savepoint.
     const isSame = reply.text === this.#mark || !this.#endTag || (this.#hasReset && this.#endTag === 'ROLLBACK');
     if (!isSame) throw this.#blameEnd(RolledBackError);
-    if (!this.hasWritten) return;
+    this.needsPrepare ||= (await this.#send(HAS_XID)).text === 'yes';
+    if (!this.needsPrepare) return;
     const found = await this.#send(FIND_OBSTACLE);
     if (found.kind !== OK) throw this.#blame(RolledBackError, found);
     this.#obstacle = found.text;
