@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterCommit, attach, InDoubtError, outside, retry, RolledBackError, UsageError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import { add, assertChange, bankA, bankB, bankM, makeClient, makeGate } from './banks.mjs';
@@ -84,6 +85,51 @@ for (const bank of [bankA, bankM]) {
       };
       await Promise.all([transact(increment), undone(increment), transact(increment), transact(increment)]);
     }));
+
+  const other = isPg ? bankB : bankA, otherPool = attach(other.resource, other.makePool());
+  const UNREADABLE_LOCK = isPg ? 'SELECT lock_account()' : "SELECT GET_LOCK('account', 5)";
+  const defineLock = () => isPg && pool.query(`CREATE OR REPLACE FUNCTION lock_account() RETURNS void LANGUAGE sql AS '${READ} FOR UPDATE'`);
+  const locks = [[`${READ} FOR UPDATE`, bank], [UNREADABLE_LOCK, bank], [`${READ} FOR UPDATE`, other]];
+
+  /** Adds 1 in `data` under the lock, and awaits `pause` between its read and its write. */
+  const addLocked = (lock, data, pause, finish) => transact(async c => {
+    const on = data === bank ? c : otherPool;
+    await c.query(lock);
+    const balance = await data.value(READ, on);
+    await pause?.();
+    await on.query(`UPDATE accounts SET balance = ${balance + 1} WHERE id = ${ID}`);
+    if (!isPg) await c.query("DO RELEASE_LOCK('account')");
+    await finish?.();
+  });
+
+  test(`${driver}: an inner transaction that begins later waits for the other's locks, and can roll back alone`, async () => {
+    await defineLock();
+    for (const [lock, data] of locks) {
+      await assertChange([data], ID, [3], () => client.transaction(() => {
+        const hasRead = makeGate(), later = (...rest) => hasRead.opened.then(() => addLocked(lock, ...rest));
+        const first = addLocked(lock, data, () => (hasRead.open(), sleep(50)));
+        return Promise.all([first, later(data), assert.rejects(later(bank, undefined, fail), mishap), later(data)]);
+      }));
+    }
+  });
+
+  test(`${driver}: one that has lost its turn to another cannot commit what its lock has protected`, async () => {
+    await defineLock();
+    for (const [lock, data] of locks.slice(1)) {
+      await assertChange([data], ID, [0], () =>
+        assert.rejects(client.transaction(() => addLocked(lock, data, () => addLocked(lock, data))), rolledBack(/passed its row locks/)));
+    }
+  });
+
+  check('after SQL that may have locked, an inner transaction may still await other writes', 6, async () => {
+    await defineLock();
+    await client.transaction(async () => {
+      for (const write of [() => deposit(), () => transact(c => deposit(1, c)), () => deposit()]) {
+        await transact(c => c.query(UNREADABLE_LOCK).then(write).then(() => deposit(1, c)));
+      }
+      if (!isPg) await pool.query("DO RELEASE_LOCK('account'), RELEASE_LOCK('account'), RELEASE_LOCK('account')");
+    });
+  });
 
   check("an inner transaction's function may use the pool, and begin another", 7, () =>
     client.transaction(() => transact(async c => {

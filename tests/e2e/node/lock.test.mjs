@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
 import { test } from 'node:test';
-import { DeadlockError, LockedError, LockLostError, outside, retry, RolledBackError, UsageError } from 'assent';
+import { DeadlockError, LockedError, LockLostError, outside, retry, RolledBackError, UnreachableError, UsageError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import { add, assertChange, bankA, makeClient, makeGate, txadmin, until } from './banks.mjs';
 
@@ -110,10 +110,26 @@ for (const [kind, on] of Object.entries({ real: client, testing: new TestingClie
       await outside(() => pass('own'));
       await outside(() => on.transaction(inner => inner.lock('own').then(() => inner.lock('own'))));
       await t.lock('own');
-      await t.lock('taken');
-      await assert.rejects(pass('taken'), DeadlockError);
     });
     await until(() => isFree('own'));
+  });
+
+  test(`${kind}: a background task waits for the transaction's own lock`, async () => {
+    const [background] = await on.transaction(async t => {
+      await t.lock('taken');
+      await assert.rejects(pass('taken', { waitMs: 50 }), LockedError);
+      return [pass('taken')];
+    });
+    await background;
+    await until(() => isFree('taken'));
+  });
+
+  test(`${kind}: a transaction keeps the lock of another client too`, async () => {
+    await on.transaction(async () => {
+      await (await stranger.lock('second client')).release();
+      await assert.rejects(pass('second client', { waitMs: 0 }), LockedError);
+    });
+    await pass('second client');
   });
 
   test(`${kind}: a shared lock becomes exclusive once its readers have released it`, async () => {
@@ -213,3 +229,16 @@ test('the loss of a kept lock forbids the commit, and the timeout ends a wait. B
   await assert.rejects(hasty.transaction(() => hasty.lock('slow')), { retryable: true });
   await lock.release();
 });
+
+test('a function that awaits its own lock fails for good at the timeout', () => {
+  const hasty = makeClient({ transactionTimeoutMs: 1000 });
+  return assert.rejects(hasty.transaction(t => t.lock('self').then(() => hasty.lock('self'))), { retryable: false, message: /t\.lock\(\)/ });
+});
+
+test('a kept lock that is only unconfirmed allows the commit', ({ mock }) =>
+  assertChange([bankA], 20, [1], () => client.transaction(async t => {
+    const lock = await client.lock('unconfirmed');
+    mock.method(Object.getPrototypeOf(lock), 'check', () => Promise.reject(new UnreachableError('no coordinator answers')));
+    await (await t.connect('bank_a', bankA.pool)).query(add(20, 1));
+    await lock.release();
+  })));

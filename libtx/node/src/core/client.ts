@@ -122,7 +122,7 @@ export class BaseClient {
 
   #takeLock(request: LockRequest, signal: AbortSignal, current: Transaction | undefined): Promise<Lock> {
     const readRest = startWait(request), lender = findOuterLock(this.#backend, request.name, current?.keeper);
-    const findOwner = () => (current?.gate.isOpen ? current.findBackend(this.#backend) : undefined);
+    const findOwner = () => (current?.gate.isOpen ? current.findWaiter(this.#backend, request.name) : undefined);
     const acquire = async () => this.#hold(await this.#backend.lock(readRest(), signal, findOwner()));
     const useKept = async (kept: Kept, take: () => Promise<Lock>, outer?: Gate) => {
       if (!(await takeTurn(kept, readRest(), signal))) return take();

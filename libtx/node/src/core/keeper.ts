@@ -1,5 +1,5 @@
 /** The locks of `client.lock()` that one transaction keeps. */
-import { LockedError } from '../errors';
+import { LockedError, UsageError } from '../errors';
 import type { Gate } from '../rules/gate';
 import { KeptLock } from '../rules/locks';
 import type { Backend, LockRequest } from './backend';
@@ -17,6 +17,8 @@ export class Keeper {
   readonly lenders = new Set<Gate>();
   /** Its calls of `client.lock()` that are waiting. */
   readonly waits = new Map<AbortController, string>();
+  /** By name: its calls of `t.lock()` that have not failed. */
+  readonly #ownCounts = new Map<string, number>();
 
   /** It commits only if these are still held. */
   get held(): Lock[] {
@@ -37,10 +39,29 @@ export class Keeper {
     return kept;
   }
 
-  /** Ends the waits, because two transactions may be waiting for each other. Returns whether there were any. */
+  /** Runs a `t.lock()`. */
+  noteOwn(name: string, take: () => Promise<void>): Promise<void> {
+    const count = (change: number) => this.#ownCounts.set(name, (this.#ownCounts.get(name) ?? 0) + change);
+    count(1);
+    return take().catch((error: unknown) => {
+      count(-1);
+      throw error;
+    });
+  }
+
+  /** A wait for such a lock need not be a deadlock, because it may come from a task that the function does not await. */
+  isOwn(name: string): boolean {
+    return !!this.#ownCounts.get(name);
+  }
+
+  /** Ends the waits, because two transactions may be waiting for each other. Returns whether a retry can help. */
   expire(): boolean {
-    for (const [wait, name] of this.waits) wait.abort(new LockedError(`lock "${name}": somebody else has held it until the transaction's timeout`));
-    return this.waits.size > 0;
+    for (const [wait, name] of this.waits) {
+      wait.abort(this.isOwn(name)
+        ? new UsageError(`lock "${name}": t.lock() has held it until the transaction's timeout. Use t.lock() or client.lock() in both places`)
+        : new LockedError(`lock "${name}": somebody else has held it until the transaction's timeout`));
+    }
+    return this.waits.size > 0 && ![...this.waits.values()].some(name => this.isOwn(name));
   }
 
   /** A failed release must not hide the transaction's outcome, and libtx goes on trying. */

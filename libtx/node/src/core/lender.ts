@@ -9,7 +9,7 @@ import { readScope } from './context';
 import type { Guard } from './guard';
 import type { Link } from './link';
 
-/** How long a BEGIN waits for an idle transaction beside it. That one may be waiting for this one. */
+/** How long a statement waits for an idle transaction beside it. That one may be waiting for this one. */
 const PATIENCE_MS = 1000;
 
 interface Job {
@@ -17,19 +17,23 @@ interface Job {
   readonly statement: Statement;
   readonly request: Request | undefined;
   readonly calledAt: number;
+  /** It has waited for another borrower's locks. */
+  hasWaited?: boolean;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /**
  * The borrowers' statements run one at a time, and their transactions take turns. A BEGIN cannot simply wait for the open
- * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle.
+ * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle,
+ * and then only a statement that would pass the other's locks waits.
  */
 export class Lender {
   readonly #gate: Gate;
   readonly #guard: Guard;
   readonly #link: Link;
   readonly #sharing: Sharing;
+  readonly #lockPatienceMs: number;
   readonly #waiting: Job[] = [];
   /** Stands for the holder of `t.connect()`'s connection, whose statements run as they are. */
   readonly #owner: Borrower = {};
@@ -41,12 +45,14 @@ export class Lender {
   #timer?: NodeJS.Timeout;
   #own?: object;
 
-  constructor(gate: Gate, guard: Guard, link: Link, isolation: Isolation | undefined) {
+  constructor(gate: Gate, guard: Guard, link: Link, isolation: Isolation | undefined, timeoutMs: number) {
     this.#gate = gate;
     this.#guard = guard;
     this.#link = link;
+    this.#lockPatienceMs = Math.min(PATIENCE_MS, timeoutMs / 10);
     this.#sharing = new Sharing(gate, link, {
       screen: query => guard.screen(link, query),
+      send: (what, sql) => guard.screen(link, { what, sql, send: () => link.readRow(sql) }),
       readIsolation: async () => isolation ?? (await link.readRow(READ_ISOLATION[link.dialect])).at(-1)!,
     });
     Object.assign(link, { gate, guard });
@@ -118,18 +124,25 @@ export class Lender {
 
   #advance(): void {
     if (this.#isBusy || this.#waiting.length === 0) return;
-    const open = this.#gate.isOpen ? this.#sharing.innermost : undefined;
-    if (!open) return this.#start(this.#waiting[0]);
-    const begins = new Map<Borrower, Job>();
+    if (!this.#gate.isUsable) return this.#start(this.#waiting[0]);
+    const open = this.#sharing.innermost, blocked = new Map<Borrower, Job>();
     for (const job of this.#waiting) {
-      if (begins.has(job.borrower)) continue;
-      if (job.request?.kind !== 'begin') return this.#start(job);
-      begins.set(job.borrower, job);
+      if (blocked.has(job.borrower)) continue;
+      if (!job.request && this.#sharing.mustWait(job.borrower, job.statement.sql)) job.hasWaited = true;
+      else if (!open || job.request?.kind !== 'begin') return this.#start(job);
+      blocked.set(job.borrower, job);
     }
     // A BEGIN that is older than the open transaction cannot come from its function.
-    const inner = [...begins.values()].find(({ calledAt }) => calledAt > open.openedAt);
+    const jobs = [...blocked.values()], inner = jobs.find(({ request, calledAt }) => request && calledAt > open!.openedAt);
+    const locker = jobs.find(({ hasWaited }) => hasWaited);
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#start(inner ?? this.#waiting[0]), inner ? 0 : PATIENCE_MS);
+    if (inner || !locker) this.#timer = setTimeout(() => this.#start(inner ?? jobs[0]), inner ? 0 : PATIENCE_MS);
+    else this.#timer = setTimeout(() => this.#passHolders(locker), this.#lockPatienceMs);
+  }
+
+  #passHolders(job: Job): void {
+    this.#sharing.noteStall(job.borrower);
+    this.#start(job);
   }
 
   #start(job: Job): void {
@@ -145,7 +158,8 @@ export class Lender {
     try {
       this.#gate.checkOpen(job.statement.what);
       const { borrower, statement, request } = job;
-      const result = borrower === this.#owner ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request);
+      const run = () => (borrower === this.#owner ? this.#sharing.pass(borrower, statement) : this.#sharing.run(borrower, statement, request));
+      const result = job.hasWaited ? this.#sharing.renew(borrower, statement.what).then(() => (this.#gate.checkOpen(statement.what), run())) : run();
       result.then(value => finish(job.resolve, value), fail);
     } catch (error) {
       queueMicrotask(() => fail(error));

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { AssentError, DeadlockError, HazardError, RolledBackError, UsageError } from '../errors';
+import { AssentError, DeadlockError, HazardError, LockLostError, RolledBackError, UsageError } from '../errors';
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
 import { Gate } from '../rules/gate';
 import { type Isolation, setIsolation } from '../rules/isolation';
@@ -144,7 +144,7 @@ export class Transaction {
       this.#branches.delete(resource);
       throw error;
     }
-    const lender = new Lender(this.#gate, this.#guard, link, this.#isolation);
+    const lender = new Lender(this.#gate, this.#guard, link, this.#isolation, this.#client.timeoutMs);
     this.#lenders.set(lender, resource);
     return lender;
   }
@@ -186,8 +186,10 @@ export class Transaction {
   lock(name: string, options: LockOptions = {}): Promise<void> {
     return this.#protect('t.lock()', () => {
       const request = makeLockRequest(name, options), own = this.#keeper.find(this.#client, name);
-      if (!own?.held) return this.#borrowOrLock(request);
-      return own.covers(request.shared) ? this.#require(own.held) : this.#lockKept(own, request);
+      return this.#keeper.noteOwn(name, () => {
+        if (!own?.held) return this.#borrowOrLock(request);
+        return own.covers(request.shared) ? this.#require(own.held) : this.#lockKept(own, request);
+      });
     });
   }
 
@@ -215,9 +217,9 @@ export class Transaction {
     return lender ? this.#lock(readRest()) : this.#borrowOrLock(readRest());
   }
 
-  /** @internal Returns its backend if it belongs to this client. */
-  findBackend(client: Backend): BackendTransaction | undefined {
-    return client === this.#client ? this.#backend : undefined;
+  /** @internal Returns its backend, if a wait for this lock counts as the transaction's when libtx looks for deadlocks. */
+  findWaiter(client: Backend, name: string): BackendTransaction | undefined {
+    return client === this.#client && !this.#keeper.isOwn(name) ? this.#backend : undefined;
   }
 
   #require(lock: Lock): Promise<void> {
@@ -367,8 +369,10 @@ export class Transaction {
 
   #checkLocks(): void {
     for (const lock of this.#keeper.held) {
-      void this.#guard.trackOwn(undefined, lock.check().catch((error: unknown) =>
-        this.#gate.forbidCommit(`a lock of client.lock() may be lost: ${readMessage(error)}`, error, true)));
+      void this.#guard.trackOwn(undefined, lock.check().catch((error: unknown) => {
+        const isGone = error instanceof LockLostError || error instanceof UsageError; // Its client's close() releases it.
+        if (isGone) this.#gate.forbidCommit(`a lock of client.lock() is lost: ${readMessage(error)}`, error, true);
+      }));
     }
   }
 

@@ -5,10 +5,12 @@
 import { type AssentError, RolledBackError, UsageError } from '../errors';
 import { isTemporaryError, readMessage } from './causes';
 import { History, type Session, type Span, type Step, type Wrote } from './savepoints';
-import { changesSession, type Control, findControls, mayCleanUp, mayHideEnd, mayRollBack } from './sql';
+import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack } from './sql';
 
 export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
 export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
+export const HOW_TO_SEPARATE = "Inside an ORM's transaction use only its own handle, and await it before other work on that database";
+export const HOW_TO_KEEP_LOCKS = `other work has shared the connection of an ORM's transaction, and passed its row locks. ${HOW_TO_SEPARATE}`;
 const HOW_TO_UNDO = 'ROLLBACK TO cannot undo the t.execute(), t.export(), queue.add() or call to a service after its savepoint. ' +
   "Move that call out of the savepoint, or out of the ORM's transaction";
 const HOW_TO_HOOK = 'a rollback to a savepoint has dropped a function of afterCommit() that may belong to other work beside it. ' +
@@ -51,6 +53,9 @@ export class Gate {
   temporaryError?: unknown;
   /** It is set if a service may have committed by itself. No other error may then cause a retry. */
   finalVeto?: AssentError;
+  /** The open transactions of borrowers whose locks a rival has passed. Those locks may protect the data of any resource. */
+  readonly passedLocks = new Map<object, Session>();
+  #remoteCount = 0;
   #state: 'open' | 'closed' | 'cancelled' = 'open';
   #veto?: AssentError;
   /** The veto, if it forbids all further calls too. */
@@ -83,6 +88,11 @@ export class Gate {
   /** A connection whose transaction has or may have ended, although the gate has seen no such statement. */
   get escaped(): Session | undefined {
     return this.#escaped ?? [...this.#suspects][0]?.session;
+  }
+
+  /** Changes with each remote statement, call and hook. */
+  get outsideWork(): number {
+    return this.#remoteCount + this.history.hookCount;
   }
 
   checkOpen(what: string): void {
@@ -121,6 +131,7 @@ export class Gate {
     const controls = findControls(sql, session.dialect), has = (wanted: Control['kind']) => controls.some(({ kind }) => kind === wanted);
     if (has('end')) this.refuse(what, HOW_TO_END);
     if (has('begin')) throw new UsageError(`${what}: ${HOW_TO_NEST}`);
+    if (controls.length === 0 || has('hide')) this.#checkPassedLocks(sql, session);
     if (changesSession(sql, session.dialect)) this.#changed.add(session);
     const isSuspect = session.dialect === 'postgresql' && mayHideEnd(sql);
     if (controls.length === 0 && !isSuspect) return undefined;
@@ -131,6 +142,10 @@ export class Gate {
     const permit = { session, sql, controls, step, isSuspect, dueProbe, needsProbe: !!exposed };
     if (isSuspect) this.#suspects.add(permit);
     return permit;
+  }
+
+  #checkPassedLocks(sql: string, target?: Session): void {
+    for (const session of this.passedLocks.values()) if (session !== target && !isRead(sql)) this.forbidCommit(HOW_TO_KEEP_LOCKS);
   }
 
   /** unknown: the driver has failed, and the server may have run the statement. */
@@ -192,11 +207,15 @@ export class Gate {
 
   /** Notes a remote statement. Call the result with the agent's report, or without one after a failure. */
   noteRemote(resource: string, text: string): (wrote?: Wrote) => void {
+    this.#remoteCount++;
+    this.#checkPassedLocks(text);
     return this.history.noteRemote(resource, text);
   }
 
   /** Notes a call to a service, or an export. */
   noteCall(): void {
+    this.#remoteCount++;
+    if (this.passedLocks.size > 0) this.forbidCommit(HOW_TO_KEEP_LOCKS);
     this.history.noteLastingWrite();
   }
 

@@ -97,6 +97,8 @@ class Stack {
 }
 
 export class History {
+  /** Includes the dropped ones. */
+  hookCount = 0;
   /** A rollback has dropped a hook that may come from other work beside the savepoint. */
   hasDoubtfulHook = false;
   #clock = 0;
@@ -123,6 +125,7 @@ export class History {
   }
 
   addHook(hook: Hook): void {
+    this.hookCount++;
     this.#hooks.push({ at: ++this.#clock, hook });
   }
 

@@ -3,12 +3,15 @@
  *
  * Each borrower believes that it has a session of its own, but all share one stack of savepoints and one set of row locks.
  * This follows whose statements each savepoint covers, and forbids the commit if the sharing could lose a write.
+ *
+ * A statement that would pass another borrower's locks waits for that borrower's end. The holder may itself be waiting for it,
+ * so an idle holder loses its turn. Its later writes are then refused if they may depend on the locks.
  */
 import { UsageError } from '../errors';
-import type { Gate } from './gate';
+import { type Gate, HOW_TO_KEEP_LOCKS, HOW_TO_SEPARATE } from './gate';
 import { checkModes, READ_ISOLATION } from './isolation';
 import type { Session } from './savepoints';
-import { changesRows, findControls, isRead, locksRows, type Request, returnsRows } from './sql';
+import { changesRows, findControls, isRead, locksRows, mayHideLocks, readShape, type Request, returnsRows } from './sql';
 
 /** One call of a driver's `query()` or `execute()`. */
 export interface Query {
@@ -22,6 +25,8 @@ export interface Query {
 export interface Wire {
   /** Sends the query through the gate. */
   screen(query: Query): Promise<unknown>;
+  /** The same for a statement of our own. */
+  send(what: string, sql: string): Promise<unknown>;
   readIsolation(): Promise<string>;
 }
 
@@ -50,12 +55,18 @@ export interface Mark {
    * passed: then another borrower has locked or changed rows.
    */
   rowLocks?: 'taken' | 'held' | 'passed';
+  /** The shape of the statement that has made it a holder: its rows are 'held', or its SQL may hide locks. */
+  lockedBy?: string;
+  /** Another borrower's transaction has asked for locks since then. */
+  hasRival?: boolean;
+  /** The owner has sent more than plain reads. */
+  hasWork?: boolean;
+  /** The gate's `outsideWork` at its start. */
+  readonly outsideWork: number;
 }
 
 /** In PostgreSQL it fails after a failed statement, as RELEASE would. It takes no snapshot. */
 const NO_OPERATION = { postgresql: READ_ISOLATION.postgresql, mysql: 'DO 0' };
-
-const HOW_TO_SEPARATE = "Inside an ORM's transaction use only its own handle, and await it before other work on that database";
 
 export class Sharing {
   /** Orders the calls of borrowers, their statements, and the answers to their BEGINs. */
@@ -64,8 +75,10 @@ export class Sharing {
   readonly #marks: Mark[] = [];
   /** The marks without a name. */
   readonly #transactions: Mark[] = [];
-  /** The marks whose row locks are 'held'. */
+  /** The marks with `lockedBy`. */
   readonly #holders = new Set<Mark>();
+  /** The `lockedBy` of holders that have lost their turn. Nobody waits for these again, so that a loop stalls only once. */
+  readonly #stalled = new Set<string | undefined>();
   /** Who has written or locked last, when, and when somebody else has. A rollback frees the locks too. */
   #lastWork?: { owner: Borrower; at: number; othersAt: number };
 
@@ -74,6 +87,30 @@ export class Sharing {
   /** The borrowers' latest transaction that is still open. */
   get innermost(): Mark | undefined {
     return this.#transactions.at(-1);
+  }
+
+  /** Whether the statement would pass the locks of a borrower that still has its turn. */
+  mustWait(owner: Borrower, sql: string): boolean {
+    const { dialect } = this.session;
+    return [...this.#holders].some(mark => mark.owner !== owner && !this.#stalled.has(mark.lockedBy)) &&
+      (locksRows(sql, dialect) || mayHideLocks(sql, dialect) || (!isRead(sql) && changesRows(sql, dialect)));
+  }
+
+  /** Notes that `owner` has waited too long for idle holders. */
+  noteStall(owner: Borrower): void {
+    for (const mark of this.#holders) if (mark.owner !== owner) this.#stalled.add(mark.lockedBy);
+  }
+
+  /** After a wait, moves a transaction that has done nothing yet past the others' work, so that it can roll back alone. */
+  async renew(owner: Borrower, what: string): Promise<void> {
+    const mark = owner.marks?.get(undefined);
+    if (!mark || mark.hasWork || owner.marks!.size > 1 || mark.outsideWork !== this.gate.outsideWork) return;
+    for (const other of this.#popTo(mark)) this.#push(other);
+    this.gate.history.noteSender(owner);
+    await this.#open(owner, undefined, sql => this.wire.send(what, sql)).catch((error: unknown) => {
+      this.gate.ban("an ORM's transaction has lost its savepoint", error);
+      throw error;
+    });
   }
 
   /** Runs a statement as it is. */
@@ -86,16 +123,22 @@ export class Sharing {
   #noteWork(owner: Borrower, { what, sql }: Query): void {
     const { dialect } = this.session, writes = !isRead(sql), locks = locksRows(sql, dialect), changes = writes && changesRows(sql, dialect);
     const own = owner.first;
-    if (own?.rowLocks === 'passed' && writes) {
-      this.gate.refuse(what, `other work has shared the connection of an ORM's transaction, and passed its row locks. ${HOW_TO_SEPARATE}`);
-    }
+    if (own?.rowLocks === 'passed' && writes) this.gate.refuse(what, HOW_TO_KEEP_LOCKS);
     if (writes || locks) this.#lastWork = { owner, at: ++this.clock, othersAt: this.#findOthersWork(owner) };
-    for (const mark of locks || changes ? this.#holders : []) {
-      if (mark !== own && this.#holders.delete(mark)) mark.rowLocks = 'passed';
+    const mayLock = locks || (writes && mayHideLocks(sql, dialect));
+    for (const mark of mayLock || changes ? this.#holders : []) {
+      if (mark === own) continue;
+      mark.hasRival ||= !!own && mayLock;
+      if (mark.hasRival || (mark.rowLocks === 'held' && (locks || changes))) mark.rowLocks = 'passed';
+      if (mark.hasRival) this.gate.passedLocks.set(mark, this.session);
     }
     if (!own || own.rowLocks === 'passed') return;
+    own.hasWork ||= writes || locks;
     if (changes) own.rowLocks ??= 'taken';
-    if (locks || (own.rowLocks === 'taken' && (!writes || returnsRows(sql, dialect)))) this.#holders.add(Object.assign(own, { rowLocks: 'held' }));
+    if (locks || (own.rowLocks === 'taken' && (!writes || returnsRows(sql, dialect)))) own.rowLocks = 'held';
+    if (!mayLock && own.rowLocks !== 'held') return;
+    own.lockedBy ??= readShape(sql, dialect);
+    this.#holders.add(own);
   }
 
   /** Returns when anybody but `owner` has written or locked last. */
@@ -135,9 +178,9 @@ export class Sharing {
   }
 
   async #open(owner: Borrower, name: string | undefined, send: (sql: string) => Promise<unknown>): Promise<unknown> {
-    const savepoint = `assent_${++this.clock}`, result = await send(`SAVEPOINT ${savepoint}`);
+    const { outsideWork } = this.gate, savepoint = `assent_${++this.clock}`, result = await send(`SAVEPOINT ${savepoint}`);
     if (name !== undefined) this.gate.noteRenaming(this.session);
-    this.#push({ owner, name, savepoint, openedAt: ++this.clock, shadowed: owner.marks?.get(name) });
+    this.#push({ owner, name, savepoint, openedAt: ++this.clock, outsideWork, shadowed: owner.marks?.get(name) });
     return result;
   }
 
@@ -146,7 +189,8 @@ export class Sharing {
     (mark.owner.marks ??= new Map()).set(mark.name, mark);
     mark.owner.first ??= mark;
     if (mark.name === undefined) this.#transactions.push(mark);
-    if (mark.rowLocks === 'held') this.#holders.add(mark);
+    if (mark.lockedBy !== undefined) this.#holders.add(mark);
+    if (mark.hasRival) this.gate.passedLocks.set(mark, this.session);
   }
 
   /** Removes the mark and the later ones. Returns those of other borrowers, the oldest first. */
@@ -159,6 +203,7 @@ export class Sharing {
       if (owner.first === mark) owner.first = undefined;
       if (name === undefined) this.#transactions.pop();
       this.#holders.delete(mark);
+      this.gate.passedLocks.delete(mark);
     }
     return popped.filter(({ owner }) => owner !== target.owner);
   }

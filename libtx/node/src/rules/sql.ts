@@ -15,6 +15,8 @@ const HEAD_TOKENS = 5;
 const COMPOUND_VERBS = ['if', 'case', 'loop', 'while', 'repeat', 'for', 'declare', '<'];
 const HIDING_WORDS = ['rollback', 'savepoint', 'call', 'execute'];
 const WRITING_VERBS = ['insert', 'update', 'delete', 'replace'];
+/** Calls that are no plain reads, but lock nothing. */
+const LOCK_FREE = /\b(nextval|currval|last_insert_id|set_config|pg_notify|release_lock|pg_advisory_unlock)\s*\(/gi;
 
 /** The groups are: text to skip, the start of a comment, and the start of a quotation. MySQL executes `/*!` comments. */
 const TOKEN = {
@@ -134,6 +136,17 @@ function readWords(text: string, dialect: Dialect): string {
 /** Whether the text takes locks that are meant to keep other transactions out. */
 export function locksRows(text: string, dialect: Dialect): boolean {
   return /\bfor (no key |key )?(update|share)\b|\block in share mode\b|^lock |advisory_xact_lock/.test(readWords(text, dialect));
+}
+
+/** Whether the text is a query or call whose functions may take locks. */
+export function mayHideLocks(text: string, dialect: Dialect): boolean {
+  const [verb] = readTokens(text, dialect);
+  return ['select', 'with', '(', 'do', 'call', 'execute'].includes(verb) && !isRead(text.replace(/^\s*do\b/i, 'select').replace(LOCK_FREE, '('));
+}
+
+/** Returns the same string for texts that differ only in their values. */
+export function readShape(text: string, dialect: Dialect): string {
+  return readWords(text, dialect).replace(/\d/g, '');
 }
 
 /** Whether the text may change rows that exist. */
