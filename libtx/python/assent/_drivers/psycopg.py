@@ -100,7 +100,6 @@ class PsycopgLink(LibpqLink):
         self.driver_error = sys.modules["psycopg"].Error
         self._pgconn = conn.pgconn
         self._library = find_library("psycopg")
-        self._library.read_method(conn, "tpc_begin")  # new in 3.1
         self._lock = self._library.read(conn, "lock")
         self._lock_attempts: list[bool] = []
         if conn.closed:
@@ -149,19 +148,21 @@ class PsycopgLink(LibpqLink):
                 note_adoption(self.resource, conn)
             self.flags = TXN_ADOPT
         elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and has_modes):
+            tpc_begin = self._library.read_method(conn, "tpc_begin")
             self._had_autocommit = conn.autocommit
             if self._had_autocommit:
                 await self._set_autocommit(False)
             # This also stops a commit() that was looked up earlier. The name never reaches the server.
             self._has_tpc = True
-            await self._await(conn.tpc_begin("assent"))
+            await self._await(tpc_begin("assent"))
             self.flags = TXN_BEGUN | TXN_IDLE
         else:
             self.flags = TXN_IDLE
         conn.add_notice_handler(self._note)
         self._is_guarded = True
         for name in ENDING_METHODS:
-            self._library.replace(conn, name, functools.partial(self._forbid, name))
+            if not (name.startswith("tpc_") and self._library.predates("3.1")):
+                self._library.replace(conn, name, functools.partial(self._forbid, name))
         _lent[id(conn)] = self
 
     async def _has_only_read(self) -> bool:
