@@ -25,10 +25,16 @@ public final class Facts {
             "count", "sum", "min", "max", "avg", "coalesce", "nullif", "greatest", "least", "abs", "round",
             "floor", "ceil", "now", "date", "date_trunc", "to_char", "lower", "upper", "length", "trim",
             "substring", "concat", "string_agg", "array_agg", "json_agg", "row_number", "rank", "cast",
-            "extract", "numeric", "decimal", "char", "varchar", "select", "distinct", "from", "join", "on",
-            "using", "where", "having", "by", "and", "or", "not", "in", "exists", "any", "all", "between",
-            "like", "case", "when", "then", "else", "union", "as", "over", "filter", "values", "row",
-            "array", "(", ",", "=", "<", ">", "+", "-", "*", "/", "%", "|", "&", "^", "~", "!", "[");
+            "extract", "numeric", "decimal", "char", "varchar", "json_build_object", "json_build_array",
+            "jsonb_build_object", "jsonb_build_array", "jsonb_agg", "to_json", "to_jsonb", "row_to_json",
+            "json_object", "json_array", "json_arrayagg", "json_extract", "json_unquote", "group_concat",
+            "ifnull", "bool_and", "bool_or", "dense_rank", "lag", "lead", "unnest", "generate_series",
+            "lateral", "left", "right", "substr", "char_length", "concat_ws", "date_part", "date_format",
+            "timezone", "to_timestamp", "version", "current_schema", "database", "select", "distinct",
+            "from", "join", "on", "using", "where", "having", "by", "and", "or", "not", "in", "exists",
+            "any", "all", "between", "like", "case", "when", "then", "else", "union", "as", "over",
+            "filter", "values", "row", "array", "(", ",", "=", "<", ">", "+", "-", "*", "/", "%", "|", "&",
+            "^", "~", "!", "[");
     /** The runs of a retry in all. */
     public static final int DEFAULT_ATTEMPTS = 5;
     /** The longest pause before the second run. It doubles with each run. */
