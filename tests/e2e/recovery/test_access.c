@@ -49,7 +49,8 @@ static void store_password(const char *password)
 
 static void require_password(const char *password)
 {
-    world_sql(servers[POSTGRESQL], "ALTER ROLE assent_agent PASSWORD '%s'", password);
+    world_sql(servers[POSTGRESQL],
+              "SET password_encryption = 'scram-sha-256'; ALTER ROLE assent_agent PASSWORD '%s'", password);
     world_sql(servers[MARIADB], "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY '%s'", password);
     world_redis_do(servers[REDIS], "ACL SETUSER assent_agent on resetpass >%s ~* &* +@all", password);
 }
