@@ -15,6 +15,7 @@ type turnstile struct {
 	tx         *Tx
 	resource   string
 	link       seam.Link // nil for the transaction's own turnstile
+	opened     seam.Link // link before seam.Intercept
 	kind       seam.Kind
 	front      *Conn         // nil unless the link is of database/sql
 	line       chan struct{} // a mutex for the statements that wait for an sql.Tx, so that its end wakes only one

@@ -147,7 +147,7 @@ func init() {
 		if err != nil {
 			return nil, err
 		}
-		return g.link, nil
+		return g.opened, nil
 	}
 }
 
@@ -170,8 +170,8 @@ func (t *Tx) enlist(ctx context.Context, resource string, pool any, open openLin
 			return rules.ExplainConnect(ctx, resource, err)
 		}
 		err = t.turnstile.pass(ctx, func() (err error) {
-			g.link = link
-			if g.kind, err = t.txn.Enlist(ctx, resource, link); err == nil {
+			g.opened, g.link = link, seam.Intercept(resource, link)
+			if g.kind, err = t.txn.Enlist(ctx, resource, g.link); err == nil {
 				t.branches = append(t.branches, &branch{g, pool})
 				err = g.setIsolation(ctx)
 			}

@@ -83,21 +83,6 @@ func (l strayLink) Run(ctx context.Context, text string, isScript bool) seam.Rep
 	return l.Link.Run(ctx, text, isScript)
 }
 
-func addStrayLinks() {
-	enlist := seam.Enlist
-	seam.Enlist = func(ctx context.Context, t any, resource string, pool any,
-		open func(context.Context, seam.Turnstile) (seam.Link, error)) (seam.Link, error) {
-		link, err := enlist(ctx, t, resource, pool, func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
-			link, err := open(ctx, turnstile)
-			return strayLink{link, resource}, err
-		})
-		if err != nil {
-			return nil, err
-		}
-		return link.(strayLink).Link, nil
-	}
-}
-
 // serveTransaction answers `begin`, and all later commands except the one that ends the transaction.
 func serveTransaction(ctx context.Context, pools map[string]pool, resources []string) error {
 	t := assent.FromContext(ctx)
@@ -152,7 +137,7 @@ func openClient(sessionTimeout time.Duration) (*assent.Client, error) {
 }
 
 func main() {
-	addStrayLinks()
+	seam.Intercept = func(resource string, link seam.Link) seam.Link { return strayLink{link, resource} }
 	var client *assent.Client
 	var options []assent.TxOption
 	pools := map[string]pool{}

@@ -42,6 +42,9 @@ var (
 	Enlist func(ctx context.Context, tx any, resource string, pool any,
 		open func(context.Context, Turnstile) (Link, error)) (Link, error)
 
+	// Intercept lets the tests' adapter wrap each link.
+	Intercept = func(_ string, link Link) Link { return link }
+
 	// AskServer runs a call on the program's own client of a remote resource, under the rules for every call of an
 	// *assent.Tx. It skips the call if the backend is a Recorder.
 	AskServer func(ctx context.Context, tx any, call func(context.Context) error) error
