@@ -59,7 +59,7 @@ class Oracle:
         except Failure as failure:
             self._outcome.has_failed, self._outcome.message = True, str(failure)
         self._outcome.rows = self._banks.read_rows(number, "a")
-        self._outcome.is_dirty = self._banks.has_session_lock(number)
+        self._outcome.is_dirty |= self._banks.has_session_lock(number)
         return self._outcome
 
     def _run(self, steps):
@@ -156,7 +156,10 @@ class Oracle:
         self._depth += 1
         try:
             self._run(steps)
+            # Allow a dirty session if the release fails, because psycopg then leaves its transaction failed.
+            was_dirty, self._outcome.is_dirty = self._outcome.is_dirty, True
             self._do_sql(None, f"RELEASE SAVEPOINT {name}")
+            self._outcome.is_dirty = was_dirty
         except Failure:
             with contextlib.suppress(Failure):
                 self._do_sql(None, f"ROLLBACK TO {name}")

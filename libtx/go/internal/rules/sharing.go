@@ -202,6 +202,8 @@ func (g *Gate) NoteNestedEnd(n *Nested, err error) {
 		g.forbid(g.state.Refusal)
 	}
 	g.forbid(Failure{b.name, err})
+	// Close the session later, because PostgreSQL now refuses a clean-up that would work after a plain sql.Tx.
+	b.missesCleanUp = b.missesCleanUp || err != nil && b.mayBeDirty
 }
 
 // checkNested returns an error if a commit would keep the work of an sql.Tx that the program has not committed.

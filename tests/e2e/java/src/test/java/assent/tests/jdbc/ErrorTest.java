@@ -126,6 +126,7 @@ class ErrorTest {
     @ParameterizedTest
     @EnumSource(names = {"CONNECTOR_J", "MARIADB"})
     void aBlockUndoesAnErrorIfItsReturnIsCertain(Driver driver) throws Exception {
+        boolean hasBlocks = !Stage.isMySql();
         try (Rig rig = new Rig(driver)) {
             for (String body : List.of("SAVEPOINT s; ROLLBACK TO s", "IF 0 THEN DO 1; ROLLBACK TO s; END IF",
                     DUPLICATE + "; ROLLBACK TO s", "DO 1; ROLLBACK TO s")) {
@@ -133,13 +134,13 @@ class ErrorTest {
                 connection.setSavepoint("s");
                 assertThatThrownBy(() -> run(connection, DUPLICATE)).isInstanceOf(SQLException.class);
                 catchThrowable(() -> run(connection, "BEGIN NOT ATOMIC " + body + "; END"));
-                if (body.startsWith("DO")) {
+                if (body.startsWith("DO") && hasBlocks) {
                     rig.manager.commit();
                 } else {
                     assertThat(rig.assertCannotCommit()).hasMessageContaining("ignored an error");
                 }
             }
-            rig.assertMoved(1);
+            rig.assertMoved(hasBlocks ? 1 : 0);
         }
     }
 
@@ -150,7 +151,8 @@ class ErrorTest {
             Connection connection = rig.beginTransfer();
             connection.setSavepoint();
             rig.assent.transaction().execute("jobs", "INCR", "java-missing");
-            run(connection, "EXECUTE IMMEDIATE 'DO 1'");
+            run(connection, "PREPARE nothing FROM 'DO 1'");
+            run(connection, "EXECUTE nothing");
             Savepoint savepoint = connection.setSavepoint();
             assertThat(catchThrowableOfType(SQLException.class, () -> run(connection, "DO missing()")).getErrorCode())
                     .isEqualTo(1305);
