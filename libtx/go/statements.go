@@ -63,7 +63,7 @@ func (s statements) Do(ctx context.Context, call func(context.Context) error) er
 	return err
 }
 
-// Open first waits for the sql.Tx of another goroutine that has written or locked rows, if there is one.
+// Open runs the call. If another goroutine's sql.Tx has written or locked rows, it first waits for that to end.
 func (s statements) Open(ctx context.Context, call func(context.Context) (func() error, error)) (seam.Stream, error) {
 	stream, wait, err := s.try(ctx, nil, call)
 	if wait == nil {

@@ -12,8 +12,8 @@ import (
 
 const sqlstateNotSupported = "0A000"
 
-// findObstacle returns what PREPARE would refuse, or NULL. No query shows a pending notification. It therefore counts
-// those in the program's own texts, and each trigger that mentions NOTIFY and whose table has had its kind of write.
+// findObstacle returns what PREPARE would refuse, or NULL. It infers a notification from the program's SQL, or from a
+// trigger that mentions NOTIFY and may have fired, because no query shows a pending one.
 const findObstacle = `SELECT CASE
 WHEN current_setting('assent.notified', true) = 'on' THEN 'has executed LISTEN or NOTIFY'
 WHEN EXISTS (SELECT FROM pg_locks l JOIN pg_trigger g ON g.tgrelid = l.relation JOIN pg_proc p ON p.oid = g.tgfoid

@@ -7,7 +7,7 @@ import re
 import psycopg2
 import pymysql
 
-from banks import execute
+from banks import LETTERS, execute
 from steps import has_statement, translate
 
 DRIVER_ERRORS = psycopg2.Error, pymysql.Error
@@ -49,7 +49,7 @@ class Oracle:
 
     def run(self, program):
         number = next(self._banks.numbers)
-        steps = translate(program, self._banks.database, number, dict.fromkeys("abrs"))
+        steps = translate(program, self._banks.database, number, dict.fromkeys(LETTERS))
         if has_statement(program, "lock_counter"):
             self._banks.add_counter(number)
         self._number, self._outcome = number, Outcome([], has_failed=False)

@@ -40,7 +40,7 @@ func (r *Run) NoteFailure(err error) {
 	}
 }
 
-// MayRepeat reports whether a run that has returned err may be repeated. If so, the run can commit nothing more.
+// MayRepeat reports whether the run may be repeated after err. If so, it keeps the run's leftover work from committing.
 func (r *Run) MayRepeat(err error) bool {
 	if MayBeCommitted(err) {
 		return false

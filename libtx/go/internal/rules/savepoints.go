@@ -282,7 +282,7 @@ func (g *Gate) HasProbe(resource string) bool {
 	return g.of(resource).probe != nil
 }
 
-// NoteProbe takes the result of CheckProbe. If that is no answer, it returns the error, which must forbid the commit.
+// NoteProbe takes the result of CheckProbe. It returns any unexpected error, and the caller must forbid the commit.
 func (g *Gate) NoteProbe(resource string, err error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

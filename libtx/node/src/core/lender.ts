@@ -25,8 +25,8 @@ interface Job {
 
 /**
  * The borrowers' statements run one at a time, and their transactions take turns. A BEGIN cannot simply wait for the open
- * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle,
- * and then only a statement that would pass the other's locks waits.
+ * transaction's end, because it may come from that transaction's own function. So it goes ahead once the branch is idle.
+ * After that, a statement waits only if the other transaction's row locks should block it.
  */
 export class Lender {
   readonly #gate: Gate;
