@@ -38,6 +38,17 @@ const noCircles = {
   }),
 };
 
+/** Node runs a file's after() hooks as soon as the tests that it knows have ended, so later ones would find the pools closed. */
+const noLateAwait = {
+  create(context) {
+    let hasTest = false;
+    return {
+      'CallExpression[callee.name="test"]': () => void (hasTest = true),
+      'AwaitExpression:not(:function *)': node => hasTest && context.report({ node, message: 'Await this before the first test.' }),
+    };
+  },
+};
+
 module.exports = typescript.config(
   js.configs.recommended,
   {
@@ -53,5 +64,6 @@ module.exports = typescript.config(
     plugins: { assent: { rules: { 'no-circles': noCircles } } },
     rules: { 'assent/no-circles': 'error' },
   },
+  { files: ['**/*.test.mjs'], plugins: { tests: { rules: { 'no-late-await': noLateAwait } } }, rules: { 'tests/no-late-await': 'error' } },
   ...layers,
 );

@@ -22,6 +22,7 @@ const { host, port } = settings('bank_a');
 const url = `postgres://app@localhost:${port}/bank?host=${encodeURIComponent(host)}`;
 const INSERT = 'INSERT INTO notes VALUES (1)';
 
+const minified = await loadMinified();
 await Promise.all([bankA, bankB, bankM].map(createNotes));
 beforeEach(() => Promise.all([bankA, bankB, bankM].map(({ admin }) => admin.query('DELETE FROM notes'))));
 
@@ -79,8 +80,6 @@ async function loadMinified() {
   await build({ stdin: { contents, resolveDir: import.meta.dirname }, outfile, banner, bundle: true, minify: true, platform: 'node', format: 'esm' });
   return import(outfile);
 }
-
-const minified = await loadMinified();
 
 function makeMinifiedPool(t) {
   const pool = new minified.Pool({ ...settings('bank_a'), max: 1 }).on('error', () => {});
