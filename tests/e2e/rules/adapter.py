@@ -1,6 +1,8 @@
 """Runs programs in a binding's adapter, and collects what they have done."""
 
+import itertools
 import json
+import os
 import select
 import subprocess
 
@@ -17,11 +19,18 @@ class Broken(Exception):
     """The adapter hangs or has ended."""
 
 
+def read_entries(words):
+    """Return the entries of `NAME KIND COMMAND… [-- NAME …]` by their kind."""
+    entries = [list(group) for is_gap, group in itertools.groupby(words, "--".__eq__) if not is_gap]
+    return {kind: [entry for entry in entries if entry[1] == kind] for _, kind, *_ in entries}
+
+
 class Adapter:
     def __init__(self, command, banks, is_testing, ignored):
         """`ignored` has the letters of the resources whose rows do not count."""
         self.banks, self.is_testing, self.ignored = banks, is_testing, ignored
         self._command, self._process = command, None
+        self.seen = []  # what the last program has read
         self._results = {}  # the rows of each program, as they were at its end
 
     def _ask(self, value):
@@ -35,11 +44,14 @@ class Adapter:
             raise Broken("the adapter has ended" if is_ready else "the adapter does not answer")
         return json.loads(line)
 
-    def _start(self):
+    def start(self):
+        """Return the adapter's first answer."""
         self._process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                          text=True)
         ports = {self.banks.resources[at]: port for at, port in self.banks.ports.items() if at != REMOTE}
-        self._ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports})
+        if jobs := os.environ.get("STAGE_JOBS_PORT"):
+            ports["jobs"] = int(jobs)
+        return self._ask({"kind": self.banks.kind, "testing": self.is_testing, "ports": ports})
 
     def drop_ignored(self, rows):
         return [row for row in rows if row.partition(":")[0] not in self.ignored]
@@ -48,10 +60,11 @@ class Adapter:
         number = next(self.banks.numbers)
         steps = translate(program, self.banks.database, number, self.banks.resources, not self.is_testing)
         if not self._process:
-            self._start()
+            self.start()
         if has_statement(program, "lock_counter"):
             self.banks.add_counter(number)
         answer = self._ask(steps)
+        self.seen = answer["seen"]
         self._results[number] = self.banks.read_rows(number)
         is_clean = may_be_dirty or not has_statement(program, "hold") or wait_for(
             lambda: not self.banks.has_session_lock(number), CLOSE_PATIENCE_S)

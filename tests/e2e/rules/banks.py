@@ -1,4 +1,4 @@
-"""The servers of `stage rules`: their tables, and what a program has left in them."""
+"""The servers of `stage rules` and `stage integrations`: their tables, and what a program has left in them."""
 
 import itertools
 import os
@@ -55,16 +55,16 @@ def wait_for(condition, patience_s=PATIENCE_S):
 
 
 class Banks:
-    """The four servers of one kind."""
+    """The servers of one kind."""
 
-    def __init__(self, kind):
+    def __init__(self, kind, letters=LETTERS):
         self.kind = kind
         self.is_postgresql = kind == "postgresql"
         self.database = kind if self.is_postgresql else os.environ["STAGE_BANK_M_KIND"]
-        self.resources = {letter: f"{kind}_{letter}" for letter in LETTERS}
-        self.ports = {letter: int(os.environ[f"STAGE_{kind}_{letter}_PORT"]) for letter in LETTERS}
+        self.resources = {letter: f"{kind}_{letter}" for letter in letters}
+        self.ports = {letter: int(os.environ[f"STAGE_{kind}_{letter}_PORT"]) for letter in letters}
         self.numbers = itertools.count(1)
-        self._observers = {at: self.connect(at, "postgres" if self.is_postgresql else "root") for at in LETTERS}
+        self._observers = {at: self.connect(at, "postgres" if self.is_postgresql else "root") for at in letters}
         for observer in self._observers.values():
             for text in self._list_definitions():
                 execute(observer, text)
@@ -90,11 +90,11 @@ class Banks:
     def add_counter(self, number):
         execute(self._observers["a"], f"INSERT INTO counters VALUES ({number}, {COUNTER_START})")
 
-    def read_rows(self, number, letters=LETTERS):
+    def read_rows(self, number, letters=None):
         """Return the program's marks, and its counter if that has changed."""
         text = (f"SELECT mark FROM marks WHERE program = {number} UNION ALL SELECT concat('counter=', n) "
                 f"FROM counters WHERE program = {number} AND n <> {COUNTER_START}")
-        return sorted(row[0] for at in letters for row in execute(self._observers[at], text))
+        return sorted(row[0] for at in letters or self.ports for row in execute(self._observers[at], text))
 
     def has_session_lock(self, number):
         text = (f"SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND objid = {number} AND classid = 0"

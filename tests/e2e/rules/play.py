@@ -11,7 +11,7 @@ import sys
 import tomllib
 from pathlib import Path
 
-from adapter import Adapter, Broken
+from adapter import Adapter, Broken, read_entries
 from banks import Banks
 from generator import generate, remove_faults, shrink
 from plain import Oracle
@@ -159,8 +159,7 @@ def play_kind(kind, entries, records):
 
 
 def main(records, *words):
-    entries = [list(group) for is_gap, group in itertools.groupby(words, "--".__eq__) if not is_gap]
-    kinds = {kind: [entry for entry in entries if entry[1] == kind] for _, kind, *_ in entries}
+    kinds = read_entries(words)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         results = pool.map(lambda kind: play_kind(kind, kinds[kind], Path(records)), kinds)
         matches = [match for result in results for match in result]

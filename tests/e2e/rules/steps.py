@@ -5,7 +5,7 @@ from pathlib import Path
 
 STATEMENTS = tomllib.loads((Path(__file__).parent / "statements.toml").read_text())
 REMOTE, SERVICE = "r", "s"
-# For each step with inner steps: their position. `together` has a list of such lists there.
+# For each step with inner steps: their position. `together` and `apart` have a list of such lists there.
 BODIES = {"transaction": 1, "try": 1, "once": 1, "retry": 2, "nested": 2, "lock": 2, "call": 2}
 
 
@@ -14,7 +14,9 @@ class DoesNotApply(Exception):
 
 
 def find_bodies(step):
-    return step[1] if step[0] == "together" else [step[BODIES[step[0]]]] if step[0] in BODIES else []
+    if step[0] in ("together", "apart"):
+        return step[1]
+    return [step[BODIES[step[0]]]] if step[0] in BODIES else []
 
 
 def walk(steps):
@@ -38,7 +40,7 @@ def translate(steps, database, number, resources, has_agents=True):
     """`resources` maps letters to names. Without agents, a remote write becomes a command for Redis."""
     def translate_step(step):
         match step:
-            case ["sql" | "read" as verb, at, text]:
+            case ["sql" | "read" | "alone" as verb, at, text]:
                 name, *arguments = text.removeprefix("@").split()
                 if not (text := find_text(name, database)):
                     raise DoesNotApply(f"{database} has no @{name}")
@@ -54,9 +56,11 @@ def translate(steps, database, number, resources, has_agents=True):
                 return ["lock", f"{name}.{database}.{number}", translate_list(body)]
             case ["probe", name]:
                 return ["probe", f"{name}.{database}.{number}"]
-            case ["together", bodies]:
-                return ["together", [translate_list(body) for body in bodies]]
-            case ["fail"]:
+            case ["save", at, mark]:
+                return ["save", resources[at], number, f"{at}:{mark}"]
+            case ["together" | "apart" as verb, bodies]:
+                return [verb, [translate_list(body) for body in bodies]]
+            case ["fail" | "meet" | "jobs"] | ["job", _]:
                 return step
             case [verb, *arguments, body] if verb in BODIES:
                 return [verb, *arguments, translate_list(body)]

@@ -49,6 +49,12 @@ play() {
         "${stage[0]}" rules timeout 1800 /usr/bin/python3 -B tests/e2e/rules/play.py "$ASSENT_BUILD/rules-records" "$@"
 }
 
+# check_integrations takes the same arguments, and gives each adapter the four checks for integrations.
+check_integrations() {
+    tests/tools/install-deps rules &&
+        "${stage[0]}" integrations timeout 1800 /usr/bin/python3 -B tests/e2e/rules/integrations.py "$@"
+}
+
 # try_benchmark COMMAND… runs one transfer of each kind. The benchmark checks the balances.
 try_benchmark() {
     check "${stage[0]}" bench timeout 600 "$@" --clients=2 --rounds=1 --seconds=0.001

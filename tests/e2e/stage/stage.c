@@ -1,6 +1,7 @@
-/* stage test|bench|rules COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a coordinator and an
- * agent. Tests also get a standby of bank_b, the example service and Redis, and the benchmark a second MariaDB.
- * `rules` has four servers of each kind instead. The variables STAGE_* say where they are.
+/* stage test|bench|rules|integrations COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a
+ * coordinator and an agent. Tests also get a standby of bank_b, the example service and Redis, and the
+ * benchmark a second MariaDB. `rules` has four servers of each kind instead, and `integrations` two of each and
+ * Redis. The variables STAGE_* say where they are.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -101,22 +102,21 @@ static void open_stage(struct world *w, bool is_test)
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
 }
 
-static void open_rules_stage(struct world *w)
+static void open_rules_stage(struct world *w, size_t n_banks)
 {
-    static const char *const names[] = {"postgresql_a", "postgresql_b", "postgresql_r", "postgresql_s",
-                                        "mariadb_a",    "mariadb_b",    "mariadb_r",    "mariadb_s"};
-    enum { BANKS = sizeof names / sizeof *names };
-    struct world_server *banks[BANKS];
+    static const char *const names[] = {"postgresql_a", "mariadb_a", "postgresql_b", "mariadb_b",
+                                        "postgresql_r", "mariadb_r", "postgresql_s", "mariadb_s"};
+    struct world_server *banks[sizeof names / sizeof *names];
     char variable[32];
 
-    for (size_t i = 0; i < BANKS; i++) {
-        banks[i] = world_server_new(w, names[i], &(struct world_server_options){.mariadb = i >= BANKS / 2});
+    for (size_t i = 0; i < n_banks; i++) {
+        banks[i] = world_server_new(w, names[i], &(struct world_server_options){.mariadb = i % 2 == 1});
         snprintf(variable, sizeof variable, "STAGE_%s_PORT", names[i]);
         export_number(variable, world_server_port(banks[i]));
     }
-    setenv("STAGE_BANK_M_KIND", world_server_kind(banks[BANKS - 1]), 1);
+    setenv("STAGE_BANK_M_KIND", world_server_kind(banks[1]), 1);
     world_process_start_ready(world_coordinator_new(w, "coordinator", test_flags), NULL);
-    world_process_start_ready(world_agent_new(w, "agent", banks, BANKS, agent_test_flags), NULL);
+    world_process_start_ready(world_agent_new(w, "agent", banks, n_banks, agent_test_flags), NULL);
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
 }
 
@@ -139,15 +139,19 @@ int main(int argc, char **argv)
     bool is_test, ok;
 
     if (argc < 3) {
-        fprintf(stderr, "usage: stage test|bench|rules COMMAND...\n");
+        fprintf(stderr, "usage: stage test|bench|rules|integrations COMMAND...\n");
         return 2;
     }
     is_test = strcmp(argv[1], "bench") != 0;
     w = world_new(&(struct world_options){.name = "stage", .no_fsync = is_test});
-    if (strcmp(argv[1], "rules") == 0)
-        open_rules_stage(w);
-    else
+    if (strcmp(argv[1], "rules") == 0) {
+        open_rules_stage(w, 8);
+    } else if (strcmp(argv[1], "integrations") == 0) {
+        open_rules_stage(w, 4);
+        start_jobs(w, agent_test_flags);
+    } else {
         open_stage(w, is_test);
+    }
     ok = command_succeeds(argv + 2);
     return world_free(w, !ok) && ok ? 0 : 1;
 }
