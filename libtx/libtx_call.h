@@ -60,6 +60,14 @@ TX_API void tx_call_note_lost(tx_call *call, const char *why);
 /* Like txn_cause(), for the error of txn_accept(). */
 TX_API void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t size);
 
+/* Reports work that the transaction's rollback cannot undo, such as another transaction that a service has
+ * committed for the same request. The transaction can still commit, but none of its errors counts as temporary.
+ * A vote passes this on to a caller of 0.5.0 or later. */
+TX_API void txn_forbid_retry(txn *t);
+
+/* Returns 1 after txn_forbid_retry() for this transaction, or for that of a service whose vote it has taken. */
+TX_API int txn_is_retry_forbidden(const txn *t);
+
 /* The service */
 
 /* Joins the caller's transaction, which takes one message to the leader. `callers` lists the names of the keys

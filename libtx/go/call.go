@@ -35,7 +35,10 @@ func (t *Tx) Call(service string, send func(callContext string) (vote string, er
 			return &Error{Code: ErrIO, Message: "the call to " + service + " is lost", Err: err,
 				Retryable: !errors.Is(err, context.Canceled)}
 		}
-		switch err = call.Accept(vote); {
+		if err = call.Accept(vote); t.txn.IsRetryForbidden() {
+			_ = t.runs.NoteWork() // They cannot have been repeated, because this transaction is open.
+		}
+		switch {
 		case rules.MayBeCommitted(err):
 			_ = t.gate.Stop(err)
 		case !t.turnstile.count(0):

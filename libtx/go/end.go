@@ -75,6 +75,9 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 	t.gate.ForbidCommit("", t.ctx.Err())
 	keepsLocks := len(t.locks.List()) > 0
 	t.ending.triedCommit = t.gate.CheckCommit(workErr == nil) && t.gate.Stop(t.checkKeptLocks()) == nil
+	if t.join != nil && t.join.run.HasLastingWork() {
+		t.txn.ForbidRetry()
+	}
 	if t.join != nil && !t.ending.triedCommit {
 		t.txn.Refuse(t.explainRefusal(workErr))
 	}

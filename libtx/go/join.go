@@ -16,7 +16,8 @@ func Callers(names ...string) TxOption {
 
 type joining struct {
 	context string
-	vote    *string // set when the join has failed, or the transaction is over
+	vote    *string   // set when the join has failed, or the transaction is over
+	run     rules.Run // notes the work outside of the transaction
 }
 
 // Join is like Do, but work runs in the transaction of a caller, whose Tx.Call has made callContext. The packages
@@ -38,9 +39,12 @@ func (c *Client) Join(ctx context.Context, callContext string, work func(ctx con
 func init() {
 	seam.Join = func(ctx context.Context, client any, callContext string, work func(context.Context) error, options any,
 		vote *string) error {
-		t := client.(*Client).newTx(ctx, options.([]TxOption))
-		t.isInContext, t.join = true, &joining{callContext, vote}
-		return t.transact(passInContext(work))
+		join := &joining{context: callContext, vote: vote}
+		return callInRun(ctx, &join.run, func(ctx context.Context) error {
+			t := client.(*Client).newTx(ctx, options.([]TxOption))
+			t.isInContext, t.join = true, join
+			return t.transact(passInContext(work))
+		})
 	}
 }
 

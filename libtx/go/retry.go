@@ -44,8 +44,7 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 	}
 	for pause := firstPause; ; attempts-- {
 		r, isLeftAlone := &rules.Run{}, watchRunningTx()
-		runs := rules.Runs{r}.With(findRuns(ctx))
-		err := running.RunRetry(runs, func() error { return work(context.WithValue(ctx, runsKey{}, []rules.AnyRun(runs))) })
+		err := callInRun(ctx, r, work)
 		if attempts == 1 || !isLeftAlone() || !r.MayRepeat(err) {
 			return err
 		}
@@ -56,6 +55,12 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 			pause = maxPause
 		}
 	}
+}
+
+// callInRun calls work, and reports to r what that does.
+func callInRun(ctx context.Context, r *rules.Run, work func(ctx context.Context) error) error {
+	runs := rules.Runs{r}.With(findRuns(ctx))
+	return running.RunRetry(runs, func() error { return work(context.WithValue(ctx, runsKey{}, []rules.AnyRun(runs))) })
 }
 
 // sleep waits for a random time between half of the limit and the limit.

@@ -68,11 +68,12 @@ static int calls_add(struct txn *t, struct tx_call *call, struct call_context *c
         return err_set(e, TX_EREFUSED, "a transaction has at most %d calls; do more work in each", CALL_LIMIT);
     if (calls_choose_term(t, e) != TX_OK)
         return e->code;
-    *context = (struct call_context){.id = t->id,
-                                     .signer = t->local_id.session,
-                                     .call = t->local_id.sequence * CALL_LIMIT + calls->n++,
-                                     .term = calls->term,
-                                     .expires_ms = calls->expires_ms};
+    *context =
+        (struct call_context){.id = t->id,
+                              .signer = t->local_id.session,
+                              .call = CALL_READS_VOTE_2 | (t->local_id.sequence * CALL_LIMIT + calls->n++),
+                              .term = calls->term,
+                              .expires_ms = calls->expires_ms};
     strcpy(context->service, call->service);
     DL_APPEND(calls->list, call);
     open_txns_note_call(&t->listed);
@@ -193,6 +194,8 @@ static int call_store_vote(struct tx_call *call, const char *text, struct tx_err
     }
     call->vote = vote;
     calls->n_branches += vote->n_branches;
+    if (vote->has_lasting_work)
+        calls->has_lasting_work = true;
     return TX_OK;
 }
 
@@ -205,9 +208,9 @@ static void call_take_first_vote(struct tx_call *call, const char *text)
     } else if (call->vote->code != TX_OK) {
         bool is_undone = tx_result_of(call->vote->code) == TX_RESULT_ROLLED_BACK;
 
-        err_set(&e, call->vote->forbids_retry && is_undone ? TX_EPROTO : call->vote->code, "%s",
+        err_set(&e, call->vote->lacks_nested_vote && is_undone ? TX_EPROTO : call->vote->code, "%s",
                 call->vote->text);
-        call_fail(call, call->vote->forbids_retry ? CALL_VOTELESS : CALL_REFUSED, &e, call->vote->cause);
+        call_fail(call, call->vote->lacks_nested_vote ? CALL_VOTELESS : CALL_REFUSED, &e, call->vote->cause);
     } else {
         call->state = CALL_ACCEPTED;
         call->error = (struct tx_error){.code = TX_OK};
@@ -261,13 +264,26 @@ void tx_call_note_lost(tx_call *call, const char *why)
 void tx_call_cause(const tx_call *call, struct tx_cause *cause, size_t size)
 {
     struct tx_client *client = call->txn->client;
+    struct tx_cause known;
 
     memset(cause, 0, size);
     if (client_check_process(client, NULL) != TX_OK)
         return;
     pthread_mutex_lock(&client->mutex);
-    memcpy(cause, &call->cause, MIN(size, sizeof call->cause));
+    known = call->cause;
     pthread_mutex_unlock(&client->mutex);
+    known.is_temporary = known.is_temporary && !txn_is_retry_forbidden(call->txn);
+    memcpy(cause, &known, MIN(size, sizeof known));
+}
+
+void txn_forbid_retry(txn *t)
+{
+    t->calls.has_lasting_work = true;
+}
+
+int txn_is_retry_forbidden(const txn *t)
+{
+    return t->calls.has_lasting_work;
 }
 
 /* The votes' branches. The only operation on them is OP_ROLLBACK, which leaves them to the coordinator. */
@@ -340,7 +356,7 @@ void calls_close(struct txn *t)
     calls_fail_txn(t);
     for (const struct tx_call *call = calls->list; call != NULL; call = call->next) {
         calls->has_unanswered |= call->vote == NULL;
-        calls->forbids_retry |= call->state == CALL_VOTELESS;
+        calls->has_voteless |= call->state == CALL_VOTELESS;
         for (size_t i = 0; call->vote != NULL && i < call->vote->n_branches; i++)
             calls_add_branch(t, &call->vote->branches[i]);
     }

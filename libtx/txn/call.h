@@ -3,6 +3,7 @@
 #ifndef ASSENT_LIBTX_TXN_CALL_H
 #define ASSENT_LIBTX_TXN_CALL_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 
 #include "libtx/libtx_call.h"
@@ -18,12 +19,13 @@ struct calls {
     bool is_open; /* the transaction has begun, and its end has not */
     struct tx_call *list;
     size_t n, n_branches;
-    uint64_t term, expires_ms; /* as in struct call_context; 0: not chosen yet */
-    struct tx_error failure;   /* why txn_call() has failed; code 0: it has not */
+    uint64_t term, expires_ms;    /* as in struct call_context; 0: not chosen yet */
+    struct tx_error failure;      /* why txn_call() has failed; code 0: it has not */
+    atomic_bool has_lasting_work; /* set by txn_forbid_retry(), here or in a service */
 
     /* calls_close() sets these. */
     bool has_unanswered; /* a request may still be on its way */
-    bool forbids_retry;  /* a service has answered without a vote, so it may have committed on its own */
+    bool has_voteless;   /* a service has answered without a vote, so it may have committed on its own */
 };
 
 /* Begins the transaction's end: admits no further call or vote, and adds the votes' branches. Forbids the

@@ -203,11 +203,12 @@ int join_write_vote(const struct commit *c, int rc, struct tx_error *e)
         refs[i].service = j->context.service;
         refs[i].owner = refs[i].kind == BRANCH_REMOTE && *j->owner != '\0' ? j->owner : NULL;
     }
+    vote.has_lasting_work = c->txn->calls.has_lasting_work && (j->context.call & CALL_READS_VOTE_2) != 0;
     if (!is_yes) {
         join_explain(c, &why);
         vote.code = why.code;
         vote.text = why.msg;
-        vote.forbids_retry = c->txn->calls.forbids_retry;
+        vote.lacks_nested_vote = c->txn->calls.has_voteless;
         txn_cause(c->txn, &vote.cause, sizeof vote.cause);
     }
     j->vote = call_vote_format(&vote, j->text);

@@ -314,9 +314,10 @@ struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
 }
 
 /* Returns whether a retry is wrong whatever the latest error was. */
-static bool txn_forbids_retry(const struct txn *t)
+static bool txn_is_final(const struct txn *t)
 {
-    if (t->may_be_committed || t->calls.forbids_retry || open_txns_is_final_victim(&t->listed))
+    if (t->may_be_committed || t->calls.has_voteless || t->calls.has_lasting_work ||
+        open_txns_is_final_victim(&t->listed))
         return true;
     for (size_t i = 0; i < t->n_branches; i++) {
         if (t->branches[i]->was_ended)
@@ -330,7 +331,7 @@ void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
     int bare_code = t->bare_code;
     struct tx_cause known = bare_code != TX_OK ? cause_of_code(bare_code) : t->cause;
 
-    known.is_temporary = known.is_temporary && !txn_forbids_retry(t);
+    known.is_temporary = known.is_temporary && !txn_is_final(t);
     memset(cause, 0, size);
     memcpy(cause, &known, MIN(size, sizeof known));
 }

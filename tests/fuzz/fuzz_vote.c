@@ -57,7 +57,7 @@ void fuzz_vote_put_fields(struct buf *to, const struct call_vote *vote)
     buf_put_bytes(to, bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE);
     /* If the checksums differed, no input would get past them. */
     repaired = fuzz_vote_text(bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE, CONTEXT);
-    fuzz_check(strcmp(repaired, text) == 0);
+    fuzz_check(strcmp(repaired + strlen(PREFIX), text + strlen(PREFIX)) == 0);
     free(repaired);
     free(text);
 }
@@ -99,6 +99,10 @@ static void try_vote(char *text)
 
 void fuzz_vote_run(const uint8_t *data, size_t len)
 {
+    char *version_2 = fuzz_vote_text(data, len, CONTEXT);
+
+    *strchr(version_2, '1') = '2';
+    try_vote(version_2);
     try_vote(fuzz_vote_text(data, len, CONTEXT));
     try_vote(fuzz_text(data, len));
 }
@@ -110,6 +114,7 @@ void fuzz_vote_seed(struct fuzz_sink *to)
         {UINT16_MAX, BRANCH_REMOTE, "b", NULL, "tcp://h:1", "xid=8", RANK_WRITER, "mail", "shop"}};
     static const struct call_vote samples[] = {
         {.code = TX_OK},
+        {.code = TX_OK, .has_lasting_work = true},
         {.code = TX_OK, .n_branches = 2, .branches = branches},
         {.code = TX_EROLLBACK, .text = "out of stock", .n_branches = 1, .branches = branches},
         {.code = TX_EDEADLOCK,

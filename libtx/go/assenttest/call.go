@@ -25,7 +25,7 @@ type call struct {
 	context string
 
 	// These need callsMu.
-	isJoined bool
+	joiner   *txn
 	voter    *txn             // the service's transaction after a yes vote
 	refusals map[string]error // by vote
 }
@@ -51,6 +51,9 @@ func (c *call) NoteLost(string) {}
 func (c *call) Accept(vote string) error {
 	callsMu.Lock()
 	defer callsMu.Unlock()
+	if c.joiner != nil && c.joiner.IsRetryForbidden() {
+		c.caller.ForbidRetry()
+	}
 	if c.voter != nil && vote == c.voter.vote {
 		return nil
 	}
@@ -85,7 +88,7 @@ func (b backend) Join(_ context.Context, _, callContext string, _ []string) (sea
 		return nil, "", newError(assent.ErrProtocol, "%.64q is no context of a testing client in this process", callContext)
 	case c == nil:
 		return nil, "", errCallerIsOver()
-	case c.isJoined:
+	case c.joiner != nil:
 		err := newError(assent.ErrRefused, "the request is a duplicate")
 		err.Retryable = true
 		return nil, c.refuse(err), err
@@ -94,7 +97,7 @@ func (b backend) Join(_ context.Context, _, callContext string, _ []string) (sea
 	if err != nil {
 		return nil, c.refuse(err), err
 	}
-	c.isJoined, t.joined = true, c
+	c.joiner, t.joined = t, c
 	return t, "", nil
 }
 
@@ -128,6 +131,9 @@ func (t *txn) handOver() error {
 
 func (t *txn) Refuse(reason error) { t.reason = reason }
 func (t *txn) VoteText() string    { return t.vote }
+
+func (t *txn) ForbidRetry()           { t.forbidsRetry.Store(true) }
+func (t *txn) IsRetryForbidden() bool { return t.forbidsRetry.Load() }
 
 // noteRefusal prefers the error of the vote or rollback, which may be nil, to the program's reason.
 func (t *txn) noteRefusal(err error) {

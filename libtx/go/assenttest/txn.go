@@ -35,6 +35,8 @@ type txn struct {
 	joined   *call // the one that it answers, or nil
 	reason   error // for its refusal
 	vote     string
+
+	forbidsRetry atomic.Bool
 }
 
 // A queued command belongs to the client that has executed it, also after a service has passed it to its caller.

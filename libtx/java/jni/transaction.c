@@ -364,6 +364,16 @@ static void refuse(JAVA_STATIC, jlong handle, jbyteArray why, jbyteArray resourc
     arena_release(&arena);
 }
 
+static void forbid_retry(JAVA_STATIC, jlong handle)
+{
+    txn_forbid_retry(to_txn(handle));
+}
+
+static jboolean is_retry_forbidden(JAVA_STATIC, jlong handle)
+{
+    return txn_is_retry_forbidden(to_txn(handle)) != 0;
+}
+
 static jstring vote_text(JAVA_STATIC, jlong handle)
 {
     return new_ascii(env, txn_vote_text(to_txn(handle)));
@@ -398,6 +408,8 @@ const JNINativeMethod transaction_methods[] = {
     JAVA_METHOD("callAccept", "(J[B)V", call_accept),
     JAVA_METHOD("callNoteLost", "(J[B)V", call_note_lost),
     JAVA_METHOD("refuse", "(J[B[B[BIZ)V", refuse),
+    JAVA_METHOD("forbidRetry", "(J)V", forbid_retry),
+    JAVA_METHOD("isRetryForbidden", "(J)Z", is_retry_forbidden),
     JAVA_METHOD("voteText", "(J)" JAVA_STRING, vote_text),
     {0},
 };

@@ -395,6 +395,17 @@ static napi_value transaction_refuse(const struct call *c)
     return NULL;
 }
 
+static napi_value transaction_forbid_retry(const struct call *c)
+{
+    txn_forbid_retry(call_transaction(c)->txn);
+    return NULL;
+}
+
+static napi_value transaction_is_retry_forbidden(const struct call *c)
+{
+    return addon_make_number(c->env, txn_is_retry_forbidden(call_transaction(c)->txn));
+}
+
 static napi_value transaction_read_vote(const struct call *c)
 {
     const char *vote = txn_vote_text(call_transaction(c)->txn);
@@ -541,6 +552,8 @@ const struct function transaction_functions[] = {
     {"noteLost", transaction_note_lost},
     {"startVote", transaction_start_vote},
     {"refuse", transaction_refuse},
+    {"forbidRetry", transaction_forbid_retry},
+    {"isRetryForbidden", transaction_is_retry_forbidden},
     {"readVote", transaction_read_vote},
     {NULL},
 };

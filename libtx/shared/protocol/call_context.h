@@ -10,6 +10,10 @@
 
 enum { CALL_CONTEXT_SIZE = 336, SIGNATURE_SIZE = 64 };
 
+/* The bit of `call` with which a caller says that it reads votes of version 2. Releases that do not know it
+ * take it for a part of the number. */
+#define CALL_READS_VOTE_2 (UINT64_C(1) << 63)
+
 struct call_context {
     struct txid id;
     uint64_t signer; /* the session that opened the call: that of `id`, or one that has joined */

@@ -8,9 +8,14 @@
 
 #include "libtx/shared/protocol/wire_field.h"
 
-#define PREFIX "assent-vote1:"
+#define PREFIX_1 "assent-vote1:"
+#define PREFIX_2 "assent-vote2:"
 
-enum { BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING, CHECKSUM_SIZE = crypto_generichash_BYTES_MIN };
+enum {
+    BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING,
+    CHECKSUM_SIZE = crypto_generichash_BYTES_MIN,
+    PREFIX_LEN = sizeof PREFIX_1 - 1,
+};
 
 static void vote_checksum(const char *context, const uint8_t *fields, size_t len, uint8_t out[CHECKSUM_SIZE])
 {
@@ -26,6 +31,8 @@ static void vote_checksum(const char *context, const uint8_t *fields, size_t len
 
 static void vote_put_fields(struct wire_writer *w, const struct call_vote *vote)
 {
+    if (vote->has_lasting_work)
+        buf_put_u8(w->to, 1);
     buf_put_u32(w->to, (uint32_t)vote->code);
     wire_put_branches(w, vote->branches, vote->n_branches);
     if (vote->code == TX_OK)
@@ -35,7 +42,7 @@ static void vote_put_fields(struct wire_writer *w, const struct call_vote *vote)
     wire_put_str(w, vote->cause.sqlstate, sizeof vote->cause.sqlstate - 1);
     buf_put_u32(w->to, vote->cause.number);
     buf_put_u8(w->to, vote->cause.is_temporary != 0);
-    buf_put_u8(w->to, vote->forbids_retry);
+    buf_put_u8(w->to, vote->lacks_nested_vote);
 }
 
 char *call_vote_format(const struct call_vote *vote, const char *context)
@@ -51,10 +58,11 @@ char *call_vote_format(const struct call_vote *vote, const char *context)
     vote_put_fields(&w, vote);
     size = sodium_base64_encoded_len(b.len, BASE64);
     if (!b.failed && !w.too_big)
-        text = malloc(strlen(PREFIX) + size);
+        text = malloc(PREFIX_LEN + size);
     if (text != NULL) {
         vote_checksum(context, b.data + CHECKSUM_SIZE, b.len - CHECKSUM_SIZE, b.data);
-        sodium_bin2base64(stpcpy(text, PREFIX), size, b.data, b.len, BASE64);
+        sodium_bin2base64(stpcpy(text, vote->has_lasting_work ? PREFIX_2 : PREFIX_1), size, b.data, b.len,
+                          BASE64);
     }
     buf_release(&b);
     return text;
@@ -76,11 +84,13 @@ static void vote_get_text(struct wire_reader *r, const char *field, char *out, s
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
-static void vote_get_fields(struct wire_reader *r, struct parsed_vote *p)
+static void vote_get_fields(struct wire_reader *r, bool is_version_2, struct parsed_vote *p)
 {
     struct call_vote *vote = &p->vote;
 
-    *vote = (struct call_vote){.code = wire_get_code(r), .branches = p->branches};
+    *vote = (struct call_vote){.branches = p->branches};
+    vote->has_lasting_work = is_version_2 && wire_get_enum(r, "lasting work", 0, 1);
+    vote->code = wire_get_code(r);
     wire_get_branches(r, p->branches, &vote->n_branches);
     for (size_t i = 0; i < vote->n_branches; i++) {
         if (!branch_is_joined(p->branches[i].number))
@@ -96,11 +106,11 @@ static void vote_get_fields(struct wire_reader *r, struct parsed_vote *p)
     vote_get_text(r, "sqlstate", vote->cause.sqlstate, sizeof vote->cause.sqlstate);
     vote->cause.number = wire_get_u32(r, "number");
     vote->cause.is_temporary = wire_get_enum(r, "temporary", 0, 1);
-    vote->forbids_retry = wire_get_enum(r, "forbids retry", 0, 1);
+    vote->lacks_nested_vote = wire_get_enum(r, "nested vote", 0, 1);
 }
 
-static int vote_decode(const char *base64, size_t len, const char *context, struct parsed_vote *p,
-                       struct tx_error *e)
+static int vote_decode(const char *base64, size_t len, bool is_version_2, const char *context,
+                       struct parsed_vote *p, struct tx_error *e)
 {
     struct wire_reader r = {.version = WIRE_CALLS_VERSION};
     uint8_t checksum[CHECKSUM_SIZE];
@@ -114,7 +124,7 @@ static int vote_decode(const char *base64, size_t len, const char *context, stru
                        "its vote answers another call, or is damaged; no proxy may cache the response, or "
                        "change the context or the vote");
     cur_init(&r.from, p->bytes + CHECKSUM_SIZE, n - CHECKSUM_SIZE);
-    vote_get_fields(&r, p);
+    vote_get_fields(&r, is_version_2, p);
     if (r.field != NULL || !cur_done(&r.from))
         return err_set(e, TX_EPROTO, "its vote has a malformed %s", r.field != NULL ? r.field : "end");
     return TX_OK;
@@ -123,16 +133,17 @@ static int vote_decode(const char *base64, size_t len, const char *context, stru
 int call_vote_parse(const char *text, const char *context, struct call_vote **out, struct tx_error *e)
 {
     size_t len = strnlen(text, CALL_VOTE_LIMIT + 1);
+    bool is_version_2 = strncmp(text, PREFIX_2, PREFIX_LEN) == 0;
     struct parsed_vote *p;
     int rc;
 
-    if (len > CALL_VOTE_LIMIT || strncmp(text, PREFIX, strlen(PREFIX)) != 0)
+    if (len > CALL_VOTE_LIMIT || (!is_version_2 && strncmp(text, PREFIX_1, PREFIX_LEN) != 0))
         return err_set(e, TX_EPROTO, "its answer is no vote; pass the value of Assent-Vote unchanged");
-    len -= strlen(PREFIX);
+    len -= PREFIX_LEN;
     p = malloc(sizeof *p + len);
     if (p == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = vote_decode(text + strlen(PREFIX), len, context, p, e);
+    rc = vote_decode(text + PREFIX_LEN, len, is_version_2, context, p, e);
     if (rc == TX_OK)
         *out = &p->vote;
     else

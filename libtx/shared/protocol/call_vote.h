@@ -1,6 +1,9 @@
 /* call_vote: the text with which a service answers a call.
  *
  *   assent-vote1:<base64 of a checksum, and the fields as in version 10 of the messages>
+ *   assent-vote2:<the same, with a byte for `has_lasting_work` before the fields>
+ *
+ * A vote has the lowest version that can express it.
  *
  * The checksum covers the context too, so a vote fits only the call that it answers. It is no signature: the
  * caller trusts a vote as far as it trusts the response. */
@@ -18,7 +21,8 @@ struct call_vote {
     int32_t code;
     const char *text; /* why the service has refused; NULL for yes */
     struct tx_cause cause;
-    bool forbids_retry; /* a nested call was answered without a vote, so its service may have committed */
+    bool lacks_nested_vote; /* only in a refusal: the service of a nested call may have committed alone */
+    bool has_lasting_work;  /* see txn_forbid_retry(); only for a context with CALL_READS_VOTE_2 */
     /* All are joined. In a refusal they are the branches that may still be prepared or open. */
     size_t n_branches;
     const struct branch_ref *branches;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/client/client.h"
 #include "libtx/libtx_call.h"
 #include "libtx/shared/protocol/call_context.h"
 #include "tests/lib/banks_kit.h"
@@ -458,6 +459,55 @@ TEST(test_nested_response_without_vote_forbids_a_retry)
                       "service stock");
     }
     assert_false(assert_commit(t, TX_EROLLBACK, "busy"));
+}
+
+/* Accepts the yes vote of a service whose own service has forbidden the retry. */
+static void call_with_lasting_work(txn *t)
+{
+    tx_call *c = call(t), *nested;
+    char vote[VOTE_SIZE];
+    txn *middle, *last;
+
+    assert_ok(txn_join(service, tx_call_context(c), NULL, &middle, &e));
+    nested = call(middle);
+    last = start_join(nested);
+    (void)write_receipt(last, 0, "a");
+    txn_forbid_retry(last);
+    assert_ok(txn_accept(nested, vote_yes(last, vote), &e));
+    assert_false(txn_is_retry_forbidden(t));
+    assert_ok(txn_accept(c, vote_yes(middle, vote), &e));
+    assert_true(txn_is_retry_forbidden(t));
+}
+
+TEST(test_lasting_work_forbids_a_retry_but_not_the_commit)
+{
+    txn *t = kit_begin(caller);
+
+    call_with_lasting_work(t);
+    tx_call_note_lost(call(t), NULL);
+    assert_false(assert_commit(t, TX_EROLLBACK, "no vote has arrived"));
+    assert_receipts("", "");
+    t = kit_begin(caller);
+    call_with_lasting_work(t);
+    (void)assert_commit(t, TX_OK, "");
+    assert_receipts("a", "");
+}
+
+TEST(test_caller_of_an_older_release_gets_a_vote_of_version_1)
+{
+    txn *t = kit_begin(caller), *joined;
+    char text[CALL_CONTEXT_SIZE], vote[VOTE_SIZE];
+    struct call_context context;
+
+    assert_true(call_context_parse(tx_call_context(call(t)), &context));
+    context.call &= ~CALL_READS_VOTE_2;
+    call_context_sign(&context, caller->security.self.secret_key);
+    call_context_format(&context, text);
+    assert_ok(txn_join(service, text, NULL, &joined, &e));
+    txn_forbid_retry(joined);
+    assert_non_null(strstr(vote_yes(joined, vote), "assent-vote1:"));
+    roll_back(t);
+    txn_free(t);
 }
 
 TEST(test_vote_fits_only_its_call)

@@ -68,6 +68,8 @@ const steps = {
 
   sql: query,
 
+  alone: (task, resource, text) => outside(() => pools.get(resource).query(text)),
+
   async read(task, resource, text) {
     const result = await query(task, resource, text);
     task.memory.value = String(Object.values((isPg ? result.rows : result[0])[0])[0]);

@@ -248,6 +248,9 @@ class Program:
         text = text.replace("{value}", str(VALUE.get()))
         return await self.databases.execute(TRANSACTION.get(), resource, text, is_query)
 
+    async def do_alone(self, resource, text):
+        await self.databases.execute(None, resource, text, False)
+
     async def do_read(self, resource, text):
         VALUE.set(value := await self.do_sql(resource, text, is_query=True))
         self.seen.append(str(value))

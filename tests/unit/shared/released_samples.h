@@ -149,7 +149,7 @@ static const struct {
     {"yes", {.code = TX_OK, .n_branches = 2, .branches = joined_branches}},
     {"no", {.code = TX_EDEADLOCK, .text = "why", .n_branches = 1, .branches = joined_branches,
         .cause = {.resource = "bank_b", .sqlstate = "40001", .number = 1213, .is_temporary = 1}}},
-    {"no_retry", {.code = TX_EHAZARD, .text = "why", .forbids_retry = true}},
+    {"no_retry", {.code = TX_EHAZARD, .text = "why", .lacks_nested_vote = true}},
 };
 
 static struct raft_entry raft_entries[] = {{.term = 22, .type = RAFT_COMMAND, .buf = {"entry", 5}},

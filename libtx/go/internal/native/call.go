@@ -90,6 +90,18 @@ func (t *txn) Refuse(reason error) {
 	C.txn_refuse(t.handle, lendWhole(e.Message), &cause, C.sizeof_struct_tx_cause)
 }
 
+func (t *txn) ForbidRetry() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	C.txn_forbid_retry(t.handle)
+}
+
+func (t *txn) IsRetryForbidden() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.handle != nil && C.txn_is_retry_forbidden(t.handle) != 0
+}
+
 // copyText fills a zeroed field, and leaves its last byte alone.
 func copyText(field []C.char, text string) {
 	for i := 0; i < len(text) && i < len(field)-1; i++ {

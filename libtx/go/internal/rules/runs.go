@@ -9,7 +9,7 @@ import (
 
 const maxFailures = 1024 // the most that a run remembers, so that one which polls for ever does not grow
 
-// A Run is one call of the function of a retry.
+// A Run is one call of the function of a retry, or of a service's function, which its caller's retry would repeat.
 type Run struct {
 	mu         sync.Mutex
 	mayCommit  int     // the transactions and statements that are not known to be rolled back
@@ -29,6 +29,13 @@ func (r *Run) Count(n int) (isReplaced bool) {
 	defer r.mu.Unlock()
 	r.mayCommit += n
 	return r.isReplaced
+}
+
+// HasLastingWork reports whether some of its work is not known to be rolled back.
+func (r *Run) HasLastingWork() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mayCommit > 0
 }
 
 // NoteFailure notes a temporary error of a transaction or lock.

@@ -75,6 +75,9 @@ func (t task) runStep(ctx context.Context, step []any) error {
 	case "sql":
 		_, err := t.on(step[1]).ExecContext(ctx, t.fill(last))
 		return err
+	case "alone":
+		_, err := t.handles[step[1].(string)].ExecContext(assent.Outside(ctx), t.fill(last))
+		return err
 	case "read":
 		err := t.on(step[1]).QueryRowContext(ctx, t.fill(last)).Scan(t.value)
 		if err == nil {

@@ -250,6 +250,10 @@ type Txn interface {
 	// Refuse gives the reason for the Rollback of a joined transaction. It is an *assent.Error.
 	Refuse(reason error)
 
+	// ForbidRetry and IsRetryForbidden are txn_forbid_retry() and txn_is_retry_forbidden(). Any goroutine may call them.
+	ForbidRetry()
+	IsRetryForbidden() bool
+
 	// VoteText returns a joined transaction's vote after its end.
 	VoteText() string
 }

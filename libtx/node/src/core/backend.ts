@@ -67,6 +67,10 @@ export interface BackendTransaction {
   openCall(service: string): BackendCall;
   /** Gives the reason for a joined transaction's rollback. It has no effect while a call is running. */
   refuse(refusal: Refusal): void;
+  /** Makes the vote forbid the caller's retry. */
+  forbidRetry(): void;
+  /** Whether `forbidRetry()` was called here, or in a service that has voted. */
+  readonly isRetryForbidden: boolean;
   /** A joined transaction has its vote once it is over. */
   readVote(): string;
   /** Only libtx has this. Starts the commit's span, if the program has a tracer. End it before `free()`. */

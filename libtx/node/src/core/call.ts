@@ -33,6 +33,8 @@ export class Call {
         gate.finalVeto ??= new RolledBackError(`rolled back: ${readMessage(error)}`, { cause: error });
       }
       if (gate.isOpen) throw error;
+    } finally {
+      this.#transaction.noteVote();
     }
     if (!gate.isOpen) gate.checkOpen('call.accept()');
   }

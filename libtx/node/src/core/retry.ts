@@ -31,6 +31,11 @@ export async function traceTransaction<T>(transact: (trace: Trace) => Promise<T>
   }
 }
 
+/** Runs a service's function, and reports to `run` what it does outside of the joined transaction. */
+export function watchService<T>(run: Run, work: () => T): T {
+  return inScope({ ...readScope(), runs: [run] }, work);
+}
+
 /** Identifies the transaction whose function has started the caller. */
 export function findOrigin(): object | undefined {
   return readScope().traces.at(-1);

@@ -3,17 +3,18 @@ import { AssentError, DeadlockError, HazardError, LockLostError, RolledBackError
 import { isFinal, isTemporaryError, makeRefusal, noteDroppedCause, readMessage } from '../rules/causes';
 import { Gate } from '../rules/gate';
 import { type Isolation, setIsolation } from '../rules/isolation';
+import { Run } from '../rules/runs';
 import { unlessAborted } from './abort';
 import type { Backend, BackendTransaction, EndSpan, JoinRequest, LockRequest } from './backend';
 import { Call } from './call';
-import { withoutScope, withTransaction } from './context';
+import { readScope, withoutScope, withTransaction } from './context';
 import { Guard } from './guard';
 import { findOuterLock, Keeper, type Kept, takeTurn } from './keeper';
 import { allowUnhandled } from './leftovers';
 import { Lender } from './lender';
 import { type Link, LOST, OK } from './link';
 import { Lock } from './lock';
-import { findOrigin } from './retry';
+import { findOrigin, watchService } from './retry';
 import type { Connection, FindSource, LinkSource, Pool } from './source';
 import { checkText, encodeValues, type LockOptions, makeLockRequest, type Parameter, type Result, startWait } from './values';
 
@@ -51,6 +52,10 @@ export class Transaction {
   readonly #gate: Gate;
   readonly #guard: Guard;
   readonly #keeper = new Keeper();
+  /** Those around its begin. */
+  readonly #runs = readScope().runs;
+  /** Only a joined transaction has one. */
+  readonly #serviceRun?: Run;
   readonly #branches = new Map<string, { source: LinkSource; lender: Promise<Lender> }>();
   /** With their resources. */
   readonly #lenders = new Map<Lender, string>();
@@ -68,6 +73,7 @@ export class Transaction {
   constructor(backend: Backend, findSource: FindSource, isNested: boolean, request?: JoinRequest) {
     this.isNested = isNested;
     this.isJoined = request !== undefined;
+    if (this.isJoined) this.#serviceRun = new Run();
     this.#client = backend;
     this.#backend = backend.makeTransaction(request);
     this.#findSource = findSource;
@@ -358,7 +364,8 @@ export class Transaction {
     let timer: NodeJS.Timeout;
     const result = new Promise<T>((resolve, reject) => {
       timer = setTimeout(() => void this.#expire().catch(reject), this.#client.timeoutMs).unref();
-      withTransaction(this, () => work(this)).then(value => {
+      const run = this.#serviceRun;
+      withTransaction(this, () => (run ? watchService(run, () => work(this)) : work(this))).then(value => {
         const finished = this.#guard.finish(() => this.#checkLocks());
         if (finished) void finished.then(() => resolve(value));
         else resolve(value);
@@ -386,8 +393,20 @@ export class Transaction {
       `rolled back, because the function has taken more than ${this.#client.timeoutMs} ms. Shorten it, or raise transactionTimeoutMs`), { retryable }));
   }
 
+  /** Ends a service's run, and lets its vote tell the caller about work that no rollback undoes. */
+  #endServiceRun(): void {
+    if (this.#serviceRun?.hasLastingWork) this.#backend.forbidRetry();
+    if (this.#serviceRun) this.#serviceRun.state = 'over';
+  }
+
+  /** @internal Stops the retries around it if a service's vote has asked for that. */
+  noteVote(): void {
+    if (!this.isFreed && this.#backend.isRetryForbidden) for (const run of this.#runs) run.noteWork();
+  }
+
   async #commit(wait: boolean): Promise<void> {
     try {
+      this.#endServiceRun();
       await this.#backend.commit(wait);
     } catch (error) {
       // Without a database's code, the fault may be the server's identity or role.
@@ -411,6 +430,7 @@ export class Transaction {
     const watch = setInterval(() => (this.#isExpired || signal?.aborted) && this.#dropSilentLinks(), PATIENCE_MS);
     try {
       await this.#operation?.catch(() => {});
+      this.#endServiceRun();
       if (this.isJoined) this.#refuse(deadlock ?? error);
       await this.#backend.rollback();
     } catch (verdict) {

@@ -78,6 +78,8 @@ interface Addon {
   noteLost(call: Handle<'call'>, why: string): void;
   startVote(txn: Txn): void;
   refuse(txn: Txn, why: string, resource: string, sqlstate: string, number: number, isTemporary: number): void;
+  forbidRetry(txn: Txn): void;
+  isRetryForbidden(txn: Txn): number;
   readVote(txn: Txn): string;
 }
 

@@ -272,6 +272,14 @@ class LibtxTransaction implements BackendTransaction {
     addon.refuse(this.#txn, message, resource, sqlstate, number, Number(retryable));
   }
 
+  forbidRetry(): void {
+    addon.forbidRetry(this.#txn);
+  }
+
+  get isRetryForbidden(): boolean {
+    return addon.isRetryForbidden(this.#txn) !== 0;
+  }
+
   readVote(): string {
     return addon.readVote(this.#txn);
   }

@@ -3,7 +3,7 @@ import { AssentError, RolledBackError } from '../errors';
 import { isFinal, isTemporaryError } from './causes';
 import { type Dialect, isHousekeeping, isRead, isUndoable, readRequest } from './sql';
 
-/** One run of a retry's function. Its size is constant, because a poller may stay in one run for good. */
+/** One run of a retry's function, or of a service's, which its caller's retry would repeat. Its size is constant, because a poller may stay in one run for good. */
 export class Run {
   state: 'current' | 'replaced' | 'over' = 'current';
   /** The errors that an inner retry has given up on. */
@@ -12,6 +12,10 @@ export class Run {
   #unrepeatable = 0;
   /** The errors of its transactions that have rolled back, and whether each is temporary. */
   readonly #errors = new WeakMap<object, boolean>();
+
+  get hasLastingWork(): boolean {
+    return this.#unrepeatable > 0;
+  }
 
   noteWork(): void {
     this.#unrepeatable++;
@@ -27,7 +31,7 @@ export class Run {
   }
 
   mayRepeat(error: unknown): boolean {
-    if (this.#unrepeatable > 0 || this.exhausted.has(error as object)) return false;
+    if (this.hasLastingWork || this.exhausted.has(error as object)) return false;
     if (this.#errors.has(error as object)) return this.#errors.get(error as object)!;
     if (error instanceof AggregateError) return error.errors.length > 0 && error.errors.every(member => this.mayRepeat(member));
     // If it comes from a transaction that this run has not seen, others may have committed unseen.

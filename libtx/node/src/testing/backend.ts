@@ -84,6 +84,7 @@ class StandInTransaction implements BackendTransaction {
   /** The call that it has joined. */
   #origin?: StandInCall<StandInTransaction>;
   #refusal?: Refusal;
+  #forbidsRetry = false;
   /** It has a named lock, or the program has read its id. */
   #needsRecord = false;
   decided?: Promise<void>;
@@ -180,8 +181,17 @@ class StandInTransaction implements BackendTransaction {
     this.#refusal ??= refusal;
   }
 
+  forbidRetry(): void {
+    this.#forbidsRetry = true;
+  }
+
+  get isRetryForbidden(): boolean {
+    return this.#forbidsRetry || this.#calls.some(call => call.forbidsRetry);
+  }
+
   readVote(): string {
-    return StandInCall.formatVote(this.request!.context, this.decided ? undefined : (this.#refusal ?? makeRefusal('rolled back')));
+    const refusal = this.decided ? undefined : (this.#refusal ?? makeRefusal('rolled back'));
+    return StandInCall.formatVote(this.request!.context, refusal, this.isRetryForbidden);
   }
 
   commitLast(resource: string): void {

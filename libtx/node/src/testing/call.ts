@@ -19,6 +19,8 @@ export class StandInCall<Caller> implements BackendCall {
   failure?: AssentError;
   /** Whether the caller's commit or rollback has begun. */
   isClosed = false;
+  /** Whether its vote has forbidden the caller's retry. */
+  forbidsRetry = false;
   #hasVote = false;
 
   constructor(readonly caller: Caller, readonly service: string) {
@@ -33,13 +35,14 @@ export class StandInCall<Caller> implements BackendCall {
     throw new RefusedError('the request is a duplicate, its transaction is over, or its caller runs in another process');
   }
 
-  static formatVote(context: string, refusal: Refusal | undefined): string {
+  static formatVote(context: string, refusal: Refusal | undefined, forbidsRetry: boolean): string {
     const name = context.startsWith(PREFIX) ? encodeURIComponent(context) : PREFIX;
-    return `${name}:${refusal ? Buffer.from(JSON.stringify(refusal)).toString('base64url') : 'yes'}`;
+    return `${name}:${refusal ? Buffer.from(JSON.stringify(refusal)).toString('base64url') : 'yes'}${forbidsRetry ? ':once' : ''}`;
   }
 
   accept(vote: string): void {
-    const [context, verdict] = vote.split(':');
+    const [context, verdict, once] = vote.split(':');
+    this.forbidsRetry ||= once !== undefined;
     this.#hasVote = true;
     if (context !== this.context) {
       this.failure = makeProtocolError(`${this.service}: the response has no vote for this call. Give the service Assent's middleware`);

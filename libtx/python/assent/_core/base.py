@@ -11,10 +11,13 @@ from .._native.arguments import (callers_argument, flag_option, script_name, swi
 from .._native.libtx import TxClientOptions, encode, encode_foreign
 from .._native.runtime import Runtime
 from .._native.stats import Stats
+from .._rules.runs import Run
+from ..errors import LibraryError
 from .ambient import find_joined, refuse_other_copy
 from .backend import Backend
 from .calls import Call
 from .holder import Holder
+from .plugins import watch_statements
 from .real.session import Session
 from .transaction import Core
 
@@ -65,7 +68,11 @@ class BaseClient:
                           name: str | None) -> Core:
         core = self._backend.make_transaction(runtime, name, wait=True)
         core.context, core.callers = encode_foreign("the context", context), callers_argument(callers)
-        core.scope.joined = core
+        core.scope.joined, core.service_run = core, Run(previous=None)
+        try:
+            watch_statements()
+        except LibraryError:  # Forbid only the caller's retry, because this library's writes would go unseen.
+            core.has_loose_work = True
         return core
 
     def stats(self) -> Stats:

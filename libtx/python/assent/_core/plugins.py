@@ -4,10 +4,12 @@ import sys
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
+from .._drivers import wrap_imported_drivers
+
 Enlist: TypeAlias = Callable[[Any, str, Any], None]  # takes the `Core`, the resource, and what to enlist
 
 SENDERS: dict[tuple[str, str], Enlist] = {}  # by the module and class of what sends commands to Redis
-RUN_WATCHERS: list[Callable[[], None]] = []  # Each makes a framework report its statements to `retry()`.
+RUN_WATCHERS: list[Callable[[], None]] = []  # Each makes a framework report its statements to the runs.
 
 
 def find_sender(given: object) -> Enlist | None:
@@ -15,3 +17,9 @@ def find_sender(given: object) -> Enlist | None:
         if issubclass(given.__class__, getattr(sys.modules.get(module), name, ())):
             return enlist
     return None
+
+
+def watch_statements() -> None:
+    """Make the imported drivers and frameworks report their statements to the runs."""
+    for watch in wrap_imported_drivers, *RUN_WATCHERS:
+        watch()

@@ -14,7 +14,7 @@ from .._rules.runs import RUNS, Run, find_open_blocks, may_repeat
 from ..errors import UsageError
 from .ambient import is_in_other_copy
 from .async_client import _tasks
-from .plugins import RUN_WATCHERS
+from .plugins import watch_statements
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -27,8 +27,7 @@ async def _repeat(call: Callable[[], Awaitable[T]], attempts: int, runtime: Runt
     # The function may write in an open transaction, and nothing would undo its first run.
     if find_open_blocks() or is_in_other_copy("transaction"):
         return await call()
-    for watch in wrap_imported_drivers, *RUN_WATCHERS:
-        watch()
+    watch_statements()
     outer, run, attempt, pause_ms = RUNS.get(), None, 1, FIRST_PAUSE_MS
     while True:
         token = RUNS.set((*outer, run := Run(previous=run)))

@@ -22,7 +22,7 @@ from .._rules.causes import Cause, describe, read_cause
 from .._rules.gate import ENDING, Gate
 from .._rules.locks import User
 from .._rules.order import CommitOrder
-from .._rules.runs import note_begin, note_exception, notice_commits, sending_own_sql
+from .._rules.runs import Run, note_begin, note_exception, notice_commits, sending_own_sql
 from .._rules.savepoints import Wrote
 from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, LockLost, RolledBack,
                       UsageError)
@@ -84,6 +84,7 @@ class Core(abc.ABC):
         self.context: bytes | None = None
         self.callers: bytes | None = None
         self.parent: Core | None = None
+        self.service_run: Run | None = None  # notes the writes outside of it; a part has none
         self.is_prepared = False  # it has voted yes
         self._vote = ""
         self._grounds: tuple[str, Cause] | None = None  # for the refusal
@@ -254,6 +255,7 @@ class Core(abc.ABC):
                 self.gate.forbid_commit(refusal.text)
             if commit and self.parent:
                 self.parent._written_by_parts |= self._list_written()
+            self.has_loose_work |= bool(self.service_run and self.service_run.has_lasting_write())
             with sending_own_sql():
                 await self._conclude(commit)
             self._heed_blind_spots(links := self._list_links())

@@ -142,6 +142,8 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_start_join": (c_int, c_void_p, c_char_p, c_char_p, _OUT, _ERROR),
     "txn_start_vote": (c_int, c_void_p, _ERROR),
     "txn_refuse": (None, c_void_p, c_char_p, POINTER(TxCause), c_size_t),
+    "txn_forbid_retry": (None, c_void_p),
+    "txn_is_retry_forbidden": (c_int, c_void_p),
     "txn_vote_text": (c_char_p, c_void_p),
     "txn_commit_last": (c_int, c_void_p, c_char_p, _ERROR),
     "txn_check": (c_int, c_void_p, _ERROR),
@@ -163,7 +165,7 @@ BRIEF = ("tx_conn_note_write", "tx_conn_take_events", "tx_result_of", "tx_set_ow
          "txn_start_commit", "txn_reply", "txn_fd", "txn_id", "txn_set_name", "txn_rows_count",
          "txn_rows_columns", "txn_rows_name", "txn_rows_value", "txn_rows_length", "txn_rows_affected",
          "txn_rows_free", "tx_conn_announce", "tx_call_context", "txn_vote_text", "txn_trace",
-         "txn_rows_wrote", "txn_watch_writes")
+         "txn_rows_wrote", "txn_watch_writes", "txn_is_retry_forbidden")
 
 
 @functools.cache

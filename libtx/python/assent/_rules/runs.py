@@ -19,6 +19,7 @@ class Block(Protocol):
 
     gate: Gate
     is_open: bool
+    service_run: "Run | None"
 
     @property
     def is_joined(self) -> bool: ...
@@ -68,7 +69,7 @@ def find_source(thing: object) -> Source:
 
 
 class Run:
-    """One call of the function, with the tasks that it starts."""
+    """One call of a retry's function or of a service, with the tasks that it starts."""
 
     def __init__(self, previous: "Run | None") -> None:
         self.is_repetition = previous is not None
@@ -92,6 +93,11 @@ class Run:
             if (connection := reference()) is None or not driver.is_in_transaction(connection):
                 self.committed.add(source)
                 self.uncommitted.pop(reference, None)
+
+    def has_lasting_write(self) -> bool:
+        """True if a write on a known connection is committed, or can still be."""
+        sources = [*self.committed, *(source for _, source in list(self.uncommitted.values()))]
+        return any(source.is_known() for source in sources)
 
     def has_write_in_outer_block(self) -> bool:
         """True if a driver's own block around the run would commit the writes of all runs."""
@@ -178,14 +184,22 @@ def note_exception(exception: BaseException) -> None:
 
 def list_watching() -> tuple[Run, ...]:
     """Return the runs that must hear of the caller's statements."""
-    return () if (runs := RUNS.get()) is _IGNORED.get() else runs
+    return () if (runs := _list_runs()) == _IGNORED.get() else runs
+
+
+def _list_runs() -> tuple[Run, ...]:
+    runs = RUNS.get()
+    for reference in _BLOCKS.get():
+        if (block := reference()) and block.service_run and block.is_open:
+            runs += (block.service_run,)
+    return runs
 
 
 @contextlib.contextmanager
-def _ignoring() -> Iterator[None]:
+def _ignoring(runs: tuple[Run, ...]) -> Iterator[None]:
     outer = _IGNORED.get()
     try:
-        _IGNORED.set(RUNS.get())
+        _IGNORED.set(runs)
         yield
     finally:
         _IGNORED.set(outer)
@@ -193,7 +207,7 @@ def _ignoring() -> Iterator[None]:
 
 def sending_own_sql() -> contextlib.AbstractContextManager[None]:
     """Keep the package's own statements from counting as the program's."""
-    return _ignoring() if RUNS.get() else contextlib.nullcontext()
+    return _ignoring(runs) if (runs := _list_runs()) else contextlib.nullcontext()
 
 
 def notice_commits() -> None:

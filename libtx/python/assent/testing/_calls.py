@@ -33,6 +33,7 @@ class StandInCall(Call):
         self.service = service
         self.context = f"testing-context-{uuid.uuid4().hex}"
         self.is_accepted = False
+        self.forbids_retry = False
         self._is_joined = False
         self._votes: dict[bytes, tuple[type[Error], str, Cause] | None] = {}  # None is a yes
         self._loss: str | None = None
@@ -55,6 +56,7 @@ class StandInCall(Call):
         if vote not in self._votes:
             raise self.caller.fail(from_code(TX_EPROTO, f"{self.service}: the vote is missing, damaged, or "
                                              "answers another call. The service must join, and return t.vote"))
+        self.caller.has_loose_work |= self.forbids_retry
         if refusal := self._votes[vote]:
             kind, why, cause = refusal
             raise self.caller.fail(cause.mark(kind(f"{self.service} has refused: {why}")))

@@ -371,6 +371,7 @@ class StandInCore(Core):
         else:
             await self._roll_back(self._branches)
         self.is_prepared = is_wanted and not self.verdict
+        call.forbids_retry = self.has_loose_work
         if self.is_prepared:
             root._services.append(self)
             self._vote = call.make_vote(None)

@@ -129,6 +129,7 @@ public final class RulesAdapter {
             }
             case "fail" -> throw new ProgramError();
             case "sql" -> execute(step.get(1).asString(), fillIn(last));
+            case "alone" -> executeAlone(step.get(1).asString(), last.asString());
             case "read" -> read(step.get(1).asString(), fillIn(last));
             case "remote" -> assent.transaction().execute(step.get(1).asString(), fillIn(last));
             case "nested" -> runNested(step.get(1).asString(), last);
@@ -153,6 +154,15 @@ public final class RulesAdapter {
             manager.commit();
         } finally {
             manager.resume(outer);
+        }
+    }
+
+    private void executeAlone(String resource, String text) throws Exception {
+        Transaction outer = assent.transactionManager().suspend();
+        try {
+            execute(resource, text);
+        } finally {
+            assent.transactionManager().resume(outer);
         }
     }
 

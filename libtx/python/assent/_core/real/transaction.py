@@ -37,7 +37,7 @@ def _read_cause(function: Any, pointer: ctypes.c_void_p) -> Cause:
 class LibtxCall(Call):
     def __init__(self, core: Core, transaction: ctypes.c_void_p, service: bytes | None) -> None:
         super().__init__(core)
-        self._caller = core
+        self._caller, self._transaction = core, transaction
         self._pointer, error = ctypes.c_void_p(), TxError()
         if libtx().txn_call(transaction, service, self._pointer, error):
             raise error.to_exception()
@@ -45,7 +45,9 @@ class LibtxCall(Call):
 
     def _take_vote(self, vote: bytes) -> None:
         error = TxError()
-        if libtx().txn_accept(self._pointer, vote, error):
+        code = libtx().txn_accept(self._pointer, vote, error)
+        self._caller.has_loose_work |= bool(libtx().txn_is_retry_forbidden(self._transaction))
+        if code:
             raise _read_cause(libtx().tx_call_cause, self._pointer).mark(error.to_exception(self._caller._id))
 
     def _record_loss(self, why: bytes) -> None:
@@ -195,6 +197,8 @@ class LibtxCore(Core):
             self.gate.forbid_commit(
                 f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
                 "threads and tasks, and read or close every stream, inside the block")
+        if self.has_loose_work:
+            self._libtx.txn_forbid_retry(self._pointer)
         if commit and not self.gate.objection:
             writers = self._list_written()
             for link in self._steps.links:

@@ -34,6 +34,7 @@ final class StandInCall implements Call {
     private final String service;
     private final Map<String, AssentException> refusals = new HashMap<>(); // by vote
     private boolean isJoined;
+    private volatile boolean forbidsRetry;
     private Branches branches; // after a yes vote
     private State state = State.WAITING;
     private AssentException failure;
@@ -149,6 +150,14 @@ final class StandInCall implements Call {
             return;
         }
         throw new JoinFailure(error, voteNo(Code.ROLLED_BACK, error));
+    }
+
+    void forbidRetry() {
+        forbidsRetry = true;
+    }
+
+    boolean forbidsRetry() {
+        return forbidsRetry;
     }
 
     String transactionId() {

@@ -180,6 +180,16 @@ final class StandInTxn implements Txn {
         return call;
     }
 
+    @Override
+    public void forbidRetry() {
+        joinedCall.forbidRetry();
+    }
+
+    @Override
+    public synchronized boolean isRetryForbidden() {
+        return calls.stream().anyMatch(StandInCall::forbidsRetry);
+    }
+
     private synchronized void closeCalls() {
         takesCalls = false;
         calls.forEach(call -> call.close().ifPresent(allBranches::addAll));

@@ -54,6 +54,12 @@ public interface Txn {
     /** See {@code txn_call()}. The call may be used after the end, and then fails. */
     Call call(String service);
 
+    /** See {@code txn_forbid_retry()}. */
+    void forbidRetry();
+
+    /** See {@code txn_is_retry_forbidden()}. */
+    boolean isRetryForbidden();
+
     /** Returns the error of {@code txn_check()}: the transaction is the victim of a deadlock. */
     Optional<AssentException> check();
 

@@ -64,6 +64,15 @@ public final class Manager implements TransactionManager, Owners {
 
     /** See {@link assent.Assent#join}. A test may call a handler directly, so the thread can be in a transaction. */
     public Vote join(String context, Set<String> callers, Work<?, ?> work) {
+        Runs.Run run = Runs.begin();
+        try {
+            return serve(context, callers, work);
+        } finally {
+            run.finish();
+        }
+    }
+
+    private Vote serve(String context, Set<String> callers, Work<?, ?> work) {
         ManagedTransaction joined;
         try {
             joined = open(true, null, (b, timeout) -> b.join(context, callers));

@@ -264,6 +264,9 @@ final class Participants implements Owner {
         if (wantsCommit && !gate.isDoomed()) {
             branches.values().forEach(branch -> branch.checkProbe(deadlineNs - System.nanoTime()));
         }
+        if (isJoined && gate.hasLastingWork()) {
+            txn.forbidRetry();
+        }
         return gate.checkCommit(wantsCommit, thrown, txn.check().orElse(null))
                 .map(this::rollBack)
                 .orElseGet(this::commit);

@@ -43,6 +43,10 @@ final class ServiceCall implements Call {
                 participants.checkOpen();
             }
             throw participants.gate().reject(e);
+        } finally {
+            if (participants.txn().isRetryForbidden()) {
+                participants.gate().noteLastingWork();
+            }
         }
     }
 

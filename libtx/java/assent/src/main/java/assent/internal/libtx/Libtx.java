@@ -141,6 +141,10 @@ final class Libtx {
 
     static native void refuse(long txn, byte[] why, byte[] resource, byte[] sqlState, int number, boolean isTemporary);
 
+    static native void forbidRetry(long txn);
+
+    static native boolean isRetryForbidden(long txn);
+
     static native String voteText(long txn);
 
     // Descriptors

@@ -143,6 +143,16 @@ final class LibtxTxn implements Txn {
         operate(() -> Libtx.commitLast(handle, name));
     }
 
+    @Override
+    public void forbidRetry() {
+        unlessEnding(() -> Libtx.forbidRetry(handle));
+    }
+
+    @Override
+    public boolean isRetryForbidden() {
+        return query(() -> !isEnding && Libtx.isRetryForbidden(handle));
+    }
+
     // The end
 
     @Override

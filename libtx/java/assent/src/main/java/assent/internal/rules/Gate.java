@@ -124,6 +124,16 @@ public final class Gate {
         noteError(new AssentException(Code.IO, "a lost call: " + why, new Blame("", "", 0, true), "", null));
     }
 
+    /** Notes that a service has done work that the rollback cannot undo. */
+    public void noteLastingWork() {
+        run.noteWork();
+    }
+
+    /** Returns whether a joined transaction's service has done such work, which its caller's retry would repeat. */
+    public boolean hasLastingWork() {
+        return run.hasOtherWork();
+    }
+
     /** A retry can run inside of this transaction if that is suspended, or belongs to another client. */
     private void noteWrite() {
         Runs.current().noteWriteFor(run);

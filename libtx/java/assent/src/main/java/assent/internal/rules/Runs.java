@@ -21,7 +21,7 @@ public final class Runs {
 
     private Runs() {}
 
-    /** Begins a run in this thread. The caller must {@linkplain Run#finish finish} it. */
+    /** Begins a run of a retry or of a service in this thread. The caller must {@linkplain Run#finish finish} it. */
     public static Run begin() {
         Run run = new Run(CURRENT.get(), false);
         CURRENT.set(run);
@@ -34,7 +34,7 @@ public final class Runs {
         return run == null ? NONE : run;
     }
 
-    /** Returns whether this thread is in a retry. */
+    /** Returns whether this thread is in a run. */
     public static boolean isInRun() {
         return CURRENT.get() != null;
     }
@@ -78,6 +78,11 @@ public final class Runs {
             isFinished = true;
             errors.clear();
             CURRENT.set(outer);
+        }
+
+        /** Returns whether it has work besides the one transaction that is open. */
+        synchronized boolean hasOtherWork() {
+            return unrepeatable > 1;
         }
 
         /** Notes a transaction, or a write outside of one. */
