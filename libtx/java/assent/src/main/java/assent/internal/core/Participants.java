@@ -9,6 +9,7 @@ import assent.internal.backend.Txn;
 import assent.internal.drivers.Branch;
 import assent.internal.drivers.Owner;
 import assent.internal.rules.Gate;
+import assent.internal.rules.Pools;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -33,6 +34,7 @@ final class Participants implements Owner {
     private final Duration timeout;
     private final long deadlineNs;
     private final Gate gate = new Gate();
+    private final Pools.Member member = new Pools.Member();
     private final Map<String, Branch> branches = new ConcurrentHashMap<>();
 
     // The end does not wait for `borrowing`, because a pool may block for longer than the timeout.
@@ -317,6 +319,11 @@ final class Participants implements Owner {
     @Override
     public Gate gate() {
         return gate;
+    }
+
+    @Override
+    public Pools.Member member() {
+        return member;
     }
 
     @Override

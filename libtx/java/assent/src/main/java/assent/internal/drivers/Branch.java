@@ -62,7 +62,7 @@ public final class Branch {
         String isolation = ISOLATION_LEVELS.get(owner.isolation());
         PooledLink link;
         try {
-            link = borrow(resource, pool, isolation, owner.isReadOnly());
+            link = borrow(owner, resource, pool, isolation);
         } catch (SQLException | RuntimeException e) {
             owner.gate().forbidCommit(Faults.explainOpen(resource, "get a connection", e));
             throw e;
@@ -83,19 +83,21 @@ public final class Branch {
         return new Branch(owner, resource, pool, link);
     }
 
-    private static PooledLink borrow(String resource, DataSource pool, String isolation, boolean isReadOnly)
+    private static PooledLink borrow(Owner owner, String resource, DataSource pool, String isolation)
             throws SQLException {
-        Connection pooled = pool.getConnection();
+        Borrowing borrowing = Borrowing.await(owner, resource, pool);
+        Connection pooled = borrowing.pooled();
         PooledLink link;
         try {
-            link = new PooledLink(pool, pooled, Wire.find(resource, pooled));
+            link = new PooledLink(pool, borrowing, Wire.find(resource, pooled));
         } catch (SQLException | RuntimeException | LinkageError e) {
+            borrowing.claim().release();
             try (pooled) {
                 throw e;
             }
         }
         try {
-            link.wire().beforeBegin(isolation, isReadOnly);
+            link.wire().beforeBegin(isolation, owner.isReadOnly());
         } catch (SQLException | RuntimeException e) {
             link.release(true);
             throw e;

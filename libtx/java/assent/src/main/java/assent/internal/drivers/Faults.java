@@ -51,7 +51,7 @@ final class Faults {
         if (error.getCause() instanceof AssentException own) {
             return own;
         }
-        boolean isLoss = error instanceof SQLTransientConnectionException
+        boolean isLoss = error instanceof SQLTransientConnectionException || Borrowing.isTimeout(error)
                 || error instanceof SQLException sql && PooledLink.isConnectionError(sql);
         return new AssentException(isLoss ? Code.IO : Code.STATEMENT,
                 resource + ": cannot " + step + ": " + error.getMessage(),

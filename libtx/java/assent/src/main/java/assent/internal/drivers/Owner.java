@@ -4,6 +4,7 @@ import assent.AssentException;
 import assent.internal.backend.Link;
 import assent.internal.backend.Txn;
 import assent.internal.rules.Gate;
+import assent.internal.rules.Pools;
 import java.sql.Connection;
 import java.sql.SQLException;
 import javax.sql.DataSource;
@@ -21,6 +22,9 @@ public interface Owner {
 
     /** Returns the rules, to which a branch reports what happens. */
     Gate gate();
+
+    /** Returns the transaction as the rules for pools know it. */
+    Pools.Member member();
 
     /** Returns a constant of {@link Connection}; {@code TRANSACTION_NONE} leaves each session its own level. */
     int isolation();

@@ -1,6 +1,7 @@
 package assent.internal.drivers;
 
 import assent.internal.backend.Link;
+import assent.internal.rules.Pools;
 import java.lang.System.Logger.Level;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -27,6 +28,7 @@ final class PooledLink implements Link {
 
     private final DataSource pool;
     private final Connection pooled;
+    private final Pools.Claim claim;
     private final Wire wire;
     private final Session session;
     private volatile boolean isRunning;
@@ -34,9 +36,10 @@ final class PooledLink implements Link {
     private volatile CompletableFuture<Void> disconnection; // null until the abort
     private boolean isReleased;
 
-    PooledLink(DataSource pool, Connection pooled, Wire wire) {
+    PooledLink(DataSource pool, Borrowing borrowing, Wire wire) {
         this.pool = pool;
-        this.pooled = pooled;
+        this.pooled = borrowing.pooled();
+        this.claim = borrowing.claim();
         this.wire = wire;
         this.session = wire.session();
     }
@@ -131,6 +134,7 @@ final class PooledLink implements Link {
             }
             isReleased = true;
         }
+        claim.release();
         if (isAborted()) {
             evictAfter(disconnection);
         } else if (mustClose || isSoiled || !giveBack()) {

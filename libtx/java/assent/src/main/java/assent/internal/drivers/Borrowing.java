@@ -1,0 +1,87 @@
+package assent.internal.drivers;
+
+import assent.AssentException;
+import assent.internal.patches.Libraries;
+import assent.internal.patches.Patches;
+import assent.internal.rules.Pools;
+import com.zaxxer.hikari.HikariDataSource;
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.NoSuchElementException;
+import java.util.Optional;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+
+/** A connection that a transaction has taken from a pool. The rules learn of the wait, and may end it. */
+record Borrowing(Connection pooled, Pools.Claim claim) {
+    /** JDBC cannot ask for a pool's limit. These are the public getters of HikariCP, DBCP 2 and Tomcat's pool. */
+    private static final ClassValue<Optional<Method>> LIMITS = new ClassValue<>() {
+        @Override
+        protected Optional<Method> computeValue(Class<?> type) {
+            return Stream.of("getMaximumPoolSize", "getMaxTotal", "getMaxActive")
+                    .flatMap(name -> Patches.findGetter(type, name).stream())
+                    .filter(getter -> getter.getReturnType() == int.class)
+                    .findFirst();
+        }
+    };
+
+    /** Waits for a connection. An interrupt is the only way to end that wait. */
+    static Borrowing await(Owner owner, String resource, DataSource pool) throws SQLException {
+        DataSource bare = Libraries.HAS_HIKARI ? Hikari.unwrap(pool) : pool;
+        boolean wasInterrupted = Thread.currentThread().isInterrupted();
+        Pools.Claim claim = owner.member().request(resource, bare, limitOf(bare), Thread.currentThread()::interrupt);
+        Connection pooled;
+        try {
+            pooled = pool.getConnection();
+        } catch (SQLException | RuntimeException | Error e) {
+            Optional<AssentException> deadlock = stopWaiting(claim, false, wasInterrupted);
+            if (deadlock.isPresent()) {
+                throw Refusals.of(deadlock.get());
+            }
+            throw e;
+        }
+        stopWaiting(claim, true, wasInterrupted); // A holder's timeout may have freed a connection just in time.
+        return new Borrowing(pooled, claim);
+    }
+
+    /** Returns whether a pool has given up its wait. DBCP 2 and Tomcat's pool have no SQLSTATE for that. */
+    static boolean isTimeout(Exception error) {
+        String type = error.getClass().getSimpleName();
+        return type.endsWith("TimeoutException") || type.equals("PoolExhaustedException")
+                || error instanceof SQLException && error.getCause() instanceof NoSuchElementException;
+    }
+
+    private static Optional<AssentException> stopWaiting(
+            Pools.Claim claim, boolean hasConnection, boolean wasInterrupted) {
+        Optional<AssentException> deadlock = claim.stopWaiting(hasConnection);
+        if (deadlock.isPresent() && !wasInterrupted) {
+            Thread.interrupted();
+        }
+        return deadlock;
+    }
+
+    private static int limitOf(DataSource pool) {
+        Optional<Method> getter = LIMITS.get(pool.getClass());
+        try {
+            return getter.isPresent() ? (Integer) getter.get().invoke(pool) : 0;
+        } catch (ReflectiveOperationException e) {
+            return 0;
+        }
+    }
+
+    private static final class Hikari {
+        private Hikari() {}
+
+        /** Looks behind proxies such as P6Spy. */
+        static DataSource unwrap(DataSource pool) {
+            try {
+                return !(pool instanceof HikariDataSource) && pool.isWrapperFor(HikariDataSource.class)
+                        ? pool.unwrap(HikariDataSource.class)
+                        : pool;
+            } catch (SQLException | RuntimeException e) {
+                return pool;
+            }
+        }
+    }
+}
