@@ -84,9 +84,13 @@ class Scenarios:
         assent.retry(atomic(*ALL)(order))()
         self.assert_orders(1)
 
-    def test_the_applications_own_block_is_refused(self):
-        with transaction.atomic("billing"), self.assertRaisesRegex(assent.UsageError, "own atomic"):
+    def test_the_applications_own_block_decides(self):
+        with self.assertRaises(LookupError), transaction.atomic("billing"):
             atomic(*ALL)(order)()
+            raise LookupError
+        with transaction.atomic("billing"):
+            atomic(*ALL)(order)()
+        self.assert_orders(1)
 
     def test_requests(self):
         self.client.get("/1")

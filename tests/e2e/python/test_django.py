@@ -537,12 +537,11 @@ def test_a_foreign_transaction_is_refused(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setitem(connections["bank_b"].settings_dict, "AUTOCOMMIT", False)
         assert_refused("autocommit is off")
-    with transaction.atomic("bank_b"):
-        assert_refused("own atomic")
-        with atomic("default"), pytest.raises(assent.UsageError, match="own atomic"), atomic("bank_b"):
-            pytest.fail("entered")
     transaction.set_autocommit(False, "bank_b")
     assert_refused("autocommit is off")
+    with transaction.atomic("bank_b"):
+        assert_refused("own atomic.* autocommit off")
+    transaction.rollback("bank_b")
     transaction.set_autocommit(True, "bank_b")
     sql(connections["bank_b"], "BEGIN")
     assert_refused("in a transaction")

@@ -55,13 +55,21 @@ def test_a_wrong_option(options, text):
     ("default", "ASSENT_RESOURCE", "a" * 64, "E005"),
     ("default", "ASSENT_RESOURCE", None, "E005"),
     ("default", "ASSENT_RESOURCE", "bank_b", "E006"),
-    ("default", "ATOMIC_REQUESTS", True, "E008"),
-    ("bank_b", "ATOMIC_REQUESTS", True, "W008"),
+    ("bank_m", "ATOMIC_REQUESTS", True, "W008"),
     ("default", "AUTOCOMMIT", False, "E009"),
 ])
 def test_a_wrong_database(monkeypatch, alias, key, value, expected):
     monkeypatch.setitem(connections[alias].settings_dict, key, value)
     assert list(check()) == [expected]
+
+
+def test_atomic_requests_needs_no_middleware_if_a_block_can_take_over(monkeypatch):
+    for alias in "default", "bank_m":
+        monkeypatch.setitem(connections[alias].settings_dict, "ATOMIC_REQUESTS", True)
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_RESOURCE", "bank_m")
+    assert list(check()) == ["E008"]
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
+    assert check() == {}
 
 
 def test_two_aliases_of_one_database(monkeypatch):

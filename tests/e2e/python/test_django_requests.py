@@ -137,10 +137,14 @@ def test_an_async_view_must_be_exempt(get):
 
 
 @once
-def test_without_the_middleware_a_block_is_refused():
+def test_without_the_middleware_mariadb_needs_its_setting(monkeypatch):
     with override_settings(MIDDLEWARE=[]), pytest.raises(assent.UsageError, match=MIDDLEWARE):
         Client().get("/decorated")
     assert gains() == [0, 0, 0]
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
+    with override_settings(MIDDLEWARE=[]):
+        assert Client().get("/decorated").status_code == 200
+    assert gains() == [1, 1, 1]
 
 
 @once

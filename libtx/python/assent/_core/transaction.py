@@ -557,14 +557,14 @@ class Core(abc.ABC):
             self._commit_last(name)
         self.order.marked.add(resource)
 
-    def admit(self, resource: str, sql: object) -> None:
+    def admit(self, resource: str, sql: object, is_postgresql: bool = False) -> None:
         """A framework calls this before each statement, because sentries miss old cursors and cached ones."""
         if self.gate.is_ending or not self.is_open:
             return
         if sentry := next((each for each in self.sentries if each.resource == resource), None):
             sentry.admit(sql)
-        else:  # SQLite, in a test
-            self.gate.check_statement(resource, str(sql), is_postgresql=False, has_escapes=False)
+        else:  # SQLite in a test, or a connection that is enlisted only at the end
+            self.gate.check_statement(resource, str(sql), is_postgresql, has_escapes=False)
         self.order.note_statement(resource, sql)
 
     async def enlist(self, resource: str, connection: object, is_managed: bool = False,

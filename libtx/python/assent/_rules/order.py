@@ -16,6 +16,10 @@ class CommitOrder:
         if resource not in self._locking and locks_rows(str(sql)):  # A false match only costs time.
             self._locking.add(resource)
 
+    def note_unseen(self, resource: str) -> None:
+        """Its transaction has begun without us, so it may hold locks."""
+        self._locking.add(resource)
+
     def choose_last(self) -> list[str]:
         used = [resource for resource in self.resources if resource in self.used]
         if self.marked:

@@ -13,7 +13,8 @@ DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_as
 # Django's public decorator non_atomic_requests() leaves this mark on a view, and nothing public reads it.
 # If SQLAlchemy drops its flag, that costs only speed.
 EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events"),
-              ("psycopg_sentry.py", "_num_transactions"), ("psycopg_sentry.py", "_pool")}
+              ("psycopg_sentry.py", "_num_transactions"), ("psycopg_sentry.py", "_pool"),
+              ("database.py", "_from_testcase"), ("database.py", "_ensure_durability")}
 MEMORY = {"from_address", "memmove", "pythonapi", "py_object"}  # ctypes' ways into an object
 
 

@@ -5,7 +5,7 @@ import dataclasses
 import functools
 import inspect
 from collections.abc import Callable, Sequence
-from typing import ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
 from asgiref.local import Local
 from asgiref.sync import iscoroutinefunction
@@ -17,8 +17,8 @@ from ..._core.client import Transaction
 from ..._rules.causes import blame, read_codes
 from ..._rules.journal import Journal
 from ...errors import Error, Hazard, RolledBack, UsageError
-from .database import Database, is_in_test_case, is_in_transaction
-from .settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
+from .database import Database, count_test_blocks, find_start, is_in_djangos_block, is_in_transaction
+from .settings import USE_TESTING_CLIENT, VENDORS, begins_branches, find_resource, get_client
 from .transaction import NO_END, LazyTransaction
 
 P = ParamSpec("P")
@@ -47,18 +47,33 @@ class _Marker:
         self.left += 1
 
 
+def _check_adoption(wrapper: Any, is_real: bool) -> None:
+    problem = f"{wrapper.alias}: the connection is in Django's own atomic()"
+    if not wrapper.commit_on_exit:
+        raise UsageError(f"{problem} with autocommit off, so its transaction belongs to somebody else. Turn "
+                         "autocommit on")
+    if wrapper.vendor == "mysql" and not begins_branches(wrapper):
+        remedy = f'Set "ASSENT_ATOMIC": True in DATABASES["{wrapper.alias}"]'
+        if wrapper.settings_dict["ATOMIC_REQUESTS"]:
+            remedy += f'. For ATOMIC_REQUESTS, it is enough to add "{MIDDLEWARE}" to MIDDLEWARE'
+        raise UsageError(f"{problem}, and MariaDB and MySQL cannot turn an open transaction into a branch. "
+                         + remedy)
+    if find_start(wrapper) is None:
+        raise UsageError(f'{problem}, which began before Assent was imported. Add "assent.django" to '
+                         "INSTALLED_APPS")
+    if wrapper.vendor == "mysql" and is_real:
+        raise UsageError(f"{problem}, which is durable and so commits alone. Leave out durable=True")
+    wrapper.validate_no_broken_transaction()
+
+
 def _check_alias(alias: str, is_real: bool) -> None:
     wrapper = connections[alias]
-    if is_in_test_case(wrapper):
-        if is_real:
-            raise UsageError(f"{alias}: atomic() would commit the transaction of Django's TestCase. Put "
-                             f"{USE_TESTING_CLIENT} into the test settings, or use TransactionTestCase")
-    elif wrapper.in_atomic_block:
-        remedy = "Replace that block with assent.django.atomic(), or move it inside"
-        if wrapper.settings_dict["ATOMIC_REQUESTS"]:
-            remedy += f'. For ATOMIC_REQUESTS, add "{MIDDLEWARE}" to MIDDLEWARE'
-        raise UsageError(f"{alias}: the connection is in Django's own atomic(), which would commit it alone. "
-                         + remedy)
+    if is_real and count_test_blocks(wrapper):
+        raise UsageError(f"{alias}: atomic() would commit the transaction of Django's TestCase. Put "
+                         f"{USE_TESTING_CLIENT} into the test settings, or use TransactionTestCase")
+    if wrapper.in_atomic_block:
+        if is_in_djangos_block(wrapper):
+            _check_adoption(wrapper, is_real)
     elif not (wrapper.settings_dict["AUTOCOMMIT"] if wrapper.connection is None else wrapper.autocommit):
         raise UsageError(f"{alias}: autocommit is off, so the connection's transaction belongs to somebody "
                          "else. End that transaction, and turn autocommit on")
@@ -78,13 +93,17 @@ def _explain(alias: str, cause: Exception, may_have_committed: bool) -> Error:
 
 
 class _Work:
-    """The outermost block and all that is inside. Each inner block covers every database of the transaction."""
+    """The outermost block and all that is inside. Each inner block covers every database of the transaction.
+
+    Django's own blocks can be outermost too, one for each alias. The last of them all ends the transaction.
+    """
 
     def __init__(self, transaction: Transaction) -> None:
         transaction._core.gate.savepoints.framework = self
         self.journal = Journal()
         self.transaction = transaction
         self.databases: dict[str, Database] = {}
+        self.outermost: set[str | None] = set()  # the aliases of Django's open ones, and None for ours
         self.inner: list[_InnerBlock] = []
         self.markers: list[_Marker] = []
 
@@ -96,8 +115,12 @@ class _Work:
         for alias in new:
             database = self.databases[alias] = Database(alias, self.transaction, self.journal)
             self.transaction._core.order.resources.append(database.resource)
-            for _ in self.inner:
-                database.enter_savepoint()
+            if database.is_adopted:
+                self.outermost.add(alias)
+                database.adopt(len(self.inner))
+            else:
+                for _ in self.inner:
+                    database.enter_savepoint()
 
     def has_savepoint(self) -> bool:
         return any(database.has_savepoint for database in self.databases.values())
@@ -169,6 +192,14 @@ class _Work:
 
     # The end
 
+    def leave_outermost(self, alias: str | None, exception: BaseException | None) -> None:
+        self.outermost.remove(alias)
+        if not self.outermost:
+            _current.work = None  # A hook may open a new block.
+            self.leave(exception)
+        elif exception is not None or (alias and self.databases[alias].needs_rollback):
+            self.databases[alias or min(filter(None, self.outermost))].forbid_partial_rollback()
+
     def leave(self, exception: BaseException | None) -> None:
         try:
             if exception is not None:
@@ -222,6 +253,7 @@ class _Work:
             raise objection
         try:
             for alias, database in self.databases.items():
+                database.enlist_adopted()
                 database.refuse_stray_work()
                 if not self.transaction._core.is_real:
                     database.vote()
@@ -258,11 +290,29 @@ class _Work:
             raise core.verdict from failure
 
 
+def find_work() -> _Work | None:
+    return getattr(_current, "work", None)
+
+
+def begin_work(aliases: Sequence[str], name: str | None) -> _Work:
+    """If this raises after an adoption, the end of Django's block ends the transaction."""
+    work = _current.work = _Work(LazyTransaction(get_client(), name))
+    try:
+        work.add(aliases)
+    except BaseException:
+        if not work.outermost:
+            _current.work = None
+            work.end(commit=False)
+        raise
+    return work
+
+
 class atomic:
     """Like Django's `atomic()`, but commits on all of these aliases or on none. It is also a decorator.
 
     `with atomic(...) as t` gives the `Transaction`, for remote statements and locks, and `name` labels it.
     A block inside another one sets savepoints, unless it is `durable`: then it raises `RuntimeError`.
+    That holds inside Django's own `atomic()` too, whose end then commits everything.
     """
 
     _is_first_innermost = False
@@ -291,21 +341,17 @@ class atomic:
         _refuse_event_loop()
         # Tests often let a replica's alias share the connection of its primary.
         aliases = list(dict.fromkeys(connections[alias].alias for alias in self._aliases))
-        work: _Work | None = getattr(_current, "work", None)
+        work = find_work()
+        if self._is_durable and (work or any(is_in_djangos_block(connections[alias]) for alias in aliases)):
+            raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
         if work is None:
-            work = _Work(LazyTransaction(get_client(), self._name))
-            try:
-                work.add(aliases)
-            except BaseException:
-                work.end(commit=False)
-                raise
+            work = begin_work(aliases, self._name)
             if self._is_first_innermost:
                 work.transaction._core.order.resources.reverse()
-            _current.work = work
-        elif self._is_durable:
-            raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
-        else:
+        if work.outermost:
             work.enter_inner(aliases)
+        else:
+            work.outermost.add(None)
         return work.transaction
 
     def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
@@ -313,34 +359,32 @@ class atomic:
         if work.inner:
             work.leave_inner(has_failed=exception is not None)
         else:
-            _current.work = None  # A hook may open a new block.
-            work.leave(exception)
+            work.leave_outermost(None, exception)
 
 
 def open_joined(transaction: Transaction) -> Callable[[BaseException | None], None]:
     """Open the outermost block of a joined request, over every alias that can take part. Return its end."""
-    def leave(exception: BaseException | None) -> None:
-        _current.work = None
-        work.leave(exception)
-
     core, work = transaction._core, _Work(transaction)
     core.refusal = NO_END
     try:
-        work.add(list(dict.fromkeys(
-            wrapper.alias for wrapper in connections.all()
-            if wrapper.settings_dict["AUTOCOMMIT"] and (wrapper.vendor in VENDORS or not core.is_real))))
+        wrappers = [wrapper for wrapper in connections.all()
+                    if wrapper.settings_dict["AUTOCOMMIT"] and (wrapper.vendor in VENDORS or not core.is_real)]
+        for wrapper in filter(is_in_djangos_block, wrappers):
+            raise UsageError(f"{wrapper.alias}: the connection is in Django's own atomic(), which would end "
+                             "after the vote. Put JoinMiddleware first in MIDDLEWARE")
+        work.add(list(dict.fromkeys(wrapper.alias for wrapper in wrappers)))
     except BaseException as failure:
         work.leave(failure)
         raise
     core.order.resources.reverse()  # as with ATOMIC_REQUESTS
+    work.outermost.add(None)
     _current.work = work
-    return leave
+    return functools.partial(work.leave_outermost, None)
 
 
 def commit_last(alias: str) -> None:
     """Commit this alias of the open `atomic()` after the others, so that its row locks protect them too."""
-    work: _Work | None = getattr(_current, "work", None)
-    if work is None or (database := work.databases.get(connections[alias].alias)) is None:
+    if (work := find_work()) is None or (database := work.databases.get(connections[alias].alias)) is None:
         raise UsageError(f"{alias}: no atomic() of assent.django is open on this alias. Call commit_last() "
                          "inside such a block")
     work.transaction._core.order.marked.add(database.resource)

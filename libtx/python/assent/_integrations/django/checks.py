@@ -15,7 +15,7 @@ from ..._rules.facts import MAX_NAME_BYTES
 from ...errors import Error
 from .atomic import MIDDLEWARE, decorated_aliases
 from .requests import check_middleware, find_request_aliases
-from .settings import USE_TESTING_CLIENT, VENDORS, find_resource, make_client, read_settings
+from .settings import USE_TESTING_CLIENT, VENDORS, begins_branches, find_resource, make_client, read_settings
 
 _NOWHERE = f"ipc://{os.devnull}"  # The check must contact no server.
 _WITHOUT_KEYS = ("Correct settings.ASSENT or the environment. On a machine that has no key on purpose, add "
@@ -75,7 +75,8 @@ def _find_faults(alias: str, resources: dict[str, str]) -> Iterator[tuple[int, s
     if connections[alias].vendor not in VENDORS and not _is_testing_client():
         yield (7, f"has the unsupported engine {options['ENGINE']}",
                f"Use PostgreSQL, MariaDB or MySQL. For tests, set {USE_TESTING_CLIENT}.")
-    if options["ATOMIC_REQUESTS"] and MIDDLEWARE not in settings.MIDDLEWARE:
+    if (options["ATOMIC_REQUESTS"] and MIDDLEWARE not in settings.MIDDLEWARE
+            and connections[alias].vendor == "mysql" and not begins_branches(connections[alias])):
         yield (8, "has ATOMIC_REQUESTS, so assent.django.atomic() refuses it in a view",
                f'Add "{MIDDLEWARE}" to MIDDLEWARE.')
     if not options["AUTOCOMMIT"]:
@@ -89,7 +90,8 @@ def check_databases(**_: object) -> list[Any]:
     messages = [checks.Error(f'assent.django.atomic() names the alias "{alias}", which is not in DATABASES.',
                              id="assent.E003") for alias in sorted(decorated_aliases - set(connections))]
     used = {alias for alias in connections
-            if alias in decorated_aliases or "ASSENT_RESOURCE" in connections[alias].settings_dict}
+            if alias in decorated_aliases or "ASSENT_RESOURCE" in connections[alias].settings_dict
+            or begins_branches(connections[alias])}
     if MIDDLEWARE in settings.MIDDLEWARE:
         used.update(find_request_aliases())
         try:

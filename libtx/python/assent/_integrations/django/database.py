@@ -22,7 +22,7 @@ from .settings import find_resource
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
 _BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
 _FLAGS = ("in_atomic_block", "commit_on_exit", "autocommit", "closed_in_transaction", "errors_occurred",
-          "execute_wrappers")
+          "execute_wrappers", "savepoint_state")
 _OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
 
 _log = logging.getLogger("assent")
@@ -67,43 +67,66 @@ def is_in_transaction(wrapper: Any, connection: Any) -> bool:
             and connection.info.transaction_status in _OPEN_STATUSES)
 
 
-def is_in_test_case(wrapper: Any) -> bool:
-    """True if the open atomic blocks are those of a `TestCase`. Only they may surround a durable block."""
-    if not wrapper.in_atomic_block:
-        return False
-    try:
-        with transaction.atomic(wrapper.alias, savepoint=False, durable=True):
-            pass
-    except RuntimeError:
-        return False
-    # Django 3.2 allows any block in a TestCase, which itself opens one transaction and one savepoint.
-    return hasattr(wrapper, "atomic_blocks") or len(wrapper.savepoint_ids) <= 1
+def is_test_block(block: object) -> bool:
+    """True for a block of a `TestCase` itself. Before Django 4.1, true for any block while a test runs."""
+    return bool(_django.read_optional(block, "_from_testcase")
+                or _django.read_optional(block, "_ensure_durability") is False)
+
+
+def count_test_blocks(wrapper: Any) -> int:
+    """Return how many of the open atomic blocks belong to a `TestCase`, which opens two for a test."""
+    if hasattr(wrapper, "atomic_blocks"):
+        return sum(map(is_test_block, wrapper.atomic_blocks))
+    return min(_count_blocks(wrapper), 2) if is_test_block(transaction.Atomic) else 0
+
+
+def _count_blocks(wrapper: Any) -> int:
+    return len(wrapper.savepoint_ids) + 1 if wrapper.in_atomic_block else 0
+
+
+def is_in_djangos_block(wrapper: Any) -> bool:
+    return _count_blocks(wrapper) > count_test_blocks(wrapper)
+
+
+def note_djangos_block(wrapper: Any) -> None:
+    """Record that we will see the end of the block that has just begun, and the savepoints set so far."""
+    vars(wrapper).setdefault("assent_starts", {})[len(wrapper.savepoint_ids)] = wrapper.savepoint_state
+
+
+def find_start(wrapper: Any) -> int | None:
+    """Return that number for Django's outermost block, or None if it began before Assent's import."""
+    start: int | None = getattr(wrapper, "assent_starts", {}).get(count_test_blocks(wrapper))
+    return start
 
 
 class Database:
     """`wrapper` is Django's connection. Call `close()` at the end.
 
     In a `TestCase`, the transaction is a savepoint in the test's own, and its hooks stay there.
+    Inside Django's own atomic(), it adopts that block's transaction, and `close()` ends that block.
     """
 
     def __init__(self, alias: str, owner: Transaction, journal: Journal) -> None:
         self.wrapper = wrapper = connections[alias]
         _django.probe("find the state of a connection's atomic blocks", lambda: _has_block_state(wrapper))
         find_source(wrapper.alias).is_given = True
-        self.is_active = False
+        self.is_active = self.is_adopted = is_in_djangos_block(wrapper)
+        self.depth = count_test_blocks(wrapper)  # the length of savepoint_ids in the program's outermost block
         self.resource = find_resource(alias)
         self._owner = owner
-        self._is_in_test = wrapper.in_atomic_block
+        self._is_in_test = self.depth > 0
+        self._must_enlist = self.is_adopted
         self._outermost = transaction.atomic(alias)
-        self._inner: list[Any] = []
+        self._inner: list[Any] = []  # None stands for a block that precedes the adoption
         self._unsent: list[str] = []  # savepoints that wait for the first use
         self._earlier_hooks = len(wrapper.run_on_commit) if self._is_in_test else 0
-        self._earlier_blocks = len(wrapper.savepoint_ids)
         self._earlier_error = getattr(wrapper, "rollback_exc", None)
         self._journal = journal
+        self._first_position = journal.position  # stands for the savepoints from before an adoption
         self._positions: dict[str, int] = {}  # in the journal, by savepoint
         self._wanted_in: set[str] | None = None  # the savepoints around the program's set_rollback(True)
-        self._start_waiting()
+        if not self.is_adopted:
+            self._start_waiting()
         self._hooks = contextlib.ExitStack()
         wrapper.execute_wrappers.insert(0, self._watch_statement)  # Django removes others from the end.
         self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
@@ -114,8 +137,9 @@ class Database:
         self._intercept("set_rollback", self._watch_set_rollback)
         self._intercept("savepoint", self._watch_savepoint)
         self._intercept("savepoint_rollback", self._watch_savepoint_rollback)
-        if self._is_in_test:
+        if self._is_in_test and not self.is_adopted:
             self.enter_savepoint()
+        self._own_blocks = len(self._inner)
 
     @property
     def needs_rollback(self) -> bool:
@@ -123,12 +147,12 @@ class Database:
 
     @property
     def has_savepoint(self) -> bool:
-        return len(self.wrapper.savepoint_ids) > self._earlier_blocks + int(self._is_in_test)
+        return len(self.wrapper.savepoint_ids) > self.depth
 
     @property
     def has_foreign_block(self) -> bool:
-        """True inside one of Django's own atomic blocks that began during the transaction."""
-        return len(self.wrapper.savepoint_ids) > self._earlier_blocks + len(self._inner)
+        """True inside one of Django's own atomic blocks, other than the outermost."""
+        return len(self.wrapper.savepoint_ids) > self.depth + sum(map(bool, self._inner[self._own_blocks:]))
 
     @property
     def is_rollback_wanted(self) -> bool:
@@ -167,7 +191,7 @@ class Database:
     def _watch_statement(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
         self.wrapper.connection  # This can be the first use, on a cursor from before the block.
         if self.is_active:
-            self._owner._core.admit(self.resource, sql)
+            self._owner._core.admit(self.resource, sql, self.wrapper.vendor == "postgresql")
         elif hasattr(self.wrapper, "assent_database"):
             _django.refuse("it cannot notice a connection's first use")
         return execute(sql, *arguments)
@@ -188,7 +212,7 @@ class Database:
 
     def _watch_savepoint_rollback(self, original: Callable[[str], None], sid: str) -> None:
         original(sid)
-        self._journal.undo(self._positions.get(sid, self._journal.position))
+        self._journal.undo(self._positions.get(sid, self._first_position))
 
     def _guard_connect(self, original: Callable[[], None]) -> None:
         """Some backends reconnect after an error. Django would forget the block, and commit each statement."""
@@ -279,6 +303,36 @@ class Database:
                 self._exit(self._outermost, keep=False)
             raise
 
+    # A transaction that Django has begun
+
+    def adopt(self, n_inner_blocks: int) -> None:
+        """Enlist only at the end if a savepoint may be open. A return to it would erase the branch's marker."""
+        wrapper, core = self.wrapper, self._owner._core
+        self._inner += [None] * n_inner_blocks
+        core.order.note_unseen(self.resource)
+        for savepoint in wrapper.savepoint_ids:
+            if savepoint:
+                core.admit(self.resource, wrapper.ops.savepoint_create_sql(savepoint), is_postgresql=True)
+        if wrapper.savepoint_state == find_start(wrapper):
+            self.enlist_adopted()
+
+    def enlist_adopted(self) -> None:
+        if not self._must_enlist:
+            return
+        try:
+            with self.wrapper.wrap_database_errors:
+                self._owner._enlist_managed(self.resource, self.wrapper.connection)
+        except BaseException as failure:  # The server may have rolled back Django's earlier work.
+            self._owner._core.gate.forbid_commit(f"rolled back, because enlisting has failed: {failure}")
+            raise
+        self._must_enlist = False
+
+    def forbid_partial_rollback(self) -> None:
+        self._owner._core.gate.forbid_commit(
+            f"rolled back, because a block has failed that cannot be undone alone: {self.wrapper.alias} became "
+            "a part of the transaction inside it. Name that alias in the outermost assent.django.atomic()")
+        self.wrapper.needs_rollback = False
+
     # Savepoints
 
     def enter_savepoint(self) -> None:
@@ -289,9 +343,13 @@ class Database:
         if not self.is_active and not wrapper.needs_rollback:
             wrapper.savepoint_ids[-1] = f"assent_{next(_savepoint_numbers)}"
             self._unsent.append(wrapper.savepoint_ids[-1])
+            self._positions[self._unsent[-1]] = self._journal.position
 
     def leave_savepoint(self, keep: bool) -> None:
         wrapper = self.wrapper
+        if self._inner[-1] is None:
+            self._inner.pop()
+            return None if keep else self.forbid_partial_rollback()
         if self._unsent and self._unsent[-1] == wrapper.savepoint_ids[-1]:
             savepoint, wrapper.savepoint_ids[-1] = self._unsent.pop(), None
             wrapper.needs_rollback = False
@@ -337,7 +395,7 @@ class Database:
     def close(self, keep: bool) -> None:
         """Leave Django's block. After libtx has ended the branch, that finds nothing to commit or roll back."""
         try:
-            if self._is_in_test:
+            if self._own_blocks:
                 self.leave_savepoint(keep)
             elif self.is_active:
                 self._exit(self._outermost, keep)

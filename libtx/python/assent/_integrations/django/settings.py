@@ -28,6 +28,11 @@ def find_resource(alias: str) -> str:
     return resource
 
 
+def begins_branches(wrapper: Any) -> bool:
+    """True if Django's own atomic() must begin a transaction of Assent. Other servers can adopt one later."""
+    return bool(wrapper.settings_dict.get("ASSENT_ATOMIC")) and wrapper.vendor == "mysql"
+
+
 def read_settings() -> tuple[type[Client], dict[str, Any]]:
     """Return the client's class and its arguments."""
     options = getattr(settings, "ASSENT", {})

@@ -1,0 +1,210 @@
+"""Assent's atomic() inside Django's own, as in a signal's handler."""
+
+import contextlib
+import pathlib
+import signal
+import unittest
+
+import assent
+import django_site
+import pytest
+from assent.django import atomic
+from banks import python, sql, wait_until
+from django.db import connections, transaction
+from django.db.models import signals
+from django.test import TestCase, override_settings
+from django_site import ALL, NO_COORDINATOR, Account, add, add_everywhere, gains, once
+from joining import FAIL_TEMPORARILY, FAIL_TO_PREPARE, call
+from test_redis import enlisted, failing
+
+site = django_site.site
+HERE = pathlib.Path(__file__).parent
+on_both_servers = pytest.mark.parametrize("alias", ["default", "bank_m"])
+
+
+@pytest.fixture(autouse=True)
+def setting(site, monkeypatch):
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
+
+
+@pytest.fixture
+def jobs(r):
+    """Handlers queue a job for each account that is saved or deleted. It returns the jobs so far."""
+    def queue(instance, using, **_):
+        with atomic(using) as t:
+            enlisted(t, r).rpush("mail", instance.id)
+
+    for each in signals.post_save, signals.post_delete:
+        each.connect(queue, Account)
+    yield lambda: list(map(int, r.lrange("mail", 0, -1)))
+    for each in signals.post_save, signals.post_delete:
+        each.disconnect(queue, Account)
+
+
+def create(alias, number):
+    return Account.objects.using(alias).get_or_create(id=number, defaults={"balance": 0})[0]
+
+
+def list_new(alias):
+    return sorted(Account.objects.using(alias).filter(id__gt=100).values_list("id", flat=True))
+
+
+@on_both_servers
+def test_a_handlers_job_commits_with_the_row(jobs, alias):
+    create(alias, 101).delete()
+    Account.objects.using(alias).update_or_create(id=102, defaults={"balance": 0})
+    assert (list_new(alias), jobs()) == ([102], [101, 101, 102])
+    with failing(transaction.atomic(alias)):
+        Account.objects.using(alias).create(id=103, balance=0)
+    with transaction.atomic(alias):
+        create(alias, 104)
+        transaction.set_rollback(True, alias)
+    seen = []
+    with transaction.atomic(alias):
+        transaction.on_commit(lambda: seen.append(jobs()), alias)
+        with failing(transaction.atomic(alias)):  # This savepoint is older than the first job.
+            create(alias, 105)
+        create(alias, 106)
+        assert len(jobs()) == 3
+    assert (list_new(alias), seen) == ([102, 106], [[101, 101, 102, 106]])
+
+
+@once
+def test_a_savepoint_without_a_block(jobs):
+    with transaction.atomic():
+        add("default", 1)
+        savepoint = connections["default"].savepoint()
+        Account.objects.create(id=101, balance=0)
+        transaction.savepoint_rollback(savepoint)
+        Account.objects.create(id=102, balance=0)
+    assert (list_new("default"), jobs(), gains()) == ([102], [102], [1, 0, 0])
+
+
+@once
+@on_both_servers
+def test_the_outer_block_decides_for_all_databases(alias):
+    def pay():
+        add(alias, 100)
+        with atomic(*ALL) as t:
+            add_everywhere(1)
+        with failing(atomic(*ALL)):
+            add_everywhere(10)
+        add(alias, -100)
+        return t
+
+    with pytest.raises(assent.RolledBack, match="duplicate"), transaction.atomic(alias):
+        pay()
+        sql(connections["bank_b"], FAIL_TO_PREPARE)
+    with pytest.raises(assent.RolledBack, match="closed"), transaction.atomic(alias):
+        pay()
+        connections[alias].close()
+    with transaction.atomic(alias):
+        assert (t := pay()).is_open
+        with pytest.raises(RuntimeError, match="durable"), atomic(alias, durable=True):
+            pytest.fail("entered")
+    assert t.is_committed and gains() == [1, 1, 1]
+
+
+@once
+@pytest.mark.parametrize("outer", [atomic, transaction.atomic], ids=["assent", "django"])
+def test_the_last_of_several_outer_blocks_commits(outer):
+    def pay():
+        with transaction.atomic("bank_b"), transaction.atomic("bank_m"):
+            add_everywhere(1)
+            with atomic(*ALL):
+                add_everywhere(1)
+
+    with failing(outer("default")):
+        pay()
+    with pytest.raises(assent.RolledBack, match="bank_b became a part"), outer("default"):
+        with failing(transaction.atomic("bank_b")), atomic("default", "bank_b"):
+            add("bank_b", 1)
+    with pytest.raises(assent.RolledBack, match="bank_b became a part"), outer("default"):
+        with failing(atomic("default")):
+            pay()
+    assert gains() == [0, 0, 0]
+    with outer("default"):
+        pay()
+    assert gains() == [2, 2, 2]
+
+
+@once
+@on_both_servers
+def test_a_retry_repeats_only_the_outer_block(jobs, alias):
+    @assent.retry
+    def inner():
+        runs.append(create(alias, 101))
+        with atomic(*ALL):
+            if len(runs) == 1:
+                sql(connections["bank_b"], FAIL_TEMPORARILY)
+
+    runs = []
+    assent.retry(transaction.atomic(alias)(inner))()
+    assert (len(runs), list_new(alias), jobs()) == (2, [101], [101])
+
+
+@once
+@on_both_servers
+def test_in_a_join_the_caller_decides(client, jobs, alias):
+    def serve(context):
+        with client.join(context) as t:
+            create(alias, 101)
+        return 200, "", t.vote
+
+    assert call(client, serve, commit=False).error is None
+    assert call(client, serve).error is None
+    wait_until(jobs)
+    assert (list_new(alias), jobs()) == ([101], [101])
+
+
+@once
+def test_the_row_and_its_job_survive_a_kill(r):
+    python("-c", """if True:
+        import assent.django, django_site
+        from django.db import transaction
+        with transaction.atomic():
+            django_site.add("default", 1)
+            with assent.django.atomic("default") as t:
+                t.execute("jobs", "RPUSH", ["mail", 1])""",
+           cwd=HERE, status=-signal.SIGKILL, ASSENT_CRASH="client.decided=kill")
+    wait_until(lambda: r.exists("mail"))
+    assert gains() == [1, 0, 0]
+
+
+@once
+def test_a_swallowed_failure_to_adopt_forbids_the_commit():
+    with override_settings(ASSENT=NO_COORDINATOR), pytest.raises(assent.Unreachable), transaction.atomic():
+        add("default", 1)
+        with contextlib.suppress(assent.Unreachable), atomic("default"):
+            pytest.fail("entered")
+    assert gains() == [0, 0, 0]
+
+
+@once
+@pytest.mark.parametrize("package", ["assent", "assent.testing"])
+def test_the_error_names_the_setting(monkeypatch, package):
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", False)
+    with override_settings(ASSENT={"CLIENT": f"{package}.Client"}), transaction.atomic("bank_m"):
+        with pytest.raises(assent.UsageError, match='bank_m: .*"ASSENT_ATOMIC": True'), atomic(*ALL):
+            pytest.fail("entered")
+        assert not connections["default"].in_atomic_block
+        with atomic("default"), pytest.raises(assent.UsageError, match="ASSENT_ATOMIC"), atomic("bank_m"):
+            pytest.fail("entered")
+
+
+@once
+@on_both_servers
+@override_settings(ASSENT={"CLIENT": "assent.testing.Client"})
+def test_in_a_test_case(jobs, alias):
+    class Case(TestCase):
+        databases = set(ALL)
+
+        def runTest(self):
+            create(alias, 101).delete()
+            with failing(transaction.atomic(alias)):
+                create(alias, 102)
+            create(alias, 103)
+            assert (list_new(alias), jobs()) == ([103], [101, 101, 103])
+
+    result = unittest.TestSuite([Case()]).run(unittest.TestResult())
+    assert (result.testsRun, result.errors, result.failures, list_new(alias)) == (1, [], [], [])
